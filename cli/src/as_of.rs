@@ -6,7 +6,7 @@ use neap_reporting::answers::AsOf;
 
 use crate::duration;
 
-/// Answers older than this cause a warning. The leader sends its data to the other replicas every second.
+/// Answers older than this cause a warning. The leader sends its data to the other replicas every 1 to 4 s.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
 /// Prints a warning to standard error if an answer is outdated, or if the replica has no data from a leader.

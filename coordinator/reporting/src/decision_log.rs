@@ -134,6 +134,11 @@ impl DecisionLog {
         latest.collect()
     }
 
+    /// Returns the number of targets.
+    pub(crate) fn targets(&self) -> usize {
+        self.state.lock().targets.len()
+    }
+
     /// Copies the entries of all targets, so that they can be rendered without the lock.
     fn entries(&self) -> BTreeMap<ObjectKey, TargetEntry> {
         let state = self.state.lock();
@@ -178,13 +183,16 @@ impl DecisionLog {
             now - REPEAT_CHANGES_FOR
         };
         let mut bytes = 0;
-        let mut fits = |json: &str| {
-            bytes += json.len();
+        let mut fits = |decision: &LoggedDecision| {
+            // What cannot fit is not rendered.
+            if bytes <= MAX_REPORT_BYTES {
+                bytes += decision.json().len();
+            }
             bytes <= MAX_REPORT_BYTES
         };
         let changes = self.history.own_since(since).into_iter();
         let changes = changes
-            .filter(|(_, change)| fits(change.json()))
+            .filter(|(_, change)| fits(change))
             .map(|(key, change)| change.to_row(&key))
             .collect();
         let entries = self.entries().into_iter();
@@ -192,7 +200,7 @@ impl DecisionLog {
             summary: serde_json::to_string(&entry.summary(&key)).unwrap_or_default(),
             latest: entry
                 .latest
-                .filter(|latest| fits(latest.json()))
+                .filter(|latest| fits(latest))
                 .map(|latest| latest.json().to_owned()),
             key,
         });

@@ -1,6 +1,6 @@
 //! The leader's report, as received by the other replicas.
 //!
-//! The leader sends it every second, outside the Raft log. With it, every replica can answer questions about decisions
+//! The leader sends it every 1 to 4 s, outside the Raft log. With it, every replica can answer questions about decisions
 //! and say how old its answer is.
 
 use std::collections::BTreeMap;

@@ -13,8 +13,13 @@ use crate::decision_log::DecisionLog;
 use crate::history::History;
 use crate::report_replica::{LeaderReport, ReportReplica};
 
-/// Interval between two reports.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Returns the interval between two reports. Each has all targets, so that of a large cluster takes long to render.
+fn report_interval(targets: usize) -> Duration {
+    const TARGETS_PER_SECOND: usize = 1_000;
+    /// Each change is still sent twice, and `neap` does not warn of an outdated answer.
+    const MAX_SECONDS: usize = 4;
+    Duration::from_secs((targets / TARGETS_PER_SECOND).clamp(1, MAX_SECONDS) as u64)
+}
 
 /// Sends the leader's report to the other replicas, and receives it on them.
 pub struct ReportReplicator {
@@ -80,7 +85,7 @@ impl ReportReplicator {
                     }
                 }
                 () = self.clock.sleep_until(next_report) => {
-                    next_report = self.clock.boottime() + REPORT_INTERVAL;
+                    next_report = self.clock.boottime() + report_interval(self.decision_log.targets());
                     let leadership = leader_view.borrow().own_leadership();
                     // If it has just ended, `last_leadership` stays as it is: the branch above needs it.
                     if leadership.is_some() {

@@ -79,9 +79,13 @@ impl StatusReporter {
     /// Queues a report. It replaces an earlier one about the same target.
     pub fn report(&self, report: Report) {
         let mut pending = self.pending.lock();
+        let is_first = pending.reports.is_empty();
         pending.reports.insert(report.key.clone(), report);
         drop(pending);
-        self.changed.notify_one();
+        // Further reports are processed together with the first one.
+        if is_first {
+            self.changed.notify_one();
+        }
     }
 
     /// Queues an event.
@@ -252,7 +256,7 @@ impl StatusReporter {
                 self.record_event(event);
             }
             if let Some(series) = target_series(&report) {
-                self.metrics.compat.publish(&key, &series);
+                self.metrics.compat.publish(&key, series);
             }
         }
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);

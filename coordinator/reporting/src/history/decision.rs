@@ -37,15 +37,11 @@ pub(crate) struct LoggedDecision {
     /// `None` if another process made the decision.
     pub(crate) evaluation: Option<Arc<Evaluation>>,
     json: OnceLock<String>,
-    /// Estimated memory, in bytes.
-    pub(super) size: usize,
 }
 
 impl LoggedDecision {
     /// Creates a decision of this process. `is_scaled` is false if Neap only observes the target.
     pub(crate) fn new(at: Timestamp, evaluation: &Arc<Evaluation>, is_scaled: bool) -> Self {
-        let why = &evaluation.explanation;
-        let parts = why.triggers.len() + why.steps.len() + evaluation.conditions.len();
         Self {
             // Otherwise the same decision would have another time once it is read back from disk.
             at: Timestamp::from_microsecond(at.as_microsecond()).unwrap_or(at),
@@ -53,10 +49,17 @@ impl LoggedDecision {
             is_scaled,
             evaluation: Some(evaluation.clone()),
             json: OnceLock::new(),
-            size: size_of::<Evaluation>()
-                + parts * PART_BYTES
-                + evaluation.state.encode().len() * 2,
         }
+    }
+
+    /// Returns the estimated memory, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let Some(evaluation) = &self.evaluation else {
+            return self.json().len();
+        };
+        let why = &evaluation.explanation;
+        let parts = why.triggers.len() + why.steps.len() + evaluation.conditions.len();
+        size_of::<Evaluation>() + parts * PART_BYTES + evaluation.state.encode().len() * 2
     }
 
     /// Returns the [`Decision`] as JSON text.
@@ -92,7 +95,6 @@ impl From<DecisionRow> for LoggedDecision {
             desired: row.desired,
             is_scaled: false,
             evaluation: None,
-            size: row.decision.len(),
             json: OnceLock::from(row.decision),
         }
     }

@@ -168,7 +168,7 @@ impl State {
         if changes.contains_key(&change.at) {
             return false;
         }
-        self.bytes += change.size;
+        self.bytes += change.size();
         changes.insert(change.at, change);
         if changes.len() > MAX_CHANGES_PER_TARGET {
             self.remove_oldest(key);
@@ -186,7 +186,7 @@ impl State {
     fn remove_oldest(&mut self, key: &ObjectKey) {
         if let Some(changes) = self.changes.get_mut(key) {
             let oldest = changes.pop_first();
-            self.bytes -= oldest.map_or(0, |(_, oldest)| oldest.size);
+            self.bytes -= oldest.map_or(0, |(_, oldest)| oldest.size());
             if changes.is_empty() {
                 self.changes.remove(key);
             }
@@ -196,7 +196,7 @@ impl State {
 
     fn remove_target(&mut self, key: &ObjectKey) {
         let changes = self.changes.remove(key).unwrap_or_default();
-        self.bytes -= changes.values().map(|change| change.size).sum::<usize>();
+        self.bytes -= changes.values().map(|change| change.size()).sum::<usize>();
         self.unwritten.insert(key.clone());
     }
 }

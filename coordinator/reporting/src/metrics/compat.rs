@@ -2,57 +2,17 @@
 //! alerts work.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::AtomicU64;
+use std::fmt;
+use std::sync::Arc;
 
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
-use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
 
-type FloatGauge = Gauge<f64, AtomicU64>;
-
-#[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
-#[allow(non_snake_case)] // KEDA's label names
-struct ScalerLabels {
-    namespace: String,
-    metric: String,
-    scaledObject: String,
-    scaler: String,
-    triggerIndex: u32,
-    r#type: &'static str,
-}
-
-#[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
-#[allow(non_snake_case)] // KEDA's label names
-struct ObjectLabels {
-    namespace: String,
-    scaledObject: String,
-}
-
-#[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct HpaLabels {
-    namespace: String,
-    horizontalpodautoscaler: String,
-}
-
-#[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct TypeLabels {
-    r#type: String,
-}
-
-#[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct ResourceLabels {
-    r#type: &'static str,
-    namespace: String,
-}
-
-#[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct BuildLabels {
-    version: &'static str,
-}
+use super::writer::MetricWriter;
 
 /// Values of the series of one trigger.
 #[derive(Debug, Clone, PartialEq)]
@@ -89,256 +49,214 @@ pub(crate) struct TargetSeries {
     pub(crate) triggers: Vec<TriggerSeries>,
 }
 
-/// Labels of the series that a target has, needed to remove them.
-#[derive(Debug)]
-struct PublishedLabels {
-    scalers: Vec<ScalerLabels>,
-    hpa: HpaLabels,
-    trigger_types: Vec<String>,
+impl TargetSeries {
+    fn has_metric(&self, metric: &str) -> bool {
+        self.triggers.iter().any(|trigger| trigger.metric == metric)
+    }
 }
 
-/// The metric families, and the labels of each target in them.
-#[derive(Debug, Default)]
+/// What is known of one target. Clones share their strings.
+#[derive(Debug, Clone, Default)]
+struct Target {
+    /// `None` until its first evaluation.
+    series: Option<Arc<TargetSeries>>,
+    /// Failed queries of all triggers.
+    errors: u64,
+    /// Failed readings by metric name.
+    failed_readings: BTreeMap<Arc<str>, u64>,
+}
+
+/// The latest values of all targets. Labels and sums are computed during a scrape, which is far rarer than an evaluation.
+#[derive(Debug, Clone, Default)]
 pub struct CompatMetrics {
-    active: Family<ScalerLabels, Gauge>,
-    value: Family<ScalerLabels, FloatGauge>,
-    detail_errors: Family<ScalerLabels, Counter>,
-    paused: Family<ObjectLabels, Gauge>,
-    errors: Family<ObjectLabels, Counter>,
-    triggers: Family<TypeLabels, Gauge>,
-    resources: Family<ResourceLabels, Gauge>,
-    min: Family<HpaLabels, Gauge>,
-    max: Family<HpaLabels, Gauge>,
-    current: Family<HpaLabels, Gauge>,
-    desired: Family<HpaLabels, Gauge>,
-    published: Mutex<HashMap<ObjectKey, PublishedLabels>>,
+    targets: Arc<Mutex<HashMap<ObjectKey, Target>>>,
 }
 
 impl CompatMetrics {
-    pub(super) fn register(registry: &mut Registry) -> Self {
-        let compat = Self::default();
-        let build = Family::<BuildLabels, Gauge>::default();
-        build
-            .get_or_create(&BuildLabels {
-                version: env!("CARGO_PKG_VERSION"),
-            })
-            .set(1);
-        registry.register(
-            "keda_build_info",
-            "Version of Neap, which replaces KEDA",
-            build,
-        );
-        registry.register(
-            "keda_scaler_active",
-            "1 while the scaler is active",
-            compat.active.clone(),
-        );
-        registry.register(
-            "keda_scaler_metrics_value",
-            "Latest value of the scaler's metric",
-            compat.value.clone(),
-        );
-        registry.register(
-            "keda_scaler_detail_errors",
-            "Number of failed readings of the scaler",
-            compat.detail_errors.clone(),
-        );
-        registry.register(
-            "keda_scaled_object_paused",
-            "Whether the ScaledObject is paused",
-            compat.paused.clone(),
-        );
-        registry.register(
-            "keda_scaled_object_errors",
-            "Number of errors of the ScaledObject",
-            compat.errors.clone(),
-        );
-        registry.register(
-            "keda_trigger_registered_total",
-            "Number of triggers, by type",
-            compat.triggers.clone(),
-        );
-        registry.register(
-            "keda_resource_registered_total",
-            "Number of custom resources, by kind and namespace",
-            compat.resources.clone(),
-        );
-        registry.register(
-            "kube_horizontalpodautoscaler_spec_min_replicas",
-            "Minimum number of replicas",
-            compat.min.clone(),
-        );
-        registry.register(
-            "kube_horizontalpodautoscaler_spec_max_replicas",
-            "Maximum number of replicas",
-            compat.max.clone(),
-        );
-        registry.register(
-            "kube_horizontalpodautoscaler_status_current_replicas",
-            "Current number of replicas",
-            compat.current.clone(),
-        );
-        registry.register(
-            "kube_horizontalpodautoscaler_status_desired_replicas",
-            "Desired number of replicas",
-            compat.desired.clone(),
-        );
-        compat
-    }
-
-    /// Publishes the series of a target and removes those that it no longer has.
-    pub(crate) fn publish(&self, key: &ObjectKey, series: &TargetSeries) {
-        let hpa = HpaLabels {
-            namespace: key.namespace.to_string(),
-            horizontalpodautoscaler: series.hpa_name.clone(),
-        };
-        let triggers = series.triggers.iter();
-        let scalers: Vec<ScalerLabels> = triggers
-            .clone()
-            .map(|trigger| scaler_labels(key, trigger))
-            .collect();
-        let labels = PublishedLabels {
-            scalers: scalers.clone(),
-            hpa: hpa.clone(),
-            trigger_types: triggers.map(|trigger| trigger.kind.clone()).collect(),
-        };
-        self.replace_labels(key, labels);
-        for (labels, trigger) in scalers.iter().zip(&series.triggers) {
-            if let Some(active) = trigger.active {
-                self.active.get_or_create(labels).set(i64::from(active));
-            }
-            match trigger.value {
-                Some(value) => {
-                    self.value.get_or_create(labels).set(value);
-                }
-                None => {
-                    self.value.remove(labels);
-                }
-            }
-            // Creates the series at zero.
-            drop(self.detail_errors.get_or_create(labels));
-        }
-        let paused = self.paused.get_or_create(&object_labels(key));
-        paused.set(i64::from(series.paused));
-        drop(paused);
-        for (family, value) in [
-            (&self.min, series.min),
-            (&self.max, series.max),
-            (&self.current, series.current),
-            (&self.desired, series.desired),
-        ] {
-            family.get_or_create(&hpa).set(i64::from(value));
-        }
-    }
-
-    /// Stores the labels of a target and removes the series that only its former labels had.
-    fn replace_labels(&self, key: &ObjectKey, labels: PublishedLabels) {
-        let mut published = self.published.lock();
-        let former = published.remove(key);
-        let same_types = former
-            .as_ref()
-            .is_some_and(|former| former.trigger_types == labels.trigger_types);
-        if let Some(former) = former {
-            let removed = former.scalers.iter();
-            for scaler in removed.filter(|scaler| !labels.scalers.contains(scaler)) {
-                self.remove_scaler(scaler);
-            }
-            if former.hpa != labels.hpa {
-                self.remove_hpa(&former.hpa);
-            }
-        }
-        published.insert(key.clone(), labels);
-        if !same_types {
-            self.count_registered(&published);
-        }
+    /// Replaces the series of a target.
+    pub(crate) fn publish(&self, key: &ObjectKey, series: TargetSeries) {
+        let mut targets = self.targets.lock();
+        let target = targets.entry(key.clone()).or_default();
+        target
+            .failed_readings
+            .retain(|metric, _| series.has_metric(metric));
+        target.series = Some(Arc::new(series));
     }
 
     /// Counts an error of a target: a failed query of one of its triggers.
     pub fn record_error(&self, key: &ObjectKey) {
-        self.errors.get_or_create(&object_labels(key)).inc();
+        self.targets.lock().entry(key.clone()).or_default().errors += 1;
     }
 
     /// Counts a failed reading of the trigger of a target that has this metric name.
     pub fn record_failed_reading(&self, key: &ObjectKey, metric: &str) {
-        let published = self.published.lock();
-        let scalers = published.get(key).into_iter().flat_map(|it| &it.scalers);
-        for labels in scalers.filter(|labels| labels.metric == metric) {
-            self.detail_errors.get_or_create(labels).inc();
+        if let Some(target) = self.targets.lock().get_mut(key)
+            && let Some(series) = &target.series
+            && series.has_metric(metric)
+        {
+            *target.failed_readings.entry(metric.into()).or_default() += 1;
         }
     }
 
     /// Removes all series of a deleted target.
     pub(crate) fn forget(&self, key: &ObjectKey) {
-        let mut published = self.published.lock();
-        if let Some(former) = published.remove(key) {
-            for scaler in &former.scalers {
-                self.remove_scaler(scaler);
-            }
-            self.remove_hpa(&former.hpa);
-        }
-        self.count_registered(&published);
-        drop(published);
-        let object = object_labels(key);
-        self.paused.remove(&object);
-        self.errors.remove(&object);
-    }
-
-    fn remove_scaler(&self, labels: &ScalerLabels) {
-        self.active.remove(labels);
-        self.value.remove(labels);
-        self.detail_errors.remove(labels);
-    }
-
-    fn remove_hpa(&self, labels: &HpaLabels) {
-        for family in [&self.min, &self.max, &self.current, &self.desired] {
-            family.remove(labels);
-        }
-    }
-
-    /// Recomputes the number of triggers by type and of ScaledObjects by namespace.
-    fn count_registered(&self, published: &HashMap<ObjectKey, PublishedLabels>) {
-        let mut types: BTreeMap<&str, i64> = BTreeMap::new();
-        let mut namespaces: BTreeMap<&str, i64> = BTreeMap::new();
-        for (key, labels) in published {
-            *namespaces.entry(&key.namespace).or_default() += 1;
-            for trigger_type in &labels.trigger_types {
-                *types.entry(trigger_type).or_default() += 1;
-            }
-        }
-        self.triggers.clear();
-        for (trigger_type, count) in types {
-            let labels = TypeLabels {
-                r#type: trigger_type.to_owned(),
-            };
-            self.triggers.get_or_create(&labels).set(count);
-        }
-        self.resources.clear();
-        for (namespace, count) in namespaces {
-            let labels = ResourceLabels {
-                r#type: "scaled_object",
-                namespace: namespace.to_owned(),
-            };
-            self.resources.get_or_create(&labels).set(count);
-        }
+        self.targets.lock().remove(key);
     }
 }
 
-fn object_labels(key: &ObjectKey) -> ObjectLabels {
-    ObjectLabels {
-        namespace: key.namespace.to_string(),
-        scaledObject: key.name.to_string(),
+impl Collector for CompatMetrics {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        // A copy, so that the decider does not wait for a scrape.
+        let scrape = Scrape(self.targets.lock().clone());
+        let mut writer = MetricWriter(encoder);
+        writer.family(
+            "keda_build_info",
+            "Version of Neap, which replaces KEDA",
+            [([("version", env!("CARGO_PKG_VERSION"))], gauge(1))],
+        )?;
+        scrape.write_scalers(&mut writer)?;
+        scrape.write_objects(&mut writer)?;
+        scrape.write_totals(&mut writer)?;
+        scrape.write_hpas(&mut writer)
     }
 }
 
-fn scaler_labels(key: &ObjectKey, trigger: &TriggerSeries) -> ScalerLabels {
-    ScalerLabels {
-        namespace: key.namespace.to_string(),
-        metric: trigger.metric.clone(),
-        scaledObject: key.name.to_string(),
-        scaler: trigger.scaler.clone(),
-        triggerIndex: trigger.index,
-        r#type: "scaledobject",
+/// All targets at the start of a scrape.
+struct Scrape(HashMap<ObjectKey, Target>);
+
+impl Scrape {
+    fn evaluated(&self) -> impl Iterator<Item = (&ObjectKey, &TargetSeries)> {
+        let targets = self.0.iter();
+        targets.filter_map(|(key, target)| Some((key, target.series.as_deref()?)))
     }
+
+    fn triggers(&self) -> impl Iterator<Item = (&ObjectKey, &TriggerSeries)> {
+        self.evaluated()
+            .flat_map(|(key, series)| series.triggers.iter().map(move |trigger| (key, trigger)))
+    }
+
+    fn write_scalers(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
+        writer.family(
+            "keda_scaler_active",
+            "1 while the scaler is active",
+            self.triggers().filter_map(|(key, trigger)| {
+                Some((scaler_labels(key, trigger), gauge(trigger.active?)))
+            }),
+        )?;
+        writer.family(
+            "keda_scaler_metrics_value",
+            "Latest value of the scaler's metric",
+            self.triggers().filter_map(|(key, trigger)| {
+                Some((scaler_labels(key, trigger), ConstGauge::new(trigger.value?)))
+            }),
+        )?;
+        writer.family(
+            "keda_scaler_detail_errors",
+            "Number of failed readings of the scaler",
+            self.triggers().map(|(key, trigger)| {
+                let failed = self.0[key].failed_readings.get(trigger.metric.as_str());
+                let failed = failed.copied().unwrap_or(0);
+                (scaler_labels(key, trigger), ConstCounter::new(failed))
+            }),
+        )
+    }
+
+    fn write_objects(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
+        writer.family(
+            "keda_scaled_object_paused",
+            "Whether the ScaledObject is paused",
+            self.evaluated()
+                .map(|(key, series)| (object_labels(key), gauge(series.paused))),
+        )?;
+        let with_errors = self.0.iter().filter(|(_, target)| target.errors > 0);
+        writer.family(
+            "keda_scaled_object_errors",
+            "Number of errors of the ScaledObject",
+            with_errors.map(|(key, target)| (object_labels(key), ConstCounter::new(target.errors))),
+        )
+    }
+
+    fn write_totals(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
+        let kinds = count(self.triggers().map(|(_, trigger)| trigger.kind.as_str()));
+        writer.family(
+            "keda_trigger_registered_total",
+            "Number of triggers, by type",
+            kinds.map(|(kind, count)| ([("type", kind)], gauge(count))),
+        )?;
+        let namespaces = count(self.evaluated().map(|(key, _)| &*key.namespace));
+        writer.family(
+            "keda_resource_registered_total",
+            "Number of custom resources, by kind and namespace",
+            namespaces.map(|(namespace, count)| {
+                let labels = [("type", "scaled_object"), ("namespace", namespace)];
+                (labels, gauge(count))
+            }),
+        )
+    }
+
+    fn write_hpas(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
+        // Two ScaledObjects may name the same HPA, but a series may appear only once.
+        let hpas: BTreeMap<_, _> = self
+            .evaluated()
+            .map(|(key, series)| {
+                let name = ("horizontalpodautoscaler", series.hpa_name.as_str());
+                ([("namespace", &*key.namespace), name], series)
+            })
+            .collect();
+        let mut write = |name, help, value: fn(&TargetSeries) -> i32| {
+            let hpas = hpas.iter();
+            let gauges = hpas.map(|(labels, series)| (*labels, gauge(value(series))));
+            writer.family(name, help, gauges)
+        };
+        write(
+            "kube_horizontalpodautoscaler_spec_min_replicas",
+            "Minimum number of replicas",
+            |series| series.min,
+        )?;
+        write(
+            "kube_horizontalpodautoscaler_spec_max_replicas",
+            "Maximum number of replicas",
+            |series| series.max,
+        )?;
+        write(
+            "kube_horizontalpodautoscaler_status_current_replicas",
+            "Current number of replicas",
+            |series| series.current,
+        )?;
+        write(
+            "kube_horizontalpodautoscaler_status_desired_replicas",
+            "Desired number of replicas",
+            |series| series.desired,
+        )
+    }
+}
+
+fn gauge(value: impl Into<i64>) -> ConstGauge {
+    ConstGauge::new(value.into())
+}
+
+/// Returns how often each name occurs.
+fn count<'a>(names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (&'a str, i64)> {
+    let mut counts = BTreeMap::new();
+    for name in names {
+        *counts.entry(name).or_default() += 1;
+    }
+    counts.into_iter()
+}
+
+fn object_labels(key: &ObjectKey) -> impl EncodeLabelSet {
+    [("namespace", &*key.namespace), ("scaledObject", &*key.name)]
+}
+
+fn scaler_labels(key: &ObjectKey, trigger: &TriggerSeries) -> impl EncodeLabelSet {
+    [
+        ("namespace", key.namespace.to_string()),
+        ("metric", trigger.metric.clone()),
+        ("scaledObject", key.name.to_string()),
+        ("scaler", trigger.scaler.clone()),
+        ("triggerIndex", trigger.index.to_string()),
+        ("type", "scaledobject".to_owned()),
+    ]
 }
 
 #[cfg(test)]
@@ -366,10 +284,30 @@ mod tests {
     }
 
     #[test]
+    fn errors_are_counted_for_as_long_as_the_trigger_exists() {
+        let metrics = Metrics::new();
+        let key = ObjectKey::new("ns", "web");
+        let value = |name| {
+            let text = metrics.encode().unwrap();
+            let line = text.lines().find(|line| line.starts_with(name)).unwrap();
+            line.rsplit(' ').next().unwrap().to_owned()
+        };
+        metrics.compat.publish(&key, series("s0-mysql"));
+        metrics.compat.record_error(&key);
+        metrics.compat.record_failed_reading(&key, "s0-mysql");
+        metrics.compat.publish(&key, series("s0-mysql"));
+        assert_eq!(value("keda_scaler_detail_errors_total{"), "1");
+        metrics.compat.publish(&key, series("s0-other"));
+        metrics.compat.publish(&key, series("s0-mysql"));
+        assert_eq!(value("keda_scaler_detail_errors_total{"), "0");
+        assert_eq!(value("keda_scaled_object_errors_total{"), "1");
+    }
+
+    #[test]
     fn a_target_has_the_series_that_keda_and_kube_state_metrics_would_have() {
         let metrics = Metrics::new();
         let key = ObjectKey::new("ns", "web");
-        metrics.compat.publish(&key, &series("s0-mysql"));
+        metrics.compat.publish(&key, series("s0-mysql"));
         let text = metrics.encode().unwrap();
         for line in [
             "keda_scaler_metrics_value{namespace=\"ns\",metric=\"s0-mysql\",scaledObject=\"web\",scaler=\"mysqlScaler\",triggerIndex=\"0\",type=\"scaledobject\"} 8.5",
@@ -379,7 +317,7 @@ mod tests {
         ] {
             assert!(text.contains(line), "{line} in\n{text}");
         }
-        metrics.compat.publish(&key, &series("s0-other"));
+        metrics.compat.publish(&key, series("s0-other"));
         assert!(
             !metrics.encode().unwrap().contains("s0-mysql"),
             "series of a removed trigger are removed"

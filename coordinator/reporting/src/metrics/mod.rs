@@ -237,7 +237,8 @@ impl Metrics {
             targets_without_signal.clone(),
         );
         let mut workload_registry = Registry::default();
-        let compat = CompatMetrics::register(&mut workload_registry);
+        let compat = CompatMetrics::default();
+        workload_registry.register_collector(Box::new(compat.clone()));
         Self {
             registry: Mutex::new(registry),
             workload_registry: Mutex::new(workload_registry),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
@@ -20,6 +20,21 @@ impl MetricWriter<'_> {
             .0
             .encode_descriptor(name, help, None, metric.metric_type())?;
         metric.encode(encoder)
+    }
+
+    /// Writes one series for each set of labels, and nothing if there is none.
+    pub(super) fn family(
+        &mut self,
+        name: &str,
+        help: &str,
+        series: impl IntoIterator<Item = (impl EncodeLabelSet, impl EncodeMetric)>,
+    ) -> fmt::Result {
+        let mut series = series.into_iter().peekable();
+        let Some(kind) = series.peek().map(|(_, metric)| metric.metric_type()) else {
+            return Ok(());
+        };
+        let mut encoder = self.0.encode_descriptor(name, help, None, kind)?;
+        series.try_for_each(|(labels, metric)| metric.encode(encoder.encode_family(&labels)?))
     }
 
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: usize) -> fmt::Result {
