@@ -3,7 +3,6 @@
 
 use kube_core::ResourceExt;
 use neap_cluster::{ChangeSet, TargetState};
-use neap_signals::SignalSet;
 use neap_triggers::Source;
 use neap_units::ObjectKey;
 
@@ -167,7 +166,6 @@ impl Decider {
             return;
         };
         for (pod, signals) in target.update_watched_signals() {
-            debug_assert!(signals == SignalSet::EMPTY || target.compiled().is_some());
             self.parts.store.set_subscription(&pod, key, signals);
         }
         self.signal_requests.set(key, target.signal_requests());

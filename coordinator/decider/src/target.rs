@@ -10,7 +10,7 @@ use neap_cluster::{
 };
 use neap_engine::{Condition, DecisionState, Evaluation};
 use neap_reporting::Verdict;
-use neap_signals::{PodNetwork, SamplingKind, SamplingRequest, SignalSet, pod_sample};
+use neap_signals::{PodNetwork, SamplingKind, SamplingRequest, Subscription, pod_sample};
 use neap_units::clock::{BootTime, Clock};
 use neap_units::{NodeName, ObjectKey, PodUid, TargetRef, Timestamp};
 use tokio_util::sync::DropGuard;
@@ -91,7 +91,7 @@ pub(super) struct Target {
     /// For each `kubernetes-workload` trigger, the selector of the pods that it counts.
     pub(super) workload_selectors: Vec<Option<Selector>>,
     /// The pods whose signals cause an evaluation.
-    watched_signals: HashMap<PodUid, SignalSet>,
+    watched_signals: HashMap<PodUid, Subscription>,
     /// Updated by evaluations. The log has the committed version.
     pub(super) state: DecisionState,
     /// The record in the log, if it is known.
@@ -379,16 +379,15 @@ impl Target {
 
     /// Updates the pods whose signals cause an evaluation. Returns the changes: the signals to watch for
     /// each pod, or the empty set to stop watching it.
-    pub(super) fn update_watched_signals(&mut self) -> Vec<(PodUid, SignalSet)> {
+    pub(super) fn update_watched_signals(&mut self) -> Vec<(PodUid, Subscription)> {
         let triggers = self
             .compiled()
             .map_or(&[][..], |compiled| &compiled.triggers);
-        let signals = triggers.iter().fold(SignalSet::EMPTY, |all, trigger| {
-            all | pod_sample::required_signals(&trigger.source)
-        });
-        let watched: HashMap<PodUid, SignalSet> = self
+        let sources = triggers.iter().map(|trigger| &trigger.source);
+        let signals: Subscription = sources.map(pod_sample::subscription).collect();
+        let watched: HashMap<PodUid, Subscription> = self
             .current_pods()
-            .filter(|_| signals != SignalSet::EMPTY)
+            .filter(|_| signals != Subscription::default())
             .map(|pod| (pod.facts.cgroup_uid.clone(), signals))
             .collect();
         let former = std::mem::take(&mut self.watched_signals);
@@ -397,7 +396,7 @@ impl Target {
             .iter()
             .filter(|(pod, signals)| former.get(*pod) != Some(signals));
         let changes = removed
-            .map(|pod| (pod.clone(), SignalSet::EMPTY))
+            .map(|pod| (pod.clone(), Subscription::default()))
             .chain(added.map(|(pod, signals)| (pod.clone(), *signals)))
             .collect();
         self.watched_signals = watched;

@@ -37,3 +37,4 @@ pub use signal_set::SignalSet;
 pub use spool_reading::SpoolReading;
 pub use store::{SignalError, SignalLimits, SignalStats, SignalStore};
 pub use stream_writer::{Batch, NodeTime, ReplayPoint, StreamWriter};
+pub use subscriptions::Subscription;

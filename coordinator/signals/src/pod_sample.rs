@@ -8,7 +8,7 @@ use neap_triggers::{
 };
 use neap_units::clock::BootTime;
 
-use crate::{NodeView, SamplingKind, SeriesKey, Signal, SignalSet, WindowReading};
+use crate::{NodeView, SamplingKind, SeriesKey, Signal, SignalSet, Subscription, WindowReading};
 
 /// Value of a trigger for one pod.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -236,8 +236,23 @@ fn pressure_signal(source: &Pressure) -> Signal {
     Signal::Pressure(source.resource, source.kind)
 }
 
-/// Returns the signals of a pod that [`sample`] needs for `source`.
-pub fn required_signals(source: &Source) -> SignalSet {
+/// Returns what [`sample`] needs of a pod for `source`.
+pub fn subscription(source: &Source) -> Subscription {
+    let signals = required_signals(source);
+    let window = match source {
+        Source::Resource(resource) => resource.window,
+        Source::NodeLocal(NodeLocal::Pressure(pressure)) => pressure.window,
+        Source::NodeLocal(NodeLocal::AcceptQueue(queue)) => match queue.metric {
+            AcceptQueueMetric::Backlog | AcceptQueueMetric::Saturation => queue.window,
+            // The oldest connection may have waited for longer than the window.
+            AcceptQueueMetric::Delay => return signals.into(),
+        },
+        _ => Duration::ZERO,
+    };
+    Subscription { signals, window }
+}
+
+fn required_signals(source: &Source) -> SignalSet {
     match source {
         Source::Resource(resource) => SignalSet::of(&match resource.resource {
             ResourceKind::Cpu => Signal::CpuUsage,

@@ -1,5 +1,7 @@
 //! The recent points of one series, downsampled with age.
 
+use std::time::Duration;
+
 /// A cumulative total at one time.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Point {
@@ -13,10 +15,18 @@ pub(super) struct Point {
 /// How much history a series keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Retention {
-    /// Enough for the windows of all triggers: ten minutes. For series that a scaled target depends on.
-    Full,
+    /// Enough for windows up to this length, and for all that [`Recent`](Self::Recent) serves.
+    Window(Duration),
     /// Enough to report current usage: the default window of a CPU trigger, at any sampling interval.
     Recent,
+}
+
+/// The longest window that a trigger may have.
+pub(super) const MAX_WINDOW: Duration = Duration::from_secs(600);
+
+impl Retention {
+    /// Enough for every window.
+    pub(super) const FULL: Self = Self::Window(MAX_WINDOW);
 }
 
 /// A reading may be reported twice: as a sample, and in a replay. Its two times may differ by this much, because each
@@ -25,12 +35,12 @@ pub(super) const ROUNDING: i64 = 1;
 
 const SECOND: i64 = 1_000_000;
 
-/// Minimum time between two points by their age, for [`Retention::Full`]: (maximum age, minimum time). Older points are
-/// removed. These and all other times are in microseconds.
+/// Minimum time between two points by their age, for [`Retention::Window`]: (maximum age, minimum time).
+/// These and all other times are in microseconds.
 const RESOLUTIONS: [(i64, i64); 3] = [
     (20 * SECOND, 0),
     (120 * SECOND, SECOND),
-    (600 * SECOND, 5 * SECOND),
+    (i64::MAX, 5 * SECOND),
 ];
 
 /// Number of newest points that [`Retention::Recent`] keeps at full resolution.
@@ -43,7 +53,7 @@ const RECENT_AGE: i64 = 20 * SECOND;
 /// Maximum number of points after downsampling, for any sampling interval.
 const CAPACITY: usize = 1_024;
 /// Number of points that are added between two downsamplings.
-const DOWNSAMPLE_EVERY: usize = 64;
+const DOWNSAMPLE_EVERY: usize = 16;
 /// Numbers of points for which memory is reserved at first. There may be millions of series. The values of many never
 /// change, and of most others only [`RECENT_POINTS`] are kept.
 const FIRST_CAPACITIES: [usize; 3] = [1, RECENT_POINTS + 1, 10];
@@ -89,10 +99,10 @@ impl PointHistory {
         self.points.push(point);
         match retention {
             Retention::Recent => self.thin_out_after_push(point.at),
-            Retention::Full if self.points.len() >= self.downsample_at.max(DOWNSAMPLE_EVERY) => {
-                self.downsample();
+            Retention::Window(window) if self.points.len() >= self.downsample_at => {
+                self.downsample(window);
             }
-            Retention::Full => {}
+            Retention::Window(_) => {}
         }
     }
 
@@ -134,36 +144,36 @@ impl PointHistory {
             }
         }
         older.reverse();
+        self.points.reserve_exact(older.len());
         self.points.splice(..0, older);
-        self.downsample();
+        self.downsample(MAX_WINDOW);
     }
 
-    /// Applies [`RESOLUTIONS`] and [`CAPACITY`].
-    fn downsample(&mut self) {
+    /// Removes the points that `window` does not need, and applies [`RESOLUTIONS`] and [`CAPACITY`].
+    fn downsample(&mut self, window: Duration) {
         let Some(newest) = self.last() else { return };
-        let maximum_age = RESOLUTIONS[RESOLUTIONS.len() - 1].0;
-        let mut kept = Vec::with_capacity(self.points.len());
-        let mut next_kept = i64::MAX;
-        for point in self.points.iter().rev() {
+        let window = i64::try_from(window.as_micros()).unwrap_or(i64::MAX);
+        let maximum_age = window.max(RECENT_AGE);
+        let too_old = self
+            .points
+            .partition_point(|point| newest.at - point.at > maximum_age);
+        // One older point is kept: a window that starts between it and the next one needs both.
+        self.points.drain(..too_old.saturating_sub(1));
+        // Distances count from the older point. Otherwise each run would replace the point that the last one has kept.
+        let mut last_kept = i64::MIN;
+        self.points.retain(|point| {
             let age = newest.at - point.at;
-            if age > maximum_age {
-                // One older point is kept: a window that starts between it and the next one needs both.
-                kept.push(*point);
-                break;
+            let resolution = RESOLUTIONS.iter().find(|(limit, _)| age <= *limit);
+            let is_kept = resolution.is_none_or(|(_, distance)| point.at >= last_kept + distance);
+            if is_kept {
+                last_kept = point.at;
             }
-            let distance = RESOLUTIONS
-                .iter()
-                .find(|(limit, _)| age <= *limit)
-                .map_or(0, |(_, distance)| *distance);
-            if next_kept.saturating_sub(point.at) >= distance {
-                kept.push(*point);
-                next_kept = point.at;
-            }
-        }
-        kept.truncate(CAPACITY);
-        kept.reverse();
-        self.points = kept;
+            is_kept
+        });
+        self.points
+            .drain(..self.points.len().saturating_sub(CAPACITY));
         self.downsample_at = self.points.len() + DOWNSAMPLE_EVERY;
+        self.points.shrink_to(self.downsample_at + MORE_POINTS);
     }
 
     /// Returns the total at `at`, interpolated between points. After the last point it is the last total. Returns
@@ -206,6 +216,14 @@ impl PointHistory {
     }
 }
 
+/// Returns those of the replayed points (time and total, oldest first) that [`Retention::Recent`] needs.
+pub(super) fn recent_part(points: &[(i64, f64)]) -> &[(i64, f64)] {
+    let newest = points.last().map_or(0, |(at, _)| *at);
+    let start = points.iter().rposition(|(at, _)| newest - at >= RECENT_AGE);
+    let latest_start = points.len().saturating_sub(RECENT_POINTS);
+    &points[start.unwrap_or(0).min(latest_start)..]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -220,8 +238,8 @@ mod tests {
     #[test]
     fn totals_between_points_are_interpolated() {
         let mut history = PointHistory::default();
-        history.push(point(1_000, 10.0), Retention::Full);
-        history.push(point(2_000, 30.0), Retention::Full);
+        history.push(point(1_000, 10.0), Retention::FULL);
+        history.push(point(2_000, 30.0), Retention::FULL);
         assert_eq!(
             history.total_at(999_999),
             None,
@@ -238,7 +256,7 @@ mod tests {
         let mut history = PointHistory::default();
         let end = 3_600_000;
         for ms in (0..=end).step_by(100) {
-            history.push(point(ms, ms as f64), Retention::Full);
+            history.push(point(ms, ms as f64), Retention::FULL);
         }
         assert!(history.len() < 500, "{} points", history.len());
         for back in [0, 1_500, 15_000, 60_500, 300_000, 599_000] {
@@ -288,11 +306,33 @@ mod tests {
     }
 
     #[test]
+    fn a_short_window_is_always_covered_by_few_points() {
+        let mut history = PointHistory::default();
+        let retention = Retention::Window(Duration::from_secs(30));
+        for second in 0..1_000 {
+            history.push(point(second * 1_000, second as f64), retention);
+            let start = (second - 30).max(0);
+            assert_eq!(history.total_at(start * SECOND), Some(start as f64));
+            assert!(history.points.capacity() < 64, "after {second} s");
+        }
+    }
+
+    #[test]
+    fn the_recent_part_of_a_replay_covers_a_cpu_window() {
+        let every = |seconds: i64| (0..16).map(move |n| (n * seconds * SECOND, 0.0));
+        let slow: Vec<_> = every(40).collect();
+        assert_eq!(recent_part(&slow), &slow[12..]);
+        let quick: Vec<_> = every(2).collect();
+        assert_eq!(recent_part(&quick), &quick[5..]);
+        assert_eq!(recent_part(&quick[..2]), &quick[..2]);
+    }
+
+    #[test]
     fn one_point_beyond_the_maximum_age_is_kept() {
         let mut history = PointHistory::default();
-        history.push(point(0, 5.0), Retention::Full);
+        history.push(point(0, 5.0), Retention::FULL);
         for second in 3_600..3_700 {
-            history.push(point(second * 1_000, second as f64), Retention::Full);
+            history.push(point(second * 1_000, second as f64), Retention::FULL);
         }
         assert_eq!(
             history.total_at(3_400_000_000).map(|total| total > 5.0),
@@ -303,7 +343,7 @@ mod tests {
     #[test]
     fn only_older_points_are_prepended() {
         let mut history = PointHistory::default();
-        history.push(point(5_000, 50.0), Retention::Full);
+        history.push(point(5_000, 50.0), Retention::FULL);
         history.prepend(&[point(1_000, 10.0), point(3_000, 30.0), point(6_000, 60.0)]);
         assert_eq!(history.len(), 3);
         assert_eq!(history.total_at(2_000_000), Some(20.0));

@@ -181,7 +181,7 @@ impl Series {
                 let mut has_stored = false;
                 for point in points_after(last, &points) {
                     // Targets that need the windows may not have subscribed yet.
-                    let outcome = self.append(*point, Retention::Full);
+                    let outcome = self.append(*point, Retention::FULL);
                     was_reset |= outcome == AppendOutcome::Reset;
                     has_stored |= matches!(outcome, AppendOutcome::Stored | AppendOutcome::Reset);
                 }

@@ -17,7 +17,7 @@ use super::requests::RequestStore;
 use super::signal_set::SignalSet;
 use super::spool_reading::SpoolReading;
 use super::stream_writer::StreamWriter;
-use super::subscriptions::Subscriptions;
+use super::subscriptions::{Subscription, Subscriptions};
 
 /// Limits of a [`SignalStore`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -261,9 +261,14 @@ impl SignalStore {
     /// Replaces the signals of `pod` that `target` depends on. The empty set removes the subscription.
     ///
     /// When one of them changes, the target is added to [`changed_targets`](Self::changed_targets). Their history is
-    /// kept for the windows of triggers.
-    pub fn set_subscription(&self, pod: &PodUid, target: &ObjectKey, signals: SignalSet) {
-        self.subscriptions.set_pod(pod, target, signals);
+    /// kept for the window of the subscription.
+    pub fn set_subscription(
+        &self,
+        pod: &PodUid,
+        target: &ObjectKey,
+        subscription: impl Into<Subscription>,
+    ) {
+        self.subscriptions.set_pod(pod, target, subscription.into());
     }
 
     /// Replaces the spools that `target` depends on. When one of them changes, the target is added to
@@ -325,7 +330,7 @@ impl SignalStore {
         let subscriptions = self.subscriptions.pods();
         for (pod, signals) in changed {
             for (target, used) in subscriptions.get(pod).into_iter().flatten() {
-                let changed = *used & *signals;
+                let changed = used.signals & *signals;
                 if changed != SignalSet::EMPTY {
                     self.changed_targets.insert(target, changed);
                 }

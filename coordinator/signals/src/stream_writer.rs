@@ -12,12 +12,17 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::clock_offset::ClockOffset;
 use super::node_state::NodeState;
-use super::point_history::Retention;
+use super::point_history::{Retention, recent_part};
 use super::series::{AppendOutcome, MetricKind, Series};
 use super::series_key::{SeriesKey, Signal};
 use super::series_slots::Slot;
 use super::signal_set::SignalSet;
 use super::store::{SignalError, SignalStore};
+
+/// The longest window over which the pressure of a node can be read.
+const NODE_PRESSURE_WINDOW: Duration = Duration::from_secs(60);
+/// Series with a window are read at this interval or more often, in microseconds.
+const MAX_REQUESTED_INTERVAL: i64 = 1_000_000;
 
 /// A time on a node's boot clock (`CLOCK_BOOTTIME`), in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,18 +169,20 @@ impl Batch<'_> {
             counters.undefined_points.fetch_add(1, Ordering::Relaxed);
             return;
         };
-        // Whether a target depends on the series. Series of nodes always count as used, because there are few of them.
-        let is_used = entry.key.subject.pod().is_none_or(|pod| {
-            let signal = SignalSet::of(&entry.key.signal);
-            let subscriptions = self.store.subscriptions.pods();
-            let subscribers = subscriptions.get(pod);
-            subscribers.is_some_and(|all| all.iter().any(|(_, used)| used.intersects(signal)))
-        });
-        let retention = if is_used && has_room {
-            Retention::Full
-        } else {
-            Retention::Recent
+        // `None` if nothing but `neap top` uses the series.
+        let window = match (entry.key.subject.pod(), &entry.key.signal) {
+            (Some(pod), signal) => {
+                let subscriptions = &self.store.subscriptions;
+                subscriptions.longest_window(pod, SignalSet::of(signal))
+            }
+            (None, Signal::Pressure(..)) => Some(NODE_PRESSURE_WINDOW),
+            (None, Signal::SpoolFiles(_)) => Some(Duration::ZERO),
+            (None, _) => None,
         };
+        let is_used = window.is_some();
+        let retention = window
+            .filter(|_| has_room)
+            .map_or(Retention::Recent, Retention::Window);
         let points_before = entry.series.points();
         let outcome = append(&mut entry.series, retention);
         let points_after = entry.series.points();
@@ -224,8 +231,7 @@ impl Batch<'_> {
 
     /// Merges the recent history of a series, oldest point first. `last_value` is the value at the last point.
     ///
-    /// If the series already has points of a previous stream, older and newer ones are added. All points are kept until
-    /// the next reading.
+    /// If the series already has points of a previous stream, older and newer ones are added.
     pub fn append_replay(&mut self, id: u32, points: &[ReplayPoint], last_value: u64) {
         if !self.has_room() {
             let dropped = &self.store.counters.late_points;
@@ -236,8 +242,14 @@ impl Batch<'_> {
             .iter()
             .map(|point| (point.at.0, point.total))
             .collect();
-        self.append(id, |series, _| {
-            Some(series.merge_replay(&points, last_value))
+        self.append(id, |series, retention| {
+            // If the former leader has requested the series, its target may not have subscribed yet.
+            let was_requested = series.interval <= MAX_REQUESTED_INTERVAL;
+            let needed = match retention {
+                Retention::Recent if !was_requested => recent_part(&points),
+                _ => &points,
+            };
+            Some(series.merge_replay(needed, last_value))
         });
     }
 

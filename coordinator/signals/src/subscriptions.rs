@@ -1,15 +1,45 @@
 //! The targets that depend on each pod and each spool.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use neap_triggers::Spool;
 use neap_units::{ObjectKey, PodUid};
 use parking_lot::{RwLock, RwLockReadGuard};
 
+use super::point_history::MAX_WINDOW;
 use super::signal_set::SignalSet;
 
+/// What a target needs of a pod. The default is nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Subscription {
+    /// The signals that its triggers use.
+    pub signals: SignalSet,
+    /// The longest window over which they use one.
+    pub window: Duration,
+}
+
+impl From<SignalSet> for Subscription {
+    /// Subscribes for windows of any length.
+    fn from(signals: SignalSet) -> Self {
+        Self {
+            signals,
+            window: MAX_WINDOW,
+        }
+    }
+}
+
+impl FromIterator<Subscription> for Subscription {
+    fn from_iter<I: IntoIterator<Item = Self>>(parts: I) -> Self {
+        parts.into_iter().fold(Self::default(), |all, part| Self {
+            signals: all.signals | part.signals,
+            window: all.window.max(part.window),
+        })
+    }
+}
+
 /// Targets that depend on a pod, with the signals that they use. Hardly ever more than one.
-pub(super) type PodSubscribers = Box<[(ObjectKey, SignalSet)]>;
+pub(super) type PodSubscribers = Box<[(ObjectKey, Subscription)]>;
 
 /// Subscribed targets by pod and by spool.
 #[derive(Debug, Default)]
@@ -22,6 +52,15 @@ impl Subscriptions {
     /// Locks the subscriptions to pods for reading.
     pub(super) fn pods(&self) -> RwLockReadGuard<'_, HashMap<PodUid, PodSubscribers>> {
         self.pods.read()
+    }
+
+    /// Returns the longest window over which a target uses one of these signals of `pod`; `None` if none does.
+    pub(super) fn longest_window(&self, pod: &PodUid, signals: SignalSet) -> Option<Duration> {
+        let pods = self.pods();
+        let all = pods.get(pod)?.iter().map(|(_, subscription)| subscription);
+        all.filter(|subscription| subscription.signals.intersects(signals))
+            .map(|subscription| subscription.window)
+            .max()
     }
 
     /// Returns the targets that depend on a spool.
@@ -45,12 +84,12 @@ impl Subscriptions {
     }
 
     /// Replaces the signals of `pod` that `target` depends on. The empty set removes the subscription.
-    pub(super) fn set_pod(&self, pod: &PodUid, target: &ObjectKey, signals: SignalSet) {
+    pub(super) fn set_pod(&self, pod: &PodUid, target: &ObjectKey, subscription: Subscription) {
         let mut pods = self.pods.write();
         let mut subscribers = pods.remove(pod).map_or_else(Vec::new, Vec::from);
         subscribers.retain(|(key, _)| key != target);
-        if signals != SignalSet::EMPTY {
-            subscribers.push((target.clone(), signals));
+        if subscription.signals != SignalSet::EMPTY {
+            subscribers.push((target.clone(), subscription));
         }
         if !subscribers.is_empty() {
             pods.insert(pod.clone(), subscribers.into());
@@ -68,12 +107,12 @@ mod tests {
         let subscriptions = Subscriptions::default();
         let pod = PodUid::new("p").unwrap();
         let (a, b) = (ObjectKey::new("ns", "a"), ObjectKey::new("ns", "b"));
-        subscriptions.set_pod(&pod, &a, SignalSet::of(&Signal::CpuUsage));
-        subscriptions.set_pod(&pod, &b, SignalSet::of(&Signal::PassiveOpens));
-        subscriptions.set_pod(&pod, &a, SignalSet::of(&Signal::MemoryWorkingSet));
+        subscriptions.set_pod(&pod, &a, SignalSet::of(&Signal::CpuUsage).into());
+        subscriptions.set_pod(&pod, &b, SignalSet::of(&Signal::PassiveOpens).into());
+        subscriptions.set_pod(&pod, &a, SignalSet::of(&Signal::MemoryWorkingSet).into());
         assert_eq!(subscriptions.pods()[&pod].len(), 2);
-        subscriptions.set_pod(&pod, &a, SignalSet::EMPTY);
-        subscriptions.set_pod(&pod, &b, SignalSet::EMPTY);
+        subscriptions.set_pod(&pod, &a, SignalSet::EMPTY.into());
+        subscriptions.set_pod(&pod, &b, SignalSet::EMPTY.into());
         assert!(subscriptions.pods().is_empty());
     }
 }

@@ -20,8 +20,8 @@ use crate::ingest::spool_messages::{parse_problem, parse_spool};
 use crate::ingest::stats::IngestStats;
 use crate::{Batch, NodeTime, ReplayPoint, SeriesKey, SignalError, SignalStore, StreamWriter};
 
-/// Minimum time between two acknowledgements.
-const ACK_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between two acknowledgements. Each costs about as much as receiving a message, and agents wait 10 s.
+pub(super) const ACK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// State of a stream while this replica is the leader.
 pub(super) struct ActiveStream {

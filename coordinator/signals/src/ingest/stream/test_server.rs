@@ -302,7 +302,7 @@ pub(in crate::ingest) async fn send_and_wait(
     sequence: u64,
     message: FromAgent,
 ) {
-    server.clock.advance(Duration::from_secs(1));
+    server.clock.advance(super::active_stream::ACK_INTERVAL);
     agent.send(message).await;
     loop {
         if let ToAgent::Ack(ack) = agent.receive().await.unwrap() {
