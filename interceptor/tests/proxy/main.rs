@@ -6,6 +6,7 @@
     reason = "test helpers may panic"
 )]
 
+mod conformance;
 mod coordinators;
 mod forwarding;
 mod holding;
