@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
+pub use neap_process::LogFormat;
 use neap_session::parse_address;
 
 use crate::directives::MAX_SPOOL_PATH;
@@ -25,15 +26,6 @@ impl Profile {
             Self::Restricted => "restricted",
         }
     }
-}
-
-/// Format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// Plain text.
-    Text,
-    /// One JSON object per line.
-    Json,
 }
 
 /// Measures the pods of this node and streams the results to Neap's coordinator.

@@ -5,16 +5,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Parser, ValueEnum};
-
-/// Format of log lines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// Text lines.
-    Text,
-    /// One JSON object per line.
-    Json,
-}
+use clap::Parser;
+use neap_process::LogFormat;
 
 /// Maximum number of members that form a new cluster. Further ones join it.
 const MAX_FOUNDERS: usize = 9;

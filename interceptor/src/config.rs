@@ -5,20 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
-use clap::{ArgAction, Parser, ValueEnum};
+use clap::{ArgAction, Parser};
+use neap_process::LogFormat;
 use neap_session::parse_address;
 use neap_units::parse_go_duration;
 
 use crate::proxy::{Options, Timeouts};
-
-/// Format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// Plain text.
-    Text,
-    /// One JSON object per line.
-    Json,
-}
 
 /// Proxies HTTP requests, and holds those for workloads without replicas until a pod is ready.
 ///

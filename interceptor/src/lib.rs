@@ -24,5 +24,5 @@ mod run;
 mod session;
 mod upstream;
 
-pub use config::{Config, LogFormat};
+pub use config::Config;
 pub use run::{Error, run};
