@@ -23,7 +23,8 @@ fn uid(number: usize) -> String {
 }
 
 /// Listens on port 8080 with a backlog of 50, never accepts, and connects to itself three times.
-const SERVER: &str = "ip link set lo up; exec python3 -c '
+const SERVER: &str = "ip link set lo up; ip address add 10.1.2.3/32 dev lo
+ip route add default dev lo src 10.1.2.3; exec python3 -c '
 import socket, time
 server = socket.socket(); server.bind((\"0.0.0.0\", 8080)); server.listen(50)
 clients = [socket.create_connection((\"127.0.0.1\", 8080)) for _ in range(3)]
@@ -119,6 +120,7 @@ async fn accept_queues_in_a_pods_own_namespace_are_read() {
     let pod = kubepods.start(&uid(1), SERVER);
     let listening = stream.listening(PATIENCE).await;
     assert_eq!((listening.pod_uid, listening.port), (uid(1), 8080));
+    assert_eq!(listening.pod_ip, "10.1.2.3");
     stream
         .value(SeriesKind::AcceptBacklog, PATIENCE, |backlog| backlog == 3)
         .await;

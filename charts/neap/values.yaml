@@ -233,6 +233,16 @@ interceptor:
     # Other namespaces in which this name has to resolve, as an ExternalName. An Ingress can only refer to Services in its
     # own namespace.
     namespaces: []
+  tls:
+    # Secrets of type kubernetes.io/tls for port 8443, chosen by SNI. The first one is the default. Without any, the port is
+    # closed.
+    secretNames: []
+  # A ConfigMap with the authorities of pods that speak TLS.
+  upstreamCaBundle:
+    configMapName: ""
+    key: ca.crt
+  # Whether to log each request.
+  accessLog: false
   resources:
     requests:
       cpu: 50m

@@ -19,7 +19,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time from the request to stop until nothing runs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The ScaledObjects and their minimum replicas.
-const TARGETS: &[(&str, i64)] = &[("default/web", 1), ("default/worker", 0)];
+const TARGETS: &[(&str, i64)] = &[
+    ("default/web", 1),
+    ("default/worker", 0),
+    ("default/hello", 0),
+];
 /// The spool folder of the example. It identifies the processes of the example by their arguments.
 const SPOOL: &str = "/tmp/neap-quickstart/spool";
 
@@ -220,6 +224,22 @@ fn wait_for_scaling(up: &mut Up) {
     println!("figure both_ways_and_back {last} ms");
 }
 
+/// Sends a request to the server without replicas.
+fn wake_from_zero() {
+    let start = Instant::now();
+    let mut server = std::net::TcpStream::connect("127.0.0.1:8088").unwrap();
+    server.set_read_timeout(Some(TIMEOUT)).unwrap();
+    server
+        .write_all(b"GET / HTTP/1.0\r\nhost: localhost:8088\r\n\r\n")
+        .unwrap();
+    let answer = std::io::read_to_string(server).unwrap();
+    assert!(
+        answer.contains("cold-start: true") && answer.ends_with("hello\n"),
+        "{answer}"
+    );
+    println!("figure wake_from_zero {} ms", start.elapsed().as_millis());
+}
+
 #[test]
 #[ignore = "tests/run quickstart"]
 fn the_readme_command_scales_all_targets_up_and_down_and_stops_everything() {
@@ -233,6 +253,7 @@ fn the_readme_command_scales_all_targets_up_and_down_and_stops_everything() {
     );
     let mut up = Up::start(&command);
     wait_for_scaling(&mut up);
+    wake_from_zero();
     up.press(b"\x03");
     up.read_until("stopped", TIMEOUT + STOP_TIMEOUT, |object| {
         text(object, "type") == "stopped"

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, Readiness, Selector};
+use neap_cluster::{ClusterCache, ConfigReader, Readiness, Selector};
 use neap_identity::Identity;
+use neap_reporting::record_activations;
 use neap_signals::SignalStore;
 use neap_signals::ingest::{
-    CoordinatorAddresses, IngestCollector, IngestLimits, IngestParts, IngestStats, RouteTable,
-    StreamSlots, serve,
+    CoordinatorAddresses, IngestCollector, IngestLimits, IngestParts, IngestStats, RouteFollower,
+    RouteTable, StreamSlots, serve,
 };
 use neap_signals::requests::InterceptorPod;
 use neap_units::clock::Clock;
@@ -58,12 +59,22 @@ pub(crate) fn serve_agents(
 pub(crate) fn follow_routes(
     service: &mut Service,
     namespace: Option<String>,
+    config: Arc<dyn ConfigReader>,
     clock: Arc<dyn Clock>,
 ) -> Arc<RouteTable> {
     let routes = Arc::new(RouteTable::default());
-    let (table, cache, stop) = (routes.clone(), service.cache.clone(), service.stop.clone());
-    service.spawn("route table", async move {
-        stop.run_until_cancelled(table.follow(&cache)).await;
+    let requests = service.store.requests().clone();
+    let recording = record_activations(
+        requests.subscribe_activations(),
+        service.decision_log.clone(),
+        service.metrics.clone(),
+        clock.clone(),
+    );
+    let follower = RouteFollower::new(service.cache.clone(), requests, config, clock.clone());
+    let (following, stop) = (follower.run(routes.clone()), service.stop.clone());
+    service.spawn("routes", async move {
+        stop.run_until_cancelled(futures::future::join(following, recording))
+            .await;
     });
     let (store, cache) = (service.store.clone(), service.cache.clone());
     let stop = service.stop.clone();

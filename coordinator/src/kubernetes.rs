@@ -156,13 +156,15 @@ async fn serve(
         .map_err(|source| RunError::Listen { address, source })?;
     let has_interceptors = !config.interceptor_accounts().is_empty();
     let routes = has_interceptors.then(|| {
-        let controller = RouteController::new(client.clone(), cache.clone(), clock.clone());
+        let writer = KubeStatusWriter::new(client.clone(), clock.clone(), &config.pod_name);
+        let controller = RouteController::new(writer, cache.clone(), clock.clone());
         let running = controller.run(service.leader_view.clone(), service.stop.clone());
         service.spawn("route controller", running);
         let watched = config.watched_namespaces();
         let is_watched = watched.is_empty() || watched.contains(&config.namespace);
         let namespace = is_watched.then(|| config.namespace.clone());
-        follow_routes(&mut service, namespace, clock.clone())
+        let reader = Arc::new(KubeReader::new(client.clone()));
+        follow_routes(&mut service, namespace, reader, clock.clone())
     });
     serve_agents(
         &mut service,

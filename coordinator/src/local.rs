@@ -21,7 +21,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent_server::serve_agents;
+use crate::agent_server::{follow_routes, serve_agents};
 use crate::service::{Ports, Service, ServiceConfig, ServiceError};
 
 /// Neap's own namespace, from which ClusterTriggerAuthentications read.
@@ -36,6 +36,8 @@ pub struct LocalConfig {
     pub state_dir: PathBuf,
     /// Address of the HTTP API. Port 0 takes any free port.
     pub http: SocketAddr,
+    /// Port of the interceptor on 127.0.0.1.
+    pub interceptor_port: u16,
     /// Settings of the decider.
     pub decide: DeciderSettings,
 }
@@ -78,7 +80,7 @@ pub struct LocalCoordinator {
 }
 
 impl LocalCoordinator {
-    /// Starts everything except the agent. `on_pods` is called with all pods whenever they change.
+    /// Starts everything except the agent and the interceptor. `on_pods` is called with all pods whenever they change.
     ///
     /// # Errors
     /// [`UpError`].
@@ -129,10 +131,23 @@ impl LocalCoordinator {
             expected_replicas: Vec::new(),
             address_of: Arc::new(move |_| agents.to_string()),
         };
-        serve_agents(&mut service, listener, identity, addresses, None, clock);
+        let routes = follow_routes(&mut service, None, cluster.store.clone(), clock.clone());
+        serve_agents(
+            &mut service,
+            listener,
+            identity,
+            addresses,
+            Some(routes),
+            clock,
+        );
 
         let stop = CancellationToken::new();
-        let replicas = cluster.run_replicas(service.cache.clone(), on_pods, stop.clone());
+        let replicas = cluster.run_replicas(
+            service.cache.clone(),
+            on_pods,
+            config.interceptor_port,
+            stop.clone(),
+        );
         Ok(Self {
             cache: service.cache.clone(),
             decision_log: service.decision_log.clone(),

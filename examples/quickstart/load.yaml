@@ -15,3 +15,5 @@ spec:
       containers:
         - name: clients
           command: [neap, demo, load, --spool, /tmp/neap-quickstart/spool]
+        - name: visitors
+          command: [neap, demo, load, --spool, /tmp/neap-quickstart/spool, --files=0, --clients=6, --port, $(HELLO_SERVICE_PORT)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -12,12 +13,14 @@ use serde::Serialize;
 
 use crate::proxy::Proxy;
 
-/// Load of a route, in the form of KEDA's HTTP add-on.
+/// Load of a route, with the fields of KEDA's HTTP add-on: `RPS` up to 0.13, `RequestCount` since.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct QueueCount {
     concurrency: u32,
     request_count: u64,
+    #[serde(rename = "RPS")]
+    rate: f64,
 }
 
 /// Returns the routes of the admin port.
@@ -38,7 +41,7 @@ pub(crate) fn metrics_router(proxy: Arc<Proxy>) -> Router {
 
 /// Answers 200 while requests can be routed and should be sent here.
 async fn readyz(State(proxy): State<Arc<Proxy>>) -> (StatusCode, &'static str) {
-    if proxy.draining.is_cancelled() {
+    if proxy.is_draining.load(Ordering::Relaxed) {
         (StatusCode::SERVICE_UNAVAILABLE, "shutting down\n")
     } else if !proxy.routes.are_known() {
         let waiting = "no coordinator has sent routes yet\n";
@@ -50,13 +53,14 @@ async fn readyz(State(proxy): State<Arc<Proxy>>) -> (StatusCode, &'static str) {
 
 async fn queue(State(proxy): State<Arc<Proxy>>) -> Json<BTreeMap<String, QueueCount>> {
     let mut queue: BTreeMap<String, QueueCount> = BTreeMap::new();
-    for backend in proxy.routes.all() {
-        let (route, counts) = (backend.route(), backend.counts());
+    for route in proxy.routes.all() {
+        let (route, counts) = (&route.spec, route.backend.counts());
         // An HTTPScaledObject and an InterceptorRoute may have the same name. Only one of them has requests.
         let key = format!("{}/{}", route.namespace, route.name);
         let count = queue.entry(key).or_default();
         count.concurrency += counts.in_flight;
         count.request_count += counts.received;
+        count.rate += counts.rate;
     }
     Json(queue)
 }

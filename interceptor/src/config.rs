@@ -11,6 +11,7 @@ use neap_session::parse_address;
 use neap_units::parse_go_duration;
 
 use crate::proxy::{Options, Timeouts};
+use crate::tls::TlsConfig;
 
 /// Proxies HTTP requests, and holds those for workloads without replicas until a pod is ready.
 ///
@@ -46,8 +47,14 @@ pub struct Config {
     /// Maximum number of connections of clients. Further ones have to wait.
     #[arg(long, env = "NEAP_MAX_CONNECTIONS", default_value_t = 20_000, value_parser = positive)]
     pub max_connections: usize,
-    /// Maximum number of requests that wait for endpoints, of one namespace half of it. Further ones are answered with
-    /// 503.
+    /// Maximum number of connections from one address; by default half of all. Further ones are closed.
+    #[arg(long, env = "NEAP_MAX_CONNECTIONS_PER_ADDRESS", value_parser = positive)]
+    pub max_connections_per_address: Option<usize>,
+    /// Maximum time for a client to send the next request or the next part of a body, or to read. It should be longer than the
+    /// time for which a load balancer keeps idle connections.
+    #[arg(long, env = "NEAP_CLIENT_TIMEOUT", default_value = "90s", value_parser = limit)]
+    pub client_timeout: Duration,
+    /// Maximum number of requests that wait for endpoints, of one route half of it. A large request counts once per 16 KiB.
     #[arg(long, env = "NEAP_MAX_HELD", default_value_t = 10_000, value_parser = positive)]
     pub max_held: usize,
 
@@ -57,6 +64,12 @@ pub struct Config {
     /// Port for /livez, /readyz and /queue.
     #[arg(long, env = "KEDA_HTTP_ADMIN_PORT", default_value_t = 9090)]
     pub admin_port: u16,
+    /// Serve only the routes of this namespace.
+    #[arg(long, env = "KEDA_HTTP_WATCH_NAMESPACE", default_value = "")]
+    pub watch_namespace: String,
+    /// Serve /metrics.
+    #[arg(long, env = "OTEL_PROM_EXPORTER_ENABLED", default_value = "true", action = ArgAction::Set, value_parser = BoolishValueParser::new())]
+    pub metrics_enabled: bool,
     /// Port for /metrics.
     #[arg(long, env = "OTEL_PROM_EXPORTER_PORT", default_value_t = 2223)]
     pub metrics_port: u16,
@@ -83,7 +96,7 @@ pub struct Config {
     #[arg(long, env = "KEDA_RESPONSE_HEADER_TIMEOUT", hide = true, value_parser = duration)]
     pub old_response_header_timeout: Option<Duration>,
     /// Maximum time to connect to a pod.
-    #[arg(long, env = "KEDA_HTTP_CONNECT_TIMEOUT", default_value = "500ms", value_parser = duration)]
+    #[arg(long, env = "KEDA_HTTP_CONNECT_TIMEOUT", default_value = "500ms", value_parser = limit)]
     pub connect_timeout: Duration,
     /// Maximum number of unused connections to pods.
     #[arg(long, env = "KEDA_HTTP_MAX_IDLE_CONNS", default_value_t = 1_000)]
@@ -103,9 +116,9 @@ pub struct Config {
     /// Maximum time after that for requests to complete.
     #[arg(long, env = "KEDA_HTTP_DRAIN_TIMEOUT", default_value = "30s", value_parser = duration)]
     pub drain_timeout: Duration,
-    /// Not supported yet.
-    #[arg(long, env = "KEDA_HTTP_PROXY_TLS_ENABLED", hide = true, default_value = "false", action = ArgAction::Set, value_parser = only_false)]
-    pub proxy_tls_enabled: bool,
+    /// TLS.
+    #[command(flatten)]
+    pub tls: TlsConfig,
 }
 
 impl Config {
@@ -123,16 +136,34 @@ impl Config {
                 request: limit(self.request_timeout),
                 response_header: limit(response_header),
             },
+            client_timeout: self.client_timeout,
             cold_start_header: self.cold_start_header,
             log_requests: self.log_requests,
         }
     }
+}
 
-    /// Returns the maximum number of requests that wait for one route.
-    pub(crate) fn max_held_per_route(&self) -> usize {
-        match self.max_held_per_route {
-            0 => self.max_held.div_ceil(2),
-            max => max,
+/// Warns of settings of the add-on that have no effect.
+pub(crate) fn warn_of_ignored_variables() {
+    for (variable, value, instead) in [
+        (
+            "KEDA_HTTP_DIRECT_POD_ROUTING",
+            "false",
+            "requests always go to the addresses of pods",
+        ),
+        (
+            "OTEL_EXPORTER_OTLP_METRICS_ENABLED",
+            "true",
+            "scrape /metrics",
+        ),
+        (
+            "OTEL_EXPORTER_OTLP_TRACES_ENABLED",
+            "true",
+            "trace context is forwarded and logged, but no spans are exported",
+        ),
+    ] {
+        if std::env::var(variable).is_ok_and(|set| set.eq_ignore_ascii_case(value)) {
+            tracing::warn!("{variable}={value} has no effect: {instead}");
         }
     }
 }
@@ -149,11 +180,10 @@ fn positive(text: &str) -> Result<usize, String> {
     number.ok_or_else(|| "expected a number above 0".into())
 }
 
-fn only_false(text: &str) -> Result<bool, String> {
-    match text {
-        "false" | "0" | "" => Ok(false),
-        _ => Err("TLS is not supported yet: terminate it before the interceptor".into()),
-    }
+/// Parses a time limit that timers always need. 0 stands for a year.
+fn limit(text: &str) -> Result<Duration, String> {
+    let limit = Some(duration(text)?).filter(|limit| !limit.is_zero());
+    Ok(limit.unwrap_or(Duration::from_secs(365 * 86_400)))
 }
 
 #[cfg(test)]
@@ -180,7 +210,7 @@ mod tests {
             response_header: Some(Duration::from_secs(300)),
         };
         assert_eq!(options.timeouts, expected);
-        assert_eq!(config.max_held_per_route(), 5_000);
+        assert_eq!(config.tls.tls_port, 8443);
     }
 
     #[test]
@@ -196,7 +226,6 @@ mod tests {
             ("--readiness-timeout=20", "500ms"),
             ("--readiness-timeout=-1s", "500ms"),
             ("--max-held=0", "above 0"),
-            ("--proxy-tls-enabled=true", "not supported"),
             ("--coordinator=no-port", "host:port"),
         ] {
             let error = parse(&[flag]).unwrap_err();

@@ -22,7 +22,11 @@ mod routes;
 mod routing;
 mod run;
 mod session;
+mod socket;
+mod static_response;
+mod tls;
 mod upstream;
 
 pub use config::Config;
-pub use run::{Error, run};
+pub use run::{Error, run, run_on};
+pub use tls::{TlsConfig, TlsError};

@@ -8,7 +8,7 @@ use neap_proto::http::{InterceptorMessage, Load};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::balancer::{Backend, Changes};
+use crate::balancer::Changes;
 use crate::routes::Routes;
 
 /// Interval of reports while the load changes.
@@ -49,15 +49,21 @@ pub(crate) async fn report(
 
 /// Sends the load of all routes and then its changes, until the stream ends.
 async fn report_to(queue: &mpsc::Sender<InterceptorMessage>, routes: &Routes, changes: &Changes) {
+    changes.forget_drains();
     // Idle routes are included, because the leader needs their totals to compute rates.
     let mut known = routes.all();
-    known.retain(|backend| backend.counts().received > 0);
+    known.retain(|route| route.backend.counts().received > 0);
     let mut is_first = true;
     let mut last_urgent = None;
     while is_first || !known.is_empty() {
         let rest = known.len().saturating_sub(MAX_ROUTES);
         let batch = known.split_off(rest);
-        if !send(queue, is_first, || batch).await {
+        let load = || Load {
+            all: is_first,
+            routes: batch.iter().map(|route| route.backend.load()).collect(),
+            drained: Vec::new(),
+        };
+        if !send(queue, load).await {
             return;
         }
         is_first = false;
@@ -68,7 +74,7 @@ async fn report_to(queue: &mpsc::Sender<InterceptorMessage>, routes: &Routes, ch
         if is_urgent {
             last_urgent = Some(Instant::now());
         }
-        if !send(queue, false, || changes.take(MAX_ROUTES)).await {
+        if !send(queue, || changes.take(MAX_ROUTES)).await {
             return;
         }
     }
@@ -95,18 +101,13 @@ async fn wait_until_due(changes: &Changes, last: Instant, last_urgent: Option<In
     }
 }
 
-/// Sends the load of `backends`, which are chosen when the queue has room. Returns false if the stream has ended.
-async fn send(
-    queue: &mpsc::Sender<InterceptorMessage>,
-    all: bool,
-    backends: impl FnOnce() -> Vec<Arc<Backend>>,
-) -> bool {
+/// Sends a report, which is made when the queue has room. Returns false if the stream has ended.
+async fn send(queue: &mpsc::Sender<InterceptorMessage>, load: impl FnOnce() -> Load) -> bool {
     let Ok(permit) = queue.reserve().await else {
         return false;
     };
-    let routes = backends().iter().map(|backend| backend.load()).collect();
     permit.send(InterceptorMessage {
-        message: Some(Message::Load(Load { all, routes })),
+        message: Some(Message::Load(load())),
     });
     true
 }

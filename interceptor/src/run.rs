@@ -3,34 +3,40 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::Router;
 use neap_proto::http::{Hello, PROTOCOL_VERSION};
 use neap_session::{Connector, Sessions};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::admin::{admin_router, metrics_router};
-use crate::balancer::{Changes, Limits};
-use crate::config::Config;
+use crate::balancer::{Changes, Limits, TICK};
+use crate::config::{Config, warn_of_ignored_variables};
 use crate::load;
 use crate::metrics::Metrics;
-use crate::proxy::{Proxy, Server};
+use crate::proxy::{ConnectionLimits, Proxy, Server};
 use crate::routes::Routes;
 use crate::session::Interceptor;
+use crate::tls::{Tls, TlsError};
 use crate::upstream::Dialer;
 
-/// Interval at which connections that are no longer used are closed.
-const IDLE_CHECK: Duration = Duration::from_secs(10);
+/// Length of the queue of connections that are not accepted yet. A client that finds it full tries again after a second.
+const BACKLOG: u32 = 4_096;
 /// Maximum time to answer requests that still wait for endpoints when the interceptor has to end.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the interceptor could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// A certificate or a setting of TLS is invalid.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
     /// A port is in use or not permitted.
     #[error("cannot listen on {address}")]
     Listen {
@@ -46,26 +52,52 @@ pub enum Error {
 /// rustls provider.
 ///
 /// # Errors
-/// Returns [`Error`] if a port cannot be used. An unreachable coordinator is not an error: the interceptor retries,
+/// Returns [`Error`] if a port or a certificate cannot be used. An unreachable coordinator is not an error: the interceptor retries,
 /// and keeps the last routes.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
-    let listener = listen(config.bind_address, config.proxy_port).await?;
-    let admin = listen(config.bind_address, config.admin_port).await?;
-    let metrics_listener = listen(config.bind_address, config.metrics_port).await?;
+    let listener = listen(config.bind_address, config.proxy_port)?;
+    run_on(listener, config, shutdown).await
+}
 
+/// Like [`run`], with `listener` in place of the configured port for requests.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_on(
+    listener: TcpListener,
+    config: Config,
+    shutdown: CancellationToken,
+) -> Result<(), Error> {
+    warn_of_ignored_variables();
+    let tls = Arc::new(Tls::new(config.tls.clone())?);
+    let mut listeners = vec![(listener, None)];
+    if config.tls.tls_enabled {
+        listeners.push((
+            listen(config.bind_address, config.tls.tls_port)?,
+            Some(tls.clone()),
+        ));
+    }
+
+    let metrics = Arc::new(Metrics::new());
     let changes = Arc::new(Changes::default());
     let dialer = Dialer {
         timeout: config.connect_timeout,
         max_idle_per_endpoint: config.max_idle_per_endpoint,
         idle: Arc::new(Semaphore::new(config.max_idle)),
+        tls: tls.clone(),
     };
-    let limits = Limits::new(config.max_held, config.max_held_per_route());
-    let routes = Arc::new(Routes::new(limits, dialer, changes.clone()));
+    let limits = Limits::new(config.max_held, config.max_held_per_route);
+    let routes = Arc::new(Routes::new(
+        limits,
+        dialer,
+        changes.clone(),
+        metrics.clone(),
+    ));
     let proxy = Arc::new(Proxy {
         routes: routes.clone(),
-        metrics: Arc::new(Metrics::new()),
+        metrics,
         options: config.options(),
-        draining: CancellationToken::new(),
+        is_draining: false.into(),
         connections: TaskTracker::new(),
         stop_waiting: CancellationToken::new(),
         abort: CancellationToken::new(),
@@ -74,42 +106,60 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     // These parts run until all requests are complete.
     let stop_all = CancellationToken::new();
     let _stop_all = stop_all.clone().drop_guard();
+    let admin = listen(config.bind_address, config.admin_port)?;
     serve(admin, admin_router(proxy.clone()), stop_all.clone());
-    serve(
-        metrics_listener,
-        metrics_router(proxy.clone()),
-        stop_all.clone(),
+    if config.metrics_enabled {
+        let listener = listen(config.bind_address, config.metrics_port)?;
+        serve(listener, metrics_router(proxy.clone()), stop_all.clone());
+    }
+    tokio::spawn(
+        stop_all
+            .clone()
+            .run_until_cancelled_owned(tls.follow_files()),
     );
     let (leader, leader_queue) = watch::channel(None);
     tokio::spawn(load::report(routes.clone(), changes, leader_queue));
     let interceptor = Interceptor::new(
         connector(&config),
         hello(&config),
+        config.watch_namespace.clone(),
         routes.clone(),
         leader,
         proxy.metrics.clone(),
     );
     let sessions = Sessions::new(config.coordinator.clone(), interceptor);
     let sessions = tokio::spawn(sessions.run(stop_all.clone()));
-    let close_idle = stop_all.clone().run_until_cancelled_owned(async move {
+    let ticks = stop_all.clone().run_until_cancelled_owned(async move {
         loop {
-            tokio::time::sleep(IDLE_CHECK).await;
-            routes.close_idle();
+            tokio::time::sleep(TICK).await;
+            routes.tick();
         }
     });
-    tokio::spawn(close_idle);
+    tokio::spawn(ticks);
 
-    let server = Server {
-        listener,
-        proxy: proxy.clone(),
-        permits: Arc::new(Semaphore::new(max_connections(&config))),
-    };
+    let (limits, stop_accepting) = (connection_limits(&config), CancellationToken::new());
+    let mut servers = JoinSet::new();
+    for (listener, tls) in listeners {
+        let server = Server {
+            listener,
+            proxy: proxy.clone(),
+            limits: limits.clone(),
+            tls,
+        };
+        servers.spawn(server.run(stop_accepting.clone()));
+    }
     tracing::info!(
         pod = config.pod_name,
         port = config.proxy_port,
         "interceptor starts"
     );
-    serve_until_drained(server, &config, shutdown).await;
+    shutdown.cancelled().await;
+
+    proxy.is_draining.store(true, Ordering::Relaxed);
+    tokio::time::sleep(config.shutdown_delay).await;
+    stop_accepting.cancel();
+    servers.join_all().await;
+    drain(&proxy, config.drain_timeout).await;
     stop_all.cancel();
     // Fails only if the task panicked.
     let _ = sessions.await;
@@ -117,22 +167,11 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     Ok(())
 }
 
-/// Serves requests until `shutdown` is cancelled, and then for as long as the configuration allows.
-async fn serve_until_drained(server: Server, config: &Config, shutdown: CancellationToken) {
-    let proxy = server.proxy.clone();
-    let stop = CancellationToken::new();
-    let accept = tokio::spawn(server.run(stop.clone()));
-    shutdown.cancelled().await;
-
-    tracing::info!(delay = ?config.shutdown_delay, "shutting down");
-    proxy.draining.cancel();
-    tokio::time::sleep(config.shutdown_delay).await;
-    stop.cancel();
-    // Fails only if the task panicked.
-    let _ = accept.await;
+/// Waits for the connections to end, and ends them after `timeout`.
+async fn drain(proxy: &Proxy, timeout: Duration) {
     proxy.connections.close();
     let all_end_within = |timeout| tokio::time::timeout(timeout, proxy.connections.wait());
-    if all_end_within(config.drain_timeout).await.is_ok() {
+    if all_end_within(timeout).await.is_ok() {
         return;
     }
     let connections = proxy.connections.len();
@@ -145,17 +184,26 @@ async fn serve_until_drained(server: Server, config: &Config, shutdown: Cancella
 }
 
 /// Listens on a port. Where IPv6 is disabled, `::` means all IPv4 addresses.
-async fn listen(address: IpAddr, port: u16) -> Result<TcpListener, Error> {
-    let bind = async |address: IpAddr| {
+fn listen(address: IpAddr, port: u16) -> Result<TcpListener, Error> {
+    let bind = |address: IpAddr| {
         let address = SocketAddr::new(address, port);
-        let listener = TcpListener::bind(address).await;
+        let socket = if address.is_ipv4() {
+            TcpSocket::new_v4()
+        } else {
+            TcpSocket::new_v6()
+        };
+        let listener = socket.and_then(|socket| {
+            socket.set_reuseaddr(true)?;
+            socket.bind(address)?;
+            socket.listen(BACKLOG)
+        });
         listener.map_err(|source| Error::Listen { address, source })
     };
-    match bind(address).await {
+    match bind(address) {
         Err(Error::Listen { source, .. })
             if address == Ipv6Addr::UNSPECIFIED && source.kind() != io::ErrorKind::AddrInUse =>
         {
-            bind(Ipv4Addr::UNSPECIFIED.into()).await
+            bind(Ipv4Addr::UNSPECIFIED.into())
         }
         result => result,
     }
@@ -169,14 +217,20 @@ fn serve(listener: TcpListener, router: Router, stop: CancellationToken) {
     });
 }
 
-/// Returns the maximum number of clients' connections. Each may need another one to an endpoint.
-fn max_connections(config: &Config) -> usize {
+/// Returns the limits of clients' connections. Each may need another one to an endpoint.
+fn connection_limits(config: &Config) -> Arc<ConnectionLimits> {
     let files = rlimit::increase_nofile_limit(u64::MAX).unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot raise the limit of open files");
         1_024
     });
     let half = usize::try_from(files / 2).unwrap_or(usize::MAX);
-    config.max_connections.min(half).min(Semaphore::MAX_PERMITS)
+    let max = config.max_connections.min(half);
+    ConnectionLimits::new(
+        max,
+        config
+            .max_connections_per_address
+            .unwrap_or(max.div_ceil(2)),
+    )
 }
 
 fn connector(config: &Config) -> Connector {
@@ -193,5 +247,6 @@ fn hello(config: &Config) -> Hello {
         pod_name: config.pod_name.clone(),
         process_id: format!("{:032x}", fastrand::u128(..)),
         version: env!("CARGO_PKG_VERSION").into(),
+        drains: true,
     }
 }

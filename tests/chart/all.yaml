@@ -49,6 +49,11 @@ agent:
   podLabels: {a: b}
   podAnnotations: {c: d}
   extraEnv: [{name: NEAP_LOG, value: debug}]
+interceptor:
+  enabled: true
+  tls: {secretNames: [default-tls, shop.example.com]}
+  upstreamCaBundle: {configMapName: corporate, key: trust-bundle.pem}
+  accessLog: true
 capacity:
   namespace: neap-capacity
   image: registry.example.com/pause:1

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -93,16 +94,41 @@ impl Namespaces {
             pid = parent;
             parent = self.parent_of(pid)?;
         }
+        let namespace = self.of_process(pid)?;
+        if !host_network && parent != 0 && self.id_of(parent) == Some(namespace.id) {
+            return None;
+        }
+        Some(namespace)
+    }
+
+    fn of_process(&self, pid: u32) -> Option<Namespace> {
         let file = File::open(self.path(pid)).ok()?;
         let metadata = file.metadata().ok()?;
         let id = NamespaceId {
             device: metadata.dev(),
             inode: metadata.ino(),
         };
-        if !host_network && parent != 0 && self.id_of(parent) == Some(id) {
-            return None;
-        }
         Some(Namespace { pid, id, file })
+    }
+
+    /// Returns the source address of the default route of the namespace `id`, if the process is still in it.
+    pub fn address_of(&self, pid: u32, id: NamespaceId) -> Option<IpAddr> {
+        let namespace = self.of_process(pid).filter(|found| found.id == id)?;
+        // Connecting a UDP socket looks up the route and sends nothing. The addresses are reserved for documentation.
+        let source = |any: IpAddr, remote: IpAddr| {
+            let socket = UdpSocket::bind((any, 0))?;
+            socket.connect((remote, 9))?;
+            socket.local_addr()
+        };
+        let v4 = || source(Ipv4Addr::UNSPECIFIED.into(), [192, 0, 2, 1].into());
+        let v6 = || {
+            source(
+                Ipv6Addr::UNSPECIFIED.into(),
+                [0x2001, 0xdb8, 0, 0, 0, 0, 0, 1].into(),
+            )
+        };
+        let address = self.inside(&namespace, || v4().or_else(|_| v6()));
+        Some(address.ok()?.ip())
     }
 
     /// Opens a sock_diag socket in a namespace. The calling thread enters the namespace and
@@ -119,20 +145,27 @@ impl Namespaces {
             pid: namespace.pid,
             source,
         };
+        self.inside(namespace, DiagSocket::open).map_err(failed)
+    }
+
+    fn inside<T>(
+        &self,
+        namespace: &Namespace,
+        call: impl FnOnce() -> io::Result<T>,
+    ) -> io::Result<T> {
         if self.is_own(namespace.id) {
-            // Opening it here needs no capabilities.
-            return DiagSocket::open().map_err(failed);
+            // This needs no capabilities.
+            return call();
         }
         let kind = Some(LinkNameSpaceType::Network);
-        move_into_link_name_space(namespace.file.as_fd(), kind)
-            .map_err(|errno| failed(errno.into()))?;
-        let socket = DiagSocket::open();
+        move_into_link_name_space(namespace.file.as_fd(), kind)?;
+        let result = call();
         let back = move_into_link_name_space(self.own.as_fd(), kind);
         assert!(
             back.is_ok(),
             "cannot return to the agent's own network namespace: {back:?}"
         );
-        socket.map_err(failed)
+        result
     }
 
     fn is_own(&self, id: NamespaceId) -> bool {

@@ -94,6 +94,8 @@ struct WatchedPort {
     due: BootTime,
     /// Time of the first look-up that found a listener.
     listening_since: Option<BootTime>,
+    /// The pod's address at that time.
+    address: Option<IpAddr>,
     /// The listener was reported on the current stream.
     is_reported: bool,
 }
@@ -173,6 +175,7 @@ impl Sockets {
                     declared: *port,
                     due: now,
                     listening_since: None,
+                    address: None,
                     is_reported: false,
                 });
                 self.watch_until = now + WATCH_TIMEOUT;
@@ -298,6 +301,9 @@ impl Sockets {
             let actual = actual_port(&self.port_mapping, watched.declared);
             if is_listening(&mut open.diag, actual, &plan.pod_ips)? {
                 watched.listening_since = Some(context.at);
+                watched.address = context
+                    .namespaces
+                    .and_then(|namespaces| namespaces.address_of(open.pid, open.id));
                 watched.due = NEVER;
             } else if now < self.watch_until {
                 watched.due = now.next_multiple(WATCH_INTERVAL);
@@ -353,6 +359,10 @@ impl Sockets {
                     pod_uid: (**pod).to_owned(),
                     port: watched.declared.into(),
                     boottime_ns: since.as_nanos(),
+                    pod_ip: watched
+                        .address
+                        .map(|address| address.to_string())
+                        .unwrap_or_default(),
                 });
             }
         }

@@ -61,4 +61,32 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+{{- if .Values.interceptor.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "neap.interceptor" . }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "neap.interceptor.selector" . | nindent 4 }}
+    {{- include "neap.labels" . | nindent 4 }}
+  {{- include "neap.annotations" . }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "neap.interceptor.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: proxy
+        - port: proxy-tls
+    - ports:
+        - port: admin
+        - port: metrics
+      {{- with .Values.networkPolicy.metricsFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- if (.Values.podMonitor).enabled }}
-{{- range $of := list "coordinator" "agent" }}
+{{- range $of := compact (list "coordinator" "agent" (ternary "interceptor" "" .Values.interceptor.enabled)) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -18,7 +18,7 @@ spec:
     matchLabels:
       {{- include (printf "neap.%s.selector" $of) $ | nindent 6 }}
   podMetricsEndpoints:
-    - port: http
+    - port: {{ ternary "metrics" "http" (eq $of "interceptor") }}
       interval: {{ $.Values.podMonitor.interval }}
       # Keeps the namespace label of the targets' series, which Prometheus would otherwise replace by that of Neap's
       # pod.

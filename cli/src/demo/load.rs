@@ -67,7 +67,7 @@ fn write_files(spool: &Path, burst: u64, count: usize) -> io::Result<()> {
 fn request(port: u16) -> io::Result<()> {
     let mut server = TcpStream::connect(("127.0.0.1", port))?;
     server.set_read_timeout(Some(Duration::from_secs(30)))?;
-    server.write_all(b"GET / HTTP/1.1\r\nhost: web\r\nconnection: close\r\n\r\n")?;
+    server.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
     let mut response = String::new();
     server.read_to_string(&mut response)?;
     if response.starts_with("HTTP/1.1 200") {

@@ -1,5 +1,6 @@
 //! `neap explain`: explains the replicas of a target.
 
+mod cold_start;
 mod command;
 mod text;
 

@@ -44,6 +44,9 @@ pub(super) fn write(
             conditions(latest, out)?;
         }
     }
+    if let Some(cold_start) = &details.cold_start {
+        super::cold_start::write(cold_start, now, out)?;
+    }
     last_changes(&details.changes, changes, now, out)?;
     gaps(&details.gaps, now, out)
 }

@@ -1,4 +1,4 @@
-//! Starts the coordinator and the agent, shows what happens, and stops everything.
+//! Starts the coordinator, the agent and the interceptor, shows what happens, and stops everything.
 
 use std::fs;
 use std::io::{IsTerminal, Write};
@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::agent;
 use super::args::UpArgs;
+use super::interceptor::Interceptor;
 use super::json::JsonView;
 use super::plain::PlainView;
 use super::rows::TargetStates;
@@ -133,11 +134,13 @@ async fn up(
     let agent_pods = pods.clone();
     let mut decide = DeciderSettings::default();
     decide.engine.reversal_hold = Duration::from_secs(u64::from(args.reversal_hold));
+    let interceptor = Interceptor::bind().await?;
     let coordinator = LocalCoordinator::start(
         LocalConfig {
             folder: folder.clone(),
             state_dir: state_dir.clone(),
             http: args.http,
+            interceptor_port: interceptor.port,
             decide,
         },
         reports.clone(),
@@ -151,6 +154,7 @@ async fn up(
     let shutdown = CancellationToken::new();
     let agent_config = agent::config(&coordinator, &state_dir)
         .map_err(|error| CliError::client(format!("{}: {error}", state_dir.display())))?;
+    interceptor.start(&agent_config, reports.clone(), shutdown.clone());
     let agent_local = agent::local(&coordinator, pods);
     let mut agent = tokio::spawn(neap_agent::run_local(
         agent_config,

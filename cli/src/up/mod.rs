@@ -3,6 +3,7 @@
 mod agent;
 mod args;
 mod command;
+mod interceptor;
 mod json;
 mod memory;
 mod plain;

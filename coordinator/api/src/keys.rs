@@ -28,6 +28,14 @@ pub const ALLOWED_HOSTS: &str = "neap.dev/allowed-hosts";
 /// Annotation of Neap: `true` scales the target down together with many others of the same metrics server,
 /// even if the server seems to have lost its data.
 pub const ALLOW_MASS_SCALE_DOWN: &str = "neap.dev/allow-mass-scale-down";
+/// Annotation of Neap on a route: maximum number of requests that one pod handles at the same time.
+pub const MAX_REQUESTS_PER_POD: &str = "neap.dev/max-requests-per-pod";
+/// Annotation of Neap on a route: with `false`, a pod gets requests only once the kubelet reports it as ready.
+pub const PROBE_PODS: &str = "neap.dev/probe-pods";
+/// Annotation of Neap on a route: comma-separated namespaces that may use its hosts too, or `*` for all.
+pub const SHARE_HOSTS_WITH: &str = "neap.dev/share-hosts-with";
+/// Label on a ConfigMap: with `true`, routes may send its values as responses.
+pub const RESPONSE_BODY: &str = "http.keda.sh/response-body";
 /// Label on a ScaledObject and on the objects created for it: the name of the ScaledObject.
 pub const SCALED_OBJECT_NAME: &str = "scaledobject.keda.sh/name";
 /// Label on Jobs: the name of their ScaledJob.

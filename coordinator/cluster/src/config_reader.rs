@@ -33,6 +33,19 @@ pub trait ConfigReader: Send + Sync {
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>>;
 
+    /// Like [`config_map`](Self::config_map), for a ConfigMap whose values are sent to HTTP clients. In a cluster it counts
+    /// only with the label [`RESPONSE_BODY`](neap_api::keys::RESPONSE_BODY), so that a route cannot publish any other one.
+    ///
+    /// # Errors
+    /// Returns [`ReadError`] if it is not known whether the ConfigMap exists.
+    fn response_bodies<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
+        self.config_map(namespace, name)
+    }
+
     /// Reads the default requests and limits that the LimitRanges of `namespace` define for containers.
     ///
     /// The default implementation returns none, for clusters without LimitRanges.

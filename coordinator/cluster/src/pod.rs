@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_units::{Bytes, ContainerId, MilliValue, NodeName, PodUid};
 
-use crate::Labels;
+use crate::{Labels, Probe};
 
 /// `status.phase` of a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -103,6 +103,8 @@ pub struct PodSpec {
     pub overhead: Requests,
     /// `spec.hostNetwork`.
     pub host_network: bool,
+    /// The pod is ready once these succeed. `None` if only the kubelet can determine that.
+    pub probes: Option<Box<[Probe]>>,
 }
 
 // Needed to share equal specs between pods.

@@ -100,8 +100,8 @@ pub enum ScaleError {
     /// The API server did not answer in time.
     #[error("no answer in time")]
     Timeout,
-    /// The write waited too long for others, and was not sent.
-    #[error("the write waited too long for others and was not sent")]
+    /// The write was not sent: it waited too long for others, or an HTTP request may have arrived.
+    #[error("the write was outdated before it could be sent")]
     NotSent,
     /// The caller cancelled the write.
     #[error("the write was cancelled")]

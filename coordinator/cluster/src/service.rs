@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_api::http::ServicePort;
 
-use crate::{PodInfo, Readiness, Selector};
+use crate::{PodInfo, PodSpec, Readiness, Selector};
 
 /// The cached fields of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,8 +27,17 @@ pub struct PublishedPort {
     pub number: u16,
     /// Port of the pods.
     pub target: TargetPort,
-    /// The pods speak HTTP/2 without TLS.
-    pub speaks_h2c: bool,
+    /// What the pods speak.
+    pub protocol: AppProtocol,
+}
+
+/// What the pods behind a port speak. HTTP/1.1 without TLS by default.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct AppProtocol {
+    /// HTTP/2.
+    pub http2: bool,
+    /// TLS.
+    pub tls: bool,
 }
 
 /// Port of the pods behind a Service.
@@ -43,10 +52,21 @@ pub enum TargetPort {
 /// The pods behind a port of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Endpoints {
-    /// Address of each pod, and whether it is ready. Sorted.
-    pub addresses: Vec<(SocketAddr, bool)>,
-    /// They speak HTTP/2 without TLS.
-    pub speaks_h2c: bool,
+    /// The pods that have an address, sorted by it.
+    pub pods: Vec<Endpoint>,
+    /// What they speak.
+    pub protocol: AppProtocol,
+}
+
+/// A pod behind a port of a Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    /// Address and target port.
+    pub address: SocketAddr,
+    /// Whether the Service would send connections to it.
+    pub is_ready: bool,
+    /// Its spec, which has the probes.
+    pub spec: Arc<PodSpec>,
 }
 
 impl ServiceInfo {
@@ -69,24 +89,28 @@ impl ServiceInfo {
         let Some(published) = self.ports.iter().find(is_meant) else {
             return Err(format!("has no port {port}"));
         };
-        let address = |pod: &Arc<PodInfo>| {
+        let endpoint = |pod: &Arc<PodInfo>| {
             let target = match &published.target {
                 TargetPort::Number(number) => *number,
                 TargetPort::Name(name) => pod.spec.named_tcp_port(name)?,
             };
             let is_ready = pod.ready == Readiness::True || self.publishes_not_ready;
             let ip = pod.ips.first()?;
-            Some((SocketAddr::new(*ip, target), is_ready))
+            Some(Endpoint {
+                address: SocketAddr::new(*ip, target),
+                is_ready,
+                spec: pod.spec.clone(),
+            })
         };
-        let mut addresses: Vec<_> = pods
+        let mut pods: Vec<_> = pods
             .iter()
             .filter(|pod| pod.is_active())
-            .filter_map(address)
+            .filter_map(endpoint)
             .collect();
-        addresses.sort_unstable();
+        pods.sort_unstable_by_key(|pod| pod.address);
         Ok(Endpoints {
-            addresses,
-            speaks_h2c: published.speaks_h2c,
+            pods,
+            protocol: published.protocol,
         })
     }
 }

@@ -203,7 +203,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     })
 }
 
-fn measures_requests(trigger: &BuiltTrigger) -> bool {
+pub(super) fn measures_requests(trigger: &BuiltTrigger) -> bool {
     matches!(trigger.source, Source::Requests(_))
 }
 

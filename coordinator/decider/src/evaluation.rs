@@ -15,6 +15,7 @@ use super::decider::{Decider, DeciderParts};
 use super::leadership::LeaderTerm;
 use super::mass_scale_down;
 use super::readings::{CollectedReadings, ReadingSources, collect_readings, describe_outdated};
+use super::requests::spec_while_held;
 use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 
@@ -182,6 +183,7 @@ impl Decider {
             // The cooldown begins at the end of the last request, and not at the next evaluation.
             target.state.mark_active(last_request);
         }
+        target.write_throttle.has_held_requests = readings.has_held_requests;
         let started = self.parts.clock.boottime();
         let mut evaluation = run_engine(target, &readings, decision_time)?;
         let duration = self.parts.clock.boottime().since(started);
@@ -344,7 +346,12 @@ fn run_engine(target: &Target, readings: &CollectedReadings, now: Timestamp) -> 
         selector_error,
         readings: &readings.for_engine(),
     };
-    Some(evaluate(&compiled.spec, &target.state, &observation, now))
+    let while_held = readings
+        .has_held_requests
+        .then(|| spec_while_held(&compiled.spec))
+        .flatten();
+    let spec = while_held.as_ref().unwrap_or(&compiled.spec);
+    Some(evaluate(spec, &target.state, &observation, now))
 }
 
 impl DeciderParts {

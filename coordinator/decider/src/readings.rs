@@ -40,6 +40,8 @@ pub(super) struct CollectedReadings {
     pub(super) pods_without_agent: usize,
     /// When the target last had an HTTP request.
     pub(super) last_request: Option<Timestamp>,
+    /// Whether HTTP requests wait for a pod.
+    pub(super) has_held_requests: bool,
 }
 
 /// A [`Reading`] that owns its data.
@@ -217,6 +219,7 @@ pub(super) fn collect_readings(
                 let last_active = target.state.last_active();
                 let is_active = requests::is_active(&reading, last_request, last_active);
                 collected.last_request = collected.last_request.max(last_request);
+                collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;
                 let to_keep = count_to_keep(metric_target, &compiled.spec, replicas);

@@ -1,8 +1,11 @@
-//! Readings of HTTP requests, which the interceptors report.
+//! Targets that are scaled by HTTP requests, which the interceptors report.
 
 use std::time::Duration;
 
+use neap_cluster::PodInfo;
+use neap_engine::{Behavior, PolicyKind, ScalingPolicy, ScalingRules, ScalingSpec};
 use neap_signals::requests::{Incompleteness, RequestReading};
+use neap_signals::{PodNetwork, SamplingKind, SamplingRequest};
 use neap_triggers::RequestMetric;
 use neap_units::{MilliValue, Timestamp};
 
@@ -11,6 +14,8 @@ use super::partial_count::{RECHECK_INTERVAL, start_of_interval};
 /// Interval at which a target with requests in flight is evaluated. The log then has the time of its last activity, and a
 /// new leader can continue its cooldown.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of ports of one pod for whose listeners an agent waits.
+const MAX_WATCHED_PORTS: usize = 4;
 
 /// Why there is no reading.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,6 +80,45 @@ pub(super) fn next_change(reading: &RequestReading, is_active: bool) -> Option<D
         is_active.then_some(RECHECK_INTERVAL)
     };
     recheck.into_iter().chain(reading.next_change).min()
+}
+
+/// Returns the spec that applies while requests wait for pods. The first step from zero follows the first request of a burst,
+/// and the HPA's default limits would keep the others waiting for 15 s per step. `None` if the user has set a behavior.
+pub(super) fn spec_while_held(spec: &ScalingSpec) -> Option<ScalingSpec> {
+    if spec.behavior.is_some() {
+        return None;
+    }
+    let up_to_max = ScalingPolicy {
+        kind: PolicyKind::Pods,
+        value: spec.max_replicas,
+        period: Duration::from_secs(15),
+    };
+    let mut spec = spec.clone();
+    spec.behavior = Some(Behavior {
+        scale_up: ScalingRules {
+            policies: vec![up_to_max],
+            ..ScalingRules::default_up()
+        },
+        scale_down: ScalingRules::default_down(),
+    });
+    spec.settings.reversal_hold = Duration::ZERO;
+    Some(spec)
+}
+
+/// Returns the listeners that the agent of a pod has to report. They supply its address before the kubelet does.
+pub(super) fn listeners(pod: &PodInfo) -> impl Iterator<Item = SamplingRequest> {
+    let is_useful = pod.ips.is_empty() && pod.spec.probes.is_some();
+    let ports = is_useful.then(|| pod.spec.declared_tcp_ports());
+    ports
+        .into_iter()
+        .flatten()
+        .take(MAX_WATCHED_PORTS)
+        .map(|port| SamplingRequest {
+            pod: pod.cgroup_uid.clone(),
+            kind: SamplingKind::Listener { port },
+            interval: Duration::ZERO,
+            network: PodNetwork::default(),
+        })
 }
 
 #[cfg(test)]

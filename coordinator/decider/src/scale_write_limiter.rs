@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use neap_cluster::{Precondition, Scale, ScaleError, Scaler, UpdatedScale};
 use neap_consensus::{Consensus, LeaderId};
+use neap_signals::requests::Drain;
 use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
 
@@ -18,6 +19,8 @@ const MAX_SCALE_DOWN_TIME: Duration = Duration::from_secs(2);
 /// A write that takes longer gives its slot to the next one. So slow writes, however many, never stop the others, and
 /// more of them run at the same time the slower the API server is.
 const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
+/// Maximum time until all interceptors have confirmed a drain.
+const MAX_DRAIN_TIME: Duration = Duration::from_secs(1);
 /// Delay before the scale is read again after a failure.
 const READ_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -93,6 +96,35 @@ impl ScaleWriteLimiter {
             let retry_at = self.clock.boottime() + *retry_after;
             self.retry_at_micros
                 .fetch_max(retry_at.as_micros(), Ordering::Relaxed);
+        }
+        result
+    }
+
+    /// Like [`write`](Self::write). With a `drain`, the write is sent only if no interceptor has had a request since the
+    /// decision.
+    pub(super) async fn write_after(
+        &self,
+        drain: Option<Drain>,
+        write: &ScaleWrite,
+    ) -> Result<UpdatedScale, ScaleError> {
+        let Some(mut drain) = drain else {
+            return self.write(write).await;
+        };
+        let is_idle = tokio::select! {
+            biased;
+            is_idle = drain.is_idle() => is_idle,
+            () = self.clock.sleep_until(self.clock.boottime() + MAX_DRAIN_TIME) => false,
+        };
+        let result = if is_idle {
+            self.write(write).await
+        } else {
+            Err(ScaleError::NotSent)
+        };
+        if result
+            .as_ref()
+            .is_err_and(|error| !error.is_outcome_unknown())
+        {
+            drain.resume();
         }
         result
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kube_core::ResourceExt;
 use neap_cluster::{EventRecord, EventSeverity, Scale, ScaleError, UpdatedScale, is_older_version};
 use neap_engine::{Evaluation, EventKind};
+use neap_signals::requests::Drain;
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
@@ -77,13 +78,26 @@ impl Decider {
         target.conflicts.on_write_sent(write.to);
         tracing::info!(target = %write.key, from = write.from, to = write.to, "scaling");
 
+        let requests = self.parts.store.requests();
+        if write.from == 0 {
+            requests.begin_activation(&write.key, self.parts.clock.boottime());
+        }
+        // A pause scales to its replicas in spite of requests.
+        let is_paused = target
+            .compiled()
+            .is_some_and(|compiled| compiled.spec.pause.is_full());
+        let idle_at = target
+            .last_evaluated
+            .filter(|_| write.to == 0 && !is_paused);
+        let drain = idle_at.and_then(|at| Drain::start(requests, &write.key, at));
+
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = self.parts.clock.clone();
         let limiter = self.scale_write_limiter.clone();
         let results = self.task_results.clone();
         self.tasks.spawn(async move {
             let sent_at = clock.boottime();
-            let writing = cancelled.run_until_cancelled(limiter.write(&scale_write));
+            let writing = cancelled.run_until_cancelled(limiter.write_after(drain, &scale_write));
             let result = writing.await.unwrap_or(Err(ScaleError::Cancelled));
             let duration = clock.boottime().since(sent_at);
             let scale_after = match &result {

@@ -15,13 +15,14 @@ use neap_units::clock::{BootTime, Clock};
 use neap_units::{NodeName, ObjectKey, PodUid, TargetRef, Timestamp};
 use tokio_util::sync::DropGuard;
 
-use super::compiled_spec::{CompiledSpec, InvalidSpec};
+use super::compiled_spec::{CompiledSpec, InvalidSpec, measures_requests};
 use super::conflict_detector::ConflictDetector;
 use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
 use super::mass_scale_down::TargetActivity;
 use super::pods::PodView;
 use super::polled_reading::PolledReading;
+use super::requests::listeners;
 use super::write_throttle::WriteThrottle;
 
 /// The compiled spec of a ScaledObject.
@@ -414,6 +415,16 @@ impl Target {
             .iter()
             .flat_map(|trigger| pod_sample::sampling_requests(&trigger.source))
             .collect();
+        if triggers.iter().any(measures_requests) {
+            for pod in self.current_pods() {
+                let Some(node) = &pod.facts.node else {
+                    continue;
+                };
+                for listener in listeners(&pod.facts) {
+                    requests.entry(node.clone()).or_default().push(listener);
+                }
+            }
+        }
         if signals.is_empty() {
             return requests;
         }

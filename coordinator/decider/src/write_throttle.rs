@@ -7,6 +7,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Minimum time between two writes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time before a write that adds pods for which HTTP requests wait.
+const HELD_WRITE_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum time between two writes while another client keeps resetting the replicas.
 const CONTESTED_WRITE_INTERVAL: Duration = Duration::from_secs(15);
 /// Number of consecutive version conflicts that are retried without delay.
@@ -17,6 +19,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Spaces the scale writes of one target and backs off after failures. Dropping it cancels the write in flight.
 #[derive(Debug, Default)]
 pub(super) struct WriteThrottle {
+    /// HTTP requests waited for a pod at the last evaluation.
+    pub(super) has_held_requests: bool,
     /// The id of the write in flight.
     in_flight: Option<u64>,
     /// Cancels the write in flight when it is dropped.
@@ -62,6 +66,8 @@ impl WriteThrottle {
     ) -> Option<BootTime> {
         let interval = if contested {
             CONTESTED_WRITE_INTERVAL
+        } else if self.has_held_requests && !scales_down {
+            HELD_WRITE_INTERVAL
         } else {
             WRITE_INTERVAL
         };

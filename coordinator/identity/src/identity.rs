@@ -287,7 +287,7 @@ impl Identity {
     pub async fn verify(&self, token: &str, role: Role) -> Result<Caller, CallerError> {
         let cluster = match &self.callers {
             Callers::Cluster(cluster) => cluster,
-            Callers::Local(agent) => return agent.verify(token, role),
+            Callers::Local(agent) => return agent.verify(token),
         };
         let header = token::header(token)?;
         let id = header.kid.as_deref().ok_or(TokenError::UnknownKey)?;

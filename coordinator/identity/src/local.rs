@@ -1,4 +1,4 @@
-//! Certificates and a token for `neap up`, where coordinator and agent run in one process.
+//! Certificates and a token for `neap up`, where coordinator, agent and interceptor run in one process.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use rcgen::KeyPair;
 
 use super::authority::{Authority, AuthorityError, CertificateKind};
-use super::caller::{Caller, CallerError, Role};
+use super::caller::{Caller, CallerError};
 use super::credentials::Credentials;
 use super::identity::{IdentityConfig, IdentityError};
 use super::token::TokenError;
@@ -59,7 +59,7 @@ impl LocalAgent {
             node_name: node.to_owned(),
             node_uid: node.to_owned(),
             service_account: "local/neap-agent".to_owned(),
-            pod: "local/neap-agent".to_owned(),
+            pod: format!("local/{node}"),
             pod_uid: "local".to_owned(),
             expires: now + TOKEN_LIFE,
         };
@@ -70,8 +70,8 @@ impl LocalAgent {
         Ok((Self { token, caller }, agent_credentials))
     }
 
-    /// Returns the agent if the token is right. There are no interceptors.
-    pub(super) fn verify(&self, token: &str, role: Role) -> Result<Caller, CallerError> {
+    /// Returns the agent if the token is right. The interceptor has the same token; its pod has the name of the node.
+    pub(super) fn verify(&self, token: &str) -> Result<Caller, CallerError> {
         // Always compare all bytes, so that the duration does not reveal how many of them are right.
         let differ = self
             .token
@@ -80,7 +80,7 @@ impl LocalAgent {
             .fold(self.token.len() ^ token.len(), |differ, (a, b)| {
                 differ | usize::from(a ^ b)
             });
-        if differ == 0 && role == Role::Agent {
+        if differ == 0 {
             Ok(self.caller.clone())
         } else {
             Err(TokenError::Signature.into())
@@ -115,7 +115,7 @@ mod tests {
             );
         }
         let other_role = identity.verify(&shown.token, Role::Interceptor).await;
-        assert!(other_role.is_err());
+        assert!(other_role.is_ok_and(|caller| caller.pod == "local/n1"));
         assert!(shown.ca_pem.starts_with("-----BEGIN CERTIFICATE"));
         assert!(!format!("{shown:?}").contains(&shown.token));
     }

@@ -10,37 +10,37 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use kube::api::{Api, Patch, PatchParams};
-use kube::core::NamespaceResourceScope;
-use kube::{Client, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use neap_api::ScaledObject;
 use neap_api::http::{HttpScaledObject, HttpScaledObjectStatus, InterceptorRouteStatus, RouteId};
-use neap_cluster::{ClusterCache, FIELD_MANAGER, RouteEntry, RouteObject};
+use neap_cluster::{ClusterCache, HostOwners, RouteEntry, RouteHosts, RouteObject, StatusError};
 use neap_consensus::LeaderView;
 use neap_units::clock::Clock;
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+
+use crate::status_writer::{KubeStatusWriter, scaled_object_path};
 
 /// Minimum time between two passes over all objects.
 const PASS_INTERVAL: Duration = Duration::from_millis(200);
 /// Time after which a failed write is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// Timeout of one request.
-const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent requests.
 const MAX_REQUESTS: usize = 8;
 
 /// Creates ScaledObjects and writes status while this replica leads.
 pub struct RouteController {
-    client: Client,
+    writer: KubeStatusWriter,
     cache: Arc<ClusterCache>,
     clock: Arc<dyn Clock>,
     /// The ScaledObjects that this process has written. Shows which labels and annotations were removed since.
     written: Mutex<HashMap<RouteId, ScaledObject>>,
+    /// The last status that this process has written, with the version of the object. The add-on's definitions drop
+    /// `ownedHosts`, and each pass would write it again.
+    written_status: Mutex<HashMap<RouteId, (Option<String>, Value)>>,
 }
 
 impl Debug for RouteController {
@@ -51,12 +51,13 @@ impl Debug for RouteController {
 
 impl RouteController {
     /// Creates a controller for the routes in `cache`.
-    pub fn new(client: Client, cache: Arc<ClusterCache>, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(writer: KubeStatusWriter, cache: Arc<ClusterCache>, clock: Arc<dyn Clock>) -> Self {
         Self {
-            client,
+            writer,
             cache,
             clock,
             written: Mutex::default(),
+            written_status: Mutex::default(),
         }
     }
 
@@ -91,9 +92,13 @@ impl RouteController {
     /// Writes what differs from the cached objects. Returns whether all requests succeeded.
     async fn write_all(&self) -> bool {
         let routes = self.cache.routes();
+        let owners = &HostOwners::new(&routes);
+        let exists = |id: &RouteId| self.cache.route(id).is_some();
+        self.written.lock().retain(|id, _| exists(id));
+        self.written_status.lock().retain(|id, _| exists(id));
         let written = futures::stream::iter(routes)
             .map(|(id, entry)| async move {
-                let result = self.write(&id, &entry).await;
+                let result = self.write(&id, &entry, owners.of(&id)).await;
                 if let Err(error) = &result {
                     tracing::warn!(route = %id, %error, "cannot write the ScaledObject or the status of a route; retrying");
                 }
@@ -104,7 +109,12 @@ impl RouteController {
         written.into_iter().all(|is_written| is_written)
     }
 
-    async fn write(&self, id: &RouteId, entry: &RouteEntry) -> Result<(), String> {
+    async fn write(
+        &self,
+        id: &RouteId,
+        entry: &RouteEntry,
+        hosts: &RouteHosts,
+    ) -> Result<(), StatusError> {
         match &entry.object {
             RouteObject::HttpScaledObject(object) => {
                 if object.metadata.deletion_timestamp.is_some() {
@@ -114,24 +124,25 @@ impl RouteController {
                 if refusal.is_none() && !object.skips_scaled_object() {
                     refusal = self.write_scaled_object(id, object).await?;
                 }
-                let status = http_scaled_object_status(object, entry, refusal, self.now());
+                let status = http_scaled_object_status(object, entry, hosts, refusal, self.now());
                 if object.status.as_ref() == Some(&status) {
                     return Ok(());
                 }
-                self.patch_status(object.as_ref(), &status).await
+                self.patch_status(id, object.as_ref(), &status).await
             }
             RouteObject::InterceptorRoute(object) => {
                 let known = object.status.as_ref().map(|status| &status.conditions[..]);
                 let refusal = entry.error.as_deref().map(str::to_owned);
                 let generation = object.metadata.generation;
-                let ready = ready(known, entry, refusal, generation, self.now());
+                let ready = ready(known, hosts, refusal, generation, self.now());
                 let status = InterceptorRouteStatus {
                     conditions: vec![ready],
+                    owned_hosts: hosts.owned.iter().cloned().collect(),
                 };
                 if object.status.as_ref() == Some(&status) {
                     return Ok(());
                 }
-                self.patch_status(object.as_ref(), &status).await
+                self.patch_status(id, object.as_ref(), &status).await
             }
         }
     }
@@ -147,7 +158,7 @@ impl RouteController {
         &self,
         id: &RouteId,
         object: &HttpScaledObject,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, StatusError> {
         let desired = object.scaled_object();
         if let Some(existing) = self.cache.scaled_object(&id.object) {
             let existing = &existing.object;
@@ -165,39 +176,28 @@ impl RouteController {
                 return Ok(None);
             }
         }
-        let api: Api<ScaledObject> = Api::namespaced(self.client.clone(), &id.object.namespace);
-        let params = PatchParams::apply(FIELD_MANAGER).force();
-        let patch = Patch::Apply(&desired);
-        within_timeout(api.patch(&id.object.name, &params, &patch)).await?;
+        let path = scaled_object_path(&id.object);
+        self.writer.apply(&path, json!(desired)).await?;
         self.written.lock().insert(id.clone(), desired);
         Ok(None)
     }
 
-    async fn patch_status<K>(&self, object: &K, status: &impl Serialize) -> Result<(), String>
-    where
-        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-            + Clone
-            + Debug
-            + DeserializeOwned,
-    {
-        let namespace = object.namespace().unwrap_or_default();
-        let api: Api<K> = Api::namespaced(self.client.clone(), &namespace);
-        let params = PatchParams {
-            field_manager: Some(FIELD_MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
-        let patch = Patch::Merge(json!({"status": status}));
-        within_timeout(api.patch_status(&object.name_any(), &params, &patch)).await
-    }
-}
-
-async fn within_timeout<T>(
-    request: impl Future<Output = Result<T, kube::Error>>,
-) -> Result<(), String> {
-    match tokio::time::timeout(TIMEOUT, request).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
+    async fn patch_status<K: Resource<DynamicType = ()>>(
+        &self,
+        id: &RouteId,
+        object: &K,
+        status: &impl Serialize,
+    ) -> Result<(), StatusError> {
+        let patch = json!({"status": status});
+        let written = (object.resource_version(), patch.clone());
+        if self.written_status.lock().get(id) == Some(&written) {
+            return Ok(());
+        }
+        let objects = K::url_path(&(), Some(&id.object.namespace));
+        let path = format!("{objects}/{}/status", id.object.name);
+        self.writer.patch(&path, patch).await?;
+        self.written_status.lock().insert(id.clone(), written);
+        Ok(())
     }
 }
 
@@ -228,6 +228,7 @@ fn is_current(existing: &ScaledObject, desired: &ScaledObject) -> bool {
 fn http_scaled_object_status(
     object: &HttpScaledObject,
     entry: &RouteEntry,
+    hosts: &RouteHosts,
     refusal: Option<String>,
     now: Time,
 ) -> HttpScaledObjectStatus {
@@ -245,33 +246,34 @@ fn http_scaled_object_status(
         target_service: entry
             .route
             .as_ref()
-            .map(|route| format!("{}:{}", route.service, route.port)),
-        conditions: vec![ready(known, entry, refusal, generation, now)],
+            .map(|route| format!("{}:{}", route.service.name, route.service.port)),
+        conditions: vec![ready(known, hosts, refusal, generation, now)],
+        owned_hosts: hosts.owned.iter().cloned().collect(),
     }
 }
 
 /// Returns the condition Ready. `refusal` is why the object has no effect.
 fn ready(
     known: Option<&[Condition]>,
-    entry: &RouteEntry,
+    hosts: &RouteHosts,
     refusal: Option<String>,
     generation: Option<i64>,
     now: Time,
 ) -> Condition {
-    let unsupported = entry.route.iter().flat_map(|route| &route.unsupported);
-    let unsupported: Vec<_> = unsupported.copied().collect();
-    let (status, reason, message) = match refusal {
-        Some(refusal) => ("False", "Invalid", refusal),
-        None if unsupported.is_empty() => (
+    let (status, reason, message) = match (refusal, hosts.refused.first()) {
+        (Some(refusal), _) => ("False", "Invalid", refusal),
+        (None, Some(host)) => {
+            let message = format!(
+                "the host {host:?} is not allowed: it belongs to another namespace; use another one, or have its owner add this namespace to the annotation {}",
+                neap_api::keys::SHARE_HOSTS_WITH
+            );
+            ("False", "HostInUse", message)
+        }
+        (None, None) => (
             "True",
             "Accepted",
             "Interceptors forward requests".to_owned(),
         ),
-        None => {
-            let fields = unsupported.join(", ");
-            let message = format!("Fields that Neap does not support yet are ignored: {fields}");
-            ("True", "PartiallySupported", message)
-        }
     };
     let mut known = known.into_iter().flatten();
     let same = known.find(|known| known.type_ == "Ready" && known.status == status);

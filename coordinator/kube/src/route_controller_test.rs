@@ -3,7 +3,6 @@
 use http::Method;
 use neap_fakes::ApiServer;
 use neap_units::clock::SystemClock;
-use serde_json::Value;
 
 use super::*;
 
@@ -37,7 +36,8 @@ fn controller() -> (ApiServer, Arc<ClusterCache>, RouteController) {
         });
     }
     let cache = Arc::new(ClusterCache::new());
-    let controller = RouteController::new(client, cache.clone(), Arc::new(SystemClock));
+    let writer = KubeStatusWriter::new(client, Arc::new(SystemClock), "pod");
+    let controller = RouteController::new(writer, cache.clone(), Arc::new(SystemClock));
     (api, cache, controller)
 }
 
@@ -63,6 +63,7 @@ async fn a_scaled_object_is_created_once_and_follows_its_http_scaled_object() {
     let status = &api.last(STATUS).body["status"];
     assert_eq!(status["targetWorkload"], "apps/v1/Deployment/web");
     assert_eq!(status["targetService"], "web:80");
+    assert_eq!(status["ownedHosts"], json!(["*"]));
 
     // The add-on has added a field that does not matter.
     let mut created: ScaledObject = serde_json::from_value(sent.body).unwrap();
@@ -111,7 +112,7 @@ async fn an_object_of_somebody_else_is_not_overwritten() {
 }
 
 #[tokio::test]
-async fn invalid_and_unsupported_fields_are_named_in_the_status() {
+async fn invalid_fields_and_hosts_of_others_are_named_in_the_status() {
     let (api, cache, controller) = controller();
     let invalid = json!({"targetPendingRequests": 0});
     cache.apply_http_scaled_object(http_scaled_object(invalid, json!({})));
@@ -124,13 +125,17 @@ async fn invalid_and_unsupported_fields_are_named_in_the_status() {
     );
     assert_eq!(api.count(SCALED_OBJECT), 0);
 
-    let unsupported = json!({"coldStartTimeoutFailoverRef": {"service": "b", "port": 1}});
-    cache.apply_http_scaled_object(http_scaled_object(unsupported, json!({})));
+    let host = json!({"hosts": ["example.com"]});
+    let owner = json!({"namespace": "bank", "deletionTimestamp": "2026-01-01T00:00:00Z"});
+    cache.apply_http_scaled_object(http_scaled_object(host.clone(), owner));
+    cache.apply_http_scaled_object(http_scaled_object(host, json!({})));
     assert!(controller.write_all().await);
     let (status, message) = ready_condition(&api);
-    assert_eq!(status, "True");
+    assert_eq!(status, "False");
     assert!(
-        message.ends_with("spec.coldStartTimeoutFailoverRef"),
+        message.starts_with("the host \"example.com\" is not allowed"),
         "{message}"
     );
+    assert!(controller.write_all().await);
+    assert_eq!(api.count(STATUS), 2, "the same status is written once");
 }

@@ -29,6 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 const JSON: &str = "application/json";
 const MERGE_PATCH: &str = "application/merge-patch+json";
+const APPLY_PATCH: &str = "application/apply-patch+yaml";
 const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
 /// Writes status and events through an API server.
@@ -114,6 +115,14 @@ impl KubeStatusWriter {
         let path = format!("{path}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
         let request = Request::patch(path).header(CONTENT_TYPE, MERGE_PATCH);
         self.send(request, Some(patch)).await
+    }
+
+    /// Creates or updates an object by server-side apply, and takes over its fields.
+    pub(crate) async fn apply(&self, path: &str, object: Value) -> Result<Value, StatusError> {
+        let timeout = TIMEOUT.as_secs();
+        let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true&timeout={timeout}s");
+        let request = Request::patch(path).header(CONTENT_TYPE, APPLY_PATCH);
+        self.send(request, Some(object)).await
     }
 
     async fn create_event(&self, record: &EventRecord) -> Result<(), StatusError> {
@@ -263,7 +272,7 @@ impl StatusWriter for KubeStatusWriter {
     }
 }
 
-fn scaled_object_path(key: &ObjectKey) -> String {
+pub(crate) fn scaled_object_path(key: &ObjectKey) -> String {
     format!(
         "/apis/keda.sh/v1alpha1/namespaces/{}/scaledobjects/{}",
         key.namespace, key.name

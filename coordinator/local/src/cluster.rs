@@ -143,9 +143,17 @@ impl LocalCluster {
         &self,
         cache: Arc<ClusterCache>,
         on_pods: Arc<dyn Fn(Vec<RunningPod>) + Send + Sync>,
+        interceptor_port: u16,
         stop: CancellationToken,
     ) -> impl Future<Output = ()> + Send + use<> {
-        Supervisor::new(self.context.clone(), cache, self.state_dir.clone(), on_pods).run(stop)
+        Supervisor::new(
+            self.context.clone(),
+            cache,
+            self.state_dir.clone(),
+            on_pods,
+            interceptor_port,
+        )
+        .run(stop)
     }
 }
 

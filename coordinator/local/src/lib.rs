@@ -25,6 +25,7 @@ mod probe;
 mod replica;
 mod report;
 mod rollout;
+mod routes;
 mod scaler;
 mod service_proxy;
 mod spawn;

@@ -1,5 +1,5 @@
 //! Services: each TCP port is opened on 127.0.0.1, and its connections are distributed to the ready replicas in turn.
-//! This takes the place of kube-proxy.
+//! This takes the place of kube-proxy. Connections to a port with an HTTP route go to the interceptor instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -80,6 +80,8 @@ struct Forward {
     port: u16,
     target_port: IntOrString,
     selector: BTreeMap<String, String>,
+    /// Port of the interceptor, if it gets the connections.
+    interceptor: Option<u16>,
 }
 
 impl ServiceProxy {
@@ -93,8 +95,12 @@ impl ServiceProxy {
         }
     }
 
-    /// Opens the ports of `services` and closes all others.
-    pub(crate) fn update(&mut self, services: &[(ObjectKey, Arc<Service>, Location)]) {
+    /// Opens the ports of `services` and closes all others. `interceptor` returns its port for those with a route.
+    pub(crate) fn update(
+        &mut self,
+        services: &[(ObjectKey, Arc<Service>, Location)],
+        interceptor: impl Fn(&ObjectKey, &ServicePort) -> Option<u16>,
+    ) {
         let mut wanted = BTreeMap::new();
         let mut notes = BTreeSet::new();
         for (key, service, location) in services {
@@ -106,7 +112,9 @@ impl ServiceProxy {
                         "{location}: Service {key}: port {} is not forwarded, because it is not TCP",
                         port.port
                     ));
-                } else if let Some(forward) = Forward::new(key, &port, &spec.selector, location) {
+                } else if let Some(mut forward) = Forward::new(key, &port, &spec.selector, location)
+                {
+                    forward.interceptor = interceptor(key, &port);
                     wanted.insert((key.clone(), forward.port), forward);
                 }
             }
@@ -151,6 +159,7 @@ impl Forward {
                 .clone()
                 .unwrap_or(IntOrString::Int(port.port)),
             selector: selector.clone().filter(|selector| !selector.is_empty())?,
+            interceptor: None,
         })
     }
 }
@@ -170,7 +179,8 @@ async fn serve(forward: Forward, clock: Arc<dyn Clock>, reports: Reports, endpoi
                 .await;
             continue;
         };
-        let Some(port) = next_replica_port(&forward, &endpoints, &connections) else {
+        let replica = || next_replica_port(&forward, &endpoints, &connections);
+        let Some(port) = forward.interceptor.or_else(replica) else {
             // Without a ready replica the connection is closed; in a cluster it is refused.
             continue;
         };
@@ -322,7 +332,7 @@ mod tests {
             file: "web.yaml".into(),
             line: Some(3),
         };
-        proxy.update(&[(key, service(port), location)]);
+        proxy.update(&[(key, service(port), location)], |_, _| None);
         let Ok(Report::Fault(fault)) = received.recv().await else {
             panic!("no fault");
         };
@@ -356,7 +366,7 @@ mod tests {
         let (_sender, endpoints) = watch::channel(Arc::default());
         let mut proxy = ServiceProxy::new(Arc::new(clock.clone()), reports, endpoints);
         let key = ObjectKey::new("default", "web");
-        proxy.update(&[(key, service(port), Location::default())]);
+        proxy.update(&[(key, service(port), Location::default())], |_, _| None);
         // The first attempt to open the port fails.
         tokio::task::yield_now().await;
         drop(former);
@@ -378,8 +388,8 @@ mod tests {
         let mut received = reports.subscribe();
         let (_sender, endpoints) = watch::channel(Arc::default());
         let mut proxy = ServiceProxy::new(Arc::new(SystemClock), reports, endpoints);
-        proxy.update(&services);
-        proxy.update(&services);
+        proxy.update(&services, |_, _| None);
+        proxy.update(&services, |_, _| None);
         assert!(matches!(received.try_recv(), Ok(Report::Note { .. })));
         assert!(received.try_recv().is_err(), "the note is published twice");
     }

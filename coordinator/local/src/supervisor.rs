@@ -19,6 +19,7 @@ use crate::pod::{PodContext, PodEvent, PodEventSender, PodPort, PodSpec, run_pod
 use crate::replica::{ContainerState, Replica, RunningPod};
 use crate::report::{ReplicaChange, Report};
 use crate::rollout::{ReplicaChanges, deployment_changes, stateful_set_changes};
+use crate::routes::{has_route, name_ports};
 use crate::scaler::workload_id;
 use crate::service_proxy::{Endpoint, ServiceProxy};
 use crate::store::ScaledWorkload;
@@ -39,6 +40,7 @@ pub(crate) struct Supervisor {
     cache: Arc<ClusterCache>,
     state_dir: PathBuf,
     on_pods: OnPods,
+    interceptor_port: u16,
     pod_converter: PodConverter,
     /// Replicas by the UID of their pod.
     replicas: BTreeMap<String, Replica>,
@@ -56,6 +58,7 @@ impl Supervisor {
         cache: Arc<ClusterCache>,
         state_dir: PathBuf,
         on_pods: OnPods,
+        interceptor_port: u16,
     ) -> Self {
         let (endpoints, receiver) = watch::channel(Arc::default());
         let service_proxy =
@@ -66,6 +69,7 @@ impl Supervisor {
             cache,
             state_dir,
             on_pods,
+            interceptor_port,
             pod_converter: PodConverter::default(),
             replicas: BTreeMap::new(),
             created: 0,
@@ -80,6 +84,7 @@ impl Supervisor {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut objects = self.context.store.subscribe();
         let mut referenced_targets = self.cache.watch_referenced_targets();
+        let mut routes = self.cache.watch_route_objects();
         self.cache.mark_synced(ObjectKind::Pods);
         let clock = self.context.clock.clone();
         let mut log_cleanup = clock.sleep_until(clock.boottime());
@@ -90,6 +95,7 @@ impl Supervisor {
                 () = stop.cancelled() => break,
                 changed = objects.changed() => if changed.is_err() { break },
                 changed = referenced_targets.changed() => if changed.is_err() { break },
+                changed = routes.changed() => if changed.is_err() { break },
                 event = self.events.recv() => if let Some((uid, event)) = event {
                     self.handle_event(&uid, event);
                 },
@@ -139,7 +145,10 @@ impl Supervisor {
         for scaled in &workloads {
             self.reconcile_workload(scaled);
         }
-        self.service_proxy.update(&self.context.store.services());
+        let services = self.context.store.services();
+        self.service_proxy.update(&services, |service, port| {
+            has_route(&self.cache, service, port).then_some(self.interceptor_port)
+        });
     }
 
     fn reconcile_workload(&mut self, scaled: &ScaledWorkload) {
@@ -306,7 +315,8 @@ impl Supervisor {
             replica.published_ready = ready;
         }
         let pod = pod_object(replica, now);
-        if let Some(info) = self.pod_converter.convert_json(pod) {
+        if let Some(mut info) = self.pod_converter.convert_json(pod) {
+            name_ports(&mut info, &replica.spec.ports);
             self.cache.apply_pod(Arc::new(info));
         }
         if readiness_changed {

@@ -158,6 +158,9 @@ pub struct TargetSummary {
     pub fault: Option<String>,
     /// Triggers in the order of the spec, followed by the formula if there is one.
     pub triggers: Vec<TriggerSummary>,
+    /// The last cold start that the leader has observed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold_start: Option<ColdStart>,
 
     /// Kind of the workload. This field and those below come from the Kubernetes objects; they are absent if the
     /// replica does not have the ScaledObject in its cache.
@@ -262,9 +265,30 @@ pub struct TargetDetails<D = Decision> {
     /// Periods in which `changes` may be incomplete, newest first.
     #[serde(default)]
     pub gaps: Vec<Gap>,
+    /// The last cold start that the leader has observed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold_start: Option<ColdStart>,
     /// Age of `latest`; absent if the replica has not received a report from a leader.
     #[serde(default)]
     pub as_of: Option<AsOf>,
+}
+
+/// The time from an HTTP request for a workload without replicas to the first response.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ColdStart {
+    /// When it ended.
+    pub at: Timestamp,
+    /// The observed steps, in their order.
+    pub steps: Vec<ColdStartStep>,
+}
+
+/// One step of a [`ColdStart`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ColdStartStep {
+    /// `decided`, `created`, `scheduled`, `started`, `listening` or `first_byte`.
+    pub name: String,
+    /// Time since the previous step, in milliseconds.
+    pub millis: u64,
 }
 
 /// One decision. The coordinator writes the whole [`neap_engine::Evaluation`].

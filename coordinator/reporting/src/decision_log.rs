@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use crate::answers::{TargetDetails, TargetSummary};
+use crate::answers::{ColdStart, TargetDetails, TargetSummary};
 use crate::history::{DecisionRow, History, LoggedDecision};
 use crate::report_replica::TargetRow;
 use crate::trigger_summary::summarize_triggers;
@@ -46,6 +46,7 @@ struct TargetEntry {
     metric_targets: Arc<MetricTargets>,
     fault: Option<String>,
     owner: Option<String>,
+    cold_start: Option<Arc<ColdStart>>,
 }
 
 /// The last decision about a target.
@@ -80,13 +81,16 @@ impl DecisionLog {
     ) {
         let now = self.clock.wall();
         let decision = Arc::new(LoggedDecision::new(now, evaluation, is_scaled));
-        let entry = TargetEntry {
+        let mut state = self.state.lock();
+        let entry = state.targets.entry(key.clone()).or_default();
+        *entry = TargetEntry {
             latest: Some(decision.clone()),
             metric_targets: targets.clone(),
             fault: None,
             owner: Some(owner.to_string()),
+            cold_start: entry.cold_start.take(),
         };
-        self.state.lock().targets.insert(key.clone(), entry);
+        drop(state);
         let former = self.history.last_desired(key);
         if (is_scaled && evaluation.write.is_some()) || former != Some(evaluation.desired) {
             self.history.record(key, decision);
@@ -99,6 +103,14 @@ impl DecisionLog {
         let mut state = self.state.lock();
         state.targets.entry(key.clone()).or_default().fault = Some(fault.to_owned());
         drop(state);
+        self.notify();
+    }
+
+    /// Records the last cold start of a target.
+    pub(crate) fn record_cold_start(&self, key: &ObjectKey, cold_start: ColdStart) {
+        if let Some(entry) = self.state.lock().targets.get_mut(key) {
+            entry.cold_start = Some(Arc::new(cold_start));
+        }
         self.notify();
     }
 
@@ -159,6 +171,7 @@ impl DecisionLog {
             name: key.name.to_string(),
             owner: entry.owner,
             fault: entry.fault,
+            cold_start: entry.cold_start.as_deref().cloned(),
             latest: entry.latest.map(|latest| latest.to_value()),
             changes,
             gaps,
@@ -210,6 +223,7 @@ impl TargetEntry {
             scaled: latest.is_some_and(|latest| latest.is_scaled),
             owner: self.owner.clone(),
             fault: self.fault.clone(),
+            cold_start: self.cold_start.as_deref().cloned(),
             triggers: evaluation
                 .map(|evaluation| summarize_triggers(evaluation, &self.metric_targets))
                 .unwrap_or_default(),

@@ -3,6 +3,7 @@
 //! All of it is derived from the engine's [`Evaluation`](neap_engine::Evaluation), which contains the reasons for a
 //! decision.
 
+mod activations;
 pub mod answers;
 mod compat_series;
 mod decision_log;
@@ -21,6 +22,7 @@ mod top;
 mod top_query;
 mod trigger_summary;
 
+pub use activations::record_activations;
 pub use decision_log::{DecisionLog, LatestDecision};
 pub use history::{History, HistoryStore};
 pub use http::{HttpState, router};

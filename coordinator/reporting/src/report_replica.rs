@@ -187,6 +187,7 @@ impl ReportReplica {
             name: key.name.to_string(),
             owner: summary.owner,
             fault: summary.fault,
+            cold_start: summary.cold_start,
             latest: latest.and_then(|latest| serde_json::from_str(&latest).ok()),
             changes,
             gaps,

@@ -24,6 +24,11 @@ pub enum SamplingKind {
     },
     /// Connections that enter the accept queues of the pod's network namespace.
     PassiveOpens,
+    /// The first listener of a TCP port, and the pod's address at that time.
+    Listener {
+        /// Port on which the container will listen.
+        port: u16,
+    },
 }
 
 /// One quantity of one pod that a scaled target needs.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neap_proto::http::coordinator_message::Message;
 use neap_signals::requests::{InterceptorWriter, RouteReport};
 use neap_triggers::{RouteId, RouteKind};
 use neap_units::PodUid;
@@ -19,6 +20,7 @@ struct Web {
     coordinator: TestCoordinator,
     interceptor: InterceptorWriter,
     received: u64,
+    held: u32,
 }
 
 impl Web {
@@ -52,6 +54,7 @@ impl Web {
             coordinator,
             interceptor,
             received: 0,
+            held: 0,
         };
         web.write(true, &[]);
         // Until now, other interceptors might have been about to connect.
@@ -71,6 +74,7 @@ impl Web {
         self.received += arrived;
         let report = RouteReport {
             in_flight,
+            held: self.held,
             received: self.received,
         };
         let route = RouteId::new(RouteKind::HttpScaledObject, key("web"));
@@ -185,4 +189,50 @@ async fn a_trigger_without_its_route_is_refused_until_the_route_exists() {
     let waiting = status_writer.condition_containing("web", "HPAActive", "no interceptor");
     coordinator.advance_until(waiting).await;
     coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_replicas_follow_held_requests_without_the_default_limits() {
+    let mut web = Web::start(0, json!({"concurrency": {"targetValue": 5}})).await;
+    for (index, (held, replicas)) in [(1, 1), (45, 9)].into_iter().enumerate() {
+        web.held = held;
+        web.report(held.into(), held);
+        let write = web
+            .coordinator
+            .advance_until(web.coordinator.scaler.write(index))
+            .await;
+        assert_eq!(write.replicas, replicas);
+    }
+    web.coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_was_not_reported_yet_keeps_the_last_pod() {
+    let mut web = Web::start(1, json!({"concurrency": {}})).await;
+    let (queue, mut messages) = tokio::sync::mpsc::channel(8);
+    web.interceptor.send_drains_to(queue);
+    let mut next = async || {
+        tokio::time::timeout(20 * SECOND, messages.recv())
+            .await
+            .unwrap()
+            .unwrap()
+    };
+    web.report(1, 0);
+    for has_request in [true, false] {
+        web.coordinator.evaluate("web").await;
+        web.pass(COOLDOWN - 2);
+        // In one step, so that no time passes after the drain has begun.
+        web.coordinator.advance(3 * SECOND);
+        let Message::Drain(drain) = next().await else {
+            panic!("expected Drain")
+        };
+        assert!(web.replicas().is_empty());
+        web.report(has_request.into(), 0);
+        web.interceptor.confirm_drains(&[drain.id]);
+        if has_request {
+            assert!(matches!(next().await, Message::Resume(_)));
+        }
+    }
+    assert_eq!(web.coordinator.write(0).await.replicas, 0);
+    web.coordinator.stop().await;
 }

@@ -12,23 +12,31 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::changes::Changes;
-use super::limits::{Hold, NamespaceLimits};
+use super::cold_start::ColdStart;
+use super::limits::{Hold, Limits, RouteLimits};
 use super::probe;
 use super::queue::{Queue, Ticket};
+use super::retry_budget::RetryBudget;
 use super::slots::Slots;
-use crate::upstream::{Dialer, Endpoint, Protocol};
+use super::visit::{Admission, Refusal};
+use crate::upstream::{Dialer, Endpoint, Transport};
 
+/// Interval of [`Backend::tick`]. Time is counted in ticks, so that a request need not read the clock.
+pub(crate) const TICK: Duration = Duration::from_secs(1);
+/// Number of ticks over which the rate of requests is smoothed.
+const RATE_TICKS: f64 = 60.0;
 /// Interval of probes while requests wait, and otherwise.
-const PROBE_INTERVAL: Duration = Duration::from_millis(25);
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A route with its endpoints and requests.
 #[derive(Debug)]
 pub(crate) struct Backend {
     state: Mutex<State>,
-    limits: NamespaceLimits,
+    limits: Arc<RouteLimits>,
     dialer: Dialer,
-    changes: Arc<Changes>,
+    /// `None` for a fallback, whose load is not reported.
+    changes: Option<Arc<Changes>>,
     /// Set while `changes` has the route.
     is_changed: AtomicBool,
     /// Wakes the task that probes endpoints.
@@ -43,17 +51,23 @@ struct State {
     queue: Queue,
     in_flight: u32,
     received: u64,
+    received_at_tick: u64,
+    rate: f64,
+    retries: RetryBudget,
+    cold_start: ColdStart,
     /// A task probes endpoints.
     is_probing: bool,
 }
 
 /// Numbers of requests of a route.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct RouteCounts {
     /// Requests that were received and not answered completely.
     pub(crate) in_flight: u32,
     /// Requests received since the process started.
     pub(crate) received: u64,
+    /// Received requests per second.
+    pub(crate) rate: f64,
 }
 
 /// An attempt to get an endpoint.
@@ -65,12 +79,11 @@ pub(super) enum Attempt {
         is_cold: bool,
         hold: Hold,
     },
-    Full,
-    Removed,
 }
 
 /// Endpoints to probe, and the time until the next round.
 pub(super) struct ProbeRound {
+    pub(super) route: Arc<Route>,
     pub(super) endpoints: Vec<Arc<Endpoint>>,
     pub(super) interval: Duration,
 }
@@ -79,9 +92,9 @@ impl Backend {
     /// Creates the state of a new route.
     pub(crate) fn new(
         route: Arc<Route>,
-        limits: NamespaceLimits,
+        limits: &Arc<Limits>,
         dialer: Dialer,
-        changes: Arc<Changes>,
+        changes: Option<Arc<Changes>>,
     ) -> Arc<Self> {
         let state = State {
             route: route.clone(),
@@ -90,17 +103,23 @@ impl Backend {
             queue: Queue::default(),
             in_flight: 0,
             received: 0,
+            received_at_tick: 0,
+            rate: 0.0,
+            retries: RetryBudget::default(),
+            cold_start: ColdStart::None,
             is_probing: false,
         };
         let backend = Arc::new(Self {
             state: Mutex::new(state),
-            limits,
+            limits: limits.for_route_in(&route.namespace),
             dialer,
             changes,
             is_changed: AtomicBool::new(false),
             probe_now: Notify::new(),
         });
         backend.update(route);
+        // These pods are not new; the interceptor or the route is.
+        backend.state.lock().slots.skip_slow_start();
         backend
     }
 
@@ -117,12 +136,16 @@ impl Backend {
                 }
             }
         }
-        let protocol = Protocol::from(route.protocol());
+        let transport = Transport {
+            protocol: route.protocol().into(),
+            server_name: Some(route.tls_server_name.clone()).filter(|name| !name.is_empty()),
+        };
         let mut state = self.state.lock();
         state.is_removed = false;
         state.slots.max_requests = route.max_requests_per_endpoint;
-        state.slots.update(listed, protocol, |address| {
-            Endpoint::new(address, protocol, self.dialer.clone())
+        state.slots.initial_requests = route.initial_requests_per_endpoint;
+        state.slots.update(listed, &transport, |address| {
+            Endpoint::new(address, transport.clone(), self.dialer.clone())
         });
         state.route = route;
         self.serve(&mut state);
@@ -140,85 +163,138 @@ impl Backend {
         self.state.lock().is_removed
     }
 
-    /// Returns the route.
-    pub(crate) fn route(&self) -> Arc<Route> {
-        self.state.lock().route.clone()
-    }
-
     /// Returns the numbers of requests.
     pub(crate) fn counts(&self) -> RouteCounts {
         let state = self.state.lock();
         RouteCounts {
             in_flight: state.in_flight,
             received: state.received,
+            rate: state.rate,
         }
     }
 
     /// Returns the load to report.
     pub(crate) fn load(&self) -> RouteLoad {
-        self.is_changed.store(false, Ordering::SeqCst);
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        self.is_changed.store(false, Ordering::Relaxed);
+        let waiting = u32::try_from(state.queue.len()).unwrap_or(u32::MAX);
         RouteLoad {
             route: state.route.id.clone(),
             in_flight: state.in_flight,
-            held: u32::try_from(state.queue.len()).unwrap_or(u32::MAX),
+            // Requests of static routes may wait without being counted.
+            held: waiting.min(state.in_flight),
             received: state.received,
+            cold_start: state.cold_start.take_report(),
         }
     }
 
-    /// Closes connections that have not been used for a while.
-    pub(crate) fn close_idle(&self, now: Instant) {
-        let endpoints: Vec<_> = self.state.lock().slots.endpoints().cloned().collect();
-        for endpoint in endpoints {
+    /// Advances slow start and drains, and closes connections that have not been used for a while.
+    pub(crate) fn tick(self: &Arc<Self>, now: Instant) {
+        let mut state = self.state.lock();
+        let rate = (state.received - state.received_at_tick) as f64 / TICK.as_secs_f64();
+        state.rate += (rate - state.rate) / RATE_TICKS;
+        state.received_at_tick = state.received;
+        state.slots.tick();
+        self.serve(&mut state);
+        for endpoint in state.slots.endpoints() {
             endpoint.close_idle(now);
         }
     }
 
-    /// Counts a new request.
-    pub(super) fn enter(self: &Arc<Self>) -> Ticket {
+    /// Lets new requests wait, because the pods are about to end. With requests in flight, the leader keeps the pods.
+    pub(crate) fn drain(&self) {
         let mut state = self.state.lock();
-        state.in_flight += 1;
-        state.received += 1;
-        let ticket = state.queue.next_ticket();
-        drop(state);
-        self.report(false);
-        ticket
+        if state.in_flight == 0 {
+            state.slots.set_drained(true);
+        }
     }
 
-    /// Ends a request that has no endpoint any more.
-    pub(super) fn leave(self: &Arc<Self>) {
-        self.state.lock().in_flight -= 1;
-        self.report(false);
+    /// Ends a drain.
+    pub(crate) fn resume(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        state.slots.set_drained(false);
+        self.serve(&mut state);
+    }
+
+    /// Counts a new request. Also returns an endpoint if one has room, so that a warm request locks only once.
+    pub(super) fn enter(self: &Arc<Self>, admission: Admission) -> (Ticket, Option<Arc<Endpoint>>) {
+        let mut state = self.state.lock();
+        state.retries.count_request();
+        if admission != Admission::Uncounted {
+            state.in_flight += 1;
+            state.received += 1;
+            self.report(false);
+        }
+        (state.queue.next_ticket(), state.slots.assign())
+    }
+
+    /// Ends a request.
+    pub(super) fn leave(self: &Arc<Self>, admission: Admission, endpoint: Option<&Arc<Endpoint>>) {
+        let mut state = self.state.lock();
+        if let Some(endpoint) = endpoint {
+            state.slots.release(endpoint);
+            if state.queue.len() > 0 {
+                self.serve(&mut state);
+            }
+        }
+        if admission != Admission::Uncounted {
+            state.in_flight -= 1;
+            self.report(false);
+        }
     }
 
     /// Assigns an endpoint to a request, or adds the request to those that wait.
-    pub(super) fn assign(self: &Arc<Self>, ticket: Ticket) -> Attempt {
+    pub(super) fn assign(
+        self: &Arc<Self>,
+        ticket: Ticket,
+        admission: Admission,
+        bytes: usize,
+    ) -> Result<Attempt, Refusal> {
         let mut state = self.state.lock();
         if state.is_removed {
-            return Attempt::Removed;
+            return Err(Refusal::Removed);
         }
         // If requests wait, no endpoint has room.
         if let Some(endpoint) = state.slots.assign() {
-            return Attempt::Assigned(endpoint);
+            return Ok(Attempt::Assigned(endpoint));
+        }
+        let is_cold = !state.slots.any_usable();
+        if admission != Admission::Uncounted {
+            self.report(is_cold);
+        }
+        if is_cold && admission != Admission::Wait {
+            return Err(Refusal::Cold);
         }
         let max_held = match state.route.max_held {
-            0 => self.limits.max_per_route,
+            0 => self.limits.all.max_per_route,
             max => usize::try_from(max).unwrap_or(usize::MAX),
         };
-        let has_room = state.queue.len() < max_held;
-        let Some(hold) = has_room.then(|| self.limits.try_hold()).flatten() else {
-            return Attempt::Full;
-        };
+        if max_held > 0 && state.queue.len() >= max_held {
+            return Err(Refusal::Full);
+        }
+        let hold = self.limits.try_hold(bytes).ok_or(Refusal::Full)?;
         let receiver = state.queue.push(ticket);
-        let is_cold = !state.slots.any_usable();
+        if is_cold {
+            state.cold_start = ColdStart::Held;
+        }
         self.start_probing(&mut state);
-        drop(state);
-        self.report(is_cold);
-        Attempt::Waiting {
+        Ok(Attempt::Waiting {
             receiver,
             is_cold,
             hold,
-        }
+        })
+    }
+
+    /// Returns whether the budget allows a retry, and counts it.
+    pub(super) fn allow_retry(&self) -> bool {
+        self.state.lock().retries.withdraw()
+    }
+
+    /// Records the response to a request that found no ready endpoint.
+    pub(super) fn finish_cold_start(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        state.cold_start.on_response();
+        self.report(false);
     }
 
     /// Removes a request that no longer waits. If it got an endpoint in the meantime, returns that to the others.
@@ -228,9 +304,9 @@ impl Backend {
         receiver: &mut oneshot::Receiver<Arc<Endpoint>>,
     ) {
         let mut state = self.state.lock();
-        if !state.queue.remove(ticket)
-            && let Ok(endpoint) = receiver.try_recv()
-        {
+        if state.queue.remove(ticket) {
+            self.report(false);
+        } else if let Ok(endpoint) = receiver.try_recv() {
             state.slots.release(&endpoint);
             self.serve(&mut state);
         }
@@ -242,6 +318,7 @@ impl Backend {
         let mut state = self.state.lock();
         if refused {
             state.slots.suspend(endpoint);
+            endpoint.forget_connections();
         }
         state.slots.release(endpoint);
         self.serve(&mut state);
@@ -269,6 +346,7 @@ impl Backend {
             IDLE_PROBE_INTERVAL
         };
         Some(ProbeRound {
+            route: state.route.clone(),
             endpoints,
             interval,
         })
@@ -280,6 +358,7 @@ impl Backend {
         let held = queue.len();
         queue.serve(|| slots.assign());
         if queue.len() < held {
+            state.cold_start.on_release();
             self.report(false);
         }
         self.start_probing(state);
@@ -294,13 +373,15 @@ impl Backend {
         }
     }
 
-    /// Adds the route to the next report. A request that finds no ready endpoint `is_urgent`.
+    /// Adds the route to the next report. A request that finds no ready endpoint `is_urgent`. The state has to be locked, so that
+    /// no drain is confirmed between a change and its report.
     fn report(self: &Arc<Self>, is_urgent: bool) {
-        if !self.is_changed.swap(true, Ordering::SeqCst) {
-            self.changes.add(self.clone());
+        let Some(changes) = &self.changes else { return };
+        if !self.is_changed.swap(true, Ordering::Relaxed) {
+            changes.add(self.clone());
         }
         if is_urgent {
-            self.changes.hurry();
+            changes.hurry();
         }
     }
 }

@@ -3,11 +3,9 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
 use neap_proto::http::{Endpoint, Route};
 use proptest::prelude::*;
-use tokio::sync::Semaphore;
 
 use super::*;
 use crate::upstream::Dialer;
@@ -50,15 +48,10 @@ struct Model {
 
 impl Model {
     fn new() -> Self {
-        let dialer = Dialer {
-            timeout: Duration::from_secs(1),
-            max_idle_per_endpoint: 0,
-            idle: Arc::new(Semaphore::new(0)),
-        };
-        let limits = Limits::new(1_000, 1_000).of_namespace("default");
+        let limits = Limits::new(1_000, 0);
         let route = Arc::new(Route::default());
         Self {
-            backend: Backend::new(route, limits, dialer, Arc::default()),
+            backend: Backend::new(route, &limits, Dialer::for_tests(), None),
             waiting: VecDeque::new(),
             active: Vec::new(),
             ready: HashSet::new(),
@@ -69,7 +62,7 @@ impl Model {
     fn apply(&mut self, event: Event) {
         match event {
             Event::Arrive => {
-                let mut visit = Visit::new(self.backend.clone());
+                let mut visit = Visit::new(self.backend.clone(), Admission::Wait, 0);
                 self.waiting.push_back(Box::pin(async move {
                     let endpoint = visit.reserve_endpoint().await?;
                     Ok((visit, endpoint.address))
@@ -89,6 +82,7 @@ impl Model {
                 let endpoints = ready.iter().map(|port| Endpoint {
                     address: format!("10.0.0.1:{port}"),
                     ready: true,
+                    probes: Vec::new(),
                 });
                 self.backend.update(Arc::new(Route {
                     endpoints: endpoints.collect(),

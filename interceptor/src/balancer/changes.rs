@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use neap_proto::http::Load;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -12,6 +13,8 @@ use super::backend::Backend;
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     routes: Mutex<Vec<Arc<Backend>>>,
+    /// Ids of the Drain messages to confirm.
+    drained: Mutex<Vec<u64>>,
     is_urgent: AtomicBool,
     notify: Notify,
 }
@@ -32,6 +35,17 @@ impl Changes {
         }
     }
 
+    /// Confirms a Drain message once all changes so far are reported.
+    pub(crate) fn confirm_drain(&self, id: u64) {
+        self.drained.lock().push(id);
+        self.hurry();
+    }
+
+    /// Drops the confirmations for a former leader.
+    pub(crate) fn forget_drains(&self) {
+        self.drained.lock().clear();
+    }
+
     /// Whether a request waits that no report had yet.
     pub(crate) fn is_urgent(&self) -> bool {
         self.is_urgent.load(Ordering::SeqCst)
@@ -47,13 +61,18 @@ impl Changes {
         self.notify.notified().await;
     }
 
-    /// Removes and returns at most `max` routes.
-    pub(crate) fn take(&self, max: usize) -> Vec<Arc<Backend>> {
+    /// Removes at most `max` routes, and returns their report.
+    pub(crate) fn take(&self, max: usize) -> Load {
+        let mut load = Load::default();
         let mut routes = self.routes.lock();
-        let rest = routes.len().saturating_sub(max);
-        if rest == 0 {
+        if routes.len() <= max {
             self.is_urgent.store(false, Ordering::SeqCst);
+            load.drained = std::mem::take(&mut self.drained.lock());
         }
-        routes.split_off(rest)
+        let count = routes.len().min(max);
+        let taken: Vec<_> = routes.drain(..count).collect();
+        drop(routes);
+        load.routes = taken.iter().map(|backend| backend.load()).collect();
+        load
     }
 }

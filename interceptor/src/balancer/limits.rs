@@ -1,80 +1,109 @@
 //! Limits on requests that wait.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// How many requests may wait for endpoints. One namespace may have half of them, so that it cannot keep those of
-/// others from waiting.
+/// A request takes one place for each started amount of this many bytes.
+const PLACE_BYTES: usize = 16 << 10;
+
+/// The places for requests that wait. A route may have half of those that other routes leave, and a namespace three quarters
+/// of those that other namespaces leave. So some are still free after several have taken all that they can.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    max: usize,
-    max_per_route: usize,
-    permits: Arc<Semaphore>,
-    /// Permits of each namespace that has routes.
-    namespaces: Mutex<HashMap<String, Weak<Semaphore>>>,
+    places: usize,
+    /// Maximum number of requests of a route that has no limit of its own. 0 for none.
+    pub(super) max_per_route: usize,
+    taken: Mutex<Taken>,
 }
 
-/// The limits that apply to the routes of one namespace.
-#[derive(Clone, Debug)]
-pub(crate) struct NamespaceLimits {
-    /// Maximum number for a route that has no limit of its own.
-    pub(super) max_per_route: usize,
-    permits: Arc<Semaphore>,
-    namespace_permits: Arc<Semaphore>,
+#[derive(Debug, Default)]
+struct Taken {
+    requests: usize,
+    places: usize,
+    /// Places of each namespace that has any.
+    by_namespace: HashMap<Arc<str>, usize>,
+}
+
+/// The places of one route.
+#[derive(Debug)]
+pub(super) struct RouteLimits {
+    pub(super) all: Arc<Limits>,
+    namespace: Arc<str>,
+    /// Changed only under the lock of `all`.
+    places: AtomicUsize,
 }
 
 /// Counts a request that waits until it is dropped.
 #[derive(Debug)]
 pub(super) struct Hold {
-    _permit: OwnedSemaphorePermit,
-    _namespace_permit: OwnedSemaphorePermit,
+    route: Arc<RouteLimits>,
+    places: usize,
 }
 
 impl Limits {
-    /// Creates limits for the whole process and for each route.
-    pub(crate) fn new(max: usize, max_per_route: usize) -> Self {
-        Self {
-            max,
+    pub(crate) fn new(places: usize, max_per_route: usize) -> Arc<Self> {
+        Arc::new(Self {
+            places,
             max_per_route,
-            permits: Arc::new(Semaphore::new(max)),
-            namespaces: Mutex::default(),
-        }
+            taken: Mutex::default(),
+        })
     }
 
     /// Returns the number of requests that wait.
     pub(crate) fn held(&self) -> usize {
-        self.max.saturating_sub(self.permits.available_permits())
+        self.taken.lock().requests
     }
 
-    /// Returns the limits of a namespace.
-    pub(crate) fn of_namespace(&self, namespace: &str) -> NamespaceLimits {
-        let mut namespaces = self.namespaces.lock();
-        let known = namespaces.get(namespace).and_then(Weak::upgrade);
-        let namespace_permits = known.unwrap_or_else(|| {
-            let permits = Arc::new(Semaphore::new(self.max.div_ceil(2)));
-            namespaces.retain(|_, permits| permits.strong_count() > 0);
-            namespaces.insert(namespace.to_owned(), Arc::downgrade(&permits));
-            permits
-        });
-        NamespaceLimits {
-            max_per_route: self.max_per_route,
-            permits: self.permits.clone(),
-            namespace_permits,
-        }
+    pub(super) fn for_route_in(self: &Arc<Self>, namespace: &str) -> Arc<RouteLimits> {
+        Arc::new(RouteLimits {
+            all: self.clone(),
+            namespace: namespace.into(),
+            places: AtomicUsize::new(0),
+        })
     }
 }
 
-impl NamespaceLimits {
-    /// Returns `None` if too many requests wait.
-    pub(super) fn try_hold(&self) -> Option<Hold> {
-        let namespace_permit = self.namespace_permits.clone().try_acquire_owned().ok()?;
+impl RouteLimits {
+    /// Takes the places of a request that occupies `bytes`. Returns `None` if too many requests wait.
+    pub(super) fn try_hold(self: &Arc<Self>, bytes: usize) -> Option<Hold> {
+        let places = bytes.div_ceil(PLACE_BYTES).max(1);
+        let mut taken = self.all.taken.lock();
+        let free = self.all.places - taken.places;
+        let of_namespace = taken
+            .by_namespace
+            .get(&self.namespace)
+            .copied()
+            .unwrap_or(0);
+        if self.places.load(Relaxed) + places > free || of_namespace / 3 >= free {
+            return None;
+        }
+        taken.requests += 1;
+        taken.places += places;
+        taken
+            .by_namespace
+            .insert(self.namespace.clone(), of_namespace + places);
+        self.places.fetch_add(places, Relaxed);
         Some(Hold {
-            _permit: self.permits.clone().try_acquire_owned().ok()?,
-            _namespace_permit: namespace_permit,
+            route: self.clone(),
+            places,
         })
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let route = &self.route;
+        let mut taken = route.all.taken.lock();
+        taken.requests -= 1;
+        taken.places -= self.places;
+        route.places.fetch_sub(self.places, Relaxed);
+        match taken.by_namespace.get_mut(&route.namespace) {
+            Some(places) if *places > self.places => *places -= self.places,
+            _ => drop(taken.by_namespace.remove(&route.namespace)),
+        }
     }
 }
 
@@ -83,17 +112,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_leaves_half_of_the_places_to_others() {
-        let limits = Limits::new(4, 4);
-        let (a, b) = (limits.of_namespace("a"), limits.of_namespace("b"));
-        let first = a.try_hold().unwrap();
-        let _second = limits.of_namespace("a").try_hold().unwrap();
-        assert!(a.try_hold().is_none());
-        let _others = [b.try_hold().unwrap(), b.try_hold().unwrap()];
-        assert_eq!(limits.held(), 4);
-        drop(first);
-        assert!(limits.of_namespace("c").try_hold().is_some());
-        assert!(a.try_hold().is_some());
-        assert_eq!(limits.held(), 3);
+    fn routes_and_namespaces_leave_places_to_others() {
+        let limits = Limits::new(64, 0);
+        let fill = |namespace, bytes| {
+            let route = limits.for_route_in(namespace);
+            std::iter::from_fn(|| route.try_hold(bytes)).collect::<Vec<_>>()
+        };
+        let held = ["a", "a", "a", "b", "c"].map(|namespace| fill(namespace, 100));
+        assert_eq!(held.each_ref().map(Vec::len), [32, 16, 0, 8, 4]);
+        assert_eq!(limits.held(), 60);
+        drop(held);
+        assert!(limits.taken.lock().by_namespace.is_empty());
+        assert_eq!(fill("a", 4 * PLACE_BYTES).len(), 8);
     }
 }

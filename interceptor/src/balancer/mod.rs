@@ -6,16 +6,18 @@
 
 mod backend;
 mod changes;
+mod cold_start;
 mod limits;
 mod probe;
 mod queue;
+mod retry_budget;
 mod slots;
 mod visit;
 
-pub(crate) use backend::Backend;
+pub(crate) use backend::{Backend, TICK};
 pub(crate) use changes::Changes;
 pub(crate) use limits::Limits;
-pub(crate) use visit::{Refusal, Visit};
+pub(crate) use visit::{Admission, Refusal, Visit};
 
 #[cfg(test)]
 #[path = "balancer_test.rs"]

@@ -1,12 +1,15 @@
-//! Connects to endpoints that are not ready yet, so that a request need not wait for the kubelet's next probe.
+//! Probes endpoints that are not ready yet, so that a request need not wait for the kubelet's next probe.
 
 use std::collections::HashSet;
+use std::error::Error;
 use std::sync::Arc;
 
+use neap_proto::http::Route;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::backend::Backend;
+use crate::upstream::{Endpoint, run_probes};
 
 /// Maximum number of connections of one route that are opened at the same time.
 const MAX_ATTEMPTS: usize = 64;
@@ -16,14 +19,18 @@ pub(super) async fn run(backend: Arc<Backend>) {
     let mut attempts = JoinSet::new();
     let mut pending = HashSet::new();
     let mut next_round = Instant::now();
-    while let Some(round) = backend.next_probes() {
+    // A fallback is dropped without being removed.
+    while Arc::strong_count(&backend) > 1
+        && let Some(round) = backend.next_probes()
+    {
         let now = Instant::now();
         if now >= next_round {
             next_round = now + round.interval;
             for endpoint in round.endpoints {
                 if pending.len() < MAX_ATTEMPTS && pending.insert(endpoint.address) {
+                    let route = round.route.clone();
                     attempts.spawn(async move {
-                        let result = endpoint.probe().await;
+                        let result = probe(&endpoint, &route).await;
                         (endpoint, result)
                     });
                 }
@@ -43,4 +50,16 @@ pub(super) async fn run(backend: Arc<Backend>) {
             () = backend.probe_now.notified() => {}
         }
     }
+}
+
+async fn probe(endpoint: &Endpoint, route: &Route) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let address = endpoint.address.to_string();
+    if let Some(listed) = route
+        .endpoints
+        .iter()
+        .find(|listed| listed.address == address)
+    {
+        run_probes(endpoint.address, &listed.probes).await?;
+    }
+    Ok(endpoint.prepare_connection().await?)
 }

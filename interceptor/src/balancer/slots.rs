@@ -4,7 +4,16 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::upstream::{Endpoint, Protocol};
+use crate::upstream::{Endpoint, Transport};
+
+/// Slow start: the limit of a new endpoint doubles after each period, in ticks. Pods that start later thus find requests that
+/// still wait. It ends, because a target is an average, and the workload may be at its maximum.
+const SLOW_START_PERIOD: u32 = 5;
+const SLOW_START_END: u32 = 30;
+/// Ticks for which a drained endpoint gets no requests. The leader's write has ended by then.
+const DRAIN_TICKS: u32 = 10;
+/// Ticks after which an endpoint is probed again if the kubelet still does not agree that it is ready.
+const PROBE_VALIDITY: u32 = 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -25,6 +34,10 @@ struct Slot {
     /// `Endpoint.ready` in that list.
     is_ready: bool,
     requests: u32,
+    /// Ticks for which it has been usable.
+    age: u32,
+    /// Ticks until it is no longer drained.
+    drained_for: u32,
 }
 
 /// Chooses endpoints: the one with the fewest requests first.
@@ -33,6 +46,8 @@ pub(super) struct Slots {
     slots: Vec<Slot>,
     /// Maximum number of requests of one endpoint. 0 for no maximum.
     pub(super) max_requests: u32,
+    /// The same for a new endpoint. 0 for no slow start.
+    pub(super) initial_requests: u32,
     /// Where the search starts, so that endpoints with equally many requests take turns.
     next: usize,
 }
@@ -42,12 +57,12 @@ impl Slots {
     pub(super) fn update(
         &mut self,
         mut listed: HashMap<SocketAddr, bool>,
-        protocol: Protocol,
+        transport: &Transport,
         create: impl Fn(SocketAddr) -> Endpoint,
     ) {
         for slot in &mut self.slots {
             let endpoint = &slot.endpoint;
-            let ready = if endpoint.protocol == protocol {
+            let ready = if endpoint.transport == *transport {
                 listed.remove(&endpoint.address)
             } else {
                 None
@@ -56,7 +71,7 @@ impl Slots {
             let is_ready = ready.unwrap_or(false);
             match (slot.is_ready, is_ready) {
                 (false, true) => slot.state = State::Usable,
-                (true, false) => slot.state = State::NotReady,
+                (true, false) => (slot.state, slot.age) = (State::NotReady, 0),
                 _ => {}
             }
             slot.is_ready = is_ready;
@@ -74,6 +89,8 @@ impl Slots {
                 is_listed: true,
                 is_ready,
                 requests: 0,
+                age: 0,
+                drained_for: 0,
             }));
     }
 
@@ -85,19 +102,54 @@ impl Slots {
     /// Assigns a request to the endpoint with the fewest requests. Returns `None` if none has room.
     pub(super) fn assign(&mut self) -> Option<Arc<Endpoint>> {
         let count = self.slots.len();
-        let max = match self.max_requests {
-            0 => u32::MAX,
-            max => max,
-        };
         let (index, _) = (0..count)
             .map(|offset| (self.next + offset) % count)
             .map(|index| (index, &self.slots[index]))
-            .filter(|(_, slot)| slot.is_usable() && slot.requests < max)
+            .filter(|(_, slot)| slot.is_usable() && self.has_room(slot))
             .min_by_key(|(_, slot)| slot.requests)?;
         self.next = index + 1;
         let slot = &mut self.slots[index];
         slot.requests += 1;
         Some(slot.endpoint.clone())
+    }
+
+    fn has_room(&self, slot: &Slot) -> bool {
+        let starting = match slot.age {
+            ..SLOW_START_END => self
+                .initial_requests
+                .saturating_mul(1 << (slot.age / SLOW_START_PERIOD)),
+            _ => 0,
+        };
+        [starting, self.max_requests]
+            .iter()
+            .all(|&limit| limit == 0 || slot.requests < limit)
+    }
+
+    /// Ends the slow start of the endpoints that are ready.
+    pub(super) fn skip_slow_start(&mut self) {
+        for slot in self.slots.iter_mut().filter(|slot| slot.is_ready) {
+            slot.age = SLOW_START_END;
+        }
+    }
+
+    /// Lets one [`TICK`](super::TICK) pass.
+    pub(super) fn tick(&mut self) {
+        for slot in &mut self.slots {
+            slot.drained_for = slot.drained_for.saturating_sub(1);
+            if slot.state == State::Usable {
+                slot.age = slot.age.saturating_add(1);
+                if !slot.is_ready && slot.age.is_multiple_of(PROBE_VALIDITY) {
+                    slot.state = State::Unproven;
+                }
+            }
+        }
+    }
+
+    /// Stops or resumes assigning requests to the current endpoints.
+    pub(super) fn set_drained(&mut self, is_drained: bool) {
+        for slot in &mut self.slots {
+            slot.drained_for = if is_drained { DRAIN_TICKS } else { 0 };
+        }
     }
 
     /// Ends a request of an endpoint.
@@ -150,7 +202,7 @@ impl Slots {
 
 impl Slot {
     fn is_usable(&self) -> bool {
-        self.is_listed && self.state == State::Usable
+        self.is_listed && self.state == State::Usable && self.drained_for == 0
     }
 }
 

@@ -1,7 +1,3 @@
-use std::time::Duration;
-
-use tokio::sync::Semaphore;
-
 use super::*;
 use crate::upstream::Dialer;
 
@@ -11,13 +7,8 @@ fn address(port: u16) -> SocketAddr {
 
 fn update(slots: &mut Slots, listed: &[(u16, bool)]) {
     let listed = listed.iter().map(|(port, ready)| (address(*port), *ready));
-    slots.update(listed.collect(), Protocol::Http1, |address| {
-        let dialer = Dialer {
-            timeout: Duration::from_secs(1),
-            max_idle_per_endpoint: 0,
-            idle: Arc::new(Semaphore::new(0)),
-        };
-        Endpoint::new(address, Protocol::Http1, dialer)
+    slots.update(listed.collect(), &Transport::default(), |address| {
+        Endpoint::new(address, Transport::default(), Dialer::for_tests())
     });
 }
 
@@ -112,4 +103,33 @@ fn a_removed_endpoint_keeps_its_requests_until_they_end() {
     update(&mut slots, &[]);
     slots.release(&endpoint);
     assert_eq!(slots.endpoints().count(), 0);
+}
+
+#[test]
+fn the_limit_of_a_new_endpoint_doubles_until_only_the_maximum_is_left() {
+    let mut slots = Slots {
+        initial_requests: 2,
+        max_requests: 500,
+        ..Default::default()
+    };
+    update(&mut slots, &[(1, true)]);
+    let mut requests = 0;
+    for limit in [2, 4, 8, 16, 32, 64, 500, 500] {
+        requests += std::iter::from_fn(|| slots.assign()).count();
+        assert_eq!(requests, limit);
+        (0..SLOW_START_PERIOD).for_each(|_| slots.tick());
+    }
+}
+
+#[test]
+fn a_drain_spares_new_endpoints_and_ends_by_itself() {
+    let mut slots = Slots::default();
+    update(&mut slots, &[(1, true)]);
+    slots.set_drained(true);
+    update(&mut slots, &[(1, true), (2, true)]);
+    for _ in 0..DRAIN_TICKS {
+        assert_eq!(assign(&mut slots), Some(2));
+        slots.tick();
+    }
+    assert_eq!(assign(&mut slots), Some(1));
 }

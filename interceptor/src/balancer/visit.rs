@@ -9,11 +9,24 @@ use super::limits::Hold;
 use super::queue::Ticket;
 use crate::upstream::Endpoint;
 
+/// Whether a request counts as load, and waits for the first pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// Both.
+    Wait,
+    /// It counts, and so wakes the workload, but does not wait for it.
+    Wake,
+    /// Neither.
+    Uncounted,
+}
+
 /// Why a request gets no endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
     /// Too many requests wait already.
     Full,
+    /// No endpoint is ready, and the request does not wait for that.
+    Cold,
     /// The route was removed.
     Removed,
 }
@@ -23,28 +36,38 @@ pub(crate) enum Refusal {
 pub(crate) struct Visit {
     backend: Arc<Backend>,
     ticket: Ticket,
+    admission: Admission,
+    /// Memory that the request occupies while it waits.
+    bytes: usize,
     endpoint: Option<Arc<Endpoint>>,
     /// Whether the request had to wait because no endpoint was ready.
-    pub(crate) was_cold: bool,
+    was_cold: bool,
 }
 
 impl Visit {
     /// Counts a new request.
-    pub(crate) fn new(backend: Arc<Backend>) -> Self {
+    pub(crate) fn new(backend: Arc<Backend>, admission: Admission, bytes: usize) -> Self {
+        let (ticket, endpoint) = backend.enter(admission);
         Self {
-            ticket: backend.enter(),
             backend,
-            endpoint: None,
+            ticket,
+            admission,
+            bytes,
+            endpoint,
             was_cold: false,
         }
     }
 
     /// Waits until an endpoint is ready and has room, and reserves it. Dropping the future ends the wait.
     pub(crate) async fn reserve_endpoint(&mut self) -> Result<Arc<Endpoint>, Refusal> {
-        let endpoint = match self.backend.assign(self.ticket) {
+        if let Some(endpoint) = &self.endpoint {
+            return Ok(endpoint.clone());
+        }
+        let endpoint = match self
+            .backend
+            .assign(self.ticket, self.admission, self.bytes)?
+        {
             Attempt::Assigned(endpoint) => endpoint,
-            Attempt::Full => return Err(Refusal::Full),
-            Attempt::Removed => return Err(Refusal::Removed),
             Attempt::Waiting {
                 receiver,
                 is_cold,
@@ -64,20 +87,30 @@ impl Visit {
         Ok(endpoint)
     }
 
-    /// Gives up the reserved endpoint, because it refuses connections.
-    pub(crate) fn reject_endpoint(&mut self) {
+    /// Gives up the reserved endpoint. One that `is_down` gets no requests until it accepts connections.
+    pub(crate) fn release_endpoint(&mut self, is_down: bool) {
         if let Some(endpoint) = self.endpoint.take() {
-            self.backend.release(&endpoint, true);
+            self.backend.release(&endpoint, is_down);
         }
+    }
+
+    /// Returns whether the route's budget allows a retry, and counts it.
+    pub(crate) fn allow_retry(&self) -> bool {
+        self.backend.allow_retry()
+    }
+
+    /// Records that the endpoint has answered. Returns whether that ends a cold start.
+    pub(crate) fn answered(&self) -> bool {
+        if self.was_cold {
+            self.backend.finish_cold_start();
+        }
+        self.was_cold
     }
 }
 
 impl Drop for Visit {
     fn drop(&mut self) {
-        if let Some(endpoint) = self.endpoint.take() {
-            self.backend.release(&endpoint, false);
-        }
-        self.backend.leave();
+        self.backend.leave(self.admission, self.endpoint.as_ref());
     }
 }
 

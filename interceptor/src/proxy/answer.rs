@@ -1,11 +1,12 @@
 //! Responses of the interceptor itself.
 
+use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::{Response, StatusCode};
 
-use super::response_body::ResponseBody;
 use super::target::BadTarget;
 use crate::balancer::Refusal;
+use crate::upstream::ConnectError;
 
 /// Why a request is not answered by an endpoint.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +20,10 @@ pub(super) enum Failure {
     Problem(String),
     #[error("too many requests wait")]
     Full,
+    #[error("no endpoint is ready")]
+    Cold,
+    #[error("no coordinator has sent routes yet")]
+    Starting,
     #[error("the interceptor stops")]
     Stopping,
     #[error("no endpoint was ready in time")]
@@ -27,6 +32,12 @@ pub(super) enum Failure {
     NoAnswer,
     #[error("the endpoint failed: {0}")]
     Endpoint(#[source] hyper::Error),
+    #[error("the endpoint is unreachable")]
+    Unreachable,
+    #[error(transparent)]
+    Connect(ConnectError),
+    #[error("the body of the request is invalid or too slow")]
+    Body,
     #[error("the endpoint switched to a protocol that was not requested")]
     UnexpectedUpgrade,
     #[error("the request cannot be forwarded: {0}")]
@@ -39,6 +50,7 @@ impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::Full => Self::Full,
+            Refusal::Cold => Self::Cold,
             Refusal::Removed => Self::NoRoute,
         }
     }
@@ -49,23 +61,28 @@ impl Failure {
         match self {
             Self::BadTarget(BadTarget::Connect) => StatusCode::METHOD_NOT_ALLOWED,
             // Nobody receives the answer to a closed connection.
-            Self::BadTarget(BadTarget::Host) | Self::Invalid(_) | Self::ClientClosed => {
-                StatusCode::BAD_REQUEST
-            }
+            Self::BadTarget(BadTarget::Host)
+            | Self::Invalid(_)
+            | Self::Body
+            | Self::ClientClosed => StatusCode::BAD_REQUEST,
             Self::NoRoute => StatusCode::NOT_FOUND,
             Self::Problem(_) => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::Full | Self::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Full | Self::Cold | Self::Starting | Self::Stopping => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             Self::NotReady | Self::NoAnswer => StatusCode::GATEWAY_TIMEOUT,
-            Self::Endpoint(_) | Self::UnexpectedUpgrade => StatusCode::BAD_GATEWAY,
+            Self::Endpoint(_) | Self::Unreachable | Self::Connect(_) | Self::UnexpectedUpgrade => {
+                StatusCode::BAD_GATEWAY
+            }
         }
     }
 
     /// Returns the response: the text of the status, as KEDA's HTTP add-on answers. It has no details,
     /// because clients may be strangers.
-    pub(super) fn response(&self) -> Response<ResponseBody> {
+    pub(super) fn response(&self) -> Response<Bytes> {
         let status = self.status();
         let text = status.canonical_reason().unwrap_or_default();
-        let mut response = Response::new(ResponseBody::text(text));
+        let mut response = Response::new(Bytes::from(text));
         *response.status_mut() = status;
         let headers = response.headers_mut();
         headers.insert(
@@ -74,6 +91,33 @@ impl Failure {
         );
         if status == StatusCode::SERVICE_UNAVAILABLE {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+
+    /// Returns the response to a call of gRPC, whose status is in a header.
+    pub(super) fn grpc_response(&self) -> Response<Bytes> {
+        const UNIMPLEMENTED: &str = "12";
+        const INTERNAL: &str = "13";
+        const UNAVAILABLE: &str = "14";
+        let status = self.status();
+        let code = match status.as_u16() {
+            404 => UNIMPLEMENTED,
+            502..=504 => UNAVAILABLE,
+            _ => INTERNAL,
+        };
+        let mut response = Response::default();
+        for (name, value) in [
+            ("content-type", "application/grpc"),
+            ("grpc-status", code),
+            (
+                "grpc-message",
+                status.canonical_reason().unwrap_or_default(),
+            ),
+        ] {
+            response
+                .headers_mut()
+                .insert(name, HeaderValue::from_static(value));
         }
         response
     }

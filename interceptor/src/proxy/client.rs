@@ -10,13 +10,10 @@ use std::time::Duration;
 use rustix::net::{Shutdown, sockopt};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 
-/// Time without data after which the system checks whether the client still exists, the interval of further
-/// checks, and their number.
-const KEEPALIVE: Duration = Duration::from_secs(60);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const KEEPALIVE_COUNT: u32 = 3;
+use super::connection_limits::ConnectionPermit;
+use super::headers::Origin;
+use crate::socket;
 
 /// A connection that can be observed while the HTTP server owns it.
 #[derive(Clone, Debug)]
@@ -27,27 +24,27 @@ pub(super) struct Client {
 #[derive(Debug)]
 struct Connection {
     stream: TcpStream,
-    address: IpAddr,
+    origin: Origin,
     /// Counts towards the maximum number of connections, also after an upgrade.
-    _permit: OwnedSemaphorePermit,
+    permit: ConnectionPermit,
 }
 
 impl Client {
-    /// Prepares an accepted connection.
+    /// Prepares an accepted connection. The system closes it if the client reads nothing for `timeout` although there is data.
     pub(super) fn new(
         stream: TcpStream,
-        address: IpAddr,
-        permit: OwnedSemaphorePermit,
+        permit: ConnectionPermit,
+        has_tls: bool,
+        timeout: Duration,
     ) -> io::Result<Self> {
-        stream.set_nodelay(true)?;
-        sockopt::set_socket_keepalive(&stream, true)?;
-        sockopt::set_tcp_keepidle(&stream, KEEPALIVE)?;
-        sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
-        sockopt::set_tcp_keepcnt(&stream, KEEPALIVE_COUNT)?;
+        socket::configure(&stream)?;
+        let millis = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+        sockopt::set_tcp_user_timeout(&stream, millis.unsigned_abs())?;
+        let origin = Origin::new(permit.address, has_tls).map_err(io::Error::other)?;
         let connection = Connection {
             stream,
-            address: address.to_canonical(),
-            _permit: permit,
+            origin,
+            permit,
         };
         Ok(Self {
             connection: Arc::new(connection),
@@ -56,7 +53,11 @@ impl Client {
 
     /// Returns the address of the client, or of the last proxy before Neap.
     pub(super) fn address(&self) -> IpAddr {
-        self.connection.address
+        self.connection.permit.address
+    }
+
+    pub(super) fn origin(&self) -> &Origin {
+        &self.connection.origin
     }
 
     /// Completes when the client has closed the connection.

@@ -3,135 +3,171 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{Method, Request};
+use http::Request;
 use hyper::body::Body;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::Failure;
 use super::client::Client;
+use super::handler::Proxy;
 use super::timeouts::Timeouts;
 use crate::balancer::Visit;
-use crate::upstream::{Endpoint, RequestBody, SendError, Sent};
+use crate::upstream::{ConnectError, Endpoint, RequestBody, SendError, Sent};
 
-/// Maximum time to find an endpoint that accepts connections, although one was reported as ready.
-const MAX_CONNECT: Duration = Duration::from_secs(60);
+/// Maximum number of times that one request is sent again. It may be what makes the pods fail.
+const MAX_RETRIES: u32 = 3;
+/// Time without an answer after which a request that could be repeated checks whether its pod is reachable.
+const REACH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A request on its way to an endpoint.
 pub(super) struct Forwarding<'a> {
-    client: &'a Client,
-    visit: &'a mut Visit,
-    timeouts: Timeouts,
-    arrival: Instant,
+    proxy: &'a Proxy,
+    pub(super) client: &'a Client,
+    response_header_timeout: Option<Duration>,
+    /// When the response has to be complete.
+    pub(super) deadline: Option<Instant>,
     /// Until when an endpoint has to be found.
-    connect_deadline: Instant,
+    wait_deadline: Instant,
 }
 
 impl<'a> Forwarding<'a> {
     pub(super) fn new(
+        proxy: &'a Proxy,
         client: &'a Client,
-        visit: &'a mut Visit,
         timeouts: Timeouts,
         arrival: Instant,
     ) -> Self {
         Self {
+            proxy,
             client,
-            visit,
-            timeouts,
-            arrival,
-            connect_deadline: timeouts.wait_deadline(arrival),
+            response_header_timeout: timeouts.response_header,
+            deadline: timeouts.request_deadline(arrival),
+            wait_deadline: timeouts.wait_deadline(arrival),
         }
     }
 
-    /// Waits for an endpoint.
-    pub(super) async fn reserve_endpoint(&mut self) -> Result<Arc<Endpoint>, Failure> {
+    /// Waits for an endpoint, unless one is reserved.
+    pub(super) async fn reserve_endpoint(
+        &self,
+        visit: &mut Visit,
+    ) -> Result<Arc<Endpoint>, Failure> {
+        // Lazy, so that a request that does not wait touches no timer.
+        let give_up = async {
+            tokio::select! {
+                () = sleep_until(self.wait_deadline) => Failure::NotReady,
+                () = self.client.closed() => Failure::ClientClosed,
+                () = self.proxy.stop_waiting.cancelled() => Failure::Stopping,
+            }
+        };
         tokio::select! {
             biased;
-            endpoint = self.visit.reserve_endpoint() => Ok(endpoint?),
-            () = tokio::time::sleep_until(self.connect_deadline) => Err(Failure::NotReady),
-            () = self.client.closed() => Err(Failure::ClientClosed),
+            endpoint = visit.reserve_endpoint() => Ok(endpoint?),
+            failure = give_up => Err(failure),
         }
     }
 
-    /// Waits for another endpoint, because the reserved one refuses connections.
-    async fn replace_endpoint(&mut self) -> Result<Arc<Endpoint>, Failure> {
-        self.visit.reject_endpoint();
-        self.connect_deadline = self.connect_deadline.min(Instant::now() + MAX_CONNECT);
-        self.reserve_endpoint().await
-    }
-
-    /// Sends a request to the reserved endpoint, or to another one if that refuses connections. `sent` is cancelled
-    /// when the request's body has been sent.
+    /// Sends a request to the reserved endpoint. If that fails, tries others as long as it is safe.
     pub(super) async fn send(
-        mut self,
-        mut endpoint: Arc<Endpoint>,
+        &self,
+        visit: &mut Visit,
         mut request: Request<RequestBody>,
-        sent: &CancellationToken,
     ) -> Result<Sent, Failure> {
+        let sent = request.body().sent();
+        let mut retries = 0;
         loop {
-            let connection = match endpoint.connection().await {
-                Ok(connection) => connection,
-                Err(error) => {
-                    tracing::debug!(address = %endpoint.address, %error, "trying another endpoint");
-                    endpoint = self.replace_endpoint().await?;
-                    continue;
-                }
+            let endpoint = self.reserve_endpoint(visit).await?;
+            // After a failure, the other open connections are probably broken too.
+            let open = (retries == 0).then(|| endpoint.take_open()).flatten();
+            let connection = match open {
+                Some(connection) => connection,
+                None => match endpoint.connect().await {
+                    Ok(connection) => connection,
+                    Err(error @ ConnectError::Tls(_)) => return Err(Failure::Connect(error)),
+                    Err(error) => {
+                        tracing::debug!(address = %endpoint.address, %error, "trying another endpoint");
+                        visit.release_endpoint(true);
+                        continue;
+                    }
+                },
             };
             let is_reused = connection.is_reused;
-            let copy = is_reused.then(|| copy_if_repeatable(&request)).flatten();
+            let copy = copy_if_repeatable(&request).filter(|_| retries < MAX_RETRIES);
+            let watched = copy.is_some().then_some(&*endpoint);
             let answer = tokio::select! {
                 biased;
-                answer = connection.send(request, &endpoint) => answer,
-                () = self.wait_for_timeout(sent) => return Err(Failure::NoAnswer),
+                answer = connection.send(request, &endpoint) => Ok(answer),
+                failure = self.wait_for_failure(sent.as_ref(), watched) => Err(failure),
             };
-            request = match answer {
-                Ok(answer) => return Ok(answer),
-                Err(SendError::Unsent(unsent)) => {
+            let failure = match answer {
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(SendError::Unsent(unsent))) => {
                     if !is_reused {
-                        endpoint = self.replace_endpoint().await?;
+                        visit.release_endpoint(true);
                     }
-                    *unsent
+                    request = *unsent;
+                    continue;
                 }
-                Err(SendError::ClosedIdle(error)) => copy.ok_or(Failure::Endpoint(error))?,
-                Err(SendError::Failed(error)) => return Err(Failure::Endpoint(error)),
+                Ok(Err(SendError::Failed(error))) if error.is_user() && sent.is_some() => {
+                    return Err(Failure::Body);
+                }
+                Ok(Err(SendError::Failed(error))) if error.is_parse() => {
+                    return Err(Failure::Endpoint(error));
+                }
+                Ok(Err(SendError::Failed(error))) => Failure::Endpoint(error),
+                Err(Failure::Unreachable) => Failure::Unreachable,
+                Err(failure) => return Err(failure),
             };
+            visit.release_endpoint(matches!(failure, Failure::Unreachable));
+            request = copy.filter(|_| visit.allow_retry()).ok_or(failure)?;
+            retries += 1;
+            self.proxy.metrics.retries.inc();
         }
     }
 
-    /// Completes when the endpoint has to have answered. The time for that begins with the end of the request's body.
-    async fn wait_for_timeout(&self, sent: &CancellationToken) {
-        let response_header = async {
-            match self.timeouts.response_header {
-                Some(timeout) => {
-                    sent.cancelled().await;
-                    tokio::time::sleep(timeout).await;
-                }
-                None => std::future::pending().await,
-            }
-        };
-        let request = async {
-            match self.timeouts.request_deadline(self.arrival) {
-                Some(deadline) => tokio::time::sleep_until(deadline).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = response_header => {}
-            () = request => {}
+    /// Completes when the endpoint has to have answered, or when `watched` is unreachable. The time for the answer begins
+    /// when the request's body is `sent`.
+    async fn wait_for_failure(
+        &self,
+        sent: Option<&CancellationToken>,
+        watched: Option<&Endpoint>,
+    ) -> Failure {
+        if let Some(sent) = sent {
+            sent.run_until_cancelled(expiry(self.deadline)).await;
         }
+        let now = Instant::now();
+        let header_deadline = self
+            .response_header_timeout
+            .and_then(|timeout| now.checked_add(timeout));
+        let deadline = header_deadline.into_iter().chain(self.deadline).min();
+        let mut check = now + REACH_INTERVAL;
+        while let Some(endpoint) = watched
+            && deadline.is_none_or(|deadline| check + REACH_INTERVAL < deadline)
+        {
+            sleep_until(check).await;
+            if !Box::pin(endpoint.is_reachable()).await {
+                return Failure::Unreachable;
+            }
+            check = Instant::now() + REACH_INTERVAL;
+        }
+        expiry(deadline).await;
+        Failure::NoAnswer
+    }
+}
+
+async fn expiry(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
     }
 }
 
 /// Returns a copy of a request that may be sent twice: its method is idempotent, and it has no body.
 fn copy_if_repeatable(request: &Request<RequestBody>) -> Option<Request<RequestBody>> {
-    let is_idempotent = matches!(
-        *request.method(),
-        Method::GET | Method::HEAD | Method::OPTIONS | Method::PUT | Method::DELETE
-    );
-    if !is_idempotent || !request.body().is_end_stream() {
+    if !request.method().is_idempotent() || !request.body().is_end_stream() {
         return None;
     }
-    let mut copy = Request::new(RequestBody::empty());
+    let mut copy = Request::new(RequestBody::default());
     *copy.method_mut() = request.method().clone();
     *copy.uri_mut() = request.uri().clone();
     *copy.version_mut() = request.version();

@@ -1,10 +1,14 @@
 //! Answers one request.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version, header};
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use hyper::body::{Body, Incoming};
 use hyper::upgrade::OnUpgrade;
+use neap_proto::http::Overflow;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -12,15 +16,17 @@ use tokio_util::task::TaskTracker;
 use super::answer::Failure;
 use super::client::Client;
 use super::forward::Forwarding;
-use super::headers::{prepare_request, prepare_response, requested_upgrade};
+use super::headers::{is_grpc, prepare_request, prepare_response, requested_upgrade};
+use super::observation::{LogEntry, Observation};
 use super::response_body::ResponseBody;
+use super::server::STREAM_WINDOW;
 use super::target::Target;
 use super::timeouts::Timeouts;
 use super::tunnel;
-use crate::balancer::Visit;
-use crate::metrics::{Metrics, Observation};
-use crate::routes::Routes;
-use crate::upstream::{Protocol, RequestBody, Sent};
+use crate::balancer::{Admission, Visit};
+use crate::metrics::Metrics;
+use crate::routes::{Routes, ServedRoute};
+use crate::upstream::{InUse, Protocol, RequestBody, Sent};
 
 /// Says whether a request had to wait for an endpoint to become ready.
 const COLD_START: HeaderName = HeaderName::from_static("x-keda-http-cold-start");
@@ -30,6 +36,8 @@ const COLD_START: HeaderName = HeaderName::from_static("x-keda-http-cold-start")
 pub(crate) struct Options {
     /// For routes without limits of their own.
     pub(crate) timeouts: Timeouts,
+    /// Maximum time for which a client may keep the interceptor waiting.
+    pub(crate) client_timeout: Duration,
     /// Add `X-KEDA-HTTP-Cold-Start` to responses.
     pub(crate) cold_start_header: bool,
     /// Log each request.
@@ -42,8 +50,8 @@ pub(crate) struct Proxy {
     pub(crate) routes: Arc<Routes>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) options: Options,
-    /// Cancelled when clients should use other interceptors.
-    pub(crate) draining: CancellationToken,
+    /// Set when clients should use other interceptors.
+    pub(crate) is_draining: AtomicBool,
     /// Connections, also those with another protocol.
     pub(crate) connections: TaskTracker,
     /// Cancelled when requests can no longer wait for endpoints.
@@ -56,20 +64,31 @@ pub(crate) struct Proxy {
 /// request stops counting as in flight.
 #[derive(Debug)]
 pub(crate) struct InFlight {
-    _observation: Observation,
-    _visit: Visit,
-    /// A stream of a connection that several requests share.
-    _stream: Option<Arc<()>>,
+    pub(super) observation: Observation,
+    _reserved: Reserved,
+}
+
+/// What a forwarded request occupies. The connection is free before the next request gets the endpoint.
+#[derive(Debug)]
+struct Reserved {
+    _connection: InUse,
+    visit: Visit,
+    /// If the fallback answers. The request still counts as load of the route.
+    fallback: Option<Visit>,
 }
 
 /// The answer of an endpoint.
-struct Answer {
+struct Forwarded {
     response: Response<Incoming>,
-    visit: Visit,
-    stream: Option<Arc<()>>,
+    reserved: Reserved,
     deadline: Option<Instant>,
     /// The client's connection, if it has to switch to another protocol.
     upgrade: Option<OnUpgrade>,
+}
+
+enum Answer {
+    Forwarded(Forwarded),
+    Static(Response<Bytes>),
 }
 
 impl Proxy {
@@ -79,28 +98,55 @@ impl Proxy {
         client: &Client,
         request: Request<Incoming>,
     ) -> Response<ResponseBody> {
-        let (version, uri) = (request.version(), request.uri().clone());
-        let mut observation = Observation::new(self.metrics.clone(), request.method());
-        let method = observation.method();
-        let mut response = match self.forward(client, request, &mut observation).await {
-            Ok(answer) => self.respond(answer, observation),
+        let (version, is_grpc) = (request.version(), is_grpc(request.headers()));
+        let is_head = request.method() == Method::HEAD;
+        let target = Target::of(&request);
+        let route = target.as_ref().ok().and_then(|target| {
+            self.routes
+                .find(target.host(), target.path.path(), request.headers())
+        });
+        let metrics = route
+            .as_ref()
+            .map_or(&self.metrics.routes.unrouted, |route| &route.metrics);
+        let mut observation = Observation::new(metrics.clone(), request.method().clone());
+        if self.options.log_requests {
+            let host = target.as_ref().map_or("", Target::host);
+            observation.log = Some(LogEntry::new(&request, host, client.address()));
+        }
+        let answer = match (&target, &route) {
+            (Ok(target), Some(route)) => {
+                self.answer(client, request, target, route, observation.arrival)
+                    .await
+            }
+            (Ok(_), None) if self.routes.are_known() => Err(Failure::NoRoute),
+            (Ok(_), None) => Err(Failure::Starting),
+            (Err(error), _) => Err((*error).into()),
+        };
+        let mut own = |response: Response<Bytes>| {
+            let response = response.map(|body| if is_head { Bytes::new() } else { body });
+            observation.bytes = response.body().len();
+            response.map(ResponseBody::text)
+        };
+        let mut response = match answer {
+            Ok(Answer::Forwarded(answer)) => self.pass_on(answer, observation),
+            Ok(Answer::Static(response)) => {
+                let mut response = own(response);
+                prepare_response(response.headers_mut(), false);
+                observation.status = Some(response.status());
+                response
+            }
             Err(failure) => {
-                tracing::debug!(%failure, %uri, "request not forwarded");
-                if matches!(failure, Failure::Full) {
-                    self.metrics.refused.inc();
-                }
-                if !matches!(failure, Failure::ClientClosed) {
-                    observation.set_status(failure.status());
-                }
-                failure.response()
+                let response = own(if is_grpc {
+                    failure.grpc_response()
+                } else {
+                    failure.response()
+                });
+                observation.fail(&failure);
+                response
             }
         };
-        if self.options.log_requests {
-            let status = response.status().as_u16();
-            tracing::info!(method, %uri, status, client = %client.address(), "request");
-        }
         if version <= Version::HTTP_11
-            && self.draining.is_cancelled()
+            && self.is_draining.load(Ordering::Relaxed)
             && response.status() != StatusCode::SWITCHING_PROTOCOLS
         {
             let close = HeaderValue::from_static("close");
@@ -109,97 +155,177 @@ impl Proxy {
         response
     }
 
-    /// Sends a request to an endpoint of its route.
-    async fn forward(
+    /// Decides between an endpoint, a static route and the placeholder.
+    async fn answer(
         &self,
         client: &Client,
-        mut request: Request<Incoming>,
-        observation: &mut Observation,
+        request: Request<Incoming>,
+        target: &Target,
+        route: &ServedRoute,
+        arrival: Instant,
     ) -> Result<Answer, Failure> {
-        let arrival = Instant::now();
-        let target = Target::of(&request)?;
-        let backend = self
-            .routes
-            .find(target.host(), target.path.path(), request.headers())
-            .ok_or(Failure::NoRoute)?;
-        let route = backend.route();
-        observation.set_route(&route);
-        if !route.problem.is_empty() {
-            return Err(Failure::Problem(route.problem.clone()));
+        let path = target.path.path();
+        let mut static_routes = route.static_routes.iter();
+        let static_route =
+            static_routes.find(|route| route.rules.matches(target.host(), path, request.headers()));
+        let overflows_to_placeholder = route.spec.overflow() == Overflow::Placeholder;
+        let waits_first = overflows_to_placeholder && route.spec.max_held > 0;
+        let (admission, substitute) = match (static_route, &route.placeholder) {
+            (Some(route), _) if route.always => {
+                return Ok(Answer::Static(route.response.for_path(path)));
+            }
+            (Some(route), _) => (Admission::Uncounted, Some(&route.response)),
+            (None, Some(placeholder)) if !waits_first => (Admission::Wake, Some(placeholder)),
+            (None, placeholder) => (Admission::Wait, placeholder.as_ref()),
+        };
+        if !route.spec.problem.is_empty() {
+            return Err(Failure::Problem(route.spec.problem.clone()));
         }
-        let timeouts = self.options.timeouts.of(&route);
-        let mut visit = Visit::new(backend);
-        let mut forwarding = Forwarding::new(client, &mut visit, timeouts, arrival);
-        let endpoint = self
-            .stop_waiting
-            .run_until_cancelled(forwarding.reserve_endpoint())
-            .await
-            .unwrap_or(Err(Failure::Stopping))?;
+        let forwarding =
+            Forwarding::new(self, client, self.options.timeouts.of(&route.spec), arrival);
+        let forwarded = self
+            .forward(&forwarding, request, target, route, admission)
+            .await;
+        match (forwarded, substitute) {
+            (Err(Failure::Cold), Some(response)) => Ok(Answer::Static(response.for_path(path))),
+            (Err(Failure::Full), Some(response)) if overflows_to_placeholder => {
+                Ok(Answer::Static(response.for_path(path)))
+            }
+            (forwarded, _) => forwarded.map(Answer::Forwarded),
+        }
+    }
 
-        let client_upgrade = hyper::upgrade::on(&mut request);
+    /// Sends a request to an endpoint of its route, or of the fallback.
+    async fn forward(
+        &self,
+        forwarding: &Forwarding<'_>,
+        request: Request<Incoming>,
+        target: &Target,
+        route: &ServedRoute,
+        admission: Admission,
+    ) -> Result<Forwarded, Failure> {
+        let mut visit = Visit::new(
+            route.backend.clone(),
+            admission,
+            buffered_bytes(&request, target),
+        );
+        let mut fallback = None;
+        let endpoint = match forwarding.reserve_endpoint(&mut visit).await {
+            Ok(endpoint) => endpoint,
+            Err(failure) => {
+                let falls_back = match failure {
+                    Failure::NotReady => forwarding.deadline.is_none_or(|end| Instant::now() < end),
+                    Failure::Full => {
+                        route.metrics.rejections.inc();
+                        route.spec.overflow() == Overflow::Fallback
+                    }
+                    _ => false,
+                };
+                let Some(backend) = route.fallback.clone().filter(|_| falls_back) else {
+                    return Err(failure);
+                };
+                let fallback = fallback.insert(Visit::new(backend, Admission::Uncounted, 0));
+                fallback.reserve_endpoint().await.map_err(|_| failure)?
+            }
+        };
+
         let (mut head, body) = request.into_parts();
-        let protocol = requested_upgrade(&head).filter(|_| endpoint.protocol == Protocol::Http1);
-        let wants_upgrade = protocol.is_some();
+        let is_http1 = endpoint.transport.protocol == Protocol::Http1;
+        let protocol = requested_upgrade(&head).filter(|_| is_http1);
+        let upgrade = head
+            .extensions
+            .remove::<OnUpgrade>()
+            .filter(|_| protocol.is_some());
         prepare_request(
             &mut head,
-            &target,
-            client.address(),
-            endpoint.protocol,
+            target,
+            forwarding.client.origin(),
+            &endpoint.transport,
             protocol,
         )?;
-        if endpoint.protocol == Protocol::Http1 && body.size_hint().exact().is_none() {
+        // The streams of gRPC may pause for any time.
+        let max_pause =
+            (is_http1 || !is_grpc(&head.headers)).then_some(self.options.client_timeout);
+        let body = RequestBody::new(body, max_pause);
+        if is_http1 && body.size_hint().exact().is_none() {
             // Without this header, GET requests would lose their body.
             let chunked = HeaderValue::from_static("chunked");
             head.headers.insert(header::TRANSFER_ENCODING, chunked);
         }
-        let sent = CancellationToken::new();
-        let request = Request::from_parts(head, RequestBody::new(body, sent.clone()));
-        let Sent { response, stream } = forwarding.send(endpoint, request, &sent).await?;
-
-        let is_upgraded = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        if is_upgraded && !wants_upgrade {
-            return Err(Failure::UnexpectedUpgrade);
-        }
-        Ok(Answer {
+        let serving = fallback.as_mut().unwrap_or(&mut visit);
+        let Sent {
             response,
+            connection,
+        } = forwarding
+            .send(serving, Request::from_parts(head, body))
+            .await?;
+        let upgrade = match response.status() {
+            StatusCode::SWITCHING_PROTOCOLS => Some(upgrade.ok_or(Failure::UnexpectedUpgrade)?),
+            _ => None,
+        };
+        let reserved = Reserved {
+            _connection: connection,
             visit,
-            stream,
-            deadline: timeouts.request_deadline(arrival),
-            upgrade: is_upgraded.then_some(client_upgrade),
+            fallback,
+        };
+        Ok(Forwarded {
+            response,
+            reserved,
+            deadline: forwarding.deadline,
+            upgrade,
         })
     }
 
-    /// Passes an answer on to the client.
-    fn respond(&self, answer: Answer, mut observation: Observation) -> Response<ResponseBody> {
-        let Answer {
+    /// Passes the answer of an endpoint on to the client.
+    fn pass_on(&self, answer: Forwarded, mut observation: Observation) -> Response<ResponseBody> {
+        let Forwarded {
             mut response,
-            visit,
-            stream,
+            reserved,
             deadline,
             upgrade,
         } = answer;
-        observation.set_status(response.status());
+        observation.status = Some(response.status());
         prepare_response(response.headers_mut(), upgrade.is_some());
         *response.version_mut() = Version::HTTP_11;
-        if self.options.cold_start_header {
-            let value = if visit.was_cold { "true" } else { "false" };
-            let value = HeaderValue::from_static(value);
-            response.headers_mut().insert(COLD_START, value);
+        if reserved.fallback.is_none() {
+            observation.cold_start = reserved.visit.answered();
+            if self.options.cold_start_header {
+                let value = if observation.cold_start {
+                    "true"
+                } else {
+                    "false"
+                };
+                response
+                    .headers_mut()
+                    .insert(COLD_START, HeaderValue::from_static(value));
+            }
         }
         let in_flight = InFlight {
-            _observation: observation,
-            _visit: visit,
-            _stream: stream,
+            observation,
+            _reserved: reserved,
         };
         let Some(client) = upgrade else {
             return response.map(|body| ResponseBody::forwarded(body, deadline, in_flight));
         };
         let endpoint = hyper::upgrade::on(&mut response);
-        let abort = self.abort.clone();
-        self.connections.spawn(async move {
-            let tunnel = tunnel::run(client, endpoint, in_flight);
-            abort.run_until_cancelled(tunnel).await;
-        });
-        response.map(|_| ResponseBody::text(""))
+        let tunnel = tunnel::run(client, endpoint, in_flight);
+        self.connections
+            .spawn(self.abort.child_token().run_until_cancelled_owned(tunnel));
+        response.map(|_| ResponseBody::text(Bytes::new()))
     }
+}
+
+/// Returns how much of a request may be in memory while it waits. The server receives the beginning of the body unasked.
+fn buffered_bytes(request: &Request<Incoming>, target: &Target) -> usize {
+    let headers = request
+        .headers()
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len());
+    let body = request
+        .body()
+        .size_hint()
+        .upper()
+        .unwrap_or(u64::MAX)
+        .min(STREAM_WINDOW.into());
+    target.path.as_str().len() + headers.sum::<usize>() + body as usize
 }

@@ -8,14 +8,14 @@ use http::uri::Scheme;
 use http::{Uri, Version};
 
 use super::target::Target;
-use crate::upstream::Protocol;
+use crate::upstream::{Protocol, Transport};
 
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
 /// Headers that concern one connection only.
-const HOP_BY_HOP: [HeaderName; 9] = [
+static HOP_BY_HOP: [HeaderName; 9] = [
     header::CONNECTION,
     HeaderName::from_static("keep-alive"),
     HeaderName::from_static("proxy-connection"),
@@ -26,6 +26,29 @@ const HOP_BY_HOP: [HeaderName; 9] = [
     header::TRANSFER_ENCODING,
     header::UPGRADE,
 ];
+
+/// What all requests of a connection have in `X-Forwarded-For` and `X-Forwarded-Proto`.
+#[derive(Debug)]
+pub(super) struct Origin {
+    address: HeaderValue,
+    scheme: HeaderValue,
+}
+
+impl Origin {
+    pub(super) fn new(address: IpAddr, has_tls: bool) -> Result<Self, http::Error> {
+        Ok(Self {
+            address: address.to_string().try_into()?,
+            scheme: HeaderValue::from_static(if has_tls { "https" } else { "http" }),
+        })
+    }
+}
+
+/// Whether a request is a call of gRPC.
+pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(header::CONTENT_TYPE);
+    let rest = content_type.and_then(|value| value.as_bytes().strip_prefix(b"application/grpc"));
+    matches!(rest, Some([] | [b'+' | b';', ..]))
+}
 
 /// Returns the protocol that a client wants to switch to, such as `websocket`.
 ///
@@ -44,8 +67,8 @@ pub(super) fn requested_upgrade(request: &Parts) -> Option<HeaderValue> {
 pub(super) fn prepare_request(
     request: &mut Parts,
     target: &Target,
-    client: IpAddr,
-    protocol: Protocol,
+    origin: &Origin,
+    transport: &Transport,
     upgrade: Option<HeaderValue>,
 ) -> Result<(), http::Error> {
     let headers = &mut request.headers;
@@ -58,9 +81,12 @@ pub(super) fn prepare_request(
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
     }
     join_cookies(headers);
-    add_forwarded(headers, target, client)?;
-    let host = HeaderValue::from_str(target.host())?;
-    match protocol {
+    let host = match headers.get(header::HOST) {
+        Some(host) if host == target.host() => host.clone(),
+        _ => HeaderValue::from_str(target.host())?,
+    };
+    add_forwarded(headers, &host, origin)?;
+    match transport.protocol {
         Protocol::Http1 => {
             headers.insert(header::HOST, host);
             if let Some(protocol) = upgrade {
@@ -75,8 +101,13 @@ pub(super) fn prepare_request(
                 Some(authority) => authority.as_str(),
                 None => "localhost",
             };
+            let scheme = if transport.server_name.is_some() {
+                Scheme::HTTPS
+            } else {
+                Scheme::HTTP
+            };
             request.uri = Uri::builder()
-                .scheme(Scheme::HTTP)
+                .scheme(scheme)
                 .authority(authority)
                 .path_and_query(target.path.clone())
                 .build()?;
@@ -103,8 +134,13 @@ fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
 
 fn remove_hop_by_hop(headers: &mut HeaderMap) {
     let named: Vec<HeaderName> = tokens(headers, &header::CONNECTION)
+        .filter(|token| headers.contains_key(*token))
         .filter_map(|token| token.parse().ok())
         .collect();
+    // The body was read by its encoding. The next recipient must not take part of it for another message.
+    if headers.contains_key(header::TRANSFER_ENCODING) {
+        headers.remove(header::CONTENT_LENGTH);
+    }
     for name in named.iter().chain(&HOP_BY_HOP) {
         headers.remove(name);
     }
@@ -112,36 +148,42 @@ fn remove_hop_by_hop(headers: &mut HeaderMap) {
 
 /// HTTP/2 clients may send one header for each cookie. Servers for HTTP/1.1 expect a single one.
 fn join_cookies(headers: &mut HeaderMap) {
+    if headers.get_all(header::COOKIE).iter().nth(1).is_none() {
+        return;
+    }
     let cookies: Vec<&[u8]> = headers
         .get_all(header::COOKIE)
         .iter()
         .map(HeaderValue::as_bytes)
         .collect();
-    if cookies.len() > 1
-        && let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..]))
-    {
+    if let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..])) {
         headers.insert(header::COOKIE, joined);
     }
 }
 
 fn add_forwarded(
     headers: &mut HeaderMap,
-    target: &Target,
-    client: IpAddr,
+    host: &HeaderValue,
+    origin: &Origin,
 ) -> Result<(), http::Error> {
     let mut addresses: Vec<u8> = Vec::new();
     for value in headers.get_all(X_FORWARDED_FOR) {
         addresses.extend_from_slice(value.as_bytes());
         addresses.extend_from_slice(b", ");
     }
-    addresses.extend_from_slice(client.to_string().as_bytes());
-    headers.insert(X_FORWARDED_FOR, HeaderValue::from_bytes(&addresses)?);
-    if !headers.contains_key(X_FORWARDED_HOST) {
-        headers.insert(X_FORWARDED_HOST, HeaderValue::from_str(target.host())?);
-    }
-    if !headers.contains_key(X_FORWARDED_PROTO) {
-        headers.insert(X_FORWARDED_PROTO, HeaderValue::from_static("http"));
-    }
+    let addresses = if addresses.is_empty() {
+        origin.address.clone()
+    } else {
+        addresses.extend_from_slice(origin.address.as_bytes());
+        HeaderValue::from_bytes(&addresses)?
+    };
+    headers.insert(X_FORWARDED_FOR, addresses);
+    headers
+        .entry(X_FORWARDED_HOST)
+        .or_insert_with(|| host.clone());
+    headers
+        .entry(X_FORWARDED_PROTO)
+        .or_insert_with(|| origin.scheme.clone());
     Ok(())
 }
 

@@ -16,7 +16,12 @@ fn prepared(headers: &[(&str, &str)], protocol: Protocol) -> Parts {
     let mut parts = request(headers);
     let target = Target::of(&Request::from_parts(parts.clone(), ())).unwrap();
     let upgrade = requested_upgrade(&parts);
-    prepare_request(&mut parts, &target, CLIENT, protocol, upgrade).unwrap();
+    let origin = Origin::new(CLIENT, false).unwrap();
+    let transport = Transport {
+        protocol,
+        server_name: None,
+    };
+    prepare_request(&mut parts, &target, &origin, &transport, upgrade).unwrap();
     parts
 }
 
@@ -115,6 +120,8 @@ fn responses_lose_the_headers_of_the_connection() {
         ("x-a", "1"),
         ("upgrade", "websocket"),
         ("trailer", "x-b"),
+        ("transfer-encoding", "chunked"),
+        ("content-length", "3"),
     ];
     let prepared = |is_upgrade| {
         let mut headers = request(&all).headers;

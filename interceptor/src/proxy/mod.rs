@@ -2,15 +2,18 @@
 
 mod answer;
 mod client;
+mod connection_limits;
 mod forward;
 mod handler;
 mod headers;
+mod observation;
 mod response_body;
 mod server;
 mod target;
 mod timeouts;
 mod tunnel;
 
+pub(crate) use connection_limits::ConnectionLimits;
 pub(crate) use handler::{Options, Proxy};
 pub(crate) use server::Server;
 pub(crate) use timeouts::Timeouts;

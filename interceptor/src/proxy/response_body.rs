@@ -20,19 +20,20 @@ pub(crate) enum BodyError {
 
 /// The body of a response: a text of the interceptor, or what the endpoint sends.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
 pub(crate) enum ResponseBody {
     Text(Option<Bytes>),
     Forwarded {
         body: Incoming,
         deadline: Option<Pin<Box<Sleep>>>,
         /// Ends with the body.
-        _in_flight: InFlight,
+        in_flight: InFlight,
     },
 }
 
 impl ResponseBody {
-    pub(super) fn text(text: &'static str) -> Self {
-        Self::Text(Some(Bytes::from_static(text.as_bytes())).filter(|text| !text.is_empty()))
+    pub(super) fn text(text: Bytes) -> Self {
+        Self::Text(Some(text).filter(|text| !text.is_empty()))
     }
 
     pub(super) fn forwarded(
@@ -43,7 +44,7 @@ impl ResponseBody {
         Self::Forwarded {
             body,
             deadline: deadline.map(|deadline| Box::pin(tokio::time::sleep_until(deadline))),
-            _in_flight: in_flight,
+            in_flight,
         }
     }
 }
@@ -58,15 +59,21 @@ impl Body for ResponseBody {
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match self.get_mut() {
             Self::Text(text) => Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
-            Self::Forwarded { body, deadline, .. } => {
+            Self::Forwarded {
+                body,
+                deadline,
+                in_flight,
+            } => {
                 if let Some(deadline) = deadline
                     && deadline.as_mut().poll(context).is_ready()
                 {
                     return Poll::Ready(Some(Err(BodyError::Timeout)));
                 }
-                Pin::new(body)
-                    .poll_frame(context)
-                    .map_err(BodyError::Endpoint)
+                let frame = Pin::new(body).poll_frame(context);
+                if let Poll::Ready(Some(Ok(frame))) = &frame {
+                    in_flight.observation.bytes += frame.data_ref().map_or(0, Bytes::len);
+                }
+                frame.map_err(BodyError::Endpoint)
             }
         }
     }

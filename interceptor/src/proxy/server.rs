@@ -1,24 +1,32 @@
 //! Accepts connections of clients.
 
 use std::convert::Infallible;
+use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use http::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Client;
+use super::connection_limits::ConnectionLimits;
 use super::handler::Proxy;
+use crate::tls::Tls;
 
-/// Maximum time until a client has sent the headers of a request. It includes the time between two requests, and is
-/// longer than the 60 seconds for which common load balancers keep idle connections.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(90);
+/// Maximum time for the TLS handshake of a client.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bytes that an HTTP/2 client may send ahead, for one request and for all of its connection. The second is much larger, so
+/// that the unread bodies of requests that wait do not block the others.
+pub(super) const STREAM_WINDOW: u32 = 64 << 10;
+const CONNECTION_WINDOW: u32 = 4 << 20;
 /// Maximum size of the headers of a request, bytes.
 const MAX_HEADER_BYTES: u32 = 64 * 1024;
 /// Maximum number of headers of a request over HTTP/1.
@@ -40,56 +48,79 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct Server {
     pub(crate) listener: TcpListener,
     pub(crate) proxy: Arc<Proxy>,
-    /// One permit for each further connection. Without one, clients wait in the listener's queue.
-    pub(crate) permits: Arc<Semaphore>,
+    pub(crate) limits: Arc<ConnectionLimits>,
+    /// `None` for the port without TLS.
+    pub(crate) tls: Option<Arc<Tls>>,
 }
 
 impl Server {
     /// Accepts connections until `stop` is cancelled. Connections then end after their current requests.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        let builder = Arc::new(connection_builder());
-        loop {
-            let accept = async {
-                // Never closed.
-                let permit = self.permits.clone().acquire_owned().await.ok()?;
-                let accepted = self.listener.accept().await;
-                Some(
-                    accepted
-                        .and_then(|(stream, address)| Client::new(stream, address.ip(), permit)),
-                )
-            };
-            let accepted = tokio::select! {
-                () = stop.cancelled() => return,
-                accepted = accept => accepted,
-            };
+        let builder = Arc::new(connection_builder(self.proxy.options.client_timeout));
+        while let Some(accepted) = stop.run_until_cancelled(self.accept()).await {
             match accepted {
-                Some(Ok(client)) => {
-                    let proxy = self.proxy.clone();
-                    let serve = serve(client, proxy, builder.clone(), stop.clone());
-                    self.proxy.connections.spawn(serve);
-                }
-                Some(Err(error)) => {
+                // Each connection has its own tokens, because polling one takes its lock.
+                Ok(client) => self.start(client, builder.clone(), stop.child_token()),
+                Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
-                None => return,
             }
         }
     }
+
+    /// At the limit of the process, further clients wait in the listener's queue.
+    async fn accept(&self) -> io::Result<Client> {
+        loop {
+            let (stream, address) = self.listener.accept().await?;
+            if let Some(permit) = self.limits.admit(address.ip().to_canonical()).await {
+                return Client::new(
+                    stream,
+                    permit,
+                    self.tls.is_some(),
+                    self.proxy.options.client_timeout,
+                );
+            }
+            self.proxy.metrics.connections_refused.inc();
+        }
+    }
+
+    fn start(
+        &self,
+        client: Client,
+        builder: Arc<auto::Builder<TokioExecutor>>,
+        stop: CancellationToken,
+    ) {
+        let (proxy, tasks) = (self.proxy.clone(), &self.proxy.connections);
+        let Some(tls) = &self.tls else {
+            tasks.spawn(serve(client.clone(), client, proxy, builder, stop));
+            return;
+        };
+        let handshake =
+            tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.acceptor().accept(client.clone()));
+        tasks.spawn(async move {
+            match handshake.await.unwrap_or_else(|late| Err(late.into())) {
+                Ok(stream) => serve(Box::new(stream), client, proxy, builder, stop).await,
+                Err(error) => tracing::debug!(%error, "a client's TLS handshake failed"),
+            }
+        });
+    }
 }
 
-fn connection_builder() -> auto::Builder<TokioExecutor> {
+fn connection_builder(client_timeout: Duration) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT)
+        .header_read_timeout(client_timeout)
         .max_headers(MAX_HEADERS)
         .max_buf_size(MAX_HEADER_BYTES as usize);
     builder
         .http2()
         .timer(TokioTimer::new())
         .max_header_list_size(MAX_HEADER_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(MAX_STREAMS)
         .max_pending_accept_reset_streams(MAX_RESET_STREAMS)
         .max_local_error_reset_streams(MAX_BROKEN_STREAMS)
@@ -98,26 +129,42 @@ fn connection_builder() -> auto::Builder<TokioExecutor> {
     builder
 }
 
+/// What the requests of one connection share.
+struct Shared {
+    client: Client,
+    proxy: Arc<Proxy>,
+    /// Whether a request has arrived since the last check.
+    is_used: AtomicBool,
+    is_http2: AtomicBool,
+}
+
 async fn serve(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     client: Client,
     proxy: Arc<Proxy>,
     builder: Arc<auto::Builder<TokioExecutor>>,
     stop: CancellationToken,
 ) {
-    let has_requests = Arc::new(AtomicBool::new(false));
-    let service = service_fn({
-        let (client, proxy, has_requests) = (client.clone(), proxy.clone(), has_requests.clone());
-        move |request| {
-            has_requests.store(true, Ordering::Relaxed);
-            let (client, proxy) = (client.clone(), proxy.clone());
-            async move { Ok::<_, Infallible>(proxy.handle(&client, request).await) }
-        }
+    let (abort, timeout) = (proxy.abort.child_token(), proxy.options.client_timeout);
+    let shared = Arc::new(Shared {
+        client,
+        proxy,
+        is_used: false.into(),
+        is_http2: false.into(),
+    });
+    let service = service_fn(|request| {
+        let shared = shared.clone();
+        shared.is_used.store(true, Ordering::Relaxed);
+        shared
+            .is_http2
+            .store(request.version() == Version::HTTP_2, Ordering::Relaxed);
+        async move { Ok::<_, Infallible>(shared.proxy.handle(&shared.client, request).await) }
     });
     let mut connection =
-        pin!(builder.serve_connection_with_upgrades(TokioIo::new(client), service));
-    // The builder's own time limits begin when the first bytes have shown the protocol.
-    let mut first_request = pin!(tokio::time::sleep(HEADER_TIMEOUT));
-    let (mut is_checked, mut is_stopping) = (false, false);
+        pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    // The builder's own time limit applies only to HTTP/1, once the first bytes have shown the protocol.
+    let mut checks = tokio::time::interval_at(Instant::now() + timeout, timeout);
+    let (mut was_used, mut is_stopping) = (false, false);
     loop {
         tokio::select! {
             result = &mut connection => {
@@ -126,17 +173,20 @@ async fn serve(
                 }
                 return;
             }
-            () = &mut first_request, if !is_checked => {
-                is_checked = true;
-                if !has_requests.load(Ordering::Relaxed) {
+            _ = checks.tick() => {
+                if shared.is_used.swap(false, Ordering::Relaxed) {
+                    was_used = true;
+                } else if !was_used {
                     return;
+                } else if shared.is_http2.load(Ordering::Relaxed) {
+                    stop.cancel();
                 }
             }
             () = stop.cancelled(), if !is_stopping => {
                 is_stopping = true;
                 connection.as_mut().graceful_shutdown();
             }
-            () = proxy.abort.cancelled() => return,
+            () = abort.cancelled() => return,
         }
     }
 }

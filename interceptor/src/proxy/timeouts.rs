@@ -7,6 +7,8 @@ use tokio::time::Instant;
 
 /// Maximum time that a request waits if its route sets no limit.
 const MAX_WAIT: Duration = Duration::from_secs(3600);
+/// The same for a route with a fallback, as in the add-on.
+const FALLBACK_WAIT: Duration = Duration::from_secs(30);
 
 /// Time limits. `None` for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +31,8 @@ impl Timeouts {
             None => default,
         };
         Self {
-            readiness: or(timeouts.readiness_ms, self.readiness),
+            readiness: or(timeouts.readiness_ms, self.readiness)
+                .or(route.fallback.as_ref().map(|_| FALLBACK_WAIT)),
             request: or(timeouts.request_ms, self.request),
             response_header: or(timeouts.response_header_ms, self.response_header),
         }

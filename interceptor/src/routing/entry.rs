@@ -18,7 +18,7 @@ pub(super) type Rank = (
 /// A rule of a route, without its hosts and paths.
 #[derive(Debug)]
 pub(super) struct Entry {
-    headers: Vec<(HeaderName, Option<HeaderValue>)>,
+    pub(super) headers: Headers,
     pub(super) rank: Rank,
     /// Index of the route in the table.
     pub(super) route: usize,
@@ -27,18 +27,14 @@ pub(super) struct Entry {
 impl Entry {
     /// Returns `None` if no request can have the headers of the rule.
     pub(super) fn new(index: usize, route: &Route, rule: &Rule) -> Option<Self> {
-        let mut headers = Vec::with_capacity(rule.headers.len());
-        for header in &rule.headers {
-            let name = HeaderName::from_bytes(header.name.as_bytes()).ok()?;
-            let value = match &header.value {
-                Some(value) => Some(HeaderValue::from_str(value).ok()?),
-                None => None,
-            };
-            headers.push((name, value));
-        }
-        let with_value = headers.iter().filter(|(_, value)| value.is_some()).count();
+        let headers = Headers::new(rule)?;
+        let with_value = rule
+            .headers
+            .iter()
+            .filter(|header| header.value.is_some())
+            .count();
         let rank = (
-            Reverse(headers.len()),
+            Reverse(rule.headers.len()),
             Reverse(with_value),
             route.created,
             Reverse(route.namespace.clone()),
@@ -51,9 +47,30 @@ impl Entry {
         })
     }
 
+    /// Returns the namespace of the route.
+    pub(super) fn namespace(&self) -> &str {
+        let (_, _, _, Reverse(namespace), _) = &self.rank;
+        namespace
+    }
+}
+
+/// The conditions of a rule on headers.
+#[derive(Debug)]
+pub(super) struct Headers(Vec<(HeaderName, Option<HeaderValue>)>);
+
+impl Headers {
+    /// Returns `None` if no request can have the headers of the rule.
+    pub(super) fn new(rule: &Rule) -> Option<Self> {
+        let headers = rule.headers.iter().map(|header| {
+            let value = header.value.as_deref().map(str::parse).transpose().ok()?;
+            Some((header.name.parse().ok()?, value))
+        });
+        headers.collect::<Option<_>>().map(Self)
+    }
+
     /// Whether a request with `headers` fulfils all conditions.
     pub(super) fn matches(&self, headers: &HeaderMap) -> bool {
-        self.headers.iter().all(|(name, expected)| {
+        self.0.iter().all(|(name, expected)| {
             let mut values = headers.get_all(name).iter();
             match expected {
                 Some(expected) => values.any(|value| value == expected),

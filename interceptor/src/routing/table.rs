@@ -1,9 +1,11 @@
 //! The table of all routes.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use http::HeaderMap;
 use neap_proto::http::{Route, Rule};
+use neap_units::host_name;
 
 use super::entry::Entry;
 use super::{host, path};
@@ -13,6 +15,8 @@ use super::{host, path};
 pub(crate) struct Table<T> {
     routes: Vec<T>,
     hosts: HashMap<String, Paths>,
+    /// By what follows the `*`.
+    wildcards: HashMap<String, Paths>,
 }
 
 impl<T> Default for Table<T> {
@@ -20,6 +24,7 @@ impl<T> Default for Table<T> {
         Self {
             routes: Vec::new(),
             hosts: HashMap::new(),
+            wildcards: HashMap::new(),
         }
     }
 }
@@ -43,7 +48,7 @@ impl<T> Table<T> {
             }
             table.routes.push(value);
         }
-        for paths in table.hosts.values_mut() {
+        for paths in table.hosts.values_mut().chain(table.wildcards.values_mut()) {
             paths.sort();
         }
         table
@@ -58,29 +63,35 @@ impl<T> Table<T> {
                 list.to_vec()
             }
         };
+        let Some(entry) = Entry::new(self.routes.len(), route, rule).map(Arc::new) else {
+            return;
+        };
         for name in or_any(&rule.hosts) {
-            let name = match &*host::normalize(&name) {
-                "" => host::ANY.to_owned(),
-                name => name.to_owned(),
+            let name = host_name(&name);
+            let paths = match name.strip_prefix('*') {
+                None if !name.is_empty() => self.hosts.entry(name.into_owned()),
+                suffix => self.wildcards.entry(suffix.unwrap_or_default().to_owned()),
             };
-            let paths = self.hosts.entry(name).or_default();
+            let paths = paths.or_default();
+            paths.namespaces.insert(route.namespace.clone());
             for prefix in or_any(&rule.paths) {
-                if let Some(entry) = Entry::new(self.routes.len(), route, rule) {
-                    paths.insert(prefix.as_bytes(), entry);
-                }
+                paths.insert(prefix.as_bytes(), entry.clone());
             }
         }
     }
 
     /// Returns the route of a request. `host` may have a port, and `path` is escaped.
     pub(crate) fn find(&self, host: &str, path: &str, headers: &HeaderMap) -> Option<&T> {
-        let name = host::normalize(host);
+        let name = host_name(host);
         let path = path::unescape(path);
-        let find = |name: &str| self.hosts.get(name)?.find(&path, headers);
-        let index = find(&name)
-            .or_else(|| host::wildcards(&name).find_map(|wildcard| find(&wildcard)))
-            .or_else(|| find(host::ANY))?;
-        self.routes.get(index)
+        let wildcards = host::suffixes(&name).filter_map(|suffix| self.wildcards.get(suffix));
+        let mut hosts = self.hosts.get(&*name).into_iter().chain(wildcards);
+        let first = hosts.next()?;
+        let entry = first.find(&path, headers).or_else(|| {
+            let mut entries = hosts.filter_map(|paths| paths.find(&path, headers));
+            entries.find(|entry| first.namespaces.contains(entry.namespace()))
+        })?;
+        self.routes.get(entry.route)
     }
 }
 
@@ -90,24 +101,27 @@ impl<T> Table<T> {
 struct Paths {
     /// The first node is the root.
     nodes: Vec<Node>,
+    /// The namespaces with a route for the host.
+    namespaces: HashSet<String>,
 }
 
 #[derive(Debug, Default)]
 struct Node {
     children: HashMap<Box<[u8]>, usize>,
-    entries: Vec<Entry>,
+    entries: Vec<Arc<Entry>>,
 }
 
 impl Default for Paths {
     fn default() -> Self {
         Self {
             nodes: vec![Node::default()],
+            namespaces: HashSet::new(),
         }
     }
 }
 
 impl Paths {
-    fn insert(&mut self, prefix: &[u8], entry: Entry) {
+    fn insert(&mut self, prefix: &[u8], entry: Arc<Entry>) {
         let mut index = 0;
         for segment in path::segments(prefix) {
             let next = self.nodes.len();
@@ -128,8 +142,7 @@ impl Paths {
         }
     }
 
-    /// Returns the index of the route.
-    fn find(&self, path: &[u8], headers: &HeaderMap) -> Option<usize> {
+    fn find(&self, path: &[u8], headers: &HeaderMap) -> Option<&Arc<Entry>> {
         let mut node = &self.nodes[0];
         let mut longest = node;
         for segment in path::segments(path) {
@@ -142,9 +155,7 @@ impl Paths {
             }
         }
         let mut entries = longest.entries.iter();
-        entries
-            .find(|entry| entry.matches(headers))
-            .map(|entry| entry.route)
+        entries.find(|entry| entry.headers.matches(headers))
     }
 }
 

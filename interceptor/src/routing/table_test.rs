@@ -180,7 +180,10 @@ fn slow_find(routes: &[Route], host: &str, path: &str, headers: &HeaderMap) -> O
         path => format!("{path}/"),
     };
     let path = with_slash(path);
+    // The namespaces with a route for the most specific host.
+    let mut owners = Vec::new();
     names.iter().find_map(|name| {
+        let is_first = owners.is_empty();
         let mut found = Vec::new();
         for route in routes {
             let is_replaced = !route.is_interceptor_route
@@ -190,6 +193,9 @@ fn slow_find(routes: &[Route], host: &str, path: &str, headers: &HeaderMap) -> O
                 });
             for rule in route.rules.iter().filter(|_| !is_replaced) {
                 let is_host = rule.hosts.contains(name) || (rule.hosts.is_empty() && name == "*");
+                if is_host && is_first {
+                    owners.push(&route.namespace);
+                }
                 let mut prefixes: Vec<_> = rule.paths.iter().map(|path| with_slash(path)).collect();
                 if prefixes.is_empty() {
                     prefixes.push(String::new());
@@ -223,7 +229,9 @@ fn slow_find(routes: &[Route], host: &str, path: &str, headers: &HeaderMap) -> O
             })
         };
         let first = found.iter().find(|(_, _, rule)| matches(rule));
-        first.map(|(_, route, _)| route.id.clone())
+        first
+            .filter(|(_, route, _)| owners.contains(&&route.namespace))
+            .map(|(_, route, _)| route.id.clone())
     })
 }
 

@@ -5,6 +5,7 @@ mod stream;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use neap_proto::http::coordinator_message::Message;
 use neap_proto::http::{Hello, Route, Routes as RoutesMessage};
 use neap_session::{Client, Connector, EndReason, Events, StreamId};
 use tokio::sync::watch;
@@ -18,6 +19,8 @@ use crate::routes::Routes;
 pub(crate) struct Interceptor {
     connector: Connector,
     hello: Hello,
+    /// Only the routes of this namespace are served. Empty for all.
+    namespace: String,
     routes: Arc<Routes>,
     leader: watch::Sender<LeaderQueue>,
     metrics: Arc<Metrics>,
@@ -32,6 +35,7 @@ impl Interceptor {
     pub(crate) fn new(
         connector: Connector,
         hello: Hello,
+        namespace: String,
         routes: Arc<Routes>,
         leader: watch::Sender<LeaderQueue>,
         metrics: Arc<Metrics>,
@@ -39,6 +43,7 @@ impl Interceptor {
         Self {
             connector,
             hello,
+            namespace,
             routes,
             leader,
             metrics,
@@ -60,9 +65,25 @@ impl Interceptor {
     fn apply(&mut self, source: StreamId) {
         self.source = Some(source);
         if let Some(routes) = self.received.get(&source) {
-            for route in self.routes.replace(routes) {
-                self.metrics.remove_route(&route.namespace, &route.name);
+            self.routes.replace(routes);
+        }
+    }
+
+    fn receive_routes(&mut self, id: StreamId, message: RoutesMessage) {
+        let routes = self.received.entry(id).or_default();
+        if message.all {
+            routes.clear();
+        }
+        for id in &message.removed {
+            routes.remove(id);
+        }
+        for route in message.routes {
+            if self.namespace.is_empty() || self.namespace == route.namespace {
+                routes.insert(route.id.clone(), Arc::new(route));
             }
+        }
+        if self.best_source() == Some(id) {
+            self.apply(id);
         }
     }
 
@@ -77,9 +98,9 @@ impl Interceptor {
 
 impl Client for Interceptor {
     type Stream = StreamHandle;
-    type Message = RoutesMessage;
+    type Message = Message;
 
-    fn open(&mut self, address: String, events: Events<RoutesMessage>) -> StreamHandle {
+    fn open(&mut self, address: String, events: Events<Message>) -> StreamHandle {
         StreamHandle::open(self.connector.clone(), address, self.hello.clone(), events)
     }
 
@@ -91,19 +112,12 @@ impl Client for Interceptor {
         self.apply_if_other_source();
     }
 
-    fn receive(&mut self, id: StreamId, _is_active: bool, message: RoutesMessage) {
-        let routes = self.received.entry(id).or_default();
-        if message.all {
-            routes.clear();
-        }
-        for id in &message.removed {
-            routes.remove(id);
-        }
-        for route in message.routes {
-            routes.insert(route.id.clone(), Arc::new(route));
-        }
-        if self.best_source() == Some(id) {
-            self.apply(id);
+    fn receive(&mut self, id: StreamId, is_active: bool, message: Message) {
+        match message {
+            Message::Routes(routes) => self.receive_routes(id, routes),
+            Message::Drain(drain) if is_active => self.routes.drain(&drain.route, drain.id),
+            Message::Resume(resume) if is_active => self.routes.resume(&resume.route),
+            _ => {}
         }
     }
 

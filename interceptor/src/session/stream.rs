@@ -27,7 +27,7 @@ impl StreamHandle {
         connector: Connector,
         address: String,
         hello: Hello,
-        events: Events<Routes>,
+        events: Events<CoordinatorPayload>,
     ) -> Self {
         let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let messages = queue.clone();
@@ -54,10 +54,24 @@ impl StreamHandle {
                 Ok(answers) => answers,
                 Err(ended) => return ended,
             };
+            // With only a part of all routes, the requests of the others would be refused.
+            let mut change = Routes::default();
             loop {
                 match answers.next().await {
                     Ok(CoordinatorPayload::Leader(hint)) => events.send_hint(hint).await,
-                    Ok(CoordinatorPayload::Routes(routes)) => events.send_message(routes).await,
+                    Ok(CoordinatorPayload::Routes(part)) => {
+                        change.all |= part.all;
+                        change.routes.extend(part.routes);
+                        change.removed.extend(part.removed);
+                        if !part.more {
+                            events
+                                .send_message(CoordinatorPayload::Routes(std::mem::take(
+                                    &mut change,
+                                )))
+                                .await;
+                        }
+                    }
+                    Ok(message) => events.send_message(message).await,
                     Err(ended) => return ended,
                 }
             }

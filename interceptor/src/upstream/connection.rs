@@ -4,18 +4,19 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
-use hyper::{Request, Response, StatusCode};
+use hyper::{Request, Response};
 use neap_proto::http::UpstreamProtocol;
 
 use super::endpoint::Endpoint;
 use super::request_body::RequestBody;
 
 /// The protocol of an endpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// HTTP/1.1, one request at a time on each connection.
+    #[default]
     Http1,
-    /// HTTP/2 without TLS.
+    /// HTTP/2.
     Http2,
 }
 
@@ -23,7 +24,7 @@ impl From<UpstreamProtocol> for Protocol {
     fn from(protocol: UpstreamProtocol) -> Self {
         match protocol {
             UpstreamProtocol::Unspecified => Self::Http1,
-            UpstreamProtocol::H2c => Self::Http2,
+            UpstreamProtocol::Http2 => Self::Http2,
         }
     }
 }
@@ -39,7 +40,7 @@ pub(crate) struct Connection {
 #[derive(Debug)]
 pub(super) enum Sender {
     Http1(http1::SendRequest<RequestBody>),
-    /// Also has a clone of [`Sent::stream`].
+    /// The references to the `Arc` count the streams of the connection.
     Http2(http2::SendRequest<RequestBody>, Arc<()>),
 }
 
@@ -47,8 +48,19 @@ pub(super) enum Sender {
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) response: Response<Incoming>,
-    /// Counts a stream of a shared connection. Must be kept until the response is complete.
-    pub(crate) stream: Option<Arc<()>>,
+    pub(crate) connection: InUse,
+}
+
+/// A connection whose response is not complete. Dropping this makes it available to other requests.
+#[derive(Debug)]
+pub(crate) struct InUse(Option<(Arc<Endpoint>, Sender)>);
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        if let Some((endpoint, Sender::Http1(sender))) = self.0.take() {
+            endpoint.keep_when_ready(sender);
+        }
+    }
 }
 
 /// Why there was no answer.
@@ -56,8 +68,6 @@ pub(crate) struct Sent {
 pub(crate) enum SendError {
     /// Nothing was sent, so that another connection can be tried.
     Unsent(Box<Request<RequestBody>>),
-    /// The endpoint closed an idle connection, perhaps before it read the request.
-    ClosedIdle(hyper::Error),
     /// The endpoint may have handled the request.
     Failed(hyper::Error),
 }
@@ -65,52 +75,26 @@ pub(crate) enum SendError {
 impl Connection {
     /// Sends a request. Dropping the future cancels it. The connection is used again after the response.
     pub(crate) async fn send(
-        self,
+        mut self,
         request: Request<RequestBody>,
         endpoint: &Arc<Endpoint>,
     ) -> Result<Sent, SendError> {
-        let failed = |failed| SendError::new(failed, self.is_reused);
-        match self.sender {
-            Sender::Http1(mut sender) => {
-                let response = sender.try_send_request(request).await.map_err(failed)?;
-                if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-                    endpoint.clone().keep_when_ready(sender);
-                }
-                Ok(Sent {
-                    response,
-                    stream: None,
-                })
-            }
-            Sender::Http2(mut sender, stream) => {
-                let response = sender.try_send_request(request).await.map_err(failed)?;
-                Ok(Sent {
-                    response,
-                    stream: Some(stream),
-                })
-            }
-        }
+        let response = match &mut self.sender {
+            Sender::Http1(sender) => sender.try_send_request(request).await?,
+            Sender::Http2(sender, _) => sender.try_send_request(request).await?,
+        };
+        Ok(Sent {
+            response,
+            connection: InUse(Some((endpoint.clone(), self.sender))),
+        })
     }
 }
 
-impl SendError {
-    fn new(mut failed: TrySendError<Request<RequestBody>>, is_reused: bool) -> Self {
+impl From<TrySendError<Request<RequestBody>>> for SendError {
+    fn from(mut failed: TrySendError<Request<RequestBody>>) -> Self {
         match failed.take_message() {
             Some(request) => Self::Unsent(Box::new(request)),
-            None if is_reused && is_closed(failed.error()) => Self::ClosedIdle(failed.into_error()),
             None => Self::Failed(failed.into_error()),
         }
     }
-}
-
-/// Whether the endpoint closed the connection without sending anything.
-fn is_closed(error: &hyper::Error) -> bool {
-    let reset = std::error::Error::source(error)
-        .and_then(|source| source.downcast_ref::<std::io::Error>())
-        .is_some_and(|error| {
-            matches!(
-                error.kind(),
-                std::io::ErrorKind::ConnectionReset | std::io::ErrorKind::BrokenPipe
-            )
-        });
-    error.is_incomplete_message() || reset
 }

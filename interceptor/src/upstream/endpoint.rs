@@ -1,54 +1,31 @@
 //! An endpoint with its connections.
 
-use std::io;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
-use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
-use super::connection::{Connection, Protocol, Sender};
+use super::connection::{Connection, Sender};
+use super::dialer::{ConnectError, Dialer, Transport, connect_tcp};
 use super::request_body::RequestBody;
 
 /// Time after which an unused connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Maximum number of requests that share an HTTP/2 connection. Servers should allow at least 100.
 const MAX_STREAMS: usize = 100;
-/// Maximum number of headers in a response.
-const MAX_HEADERS: usize = 256;
-
-/// Limits that all endpoints share.
-#[derive(Clone, Debug)]
-pub(crate) struct Dialer {
-    /// Maximum time to open a connection.
-    pub(crate) timeout: Duration,
-    /// Maximum number of unused connections to one endpoint.
-    pub(crate) max_idle_per_endpoint: usize,
-    /// One permit for each further unused connection of the process.
-    pub(crate) idle: Arc<Semaphore>,
-}
-
-/// Why a connection could not be opened.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ConnectError {
-    #[error("no connection within {0:?}")]
-    Timeout(Duration),
-    #[error("cannot connect: {0}")]
-    Io(#[from] io::Error),
-    #[error("the endpoint does not speak the expected protocol: {0}")]
-    Handshake(#[from] hyper::Error),
-}
+/// Time without an answer to a connection attempt after which a pod is unreachable. It allows for a lost packet.
+const REACH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An address at which a pod serves requests.
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     pub(crate) address: SocketAddr,
-    pub(crate) protocol: Protocol,
+    pub(crate) transport: Transport,
     dialer: Dialer,
     connections: Mutex<Connections>,
 }
@@ -59,6 +36,8 @@ struct Connections {
     idle: Vec<Idle>,
     /// HTTP/2 connections. Several requests share one.
     shared: Vec<Shared>,
+    /// Start and result of the last check whether the pod is reachable.
+    reachability: Option<(Instant, Arc<OnceCell<bool>>)>,
 }
 
 #[derive(Debug)]
@@ -77,45 +56,75 @@ struct Shared {
 
 impl Endpoint {
     /// Creates an endpoint without connections.
-    pub(crate) fn new(address: SocketAddr, protocol: Protocol, dialer: Dialer) -> Self {
+    pub(crate) fn new(address: SocketAddr, transport: Transport, dialer: Dialer) -> Self {
         Self {
             address,
-            protocol,
+            transport,
             dialer,
             connections: Mutex::default(),
         }
     }
 
-    /// Returns an open connection, or opens one.
-    pub(crate) async fn connection(&self) -> Result<Connection, ConnectError> {
-        if let Some(connection) = self.take_open() {
-            return Ok(connection);
+    /// Opens a connection.
+    pub(crate) async fn connect(&self) -> Result<Connection, ConnectError> {
+        // Boxed, because a TLS handshake would make the future of each request large.
+        let sender = Box::pin(self.dialer.connect(self.address, &self.transport)).await?;
+        if let Sender::Http2(sender, stream) = &sender {
+            let (sender, stream) = (sender.clone(), stream.clone());
+            self.connections
+                .lock()
+                .shared
+                .push(Shared { sender, stream });
         }
-        match self.protocol {
-            Protocol::Http1 => Ok(Connection {
-                sender: Sender::Http1(self.connect(Self::open_http1).await?),
-                is_reused: false,
-            }),
-            Protocol::Http2 => {
-                let sender = self.connect(Self::open_http2).await?;
-                Ok(Connection {
-                    sender: self.share(sender),
-                    is_reused: false,
-                })
-            }
-        }
+        Ok(Connection {
+            sender,
+            is_reused: false,
+        })
     }
 
     /// Opens a connection and keeps it for the next request.
-    pub(crate) async fn probe(&self) -> Result<(), ConnectError> {
-        match self.protocol {
-            Protocol::Http1 => self.keep(self.connect(Self::open_http1).await?),
-            Protocol::Http2 => drop(self.share(self.connect(Self::open_http2).await?)),
+    pub(crate) async fn prepare_connection(&self) -> Result<(), ConnectError> {
+        if let Sender::Http1(mut sender) = self.connect().await?.sender {
+            sender.ready().await?;
+            self.keep(sender);
         }
         Ok(())
     }
 
-    fn take_open(&self) -> Option<Connection> {
+    /// Whether the pod's kernel answers. Open connections show only after minutes that a node is cut off. Requests that ask at
+    /// about the same time share one connection attempt.
+    pub(crate) async fn is_reachable(&self) -> bool {
+        let check = {
+            let last = &mut self.connections.lock().reachability;
+            last.take_if(|(start, _)| start.elapsed() > 2 * REACH_TIMEOUT);
+            last.get_or_insert_with(|| (Instant::now(), Arc::default()))
+                .1
+                .clone()
+        };
+        let attempt = async || {
+            // A pod that terminates refuses connections, and still answers its requests.
+            let error = connect_tcp(self.address, REACH_TIMEOUT).await.err();
+            !matches!(
+                error.map(|error| error.kind()),
+                Some(
+                    ErrorKind::TimedOut
+                        | ErrorKind::HostUnreachable
+                        | ErrorKind::NetworkUnreachable
+                )
+            )
+        };
+        *check.get_or_init(attempt).await
+    }
+
+    /// Stops using the open connections, because the pod behind them is gone.
+    pub(crate) fn forget_connections(&self) {
+        let mut connections = self.connections.lock();
+        connections.idle.clear();
+        connections.shared.clear();
+    }
+
+    /// Returns an open connection that accepts a request.
+    pub(crate) fn take_open(&self) -> Option<Connection> {
         let mut connections = self.connections.lock();
         let sender = loop {
             match connections.idle.pop() {
@@ -128,15 +137,6 @@ impl Endpoint {
             sender,
             is_reused: true,
         })
-    }
-
-    /// Makes a connection available to other requests, and returns a stream of it.
-    fn share(&self, sender: http2::SendRequest<RequestBody>) -> Sender {
-        let stream = Arc::new(());
-        let first = Sender::Http2(sender.clone(), stream.clone());
-        let mut connections = self.connections.lock();
-        connections.shared.push(Shared { sender, stream });
-        first
     }
 
     /// Keeps an unused connection, or closes it if there are too many.
@@ -173,45 +173,12 @@ impl Endpoint {
         connections
             .idle
             .retain(|idle| !idle.sender.is_closed() && is_recent(idle));
-        connections.idle.shrink_to_fit();
-        connections
-            .shared
-            .retain(|shared| !shared.sender.is_closed());
-    }
-
-    /// Opens a TCP connection and starts a protocol on it, within the time limit.
-    async fn connect<T, F>(&self, handshake: impl FnOnce(TcpStream) -> F) -> Result<T, ConnectError>
-    where
-        F: Future<Output = Result<T, hyper::Error>>,
-    {
-        let timeout = self.dialer.timeout;
-        let connect = async {
-            let stream = TcpStream::connect(self.address).await?;
-            stream.set_nodelay(true)?;
-            Ok::<_, ConnectError>(handshake(stream).await?)
-        };
-        match tokio::time::timeout(timeout, connect).await {
-            Ok(result) => result,
-            Err(_) => Err(ConnectError::Timeout(timeout)),
-        }
-    }
-
-    async fn open_http1(stream: TcpStream) -> hyper::Result<http1::SendRequest<RequestBody>> {
-        let (sender, connection) = http1::Builder::new()
-            .max_headers(MAX_HEADERS)
-            .handshake(TokioIo::new(stream))
-            .await?;
-        // Errors are returned for the request that they concern.
-        tokio::spawn(connection.with_upgrades());
-        Ok(sender)
-    }
-
-    async fn open_http2(stream: TcpStream) -> hyper::Result<http2::SendRequest<RequestBody>> {
-        let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-            .handshake(TokioIo::new(stream))
-            .await?;
-        tokio::spawn(connection);
-        Ok(sender)
+        // A burst opens many HTTP/2 connections at once. Only the first one stays without streams.
+        let mut is_first = true;
+        connections.shared.retain(|shared| {
+            !shared.sender.is_closed()
+                && (std::mem::take(&mut is_first) || Arc::strong_count(&shared.stream) > 1)
+        });
     }
 }
 

@@ -1,64 +1,80 @@
 //! The body of a forwarded request.
 
+use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use tokio::time::Sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The body that a client sends, read only as fast as the endpoint accepts it. Knows when it has been sent.
+/// The body that a client sends, read only as fast as the endpoint accepts it. Empty by default.
+#[derive(Debug, Default)]
+pub(crate) struct RequestBody(Option<Unsent>);
+
 #[derive(Debug)]
-pub(crate) struct RequestBody {
-    body: Option<Incoming>,
-    /// Dropped at the end of the body.
-    unsent: Option<DropGuard>,
+struct Unsent {
+    body: Incoming,
+    max_pause: Option<Duration>,
+    /// Runs while the endpoint waits for the client.
+    pause: Option<Pin<Box<Sleep>>>,
+    sent: DropGuard,
 }
 
 impl RequestBody {
-    /// Cancels `sent` once the whole body has been sent.
-    pub(crate) fn new(body: Incoming, sent: CancellationToken) -> Self {
-        let unsent = sent.drop_guard();
-        Self {
-            unsent: (!body.is_end_stream()).then_some(unsent),
-            body: Some(body),
-        }
+    /// The body fails if the client sends nothing for `max_pause`.
+    pub(crate) fn new(body: Incoming, max_pause: Option<Duration>) -> Self {
+        Self((!body.is_end_stream()).then(|| Unsent {
+            body,
+            max_pause,
+            pause: None,
+            sent: CancellationToken::new().drop_guard(),
+        }))
     }
 
-    /// A request without a body.
-    pub(crate) fn empty() -> Self {
-        Self {
-            body: None,
-            unsent: None,
-        }
+    /// Returns a token that is cancelled once the whole body has been sent. `None` if it is empty.
+    pub(crate) fn sent(&self) -> Option<CancellationToken> {
+        Some(self.0.as_ref()?.sent.token().clone())
     }
 }
 
 impl Body for RequestBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = io::Error;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        let Some(body) = &mut self.body else {
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let Some(unsent) = &mut self.0 else {
             return Poll::Ready(None);
         };
-        let frame = std::task::ready!(Pin::new(body).poll_frame(context));
-        if frame.is_none() {
-            drop(self.unsent.take());
+        let frame = Pin::new(&mut unsent.body).poll_frame(context);
+        match (&frame, unsent.max_pause) {
+            (Poll::Pending, Some(max)) => {
+                let pause = unsent
+                    .pause
+                    .get_or_insert_with(|| Box::pin(tokio::time::sleep(max)));
+                ready!(pause.as_mut().poll(context));
+                return Poll::Ready(Some(Err(io::ErrorKind::TimedOut.into())));
+            }
+            (Poll::Ready(None), _) => self.0 = None,
+            _ => unsent.pause = None,
         }
-        Poll::Ready(frame)
+        frame.map_err(io::Error::other)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.as_ref().is_none_or(Body::is_end_stream)
+        self.0
+            .as_ref()
+            .is_none_or(|unsent| unsent.body.is_end_stream())
     }
 
     fn size_hint(&self) -> SizeHint {
-        match &self.body {
-            Some(body) => body.size_hint(),
+        match &self.0 {
+            Some(unsent) => unsent.body.size_hint(),
             None => SizeHint::with_exact(0),
         }
     }

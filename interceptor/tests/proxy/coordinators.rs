@@ -1,9 +1,11 @@
 //! The interceptor's view of the coordinators, and its own end.
 
 use http::StatusCode;
+use neap_proto::http::Routes;
+use neap_proto::http::coordinator_message::Message;
 
 use super::support::{
-    Coordinator, Interceptor, PATIENCE, Pki, Pod, endpoint, get, route, wait_until,
+    Coordinator, Interceptor, PATIENCE, Pki, Pod, endpoint, get, route, wait_until, with_route,
 };
 
 #[tokio::test]
@@ -130,4 +132,20 @@ async fn requests_that_still_wait_at_the_end_are_refused() {
         .expect("the interceptor does not end")
         .unwrap()
         .unwrap();
+}
+
+#[tokio::test]
+async fn a_request_goes_on_waiting_while_the_routes_arrive_in_parts() {
+    let cold = route("web", vec![]);
+    let (interceptor, _coordinator, mut stream) = with_route(cold.clone(), &[]).await;
+    let waiting = tokio::spawn(get(interceptor.proxy, "web", "/"));
+    stream.wait_for_load(&cold, |load| load.held == 1).await;
+    let pod = Pod::start().await;
+    stream.send(Message::Routes(Routes {
+        all: true,
+        more: true,
+        ..Default::default()
+    }));
+    stream.send_routes(false, vec![route("web", vec![endpoint(pod.address, true)])]);
+    assert_eq!(waiting.await.unwrap().status, StatusCode::OK);
 }

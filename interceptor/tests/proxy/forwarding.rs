@@ -83,6 +83,10 @@ async fn requests_without_a_usable_route_are_refused() {
     let answer = fixture.interceptor.get("other", "/").await;
     assert_eq!(answer.status, StatusCode::NOT_FOUND);
     assert!(!answer.headers.contains_key("x-keda-http-cold-start"));
+    let call = Request::post("/").header("content-type", "application/grpc+proto");
+    let answer = request(fixture.interceptor.proxy, call).await;
+    assert_eq!(answer.status, StatusCode::OK);
+    assert_eq!(answer.headers["grpc-status"], "12");
 }
 
 #[tokio::test]
@@ -137,7 +141,7 @@ async fn next_data(body: &mut hyper::body::Incoming) -> Bytes {
 
 #[tokio::test]
 async fn http2_has_trailers_in_both_directions() {
-    let fixture = with_pod(|route| route.set_protocol(UpstreamProtocol::H2c)).await;
+    let fixture = with_pod(|route| route.set_protocol(UpstreamProtocol::Http2)).await;
     let stream = TcpStream::connect(fixture.interceptor.proxy).await.unwrap();
     let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
         .await
@@ -192,8 +196,11 @@ async fn websockets_work_and_count_as_requests() {
         let queue: serde_json::Value = serde_json::from_str(&queue.body).unwrap();
         queue["default/web"].clone()
     };
-    let expected = serde_json::json!({"Concurrency": 1, "RequestCount": 1});
-    assert_eq!(queue().await, expected);
+    let counts = queue().await;
+    assert!(
+        counts["Concurrency"] == 1 && counts["RequestCount"] == 1 && counts["RPS"].is_f64(),
+        "{counts}"
+    );
     drop(client);
     let mut tick = tokio::time::interval(std::time::Duration::from_millis(5));
     let ended = tokio::time::timeout(super::support::PATIENCE, async {

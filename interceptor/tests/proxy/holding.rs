@@ -7,27 +7,15 @@ use http::{Request, StatusCode};
 use http_body_util::Empty;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use neap_proto::http::{Route, RouteLoad, Timeouts};
+use neap_proto::http::coordinator_message::Message;
+use neap_proto::http::{Drain, Probe, Resume, Route, RouteLoad, Timeouts};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use super::support::{
-    Coordinator, Interceptor, Pki, Pod, Stream, endpoint, free_address, get, request, route,
-    wait_until,
-};
+use super::support::{Pod, endpoint, free_address, get, request, route, wait_until, with_route};
 
 const MAX_REQUESTS: usize = 40;
-
-/// An interceptor whose leader has sent `route`.
-async fn with_route(route: Route, flags: &[&str]) -> (Interceptor, Coordinator, Stream) {
-    let pki = Pki::new();
-    let mut coordinator = Coordinator::start(&pki).await;
-    let interceptor = Interceptor::start(&pki, &coordinator.address, flags);
-    let stream = coordinator.lead(vec![route]).await;
-    interceptor.ready().await;
-    (interceptor, coordinator, stream)
-}
 
 #[tokio::test]
 async fn a_request_without_endpoints_waits_for_the_first_one() {
@@ -205,4 +193,54 @@ async fn a_pod_that_refuses_connections_costs_no_request() {
         }
     });
     used.await.expect("the pod gets no requests");
+}
+
+#[tokio::test]
+async fn a_pod_that_listens_gets_no_request_before_its_probe_succeeds() {
+    let pod = Pod::start().await;
+    let mut starting = endpoint(pod.address, false);
+    starting.probes.push(Probe {
+        port: pod.address.port().into(),
+        path: "/ready".into(),
+        headers: Vec::new(),
+    });
+    let web = route("web", vec![starting]);
+    let (interceptor, _coordinator, mut stream) = with_route(web.clone(), &[]).await;
+    let waiting = tokio::spawn(get(interceptor.proxy, "web", "/"));
+    wait_until("several probes", || pod.total() > 3).await;
+    assert!(!waiting.is_finished());
+    pod.state.gate.add_permits(1);
+    assert_eq!(waiting.await.unwrap().status, StatusCode::OK);
+    let end = stream
+        .wait_for_load(&web, |load| load.cold_start.is_some())
+        .await
+        .cold_start
+        .unwrap();
+    assert!(end.listening_age_us > end.first_byte_age_us, "{end:?}");
+}
+
+#[tokio::test]
+async fn a_drain_reports_earlier_requests_and_holds_later_ones() {
+    let pod = Pod::start().await;
+    let web = route("web", vec![endpoint(pod.address, true)]);
+    let (interceptor, _coordinator, mut stream) = with_route(web.clone(), &[]).await;
+    interceptor.get("web", "/").await;
+    stream.send(Message::Drain(Drain {
+        route: web.id.clone(),
+        id: 7,
+    }));
+    let mut reports = Vec::new();
+    loop {
+        let load = stream.next_load().await;
+        reports.extend(load.routes);
+        if load.drained == [7] {
+            break;
+        }
+    }
+    assert_eq!(reports.last().unwrap().received, 1);
+    let waiting = tokio::spawn(get(interceptor.proxy, "web", "/"));
+    stream.wait_for_load(&web, |load| load.held == 1).await;
+    assert_eq!(pod.total(), 1);
+    stream.send(Message::Resume(Resume { route: web.id }));
+    assert_eq!(waiting.await.unwrap().status, StatusCode::OK);
 }

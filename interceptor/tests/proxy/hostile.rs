@@ -3,7 +3,7 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{Coordinator, Interceptor, Pki, Pod, endpoint, route};
+use super::support::{Coordinator, Interceptor, Pki, Pod, endpoint, route, with_route};
 
 /// Sends bytes, and returns everything that is received until the interceptor closes the connection.
 async fn exchange(interceptor: &Interceptor, request: &[u8]) -> String {
@@ -13,7 +13,7 @@ async fn exchange(interceptor: &Interceptor, request: &[u8]) -> String {
     let mut answer = Vec::new();
     let read = tokio::time::timeout(super::support::PATIENCE, client.read_to_end(&mut answer));
     let _ = read.await.expect("the connection stays open");
-    String::from_utf8(answer).unwrap()
+    String::from_utf8_lossy(&answer).into_owned()
 }
 
 #[tokio::test]
@@ -101,4 +101,78 @@ async fn ambiguous_requests_do_not_reach_pods() {
     let answer = exchange(&interceptor, request.as_bytes()).await;
     assert!(answer.contains("body"), "{answer}");
     assert_eq!(pod.total(), 2);
+}
+
+#[tokio::test]
+async fn slow_clients_are_disconnected() {
+    let pod = Pod::start().await;
+    let web = route("web", vec![endpoint(pod.address, true)]);
+    let (interceptor, _coordinator, _stream) = with_route(web, &["--client-timeout=500ms"]).await;
+    let (silent, head, body, _) = tokio::join!(
+        exchange(&interceptor, b""),
+        exchange(&interceptor, b"GET / HTTP/1.1\r\nHost: w"),
+        exchange(
+            &interceptor,
+            b"POST /wait HTTP/1.1\r\nHost: web\r\nContent-Length: 9\r\n\r\na"
+        ),
+        exchange(&interceptor, PREFACE),
+    );
+    for answer in [silent, head, body] {
+        assert!(
+            answer.is_empty() || answer.starts_with("HTTP/1.1 40"),
+            "{answer}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn one_address_cannot_take_all_connections() {
+    let cold = route("web", vec![]);
+    let (interceptor, _coordinator, _stream) = with_route(cold, &["--max-connections=2"]).await;
+    let _first = TcpStream::connect(interceptor.proxy).await.unwrap();
+    let request = b"GET / HTTP/1.0\r\n\r\n";
+    assert_eq!(exchange(&interceptor, request).await, "");
+    let other = tokio::net::TcpSocket::new_v4().unwrap();
+    other.bind(([127, 0, 0, 2], 0).into()).unwrap();
+    let mut other = other.connect(interceptor.proxy).await.unwrap();
+    other.write_all(request).await.unwrap();
+    assert_eq!(other.read_u8().await.unwrap(), b'H');
+}
+
+/// The beginning of an HTTP/2 connection, with empty settings.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u8::try_from(payload.len()).unwrap();
+    [
+        &[0, 0, length, kind, flags][..],
+        &stream.to_be_bytes(),
+        payload,
+    ]
+    .concat()
+}
+
+#[tokio::test]
+async fn floods_of_http2_frames_end_the_connection() {
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const CONTINUATION: u8 = 9;
+    const END_OF_REQUEST: u8 = 5;
+    /// `GET http://web/` in HPACK.
+    const GET: &[u8] = b"\x82\x86\x84\x01\x03web";
+    let (interceptor, _coordinator, _stream) = with_route(route("web", vec![]), &[]).await;
+    let mut resets = PREFACE.to_vec();
+    let mut continuations = [PREFACE, &frame(HEADERS, 0, 1, GET)].concat();
+    for stream in (1..400).step_by(2) {
+        resets.extend(frame(HEADERS, END_OF_REQUEST, stream, GET));
+        resets.extend(frame(RST_STREAM, 0, stream, &[0, 0, 0, 8]));
+        continuations.extend(frame(CONTINUATION, 0, 1, &[]));
+    }
+    for (flood, reason) in [
+        (resets, "too_many_resets"),
+        (continuations, "too_many_continuations"),
+    ] {
+        let answer = exchange(&interceptor, &flood).await;
+        assert!(answer.contains(reason), "{answer:?}");
+    }
 }

@@ -6,8 +6,12 @@
     reason = "test helpers may panic"
 )]
 
+mod access_log;
 mod coordinators;
 mod forwarding;
 mod holding;
 mod hostile;
+mod retries;
+mod substitutes;
 mod support;
+mod tls;

@@ -38,7 +38,9 @@ pub enum InitError {
 pub fn init(format: LogFormat) -> Result<CancellationToken, InitError> {
     init_log(format);
     // Dependencies enable more than one provider, so rustls cannot choose a default.
-    rustls::crypto::aws_lc_rs::default_provider().install_default().map_err(|_| InitError::TlsProvider)?;
+    rustls::crypto::aws_lc_rs::default_provider()
+        .install_default()
+        .map_err(|_| InitError::TlsProvider)?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let shutdown = CancellationToken::new();
@@ -55,8 +57,11 @@ pub fn init(format: LogFormat) -> Result<CancellationToken, InitError> {
 }
 
 fn init_log(format: LogFormat) {
-    let filter = EnvFilter::try_from_env("NEAP_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let filter =
+        EnvFilter::try_from_env("NEAP_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
+    let log = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(io::stderr);
     match format {
         LogFormat::Text => log.with_ansi(false).init(),
         LogFormat::Json => log.json().init(),

@@ -8,6 +8,7 @@ mod bytes;
 #[cfg(feature = "clock")]
 pub mod clock;
 mod go_duration;
+mod host;
 mod ids;
 mod leader;
 mod milli;
@@ -18,6 +19,7 @@ mod timestamp;
 
 pub use bytes::Bytes;
 pub use go_duration::parse_go_duration;
+pub use host::host_name;
 pub use ids::{BootId, ContainerId, IdError, NodeName, PodUid};
 pub use leader::{LeaderId, NodeId};
 pub use milli::MilliValue;

@@ -1,4 +1,6 @@
 {{- if .Values.interceptor.enabled }}
+{{- $certificates := (.Values.interceptor.tls).secretNames }}
+{{- $upstreamCa := (.Values.interceptor.upstreamCaBundle).configMapName }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -66,12 +68,34 @@ spec:
               value: {{ .Values.listenAddress | trimAll "[]" | quote }}
             - name: NEAP_LOG_FORMAT
               value: {{ .Values.logFormat }}
+            {{- if .Values.interceptor.accessLog }}
+            - name: KEDA_HTTP_LOG_REQUESTS
+              value: "true"
+            {{- end }}
+            {{- if $certificates }}
+            - name: KEDA_HTTP_PROXY_TLS_ENABLED
+              value: "true"
+            - name: KEDA_HTTP_PROXY_TLS_CERT_PATH
+              value: /certs/{{ first $certificates }}.crt
+            - name: KEDA_HTTP_PROXY_TLS_KEY_PATH
+              value: /certs/{{ first $certificates }}.key
+            - name: KEDA_HTTP_PROXY_TLS_CERT_STORE_PATHS
+              value: /certs
+            {{- end }}
+            {{- if $upstreamCa }}
+            - name: NEAP_UPSTREAM_CA_FILE
+              value: /var/run/upstream-ca/{{ .Values.interceptor.upstreamCaBundle.key | default "ca.crt" }}
+            {{- end }}
             {{- with .Values.interceptor.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
             - name: proxy
               containerPort: 8080
+            {{- if $certificates }}
+            - name: proxy-tls
+              containerPort: 8443
+            {{- end }}
             - name: admin
               containerPort: 9090
             - name: metrics
@@ -104,6 +128,16 @@ spec:
             - name: ca
               mountPath: /var/run/neap-ca
               readOnly: true
+            {{- if $certificates }}
+            - name: certificates
+              mountPath: /certs
+              readOnly: true
+            {{- end }}
+            {{- if $upstreamCa }}
+            - name: upstream-ca
+              mountPath: /var/run/upstream-ca
+              readOnly: true
+            {{- end }}
       volumes:
         - name: token
           projected:
@@ -117,6 +151,25 @@ spec:
           configMap:
             name: neap-ca
             optional: true
+        {{- if $certificates }}
+        - name: certificates
+          projected:
+            sources:
+              {{- range $certificates }}
+              - secret:
+                  name: {{ . }}
+                  items:
+                    - key: tls.crt
+                      path: {{ . }}.crt
+                    - key: tls.key
+                      path: {{ . }}.key
+              {{- end }}
+        {{- end }}
+        {{- if $upstreamCa }}
+        - name: upstream-ca
+          configMap:
+            name: {{ $upstreamCa }}
+        {{- end }}
       nodeSelector:
         {{- toYaml .Values.interceptor.nodeSelector | nindent 8 }}
       {{- with .Values.interceptor.tolerations }}

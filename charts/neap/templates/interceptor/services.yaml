@@ -22,6 +22,11 @@ spec:
     - name: proxy
       port: 8080
       targetPort: proxy
+    {{- if ($.Values.interceptor.tls).secretNames }}
+    - name: proxy-tls
+      port: 8443
+      targetPort: proxy-tls
+    {{- end }}
 {{- end }}
 {{- range .Values.interceptor.addOnService.namespaces }}
 ---
@@ -40,5 +45,9 @@ spec:
   ports:
     - name: proxy
       port: 8080
+    {{- if ($.Values.interceptor.tls).secretNames }}
+    - name: proxy-tls
+      port: 8443
+    {{- end }}
 {{- end }}
 {{- end }}

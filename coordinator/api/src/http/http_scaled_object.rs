@@ -3,20 +3,20 @@
 #![allow(clippy::duplicated_attributes)]
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube_core::{Resource, ResourceExt};
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::interceptor_route::any_object;
+use super::annotations::RouteAnnotations;
+use super::cold_start::Overflow;
 use super::metrics::{RequestMetric, ScalingMetric, target_value};
-use super::route::{
-    Errors, HeaderMatch, InvalidRoute, Route, RouteRule, ServicePort, duration, without_ports,
-};
+use super::route::{Errors, InvalidRoute, Route, RouteService, ServicePort, duration};
 use super::route_id::RouteKind;
+use super::rules::{HeaderMatch, RouteRule, check_rules, host_names};
 use crate::advanced::AdvancedConfig;
 use crate::keys;
 use crate::scale_target::ScaleTarget;
@@ -25,6 +25,8 @@ use crate::trigger::ScaleTrigger;
 
 /// Polling interval of the ScaledObjects that the add-on creates, in seconds.
 const POLLING_INTERVAL: i32 = 15;
+/// Default of `coldStartTimeoutFailoverRef.timeoutSeconds`.
+const FAILOVER_SECONDS: u64 = 30;
 /// Annotation in which kubectl stores the manifest.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -94,8 +96,7 @@ pub struct HttpScaledObjectSpec {
     pub scale_target_ref: HttpScaleTarget,
     /// Service that answers if no pod becomes ready in time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "any_object")]
-    pub cold_start_timeout_failover_ref: Option<Value>,
+    pub cold_start_timeout_failover_ref: Option<FailoverTarget>,
     /// Limits of the replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<HttpReplicas>,
@@ -144,6 +145,41 @@ pub struct HttpScaleTarget {
     pub port_name: Option<String>,
 }
 
+/// A Service that answers if no pod becomes ready in time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FailoverTarget {
+    /// Name of the Service.
+    pub service: String,
+    /// Port of the Service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<i32>,
+    /// Name of the Service's port, instead of its number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_name: Option<String>,
+    /// Seconds for which a request waits for a pod. Defaults to 30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub timeout_seconds: Option<i32>,
+}
+
+impl FailoverTarget {
+    fn service(&self, errors: &mut Errors) -> RouteService {
+        let path = "spec.coldStartTimeoutFailoverRef";
+        RouteService {
+            name: self.service.clone(),
+            port: ServicePort::either(path, self.port, self.port_name.as_deref(), errors),
+        }
+    }
+
+    fn timeout(&self) -> Duration {
+        let seconds = self
+            .timeout_seconds
+            .and_then(|seconds| u64::try_from(seconds).ok());
+        Duration::from_secs(seconds.unwrap_or(FAILOVER_SECONDS))
+    }
+}
+
 /// Limits of the replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HttpReplicas {
@@ -182,6 +218,9 @@ pub struct HttpScaledObjectStatus {
     /// Whether the object is valid.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+    /// The hosts that belong to this namespace. Routes of other namespaces cannot take them over.
+    #[serde(default)]
+    pub owned_hosts: Vec<String>,
 }
 
 impl HttpScaledObject {
@@ -214,25 +253,31 @@ impl HttpScaledObject {
         let port_name = target.port_name.as_deref();
         let port = ServicePort::either("spec.scaleTargetRef", target.port, port_name, &mut errors);
         let metrics = spec.metrics(&mut errors);
-        let mut unsupported = Vec::new();
-        if spec.cold_start_timeout_failover_ref.is_some() {
-            unsupported.push("spec.coldStartTimeoutFailoverRef");
-        }
-        errors.or(Route {
-            rules: vec![RouteRule {
-                hosts: without_ports(spec.host.iter().chain(&spec.hosts)),
-                paths: spec.path_prefixes.clone(),
-                headers: spec.headers.clone(),
-            }],
-            service: target.service.clone(),
-            port,
+        let failover = spec.cold_start_timeout_failover_ref.as_ref();
+        let rules = vec![RouteRule {
+            hosts: host_names(spec.host.iter().chain(&spec.hosts)),
+            paths: spec.path_prefixes.clone(),
+            headers: spec.headers.clone(),
+        }];
+        check_rules("spec", &rules, &mut errors);
+        let route = Route {
+            rules,
+            service: RouteService {
+                name: target.service.clone(),
+                port,
+            },
             metrics,
-            readiness_timeout,
+            readiness_timeout: failover.map(FailoverTarget::timeout).or(readiness_timeout),
             request_timeout: None,
             response_header_timeout,
             max_held: None,
-            unsupported,
-        })
+            overflow: Overflow::Reject,
+            fallback: failover.map(|failover| failover.service(&mut errors)),
+            placeholder: None,
+            static_routes: Vec::new(),
+            annotations: RouteAnnotations::parse(self.annotations(), &mut errors),
+        };
+        errors.or(route)
     }
 
     /// Returns the ScaledObject that scales the workload, as the add-on creates it. Its trigger names this object.

@@ -26,7 +26,7 @@ fn interceptor_route(spec: Value) -> InterceptorRoute {
 #[test]
 fn the_early_form_defines_the_same_route_as_the_current_one() {
     let early = http_scaled_object(json!({
-        "host": "example.com:8080",
+        "host": "Example.com:8080",
         "targetPendingRequests": 20,
         "scaleTargetRef": {"deployment": "podinfo", "service": "podinfo", "port": 80},
         "replicas": {"min": 0, "max": 10},
@@ -41,8 +41,7 @@ fn the_early_form_defines_the_same_route_as_the_current_one() {
     assert_eq!(route, current.route().unwrap());
     assert_eq!(route.rules[0].hosts, ["example.com"]);
     assert_eq!(route.metrics, [RequestMetric::Concurrency { target: 20 }]);
-    assert_eq!(route.port, ServicePort::Number(80));
-    assert!(route.unsupported.is_empty());
+    assert_eq!(route.service.port, ServicePort::Number(80));
     let target = |object: &HttpScaledObject| object.spec.scale_target_ref.workload();
     assert_eq!(target(&early).name, "podinfo");
     assert_eq!(
@@ -151,7 +150,7 @@ fn an_interceptor_route_has_rules_both_metrics_and_limits() {
 }
 
 #[test]
-fn fields_without_an_effect_are_named() {
+fn both_kinds_have_fallbacks() {
     let route = interceptor_route(json!({
         "target": {"service": "web", "port": 80},
         "scalingMetric": {"concurrency": {}},
@@ -164,21 +163,44 @@ fn fields_without_an_effect_are_named() {
     }))
     .route()
     .unwrap();
-    assert_eq!(
-        route.unsupported,
-        [
-            "spec.coldStart.fallback",
-            "spec.coldStart.placeholder",
-            "spec.coldStart.overflow",
-            "spec.staticRoutes",
-        ]
-    );
+    assert_eq!(route.fallback.unwrap().name, "b");
+    assert_eq!(route.placeholder.unwrap().headers["a"], "b");
+    assert_eq!(route.overflow, Overflow::Placeholder);
+    assert_eq!(route.static_routes[0].response.status_code, Some(204));
     let object = http_scaled_object(json!({
         "scaleTargetRef": {"name": "podinfo", "service": "podinfo", "port": 80},
         "coldStartTimeoutFailoverRef": {"service": "sorry", "port": 80, "timeoutSeconds": 5},
     }));
-    assert_eq!(
-        object.route().unwrap().unsupported,
-        ["spec.coldStartTimeoutFailoverRef"]
-    );
+    let route = object.route().unwrap();
+    assert_eq!(route.fallback.unwrap().name, "sorry");
+    assert_eq!(route.readiness_timeout, Some(Duration::from_secs(5)));
+}
+
+#[test]
+fn what_could_hurt_the_interceptors_is_refused() {
+    let mut object = interceptor_route(json!({
+        "target": {"service": "web", "port": 80},
+        "scalingMetric": {"concurrency": {}},
+        "rules": [
+            {"hosts": vec!["a"; 40], "paths": vec![json!({"value": "/"}); 40]},
+            {"hosts": ["[example.com:80]"], "paths": [{"value": "/a".repeat(17)}]},
+        ],
+        "coldStart": {"overflow": "Fallback"},
+        "staticRoutes": [{"rules": [], "response": {
+            "statusCode": 101, "headers": {"a": "b\r\nc: d"}, "bodyFromConfigMap": {"name": "../secrets/a"},
+        }}],
+    }));
+    let key = crate::keys::MAX_REQUESTS_PER_POD;
+    object.annotations_mut().insert(key.into(), "0".into());
+    let expected = [
+        "spec.rules: 1601 combinations of a host and a path is not allowed: there may be at most 1000",
+        "spec.rules: the host \"example.com:80\" is not allowed: it must be a name or an address of at most 253 bytes",
+        "spec.rules: the path \"/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a/a\" is not allowed: it may have at most 16 segments and 512 bytes",
+        "spec.staticRoutes[0].response.statusCode: 101 is not allowed: it must be 200 to 599",
+        "spec.staticRoutes[0].response.bodyFromConfigMap.name: \"../secrets/a\" is not allowed: it must be the name of a ConfigMap",
+        r#"spec.staticRoutes[0].response.headers: "a": "b\r\nc: d" is not allowed: it must be a valid HTTP header"#,
+        "spec.coldStart.overflow: Fallback is not allowed: it needs spec.coldStart.fallback",
+        "metadata.annotations[neap.dev/max-requests-per-pod]: \"0\" is not allowed: it must be a whole number, 1 or more",
+    ];
+    assert_eq!(object.route().unwrap_err().errors, expected);
 }

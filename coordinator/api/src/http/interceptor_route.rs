@@ -3,15 +3,17 @@
 #![allow(clippy::duplicated_attributes)]
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube_core::ResourceExt;
 use kube_derive::CustomResource;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+use super::annotations::RouteAnnotations;
+use super::cold_start::ColdStart;
 use super::metrics::ScalingMetric;
-use super::route::{
-    Errors, HeaderMatch, InvalidRoute, Route, RouteRule, ServicePort, duration, without_ports,
-};
+use super::route::{Errors, InvalidRoute, Route, RouteService, ServicePort, duration};
+use super::rules::{RoutingRule, check_rules};
+use super::static_response::{StaticRoute, check_static_routes};
 
 /// Requests, the Service that answers them, and how many of them one replica handles.
 ///
@@ -57,8 +59,7 @@ pub struct InterceptorRouteSpec {
     pub timeouts: Option<RouteTimeouts>,
     /// Requests that the interceptor answers itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "any_objects")]
-    pub static_routes: Vec<Value>,
+    pub static_routes: Vec<StaticRoute>,
 }
 
 /// A Service and its port.
@@ -74,48 +75,6 @@ pub struct RouteTarget {
     /// Name of the Service's port, instead of its number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_name: Option<String>,
-}
-
-/// Conditions that must all hold. An empty list always holds.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct RoutingRule {
-    /// Host names, such as example.com or *.example.com. One of them must match.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hosts: Vec<String>,
-    /// Paths, one of which must match.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub paths: Vec<PathPrefix>,
-    /// Headers, which must all match.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub headers: Vec<HeaderMatch>,
-}
-
-/// A condition on the path of the request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct PathPrefix {
-    /// Prefix of the path, in whole segments.
-    pub value: String,
-}
-
-/// What happens to requests while no pod is ready.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct ColdStart {
-    /// Service that answers if no pod becomes ready in time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "any_object")]
-    pub fallback: Option<Value>,
-    /// Response that is sent instead of waiting.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "any_object")]
-    pub placeholder: Option<Value>,
-    /// Maximum number of requests that wait in one interceptor. Defaults to that of the interceptors.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
-    pub max_pending_requests: Option<i32>,
-    /// How further requests are answered: Reject (status 503, the default) or Placeholder.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub overflow: Option<String>,
 }
 
 /// Maximum durations.
@@ -135,19 +94,14 @@ pub struct RouteTimeouts {
 
 /// Observed state of the object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct InterceptorRouteStatus {
     /// Whether the object is valid.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-}
-
-/// Schema of an object whose fields have no effect yet.
-pub(super) fn any_object(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
-}
-
-fn any_objects(generator: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "type": "array", "items": any_object(generator) })
+    /// The hosts that belong to this namespace. Routes of other namespaces cannot take them over.
+    #[serde(default)]
+    pub owned_hosts: Vec<String>,
 }
 
 impl InterceptorRoute {
@@ -173,48 +127,28 @@ impl InterceptorRoute {
         let readiness_timeout = timeout("readiness", &timeouts.readiness);
         let request_timeout = timeout("request", &timeouts.request);
         let response_header_timeout = timeout("responseHeader", &timeouts.response_header);
-        let max_held = spec.cold_start.as_ref();
-        let max_held = max_held.and_then(|cold_start| cold_start.max_pending_requests);
-        let rules = spec.rules.iter().map(|rule| RouteRule {
-            hosts: without_ports(rule.hosts.iter()),
-            paths: rule.paths.iter().map(|path| path.value.clone()).collect(),
-            headers: rule.headers.clone(),
-        });
-        errors.or(Route {
-            rules: rules.collect(),
-            service: target.service.clone(),
-            port,
+        let cold_start = spec.cold_start.clone().unwrap_or_default();
+        let max_held = cold_start.max_pending_requests;
+        let rules: Vec<_> = spec.rules.iter().map(RoutingRule::rule).collect();
+        check_rules("spec.rules", &rules, &mut errors);
+        check_static_routes(&spec.static_routes, &mut errors);
+        let route = Route {
+            rules,
+            service: RouteService {
+                name: target.service.clone(),
+                port,
+            },
             metrics,
             readiness_timeout,
             request_timeout,
             response_header_timeout,
             max_held: max_held.and_then(|max_held| u32::try_from(max_held).ok()),
-            unsupported: spec.unsupported_fields(),
-        })
-    }
-}
-
-impl InterceptorRouteSpec {
-    fn unsupported_fields(&self) -> Vec<&'static str> {
-        let cold_start = self.cold_start.as_ref();
-        let cold_start = |is_set: fn(&ColdStart) -> bool| cold_start.is_some_and(is_set);
-        let overflows = |cold_start: &ColdStart| {
-            let overflow = cold_start.overflow.as_deref();
-            overflow.is_some_and(|overflow| !matches!(overflow, "" | "Reject"))
+            overflow: cold_start.overflow(&mut errors),
+            fallback: cold_start.fallback(&mut errors),
+            placeholder: cold_start.placeholder(&mut errors),
+            static_routes: spec.static_routes.clone(),
+            annotations: RouteAnnotations::parse(self.annotations(), &mut errors),
         };
-        let fields = [
-            (
-                "spec.coldStart.fallback",
-                cold_start(|c| c.fallback.is_some()),
-            ),
-            (
-                "spec.coldStart.placeholder",
-                cold_start(|c| c.placeholder.is_some()),
-            ),
-            ("spec.coldStart.overflow", cold_start(overflows)),
-            ("spec.staticRoutes", !self.static_routes.is_empty()),
-        ];
-        let set = fields.into_iter().filter(|(_, is_set)| *is_set);
-        set.map(|(field, _)| field).collect()
+        errors.or(route)
     }
 }

@@ -4,20 +4,20 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use neap_units::parse_go_duration;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
+use super::annotations::RouteAnnotations;
+use super::cold_start::Overflow;
 use super::metrics::RequestMetric;
+use super::rules::RouteRule;
+use super::static_response::{StaticResponse, StaticRoute};
 
 /// Which requests belong to a workload, and how they are answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
     /// A request belongs to the route if one of the rules matches. Without rules, none does.
     pub rules: Vec<RouteRule>,
-    /// Name of the Service that answers, in the namespace of the route.
-    pub service: String,
-    /// Port of the Service.
-    pub port: ServicePort,
+    /// The Service that answers.
+    pub service: RouteService,
     /// The metrics by which the workload is scaled. The largest result counts. At least one.
     pub metrics: Vec<RequestMetric>,
     /// Maximum time until a pod is ready. Zero for no limit; `None` for the interceptor's default.
@@ -28,30 +28,42 @@ pub struct Route {
     pub response_header_timeout: Option<Duration>,
     /// Maximum number of requests that wait in one interceptor. `None` for the interceptor's default.
     pub max_held: Option<u32>,
-    /// Fields that are set and have no effect yet.
-    pub unsupported: Vec<&'static str>,
+    /// What answers further requests.
+    pub overflow: Overflow,
+    /// The Service that answers if no pod becomes ready in time.
+    pub fallback: Option<RouteService>,
+    /// Response that is sent instead of waiting.
+    pub placeholder: Option<StaticResponse>,
+    /// Requests that do not count for scaling.
+    pub static_routes: Vec<StaticRoute>,
+    /// Settings for which the add-on has no fields.
+    pub annotations: RouteAnnotations,
 }
 
-/// Conditions that must all hold. An empty list always holds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RouteRule {
-    /// Host names without a port. `*` for all, `*.example.com` for all below example.com.
-    pub hosts: Vec<String>,
-    /// Prefixes of the path, in whole segments.
-    pub paths: Vec<String>,
-    /// Headers of the request.
-    pub headers: Vec<HeaderMatch>,
+impl Route {
+    /// Returns the hosts of all rules.
+    pub fn hosts(&self) -> impl Iterator<Item = &String> {
+        self.rules.iter().flat_map(|rule| &rule.hosts)
+    }
+
+    /// Returns the names of the ConfigMaps with bodies of responses.
+    pub fn config_maps(&self) -> impl Iterator<Item = &str> {
+        let responses = self
+            .static_routes
+            .iter()
+            .map(|route| &route.response)
+            .chain(&self.placeholder);
+        responses.filter_map(|response| Some(response.body_from_config_map.as_ref()?.name.as_str()))
+    }
 }
 
-/// A condition on a header of the request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct HeaderMatch {
-    /// Name of the header.
-    #[schemars(length(min = 1))]
+/// A Service in the namespace of the route.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RouteService {
+    /// Name.
     pub name: String,
-    /// Exact value. Without it, the header only has to be present.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: Option<String>,
+    /// Port.
+    pub port: ServicePort,
 }
 
 /// A port of a Service.
@@ -142,22 +154,4 @@ pub(super) fn duration(field: &str, text: Option<&str>, errors: &mut Errors) -> 
             None
         }
     }
-}
-
-/// Returns host names without their ports.
-pub(super) fn without_ports<'a>(hosts: impl Iterator<Item = &'a String>) -> Vec<String> {
-    hosts
-        .map(|host| match host.rsplit_once(':') {
-            // The colons of an IPv6 address are in brackets.
-            Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name.to_owned(),
-            _ => host.clone(),
-        })
-        .map(|host| {
-            if host.is_empty() {
-                "*".to_owned()
-            } else {
-                host
-            }
-        })
-        .collect()
 }

@@ -81,6 +81,8 @@ pub(crate) const MATRIX: &[&[&str]] = &[
     &[
         "interceptor.enabled=true",
         "interceptor.replicas=1",
+        "interceptor.tls.secretNames={a,b}",
+        "interceptor.upstreamCaBundle.configMapName=corporate",
         "interceptor.addOnService.namespaces={shop,billing}",
         "watchNamespaces={shop}",
     ],

@@ -1,9 +1,10 @@
 //! Pods in the cache, and the selectors that match them.
 
 use std::collections::HashSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use neap_units::{ObjectKey, PodUid, TargetRef};
+use neap_units::{NodeName, ObjectKey, PodUid, TargetRef};
 
 use super::{ClusterCache, State};
 use crate::{ChangeSet, PodInfo, Selector, TargetId};
@@ -63,6 +64,21 @@ impl ClusterCache {
     pub fn apply_pod(&self, pod: Arc<PodInfo>) {
         let mut state = self.state.lock();
         let selectors = state.pods.apply(pod);
+        self.notify_selectors(&mut state, &selectors);
+    }
+
+    /// Sets the address of a pod, which the agent of `node` has found before the kubelet published it. The next version of
+    /// the pod replaces it.
+    pub fn set_pod_address(&self, node: &NodeName, uid: &PodUid, address: IpAddr) {
+        let mut state = self.state.lock();
+        let pod = state.pods.by_cgroup_uid(uid);
+        let Some(pod) = pod.filter(|pod| pod.node.as_ref() == Some(node) && pod.ips.is_empty())
+        else {
+            return;
+        };
+        let mut pod = PodInfo::clone(pod);
+        pod.ips = [address].into_iter().collect();
+        let selectors = state.pods.apply(Arc::new(pod));
         self.notify_selectors(&mut state, &selectors);
     }
 

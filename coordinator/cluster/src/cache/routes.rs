@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::{Resource, ResourceExt};
 use neap_api::http::{
     HttpScaledObject, InterceptorRoute, InvalidRoute, RequestMetric, Route, RouteId, RouteKind,
+    RouteService,
 };
 use neap_api::validate;
 use neap_units::ObjectKey;
@@ -16,8 +17,8 @@ use tokio::sync::{Notify, watch};
 
 use super::pods::SelectorId;
 use super::{ClusterCache, State, key_of};
-use crate::ChangeSet;
 use crate::service::{Endpoints, ServiceInfo};
+use crate::{ChangeSet, PodInfo};
 
 /// The object that defines a route.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,6 +38,19 @@ impl RouteObject {
         };
         created.map_or(0, |created| created.0.as_second())
     }
+
+    /// Returns `status.ownedHosts`.
+    pub fn owned_hosts(&self) -> &[String] {
+        let hosts = match self {
+            Self::HttpScaledObject(object) => {
+                object.status.as_ref().map(|status| &status.owned_hosts)
+            }
+            Self::InterceptorRoute(object) => {
+                object.status.as_ref().map(|status| &status.owned_hosts)
+            }
+        };
+        hosts.map_or(&[], Vec::as_slice)
+    }
 }
 
 /// A cached route.
@@ -51,11 +65,22 @@ pub struct RouteEntry {
 }
 
 impl RouteEntry {
-    /// Returns the Service that answers.
-    fn service(&self, id: &RouteId) -> Option<ObjectKey> {
-        let route = self.route.as_ref()?;
-        let namespace = id.object.namespace.clone();
-        Some(ObjectKey::new(namespace, route.service.as_str()))
+    /// Returns the Service that answers, and the fallback.
+    fn services(&self, id: &RouteId) -> BTreeSet<ObjectKey> {
+        let services = self
+            .route
+            .iter()
+            .flat_map(|route| route.fallback.iter().chain([&route.service]));
+        services
+            .map(|service| ObjectKey::new(id.object.namespace.clone(), service.name.as_str()))
+            .collect()
+    }
+
+    /// Whether two versions route the same requests in the same way.
+    pub fn routes_like(&self, other: &Self) -> bool {
+        self.route == other.route
+            && self.object.created() == other.object.created()
+            && self.object.owned_hosts() == other.object.owned_hosts()
     }
 
     fn metrics(&self) -> Option<&[RequestMetric]> {
@@ -114,19 +139,24 @@ impl ClusterCache {
             .collect()
     }
 
-    /// Returns the pods to which the requests of `route` are forwarded.
+    /// Returns the endpoints of a Service that a route refers to.
     ///
     /// # Errors
     /// Why there cannot be any, for users.
-    pub fn endpoints(&self, namespace: &str, route: &Route) -> Result<Endpoints, String> {
-        let service = ObjectKey::new(namespace, route.service.as_str());
-        let mut state = self.state.lock();
-        let pods = state.pods.selected(&SelectorId::Service(service.clone()));
-        let result = match state.routes.services.get(&service) {
-            Some(info) => info.endpoints(&route.port, &pods),
+    pub fn endpoints(&self, namespace: &str, service: &RouteService) -> Result<Endpoints, String> {
+        let pods = self.pods_of_service(namespace, service);
+        let key = ObjectKey::new(namespace, service.name.as_str());
+        let result = match self.state.lock().routes.services.get(&key) {
+            Some(info) => info.endpoints(&service.port, &pods),
             None => Err("does not exist".to_owned()),
         };
-        result.map_err(|reason| format!("Service {:?} {reason}", route.service))
+        result.map_err(|reason| format!("Service {:?} {reason}", service.name))
+    }
+
+    /// Returns the pods of a Service that a route refers to.
+    pub fn pods_of_service(&self, namespace: &str, service: &RouteService) -> Arc<[Arc<PodInfo>]> {
+        let key = ObjectKey::new(namespace, service.name.as_str());
+        self.state.lock().pods.selected(&SelectorId::Service(key))
     }
 
     /// Returns the routes that have changed. Each route is listed when it is first cached.
@@ -176,6 +206,7 @@ impl ClusterCache {
                 let metadata = ObjectMeta {
                     name: object.meta().name.clone(),
                     namespace: object.meta().namespace.clone(),
+                    creation_timestamp: object.meta().creation_timestamp.clone(),
                     ..ObjectMeta::default()
                 };
                 object = K::default();
@@ -231,27 +262,27 @@ impl ClusterCache {
             Some(entry) => state.routes.entries.insert(id.clone(), entry.clone()),
             None => state.routes.entries.remove(id),
         };
-        let service = entry.as_ref().and_then(|entry| entry.service(id));
-        let previous_service = previous.as_ref().and_then(|entry| entry.service(id));
-        if service != previous_service {
-            if let Some(service) = previous_service {
-                state.remove_service_user(&service, id);
-            }
-            if let Some(service) = service {
-                let users = state.routes.by_service.entry(service.clone()).or_default();
-                users.insert(id.clone());
-                state.select_pods_of(&service);
-            }
+        let [services, previous_services] = [&entry, &previous].map(|entry| {
+            entry
+                .as_ref()
+                .map(|entry| entry.services(id))
+                .unwrap_or_default()
+        });
+        for service in previous_services.difference(&services) {
+            state.remove_service_user(service, id);
+        }
+        for service in services.difference(&previous_services) {
+            let users = state.routes.by_service.entry(service.clone()).or_default();
+            users.insert(id.clone());
+            state.select_pods_of(service);
         }
         let metrics = entry.as_ref().and_then(RouteEntry::metrics);
         if metrics != previous.as_ref().and_then(RouteEntry::metrics) {
             state.notify_users_of_route(id);
         }
-        let route =
-            |entry: &Option<RouteEntry>| entry.as_ref().and_then(|entry| entry.route.clone());
-        let has_changed = route(&entry) != route(&previous);
         drop(state);
-        if has_changed {
+        let versions = entry.zip(previous);
+        if !versions.is_some_and(|(entry, previous)| entry.routes_like(&previous)) {
             self.changed_routes.insert(id.clone());
         }
         self.notify_route_objects_changed();

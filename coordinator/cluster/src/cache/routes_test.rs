@@ -37,7 +37,7 @@ fn take(cache: &ClusterCache) -> Vec<RouteId> {
 
 fn endpoints(cache: &ClusterCache, name: &str) -> Result<Endpoints, String> {
     let route = cache.route(&id(name)).unwrap().route.unwrap();
-    cache.endpoints("shop", &route)
+    cache.endpoints("shop", &route.service)
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn endpoints_are_the_pods_of_the_service_with_the_target_port() {
     let named = json!([{"port": 80, "targetPort": "http", "appProtocol": "kubernetes.io/h2c"}]);
     let selector = json!({"app": "web"});
     cache.apply_service(&key, service(json!({"selector": selector, "ports": named})));
-    assert_eq!(endpoints(&cache, "web").unwrap().addresses, []);
+    assert_eq!(endpoints(&cache, "web").unwrap().pods, []);
     take(&cache);
 
     let container = Container {
@@ -86,15 +86,19 @@ fn endpoints_are_the_pods_of_the_service_with_the_target_port() {
     let found = endpoints(&cache, "web").unwrap();
     let address = |text: &str| text.parse().unwrap();
     assert_eq!(
-        found.addresses,
+        found
+            .pods
+            .iter()
+            .map(|pod| (pod.address, pod.is_ready))
+            .collect::<Vec<_>>(),
         [
             (address("10.0.0.1:9898"), true),
             (address("10.0.0.2:9898"), false)
         ]
     );
-    assert!(found.speaks_h2c);
+    assert!(found.protocol.http2 && !found.protocol.tls);
     cache.remove_pod("shop", "b");
-    assert_eq!(endpoints(&cache, "web").unwrap().addresses.len(), 1);
+    assert_eq!(endpoints(&cache, "web").unwrap().pods.len(), 1);
     assert_eq!(take(&cache), [id("web")]);
 
     cache.apply_service(
@@ -155,4 +159,25 @@ fn a_changed_metric_concerns_the_scaled_objects_that_use_it() {
     assert!(entry.error.unwrap().contains("it must be 1 or more"));
     assert_eq!(entry.route.unwrap().metrics[0].target(), 2);
     assert_eq!(changes.drain(), []);
+}
+
+#[test]
+fn only_the_agent_of_its_node_supplies_the_missing_address_of_a_pod() {
+    let cache = ClusterCache::new();
+    cache.apply_http_scaled_object(route("web", "web", 1));
+    let info = service(json!({"selector": {"app": "web"}, "ports": [{"port": 80}]}));
+    cache.apply_service(&ObjectKey::new("shop", "web"), info);
+    let node = |name: &str| neap_units::NodeName::new(name).unwrap();
+    let pod = pod("shop", "a")
+        .label("app", "web")
+        .with(|pod| pod.node = Some(node("n1")))
+        .done();
+    cache.apply_pod(pod.clone());
+    take(&cache);
+    for (agent, address) in [("n2", "10.0.0.1"), ("n1", "10.0.0.2"), ("n1", "10.0.0.3")] {
+        cache.set_pod_address(&node(agent), &pod.cgroup_uid, address.parse().unwrap());
+    }
+    assert_eq!(take(&cache), [id("web")]);
+    let found = endpoints(&cache, "web").unwrap();
+    assert_eq!(found.pods[0].address.to_string(), "10.0.0.2:80");
 }

@@ -7,6 +7,7 @@ mod managed_fields;
 mod objects;
 mod pod;
 mod pod_shape;
+mod probe;
 mod service;
 mod template;
 mod workload;

@@ -13,6 +13,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use super::managed_fields::{ManagedFields, last_writer};
+use super::probe::PartialProbe;
 
 /// Metadata without finalizers. `M` determines how much of the managed fields is decoded.
 #[derive(Debug, Deserialize)]
@@ -132,6 +133,8 @@ pub(super) struct PartialPodSpec {
     pub(super) node_name: Option<String>,
     pub(super) host_network: Option<bool>,
     #[serde(deserialize_with = "or_default")]
+    pub(super) readiness_gates: Vec<IgnoredAny>,
+    #[serde(deserialize_with = "or_default")]
     pub(super) containers: Vec<PartialContainer>,
     #[serde(deserialize_with = "or_default")]
     pub(super) init_containers: Vec<PartialContainer>,
@@ -147,6 +150,8 @@ pub(super) struct PartialPodSpec {
 pub(super) struct PartialContainer {
     pub(super) name: String,
     pub(super) restart_policy: Option<String>,
+    pub(super) startup_probe: Option<Box<PartialProbe>>,
+    pub(super) readiness_probe: Option<Box<PartialProbe>>,
     #[serde(deserialize_with = "or_default")]
     pub(super) ports: Vec<PartialPort>,
     #[serde(deserialize_with = "or_default")]

@@ -162,6 +162,7 @@ impl PodConverter {
                 .map(|resources| requests_of(&resources.requests)),
             overhead: requests_of(&spec.overhead),
             host_network: spec.host_network == Some(true),
+            probes: super::probe::probes(spec),
         };
         self.specs.intern(spec)
     }

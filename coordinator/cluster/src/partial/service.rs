@@ -7,10 +7,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::objects::{PartialService, PartialServicePort};
 use crate::Selector;
-use crate::service::{PublishedPort, ServiceInfo, TargetPort};
-
-/// Value of `appProtocol` for HTTP/2 without TLS.
-const H2C: &str = "kubernetes.io/h2c";
+use crate::service::{AppProtocol, PublishedPort, ServiceInfo, TargetPort};
 
 /// Converts a Service.
 pub fn service_info(service: &PartialService) -> ServiceInfo {
@@ -38,6 +35,18 @@ fn published_port(port: &PartialServicePort) -> PublishedPort {
             Some(IntOrString::String(name)) => TargetPort::Name(name.as_str().into()),
             _ => TargetPort::Number(number(port.port)),
         },
-        speaks_h2c: port.app_protocol.as_deref() == Some(H2C),
+        protocol: protocol(port),
+    }
+}
+
+fn protocol(port: &PartialServicePort) -> AppProtocol {
+    let name = port
+        .app_protocol
+        .as_deref()
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    AppProtocol {
+        http2: matches!(&*name, "kubernetes.io/h2c" | "grpc" | "grpcs"),
+        tls: matches!(&*name, "https" | "kubernetes.io/wss" | "grpcs"),
     }
 }

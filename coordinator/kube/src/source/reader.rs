@@ -7,7 +7,8 @@ use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{ConfigMap, LimitRange, Secret};
 use kube::api::{Api, ListParams};
 use kube::core::NamespaceResourceScope;
-use kube::{Client, Resource};
+use kube::{Client, Resource, ResourceExt};
+use neap_api::keys::RESPONSE_BODY;
 use neap_api::validate::NamespaceDefaults;
 use neap_cluster::{ConfigData, ConfigReader, ReadError};
 use serde::de::DeserializeOwned;
@@ -130,21 +131,33 @@ impl ConfigReader for KubeReader {
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
         Box::pin(async move {
             let config_map: Option<ConfigMap> = self.get("ConfigMap", namespace, name).await?;
-            Ok(config_map.map(|config_map| {
-                let text = config_map
-                    .data
-                    .into_iter()
-                    .flatten()
-                    .map(|(key, value)| (key, value.into_bytes()));
-                let binary = config_map
-                    .binary_data
-                    .into_iter()
-                    .flatten()
-                    .map(|(key, value)| (key, value.0));
-                text.chain(binary).collect()
-            }))
+            Ok(config_map.map(data_of))
         })
     }
+
+    fn response_bodies<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
+        Box::pin(async move {
+            let config_map: Option<ConfigMap> = self.get("ConfigMap", namespace, name).await?;
+            let is_public = |map: &ConfigMap| {
+                map.labels()
+                    .get(RESPONSE_BODY)
+                    .is_some_and(|value| value == "true")
+            };
+            Ok(config_map.filter(is_public).map(data_of))
+        })
+    }
+}
+
+fn data_of(config_map: ConfigMap) -> ConfigData {
+    let text = config_map.data.into_iter().flatten();
+    let binary = config_map.binary_data.into_iter().flatten();
+    text.map(|(key, value)| (key, value.into_bytes()))
+        .chain(binary.map(|(key, value)| (key, value.0)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service};
+use neap_api::http::{HttpScaledObject, InterceptorRoute, InvalidRoute};
 use neap_api::{ClusterTriggerAuthentication, ScaledObject, TriggerAuthentication};
 use neap_cluster::ConfigData;
 use neap_units::ObjectKey;
@@ -29,12 +30,16 @@ pub(super) enum Kind {
     StatefulSet,
     TriggerAuthentication,
     ClusterTriggerAuthentication,
+    InterceptorRoute,
+    HttpScaledObject,
     ScaledObject,
 }
 
 impl Kind {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::ScaledObject,
+        Self::HttpScaledObject,
+        Self::InterceptorRoute,
         Self::TriggerAuthentication,
         Self::ClusterTriggerAuthentication,
         Self::Deployment,
@@ -57,6 +62,7 @@ impl Kind {
             Self::TriggerAuthentication
             | Self::ClusterTriggerAuthentication
             | Self::ScaledObject => "keda.sh",
+            Self::HttpScaledObject | Self::InterceptorRoute => "http.keda.sh",
         }
     }
 
@@ -70,6 +76,8 @@ impl Kind {
             Self::TriggerAuthentication => "TriggerAuthentication",
             Self::ClusterTriggerAuthentication => "ClusterTriggerAuthentication",
             Self::ScaledObject => "ScaledObject",
+            Self::HttpScaledObject => "HTTPScaledObject",
+            Self::InterceptorRoute => "InterceptorRoute",
         }
     }
 }
@@ -116,6 +124,8 @@ pub(super) enum ParsedObject {
     TriggerAuthentication(Box<TriggerAuthentication>),
     ClusterTriggerAuthentication(Box<ClusterTriggerAuthentication>),
     ScaledObject(Box<ScaledObject>),
+    HttpScaledObject(Box<HttpScaledObject>),
+    InterceptorRoute(Box<InterceptorRoute>),
 }
 
 /// Why a document has no [`ObjectId`].
@@ -208,10 +218,19 @@ pub(super) fn parse_object(
             advice: "correct it; the last valid version stays in effect".to_owned(),
         })
     };
+    let route_fault = |error: InvalidRoute| {
+        parse_fault(ManifestError {
+            file: document.file.clone(),
+            line: Some(document.line()),
+            field: None,
+            message: error.to_string(),
+        })
+    };
     let namespace = Some(id.key.namespace.to_string()).filter(|text| !text.is_empty());
     macro_rules! parse_custom_resource {
-        ($type:ident) => {{
+        ($type:ident $(, $route:ident)?) => {{
             let mut object: $type = document.parse().map_err(parse_fault)?;
+            $(object.$route().map_err(route_fault)?;)?
             object.metadata.namespace = namespace;
             object.metadata.uid = Some(stable_uid(id.kind.name(), &id.key));
             Ok(ParsedObject::$type(Box::new(object)))
@@ -251,6 +270,8 @@ pub(super) fn parse_object(
         Kind::TriggerAuthentication => parse_custom_resource!(TriggerAuthentication),
         Kind::ClusterTriggerAuthentication => parse_custom_resource!(ClusterTriggerAuthentication),
         Kind::ScaledObject => parse_custom_resource!(ScaledObject),
+        Kind::HttpScaledObject => parse_custom_resource!(HttpScaledObject, route),
+        Kind::InterceptorRoute => parse_custom_resource!(InterceptorRoute, route),
     }
 }
 

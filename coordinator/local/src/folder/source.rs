@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use neap_api::ScaledObject;
+use neap_api::http::{RouteId, RouteKind};
 use neap_cluster::{ClusterCache, ObjectKind, ObjectSource, SourceError};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::object::{Kind, ObjectId, ParsedObject};
 use super::scan::{FolderChanges, FolderError, FolderScanner};
+use crate::routes::with_named_ports;
 use crate::{Fault, LocalStore, Location, Reports};
 
 /// Interval between scans. Unlike notifications, scans work on every file system.
@@ -102,7 +104,22 @@ impl FolderSource {
         match object {
             ParsedObject::Secret(data) => self.store.set_secret(key, Some(data)),
             ParsedObject::ConfigMap(data) => self.store.set_config_map(key, Some(data)),
-            ParsedObject::Service(service) => self.store.apply_service(key, *service, location),
+            ParsedObject::Service(service) => {
+                cache.apply_service(&key, with_named_ports(&service).unwrap_or_default());
+                self.store.apply_service(key, *service, location);
+            }
+            ParsedObject::InterceptorRoute(object) => cache.apply_interceptor_route(*object),
+            ParsedObject::HttpScaledObject(object) => {
+                let scaled_object = object.scaled_object();
+                // As in a cluster, a ScaledObject of the user is not replaced.
+                let is_wanted =
+                    !object.skips_scaled_object() && !has_own_scaled_object(cache, &key);
+                cache.apply_http_scaled_object(*object);
+                if is_wanted {
+                    self.locations.lock().insert(key.clone(), location);
+                    self.apply_scaled_object(cache, &key, scaled_object);
+                }
+            }
             ParsedObject::Workload(workload) => {
                 for field in workload.ignored_fields() {
                     self.reports
@@ -144,7 +161,25 @@ impl FolderSource {
         match id.kind {
             Kind::Secret => self.store.set_secret(key.clone(), None),
             Kind::ConfigMap => self.store.set_config_map(key.clone(), None),
-            Kind::Service => self.store.remove_service(key),
+            Kind::Service => {
+                cache.remove_service(key);
+                self.store.remove_service(key);
+            }
+            Kind::InterceptorRoute => {
+                cache.remove_route(&RouteId::new(RouteKind::InterceptorRoute, key.clone()))
+            }
+            Kind::HttpScaledObject => {
+                if !has_own_scaled_object(cache, key) {
+                    self.remove(
+                        cache,
+                        &ObjectId {
+                            kind: Kind::ScaledObject,
+                            key: key.clone(),
+                        },
+                    );
+                }
+                cache.remove_route(&RouteId::new(RouteKind::HttpScaledObject, key.clone()));
+            }
             Kind::TriggerAuthentication => cache.remove_authentication(key),
             Kind::ClusterTriggerAuthentication => cache.remove_cluster_authentication(&key.name),
             Kind::ScaledObject => {
@@ -198,6 +233,13 @@ impl FolderSource {
             advice: "its last objects stay in effect until it can be read again".to_owned(),
         }
     }
+}
+
+/// Whether the ScaledObject `key` exists, and was not created for an HTTPScaledObject.
+fn has_own_scaled_object(cache: &ClusterCache, key: &ObjectKey) -> bool {
+    cache
+        .scaled_object(key)
+        .is_some_and(|entry| entry.object.metadata.owner_references.is_none())
 }
 
 impl ObjectSource for FolderSource {

@@ -39,6 +39,7 @@ pub(super) fn pod_directives(requests: &[SamplingRequest]) -> Vec<PodDirective> 
                 directive.pod_ips = network.ips.iter().map(ToString::to_string).collect();
             }
             SamplingKind::PassiveOpens => directive.passive_opens = true,
+            SamplingKind::Listener { port } => directive.watch_listen.push(u32::from(*port)),
         }
     }
     pods.into_values().collect()

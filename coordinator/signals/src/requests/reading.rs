@@ -9,6 +9,8 @@ use neap_units::clock::BootTime;
 pub struct RequestReading {
     /// Requests that were received and not answered yet.
     pub in_flight: u64,
+    /// Whether some of them wait for a pod.
+    pub has_held: bool,
     /// Received requests per second, if a target scales by them.
     pub rate: Option<f64>,
     /// When the latest request was in flight. `None` if there was none since this replica first led.

@@ -4,13 +4,17 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_proto::http::coordinator_message::Message;
 use neap_triggers::{RequestMetric, Requests, RouteId};
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 use parking_lot::Mutex;
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
+use super::activation::{Activation, PendingActivation};
 use super::arrivals::Arrivals;
 use super::reading::{Incompleteness, RequestReading};
+use super::writer::RouteReport;
 use crate::{ChangedTargets, SignalSet};
 
 /// Time without a message after which an interceptor is silent. Interceptors send one every second.
@@ -19,6 +23,8 @@ const SILENT_AFTER: Duration = Duration::from_secs(3);
 const FORGET_AFTER: Duration = Duration::from_secs(900);
 /// Time for which a new leader waits for interceptors to connect.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
+/// Maximum number of finished activations that wait to be recorded. Older ones are dropped.
+const MAX_ACTIVATIONS: usize = 512;
 
 /// The pod of an interceptor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,13 +42,15 @@ pub struct InterceptorPod {
 pub struct RequestStore {
     pub(super) state: Mutex<State>,
     changed_targets: Arc<ChangedTargets>,
+    interceptor_count: watch::Sender<usize>,
+    pub(super) activations: broadcast::Sender<Arc<Activation>>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) interceptors: HashMap<PodUid, Interceptor>,
     /// The routes by whose requests targets are scaled.
-    routes: HashMap<RouteId, ScaledRoute>,
+    pub(super) routes: HashMap<RouteId, ScaledRoute>,
     /// What each of these targets depends on.
     subscriptions: HashMap<ObjectKey, Vec<Requests>>,
     /// A ready pod of an interceptor that has not connected.
@@ -50,6 +58,8 @@ pub(super) struct State {
     leader_since: Option<BootTime>,
     /// Number of streams so far. Each stream is identified by its number.
     pub(super) connections: u64,
+    /// Number of Drain messages so far.
+    pub(super) drains: u64,
 }
 
 /// The latest numbers of one interceptor.
@@ -63,21 +73,20 @@ pub(super) struct Interceptor {
     pub(super) last_message: BootTime,
     /// When its stream first reported all routes with requests.
     pub(super) complete_since: Option<BootTime>,
-    pub(super) routes: HashMap<RouteId, RouteCounts>,
-}
-
-/// Requests of one route in one interceptor.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct RouteCounts {
-    pub(super) in_flight: u32,
-    pub(super) received: u64,
+    pub(super) routes: HashMap<RouteId, RouteReport>,
+    /// `None` if its version does not drain routes.
+    pub(super) drain_queue: Option<mpsc::Sender<Message>>,
+    pub(super) unconfirmed_drains: HashMap<u64, oneshot::Sender<()>>,
 }
 
 /// A route by whose requests targets are scaled.
 #[derive(Debug, Default)]
-struct ScaledRoute {
+pub(super) struct ScaledRoute {
     targets: Vec<ObjectKey>,
-    last_request: Option<BootTime>,
+    pub(super) last_request: Option<BootTime>,
+    /// Since when requests have been waiting without a break.
+    pub(super) held_since: Option<BootTime>,
+    pub(super) activation: Option<Box<PendingActivation>>,
     arrivals: Option<Arrivals>,
 }
 
@@ -87,6 +96,8 @@ impl RequestStore {
         Self {
             state: Mutex::default(),
             changed_targets,
+            interceptor_count: watch::Sender::new(0),
+            activations: broadcast::Sender::new(MAX_ACTIVATIONS),
         }
     }
 
@@ -94,9 +105,11 @@ impl RequestStore {
     pub(crate) fn begin_leadership(&self, now: BootTime) {
         let mut state = self.state.lock();
         state.leader_since = Some(now);
-        let routes = state.routes.values_mut();
-        for arrivals in routes.filter_map(|route| route.arrivals.as_mut()) {
-            arrivals.restart(now);
+        for route in state.routes.values_mut() {
+            (route.held_since, route.activation) = (None, None);
+            if let Some(arrivals) = &mut route.arrivals {
+                arrivals.restart(now);
+            }
         }
     }
 
@@ -145,11 +158,13 @@ impl RequestStore {
     pub fn read(&self, route: &RouteId, now: BootTime) -> RequestReading {
         let mut state = self.state.lock();
         let incompleteness = state.incompleteness(now);
-        let interceptors = state.interceptors.values();
-        let counts = interceptors.filter_map(|interceptor| interceptor.routes.get(route));
-        let in_flight = counts.map(|counts| u64::from(counts.in_flight)).sum();
+        let in_flight = state
+            .reports(route)
+            .map(|report| u64::from(report.in_flight))
+            .sum();
         let mut reading = RequestReading {
             in_flight,
+            has_held: state.has_held(route),
             incompleteness,
             ..RequestReading::default()
         };
@@ -185,6 +200,10 @@ impl RequestStore {
             }
             !is_gone
         });
+        // Pods that start or terminate count too, because they may have requests.
+        let count = pods.map_or(state.interceptors.len(), <[_]>::len);
+        self.interceptor_count
+            .send_if_modified(|known| std::mem::replace(known, count) != count);
         let connected = &state.interceptors;
         let absent = pods.into_iter().flatten();
         let mut absent = absent.filter(|pod| pod.is_ready && !connected.contains_key(&pod.uid));
@@ -192,6 +211,11 @@ impl RequestStore {
         for (route, _) in ended {
             self.record_requests(&mut state, &route, 0, now);
         }
+    }
+
+    /// Returns the number of interceptors, and its changes.
+    pub(crate) fn watch_interceptor_count(&self) -> watch::Receiver<usize> {
+        self.interceptor_count.subscribe()
     }
 
     /// Records that a route had requests until `now`, and marks its targets as changed.
@@ -202,10 +226,12 @@ impl RequestStore {
         received: u64,
         now: BootTime,
     ) {
+        let has_held = state.has_held(route);
         let Some(route) = state.routes.get_mut(route) else {
             return;
         };
         route.last_request = Some(now);
+        route.held_since = has_held.then(|| route.held_since.unwrap_or(now));
         if let Some(arrivals) = &mut route.arrivals
             && received > 0
         {
@@ -218,6 +244,23 @@ impl RequestStore {
 }
 
 impl State {
+    /// Returns the last report of each interceptor on a route.
+    pub(super) fn reports(&self, route: &RouteId) -> impl Iterator<Item = &RouteReport> {
+        self.interceptors
+            .values()
+            .filter_map(move |interceptor| interceptor.routes.get(route))
+    }
+
+    fn has_held(&self, route: &RouteId) -> bool {
+        self.reports(route).any(|report| report.held > 0)
+    }
+
+    /// Returns the routes by whose requests a target is scaled.
+    pub(super) fn routes_of(&self, target: &ObjectKey) -> Vec<RouteId> {
+        let requests = self.subscriptions.get(target).into_iter().flatten();
+        requests.map(|requests| requests.route.clone()).collect()
+    }
+
     fn incompleteness(&self, now: BootTime) -> Option<Incompleteness> {
         let silent = self.interceptors.values().find(|interceptor| {
             interceptor.complete_since.is_none()

@@ -59,6 +59,7 @@ impl Bench {
 fn report(name: &str, in_flight: u32, received: u64) -> (RouteId, RouteReport) {
     let report = RouteReport {
         in_flight,
+        held: in_flight,
         received,
     };
     (route(name), report)
@@ -169,4 +170,43 @@ fn a_target_without_triggers_on_requests_leaves_nothing_behind() {
     assert!(!bench.has_changed());
     let state = bench.store.state.lock();
     assert!(state.routes.is_empty() && state.subscriptions.is_empty());
+}
+
+#[test]
+fn a_cold_start_is_divided_into_its_steps() {
+    let (bench, web) = (Bench::start(), route("web"));
+    let mut activations = bench.store.subscribe_activations();
+    let writer = bench.connect("a", "1", at(0));
+    writer.write(true, &[report("web", 1, 1)], at(10)).unwrap();
+    writer.write(false, &[report("web", 2, 2)], at(11)).unwrap();
+    bench.store.begin_activation(&target(), at(11));
+    let observe = |second, node: &str, phase| {
+        let pod = neap_cluster::testing::pod("shop", "a").with(|pod| {
+            pod.node = neap_units::NodeName::new(node).ok();
+            pod.phase = neap_cluster::PodPhase::parse(phase);
+        });
+        bench.store.observe_pods(&web, &[pod.done()], at(second));
+    };
+    observe(13, "", "Pending");
+    observe(16, "n1", "Pending");
+    observe(20, "n1", "Running");
+    let end = neap_proto::http::ColdStart {
+        listening_age_us: 7_000_000,
+        first_byte_age_us: 1_000_000,
+    };
+    bench.store.finish_activation(&web, &end, at(32));
+    let expected = [
+        ("decided", 1),
+        ("created", 2),
+        ("scheduled", 3),
+        ("started", 4),
+        ("listening", 5),
+        ("first_byte", 6),
+    ];
+    assert_eq!(
+        activations.try_recv().unwrap().steps,
+        expected.map(|(step, seconds)| (step, seconds * SECOND))
+    );
+    bench.store.finish_activation(&web, &end, at(33));
+    assert!(activations.is_empty(), "only the first interceptor counts");
 }

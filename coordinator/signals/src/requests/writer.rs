@@ -4,11 +4,13 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_proto::http::coordinator_message::Message;
 use neap_triggers::RouteId;
 use neap_units::PodUid;
 use neap_units::clock::BootTime;
+use tokio::sync::mpsc;
 
-use super::store::{Interceptor, RequestStore, RouteCounts};
+use super::store::{Interceptor, RequestStore};
 
 /// Maximum number of interceptors.
 const MAX_INTERCEPTORS: usize = 1_000;
@@ -37,6 +39,8 @@ pub enum RequestError {
 pub struct RouteReport {
     /// Requests that were received and not answered yet.
     pub in_flight: u32,
+    /// Those that wait for a pod.
+    pub held: u32,
     /// Requests received since the interceptor started.
     pub received: u64,
 }
@@ -75,6 +79,8 @@ impl InterceptorWriter {
             last_message: now,
             complete_since: None,
             routes: Default::default(),
+            drain_queue: None,
+            unconfirmed_drains: Default::default(),
         });
         interceptor.connection = connection;
         interceptor.last_message = now;
@@ -92,6 +98,26 @@ impl InterceptorWriter {
             pod,
             connection,
         })
+    }
+
+    /// Includes the interceptor in each [`Drain`](super::Drain). Older versions do not answer the messages.
+    pub fn send_drains_to(&self, queue: mpsc::Sender<Message>) {
+        if let Some(interceptor) = self.store.state.lock().interceptors.get_mut(&self.pod) {
+            interceptor.drain_queue = Some(queue);
+        }
+    }
+
+    /// Records that all requests that arrived before these Drain messages have been written.
+    pub fn confirm_drains(&self, ids: &[u64]) {
+        if let Some(interceptor) = self.store.state.lock().interceptors.get_mut(&self.pod) {
+            for confirmation in ids
+                .iter()
+                .filter_map(|id| interceptor.unconfirmed_drains.remove(id))
+            {
+                // Fails if the drain has ended.
+                let _ = confirmation.send(());
+            }
+        }
     }
 
     /// Writes a report. With `all`, the routes that it lacks have no requests in flight.
@@ -116,6 +142,7 @@ impl InterceptorWriter {
             for (route, counts) in &mut interceptor.routes {
                 if counts.in_flight > 0 && !reported.contains(route) {
                     counts.in_flight = 0;
+                    counts.held = 0;
                     changed.push((route.clone(), 0));
                 }
             }
@@ -139,11 +166,7 @@ impl InterceptorWriter {
             if report.in_flight > 0 || received > 0 || was_busy {
                 changed.push((route.clone(), received));
             }
-            let counts = RouteCounts {
-                in_flight: report.in_flight,
-                received: report.received,
-            };
-            interceptor.routes.insert(route.clone(), counts);
+            interceptor.routes.insert(route.clone(), *report);
         }
         if interceptor.routes.len() > MAX_ROUTES {
             interceptor.routes.retain(|_, counts| counts.in_flight > 0);

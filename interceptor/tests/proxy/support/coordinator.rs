@@ -100,7 +100,7 @@ impl Stream {
         self.send(CoordinatorPayload::Routes(Routes {
             all,
             routes,
-            removed: vec![],
+            ..Default::default()
         }));
     }
 
@@ -109,10 +109,11 @@ impl Stream {
             all: false,
             routes: vec![],
             removed: vec![route.id.clone()],
+            more: false,
         }));
     }
 
-    fn send(&self, message: CoordinatorPayload) {
+    pub(crate) fn send(&self, message: CoordinatorPayload) {
         let message = Some(message);
         let _ = self.sender.send(Ok(CoordinatorMessage { message }));
     }

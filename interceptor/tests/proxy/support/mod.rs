@@ -9,6 +9,8 @@ mod routes;
 
 use std::time::Duration;
 
+use neap_proto::http::Route;
+
 pub(crate) use address::free_address;
 pub(crate) use coordinator::{Coordinator, Stream};
 pub(crate) use interceptor::{Interceptor, get, request};
@@ -28,4 +30,14 @@ pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) {
         }
     });
     assert!(reached.await.is_ok(), "{what}: not within {PATIENCE:?}");
+}
+
+/// An interceptor whose leader has sent `route`.
+pub(crate) async fn with_route(route: Route, flags: &[&str]) -> (Interceptor, Coordinator, Stream) {
+    let pki = Pki::new();
+    let mut coordinator = Coordinator::start(&pki).await;
+    let interceptor = Interceptor::start(&pki, &coordinator.address, flags);
+    let stream = coordinator.lead(vec![route]).await;
+    interceptor.ready().await;
+    (interceptor, coordinator, stream)
 }

@@ -24,7 +24,7 @@ use super::address::free_address;
 /// A pod. Dropping it closes its port and all connections.
 ///
 /// `/head` returns the request's head, `/echo` its body, `/wait` answers when the test opens the gate, and
-/// `/websocket` switches to an echo protocol.
+/// `/websocket` switches to an echo protocol. `/ready` has status 503 until the gate is open.
 pub(crate) struct Pod {
     pub(crate) address: SocketAddr,
     pub(crate) state: Arc<State>,
@@ -116,6 +116,10 @@ async fn answer(
             state.gate.acquire().await.unwrap().forget();
             Response::new(text("done".into()))
         }
+        "/ready" if state.gate.available_permits() == 0 => Response::builder()
+            .status(503)
+            .body(text(String::new()))
+            .unwrap(),
         "/websocket" => switch_protocol(request).map(|()| text(String::new())),
         _ => Response::new(text(format!(
             "{:?} {} {}\n{:?}",

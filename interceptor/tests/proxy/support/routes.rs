@@ -23,5 +23,6 @@ pub(crate) fn endpoint(address: SocketAddr, ready: bool) -> Endpoint {
     Endpoint {
         address: address.to_string(),
         ready,
+        probes: Vec::new(),
     }
 }

@@ -45,8 +45,25 @@ spec:
             properties:
               coldStartTimeoutFailoverRef:
                 description: Service that answers if no pod becomes ready in time.
+                properties:
+                  port:
+                    description: Port of the Service.
+                    format: int32
+                    type: integer
+                  portName:
+                    description: Name of the Service's port, instead of its number.
+                    type: string
+                  service:
+                    description: Name of the Service.
+                    type: string
+                  timeoutSeconds:
+                    description: Seconds for which a request waits for a pod. Defaults to 30.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                required:
+                - service
                 type: object
-                x-kubernetes-preserve-unknown-fields: true
               headers:
                 description: Headers that the requests must have.
                 items:
@@ -206,6 +223,12 @@ spec:
                   - status
                   - type
                   type: object
+                type: array
+              ownedHosts:
+                default: []
+                description: The hosts that belong to this namespace. Routes of other namespaces cannot take them over.
+                items:
+                  type: string
                 type: array
               targetService:
                 description: The Service as name:port.

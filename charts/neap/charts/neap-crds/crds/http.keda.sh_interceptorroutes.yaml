@@ -37,20 +37,68 @@ spec:
                 properties:
                   fallback:
                     description: Service that answers if no pod becomes ready in time.
+                    properties:
+                      service:
+                        description: A Service in the same namespace.
+                        properties:
+                          name:
+                            description: Name of the Service.
+                            type: string
+                          port:
+                            description: Port of the Service.
+                            format: int32
+                            type: integer
+                          portName:
+                            description: Name of the Service's port, instead of its number.
+                            type: string
+                        required:
+                        - name
+                        type: object
                     type: object
-                    x-kubernetes-preserve-unknown-fields: true
                   maxPendingRequests:
                     description: Maximum number of requests that wait in one interceptor. Defaults to that of the interceptors.
                     format: int32
                     minimum: 0
                     type: integer
                   overflow:
-                    description: "How further requests are answered: Reject (status 503, the default) or Placeholder."
+                    description: "How further requests are answered: Reject (status 503, the default), Placeholder or Fallback."
+                    enum:
+                    - Reject
+                    - Placeholder
+                    - Fallback
                     type: string
                   placeholder:
                     description: Response that is sent instead of waiting.
+                    properties:
+                      response:
+                        description: The response. Its status defaults to 503.
+                        properties:
+                          body:
+                            description: The body.
+                            type: string
+                          bodyFromConfigMap:
+                            description: Takes the body from a ConfigMap with the label http.keda.sh/response-body=true.
+                            properties:
+                              key:
+                                description: Key of the value. Defaults to the path of the request, and to index.html for /.
+                                type: string
+                              name:
+                                description: Name of the ConfigMap.
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          headers:
+                            additionalProperties:
+                              type: string
+                            description: Headers.
+                            type: object
+                          statusCode:
+                            description: Status. Defaults to 503 for a placeholder, and to 200 for a static route.
+                            format: int32
+                            type: integer
+                        type: object
                     type: object
-                    x-kubernetes-preserve-unknown-fields: true
                 type: object
               rules:
                 description: A request belongs to the route if one of the rules matches. Without rules, none does.
@@ -121,8 +169,86 @@ spec:
               staticRoutes:
                 description: Requests that the interceptor answers itself.
                 items:
+                  description: Requests that neither wait for a pod nor count for scaling, such as health checks.
+                  properties:
+                    response:
+                      description: The response.
+                      properties:
+                        body:
+                          description: The body.
+                          type: string
+                        bodyFromConfigMap:
+                          description: Takes the body from a ConfigMap with the label http.keda.sh/response-body=true.
+                          properties:
+                            key:
+                              description: Key of the value. Defaults to the path of the request, and to index.html for /.
+                              type: string
+                            name:
+                              description: Name of the ConfigMap.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        headers:
+                          additionalProperties:
+                            type: string
+                          description: Headers.
+                          type: object
+                        statusCode:
+                          description: Status. Defaults to 503 for a placeholder, and to 200 for a static route.
+                          format: int32
+                          type: integer
+                      type: object
+                    responseMode:
+                      description: "When the response is sent: WhenUnavailable (while no pod is ready, the default) or Always."
+                      enum:
+                      - Always
+                      - WhenUnavailable
+                      type: string
+                    rules:
+                      description: One of the rules has to match.
+                      items:
+                        description: Conditions that must all hold. An empty list always holds.
+                        properties:
+                          headers:
+                            description: Headers, which must all match.
+                            items:
+                              description: A condition on a header of the request.
+                              properties:
+                                name:
+                                  description: Name of the header.
+                                  minLength: 1
+                                  type: string
+                                value:
+                                  description: Exact value. Without it, the header only has to be present.
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            type: array
+                          hosts:
+                            description: Host names, such as example.com or *.example.com. One of them must match.
+                            items:
+                              type: string
+                            type: array
+                          paths:
+                            description: Paths, one of which must match.
+                            items:
+                              description: A condition on the path of the request.
+                              properties:
+                                value:
+                                  description: Prefix of the path, in whole segments.
+                                  type: string
+                              required:
+                              - value
+                              type: object
+                            type: array
+                        type: object
+                      type: array
+                  required:
+                  - response
+                  - rules
                   type: object
-                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               target:
                 description: The Service that answers.
@@ -193,6 +319,12 @@ spec:
                   - status
                   - type
                   type: object
+                type: array
+              ownedHosts:
+                default: []
+                description: The hosts that belong to this namespace. Routes of other namespaces cannot take them over.
+                items:
+                  type: string
                 type: array
             type: object
         required:

@@ -1,5 +1,7 @@
 //! Serves the streams of the interceptors, which proxy HTTP requests.
 
+mod response_bodies;
+mod route_follower;
 mod route_message;
 mod route_table;
 mod server;
@@ -7,5 +9,6 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+pub use route_follower::RouteFollower;
 pub use route_table::RouteTable;
 pub(super) use server::InterceptorServer;

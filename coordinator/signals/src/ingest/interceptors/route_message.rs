@@ -2,60 +2,215 @@
 
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, RouteEntry};
-use neap_proto::http::{self, Endpoint, Header, Rule, Timeouts, UpstreamProtocol};
-use neap_triggers::{RouteId, RouteKind};
+use neap_api::http::{
+    ConfigMapKeyRef, Overflow, ResponseMode, Route, RouteId, RouteKind, RouteRule, RouteService,
+    StaticResponse,
+};
+use neap_cluster::{ClusterCache, Endpoint, RouteHosts};
+use neap_proto::http::{self, Header, Page, Rule, Timeouts, UpstreamProtocol};
+use neap_units::ObjectKey;
+use prost::Message;
 
-/// Returns the route `id` with its endpoints. Returns `None` if it does not exist, or was never valid.
-pub(super) fn route_message(cache: &ClusterCache, id: &RouteId) -> Option<http::Route> {
-    let RouteEntry { object, route, .. } = cache.route(id)?;
-    let route = route?;
-    let (endpoints, problem) = match cache.endpoints(&id.object.namespace, &route) {
-        Ok(endpoints) => (endpoints, String::new()),
-        Err(problem) => (Default::default(), problem),
-    };
-    let protocol = if endpoints.speaks_h2c {
-        UpstreamProtocol::H2c
-    } else {
-        UpstreamProtocol::Unspecified
-    };
-    let endpoints = endpoints.addresses.iter();
-    let rules = route.rules.iter().map(|rule| Rule {
+use super::response_bodies::{MAX_BYTES, ResponseBodies};
+
+/// Everything that the message of a route is made from.
+pub(super) struct RouteSources<'a> {
+    pub(super) id: &'a RouteId,
+    pub(super) route: &'a Route,
+    pub(super) created: i64,
+    pub(super) hosts: &'a RouteHosts,
+    pub(super) cache: &'a ClusterCache,
+    pub(super) bodies: &'a ResponseBodies,
+    /// Number of interceptors.
+    pub(super) interceptors: usize,
+}
+
+impl RouteSources<'_> {
+    /// Returns the route with its endpoints.
+    pub(super) fn message(&self) -> http::Route {
+        let Self { id, route, .. } = self;
+        let rules = route.rules.iter().map(rule).filter_map(|mut rule| {
+            rule.hosts.retain(|host| !self.hosts.refused.contains(host));
+            // A rule without hosts would match all.
+            (!rule.hosts.is_empty()).then_some(rule)
+        });
+        let overflow = match route.overflow {
+            Overflow::Placeholder => http::Overflow::Placeholder,
+            Overflow::Fallback => http::Overflow::Fallback,
+            _ => http::Overflow::Unspecified,
+        };
+        let mut bytes_left = MAX_BYTES;
+        let placeholder = route
+            .placeholder
+            .as_ref()
+            .map(|response| self.response(response, 503, &mut bytes_left));
+        let static_routes = route.static_routes.iter().map(|route| http::StaticRoute {
+            rules: route.rules.iter().map(|one| rule(&one.rule())).collect(),
+            response: Some(self.response(&route.response, 200, &mut bytes_left)),
+            always: route.response_mode == Some(ResponseMode::Always),
+        });
+        let max_requests = route.annotations.max_requests_per_pod;
+        // Concurrency comes first. Of a rate, this is what a pod handles in one second.
+        let target = route
+            .metrics
+            .first()
+            .map(|metric| metric.target().unsigned_abs());
+        http::Route {
+            id: id.to_string(),
+            namespace: id.object.namespace.to_string(),
+            name: id.object.name.to_string(),
+            is_interceptor_route: id.kind == RouteKind::InterceptorRoute,
+            created: self.created,
+            rules: rules.collect(),
+            max_requests_per_endpoint: max_requests.map_or(0, |max| self.share(max.get())),
+            initial_requests_per_endpoint: target.map_or(0, |target| self.share(target)),
+            timeouts: Some(Timeouts {
+                readiness_ms: route.readiness_timeout.map(millis),
+                request_ms: route.request_timeout.map(millis),
+                response_header_ms: route.response_header_timeout.map(millis),
+            }),
+            max_held: route.max_held.unwrap_or(0),
+            overflow: overflow.into(),
+            fallback: route
+                .fallback
+                .as_ref()
+                .map(|service| Box::new(self.service(service))),
+            placeholder,
+            static_routes: static_routes.collect(),
+            ..self.service(&route.service)
+        }
+    }
+
+    /// Returns one interceptor's share of the requests of a pod. Fixed shares hold without a leader, and a request never
+    /// waits for another interceptor.
+    fn share(&self, requests: u32) -> u32 {
+        let interceptors = u32::try_from(self.interceptors).unwrap_or(u32::MAX);
+        (requests / interceptors.max(1)).max(1)
+    }
+
+    /// Returns a message with only the fields that describe a Service.
+    fn service(&self, service: &RouteService) -> http::Route {
+        let namespace = &self.id.object.namespace;
+        let mut message = http::Route::default();
+        match self.cache.endpoints(namespace, service) {
+            Ok(endpoints) => {
+                message.endpoints = endpoints
+                    .pods
+                    .iter()
+                    .filter_map(|pod| self.endpoint(pod))
+                    .collect();
+                if endpoints.protocol.http2 {
+                    message.set_protocol(UpstreamProtocol::Http2);
+                }
+                if endpoints.protocol.tls {
+                    // The name that the add-on expects.
+                    message.tls_server_name = format!("{}.{namespace}", service.name);
+                }
+            }
+            Err(problem) => message.problem = problem,
+        }
+        message
+    }
+
+    /// Returns `None` for a pod that is not ready, and that interceptors cannot probe.
+    fn endpoint(&self, pod: &Endpoint) -> Option<http::Endpoint> {
+        let probes = if pod.is_ready {
+            &[]
+        } else {
+            pod.spec
+                .probes
+                .as_deref()
+                .filter(|_| self.route.annotations.probes_pods)?
+        };
+        let probes = probes.iter().map(|probe| http::Probe {
+            port: probe.port.into(),
+            path: probe.path.as_deref().unwrap_or_default().to_owned(),
+            headers: probe
+                .headers
+                .iter()
+                .map(|(name, value)| header(name, Some(value)))
+                .collect(),
+        });
+        Some(http::Endpoint {
+            address: pod.address.to_string(),
+            ready: pod.is_ready,
+            probes: probes.collect(),
+        })
+    }
+
+    /// Converts a response. As in the add-on, its status is 500 if the body is missing.
+    fn response(
+        &self,
+        response: &StaticResponse,
+        default_status: u32,
+        bytes_left: &mut usize,
+    ) -> http::StaticResponse {
+        let bodies = match &response.body_from_config_map {
+            Some(reference) => self.config_map(reference),
+            None => Some(http::StaticResponse {
+                body: response.body.as_ref().map(|body| page("", body.as_bytes())),
+                ..Default::default()
+            }),
+        };
+        let Some(bodies) = bodies.filter(|bodies| bodies.encoded_len() <= *bytes_left) else {
+            return http::StaticResponse {
+                status: 500,
+                ..Default::default()
+            };
+        };
+        *bytes_left -= bodies.encoded_len();
+        http::StaticResponse {
+            status: response
+                .status_code
+                .map_or(default_status, i32::unsigned_abs),
+            headers: response
+                .headers
+                .iter()
+                .map(|(name, value)| header(name, Some(value)))
+                .collect(),
+            ..bodies
+        }
+    }
+
+    /// Returns a message with only the bodies.
+    fn config_map(&self, reference: &ConfigMapKeyRef) -> Option<http::StaticResponse> {
+        let key = ObjectKey::new(self.id.object.namespace.clone(), reference.name.as_str());
+        let data = self.bodies.get(&key)?;
+        let mut message = http::StaticResponse::default();
+        match reference.key.as_deref() {
+            None | Some("") => {
+                message.pages = data.iter().map(|(name, body)| page(name, body)).collect()
+            }
+            Some(name) => message.body = Some(page(name, data.get(name)?)),
+        }
+        Some(message)
+    }
+}
+
+fn rule(rule: &RouteRule) -> Rule {
+    Rule {
         hosts: rule.hosts.clone(),
         paths: rule.paths.clone(),
         headers: rule
             .headers
             .iter()
-            .map(|header| Header {
-                name: header.name.clone(),
-                value: header.value.clone(),
-            })
+            .map(|one| header(&one.name, one.value.as_ref()))
             .collect(),
-    });
-    Some(http::Route {
-        id: id.to_string(),
-        namespace: id.object.namespace.to_string(),
-        name: id.object.name.to_string(),
-        is_interceptor_route: id.kind == RouteKind::InterceptorRoute,
-        created: object.created(),
-        rules: rules.collect(),
-        endpoints: endpoints
-            .map(|(address, ready)| Endpoint {
-                address: address.to_string(),
-                ready: *ready,
-            })
-            .collect(),
-        protocol: protocol.into(),
-        max_requests_per_endpoint: 0,
-        timeouts: Some(Timeouts {
-            readiness_ms: route.readiness_timeout.map(millis),
-            request_ms: route.request_timeout.map(millis),
-            response_header_ms: route.response_header_timeout.map(millis),
-        }),
-        max_held: route.max_held.unwrap_or(0),
-        fallback: String::new(),
-        problem,
-    })
+    }
+}
+
+fn header(name: &str, value: Option<&String>) -> Header {
+    Header {
+        name: name.to_owned(),
+        value: value.cloned(),
+    }
+}
+
+fn page(name: &str, content: &[u8]) -> Page {
+    Page {
+        name: name.to_owned(),
+        content: content.to_vec(),
+    }
 }
 
 /// Converts a duration. A positive one is at least a millisecond, because 0 means no limit.

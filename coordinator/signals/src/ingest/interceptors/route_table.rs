@@ -3,14 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use neap_cluster::ClusterCache;
 use neap_proto::http::{Route, Routes};
 use neap_triggers::RouteId;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::watch;
-
-use super::route_message::route_message;
 
 /// Number of changes that are remembered. An interceptor that lags further behind receives all routes again.
 const MAX_CHANGES: usize = 4_096;
@@ -21,8 +18,8 @@ const MAX_MESSAGE: usize = 512 << 10;
 #[derive(Debug, Default)]
 pub struct RouteTable {
     table: Mutex<Table>,
-    /// Number of changes so far.
-    version: watch::Sender<u64>,
+    /// Number of published changes. `None` until the table is complete.
+    version: watch::Sender<Option<u64>>,
 }
 
 #[derive(Debug, Default)]
@@ -35,17 +32,7 @@ struct Table {
 }
 
 impl RouteTable {
-    /// Follows the routes of `cache`. Never ends. Only one task may do this.
-    pub async fn follow(&self, cache: &ClusterCache) {
-        loop {
-            for id in cache.changed_routes().recv().await {
-                self.set(&id, route_message(cache, &id));
-            }
-            self.publish();
-        }
-    }
-
-    fn set(&self, id: &RouteId, route: Option<Route>) {
+    pub(super) fn set(&self, id: &RouteId, route: Option<Route>) {
         let mut table = self.table.lock();
         if table.routes.get(id).map(AsRef::as_ref) == route.as_ref() {
             return;
@@ -62,8 +49,8 @@ impl RouteTable {
     }
 
     /// Notifies the streams of the changes.
-    fn publish(&self) {
-        let version = self.table.lock().version;
+    pub(super) fn publish(&self) {
+        let version = Some(self.table.lock().version);
         self.version.send_if_modified(|published| {
             let has_changed = *published != version;
             *published = version;
@@ -72,7 +59,7 @@ impl RouteTable {
     }
 
     /// Returns a receiver that is notified of changes.
-    pub(super) fn subscribe(&self) -> watch::Receiver<u64> {
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<u64>> {
         self.version.subscribe()
     }
 
@@ -120,6 +107,9 @@ fn split(all: bool, routes: impl Iterator<Item = Arc<Route>>, removed: Vec<Strin
         if let Some(last) = messages.last_mut() {
             last.routes.push(Arc::unwrap_or_clone(route));
         }
+    }
+    for message in messages.iter_mut().rev().skip(1) {
+        message.more = true;
     }
     messages
 }
@@ -176,7 +166,13 @@ mod table_tests {
             table.set(&id(name), route(name, MAX_MESSAGE / 2));
         }
         let (messages, _) = table.changes_since(None);
-        let sizes: Vec<_> = messages.iter().map(|m| (m.all, m.routes.len())).collect();
-        assert_eq!(sizes, [(true, 1), (false, 1), (false, 1)]);
+        let sizes: Vec<_> = messages
+            .iter()
+            .map(|m| (m.all, m.routes.len(), m.more))
+            .collect();
+        assert_eq!(
+            sizes,
+            [(true, 1, true), (false, 1, true), (false, 1, false)]
+        );
     }
 }

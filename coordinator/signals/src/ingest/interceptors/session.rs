@@ -21,6 +21,8 @@ use crate::requests::{InterceptorWriter, RequestError, RouteReport};
 
 /// Interval at which the silence of the interceptor is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of Drain and Resume messages that wait to be sent. Further targets go to zero later.
+const MAX_DRAINS: usize = 1_024;
 /// Maximum length of `Hello.process_id`.
 const MAX_PROCESS_ID: usize = 256;
 
@@ -78,6 +80,7 @@ impl Session {
         let mut routes = self.routes.subscribe();
         leader_view.mark_changed();
         routes.mark_changed();
+        let (drain_queue, mut drains) = mpsc::channel(MAX_DRAINS);
         let token = self.token.clone();
         let mut token_end = Box::pin(token.wait_for_end(parts.limits.token_review_interval));
         let mut check = clock.sleep_until(clock.boottime() + CHECK_INTERVAL);
@@ -90,7 +93,7 @@ impl Session {
                     changed.map_err(|_| stopping())?;
                     let view = leader_view.borrow_and_update().clone();
                     let hint = parts.addresses.leader_hint(&view);
-                    self.update_leader(hint, &pod, &hello).await?;
+                    self.update_leader(hint, &pod, &hello, &drain_queue).await?;
                 }
                 end = &mut token_end => {
                     let (TokenEnd::Expired(status) | TokenEnd::Rejected(status)) = end;
@@ -114,9 +117,12 @@ impl Session {
                     Some(InterceptorMessage { message: None }) => {}
                     None => return Ok(()),
                 },
+                Some(message) = drains.recv() => self.send(message).await?,
                 changed = routes.changed() => {
                     changed.map_err(|_| stopping())?;
-                    self.send_routes().await?;
+                    if routes.borrow_and_update().is_some() {
+                        self.send_routes().await?;
+                    }
                 }
             }
         }
@@ -182,6 +188,7 @@ impl Session {
         hint: LeaderHint,
         pod: &PodUid,
         hello: &Hello,
+        drain_queue: &mpsc::Sender<ToInterceptor>,
     ) -> Result<(), Status> {
         let now = self.parts.clock.boottime();
         if !hint.is_leader {
@@ -190,7 +197,11 @@ impl Session {
             let store = self.parts.store.requests().clone();
             let (name, process) = (&hello.pod_name, &hello.process_id);
             let writer = InterceptorWriter::connect(store, pod.clone(), name, process, now);
-            self.writer = Some(writer.map_err(|error| status_of(&error))?);
+            let writer = writer.map_err(|error| status_of(&error))?;
+            if hello.drains {
+                writer.send_drains_to(drain_queue.clone());
+            }
+            self.writer = Some(writer);
             self.last_message_at = now;
         }
         if self.last_hint.as_ref() == Some(&hint) {
@@ -219,13 +230,26 @@ impl Session {
         let reports = load.routes.iter().filter_map(|route| {
             let report = RouteReport {
                 in_flight: route.in_flight,
+                held: route.held,
                 received: route.received,
             };
             Some((RouteId::parse(&route.route)?, report))
         });
         let reports: Vec<_> = reports.collect();
         let written = writer.write(load.all, &reports, now);
-        written.map_err(|error| status_of(&error))
+        written.map_err(|error| status_of(&error))?;
+        writer.confirm_drains(&load.drained);
+        for route in &load.routes {
+            if let Some(cold_start) = &route.cold_start
+                && let Some(id) = RouteId::parse(&route.route)
+            {
+                self.parts
+                    .store
+                    .requests()
+                    .finish_activation(&id, cold_start, now);
+            }
+        }
+        Ok(())
     }
 
     /// Ends the stream of an interceptor that reports nothing to the leader.

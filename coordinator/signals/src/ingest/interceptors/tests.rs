@@ -5,7 +5,9 @@ use std::time::Duration;
 use neap_proto::http::coordinator_message::Message as ToInterceptor;
 use neap_proto::http::interceptor_message::Message as FromInterceptor;
 use neap_proto::http::interceptor_service_client::InterceptorServiceClient;
-use neap_proto::http::{CoordinatorMessage, Hello, InterceptorMessage, Load, RouteLoad, Routes};
+use neap_proto::http::{
+    CoordinatorMessage, Hello, InterceptorMessage, Load, Route, RouteLoad, Routes,
+};
 use neap_triggers::RouteId;
 use neap_units::clock::{BootClock, Clock};
 use serde_json::json;
@@ -72,6 +74,15 @@ impl Interceptor {
         }
     }
 
+    /// Returns the next version of a route that is as expected.
+    async fn route(&mut self, is_expected: impl Fn(&Route) -> bool) -> Route {
+        loop {
+            if let Some(route) = self.routes().await.routes.into_iter().find(&is_expected) {
+                return route;
+            }
+        }
+    }
+
     /// Returns the status with which the server ends the stream.
     async fn end(&mut self) -> Status {
         loop {
@@ -88,6 +99,7 @@ fn hello(pod_name: &str) -> Hello {
         pod_name: pod_name.into(),
         process_id: "p1".into(),
         version: "0.1.0".into(),
+        drains: true,
     }
 }
 
@@ -97,11 +109,36 @@ fn load(all: bool, in_flight: u32, received: u64) -> FromInterceptor {
         in_flight,
         held: in_flight,
         received,
+        cold_start: None,
     };
     FromInterceptor::Load(Load {
         all,
         routes: vec![route],
+        drained: Vec::new(),
     })
+}
+
+fn mark_synced(server: &TestServer) {
+    for kind in neap_cluster::ObjectKind::ALL {
+        server.cache.mark_synced(kind);
+    }
+}
+
+/// Adds an InterceptorRoute to the namespace `store`, for the same host as [`add_route`].
+fn add_second_route(server: &TestServer, static_routes: &[serde_json::Value]) {
+    let route = json!({
+        "metadata": {"name": "web", "namespace": "store", "annotations": {"neap.dev/max-requests-per-pod": "40"}},
+        "spec": {
+            "target": {"service": "web", "port": 80},
+            "rules": [{"hosts": ["example.com"], "paths": [{"value": "/login"}]}],
+            "scalingMetric": {"concurrency": {"targetValue": 2}},
+            "staticRoutes": static_routes,
+        },
+    });
+    server
+        .cache
+        .apply_interceptor_route(serde_json::from_value(route).unwrap());
+    mark_synced(server);
 }
 
 fn add_route(server: &TestServer) {
@@ -117,17 +154,16 @@ fn add_route(server: &TestServer) {
 #[tokio::test]
 async fn an_interceptor_receives_the_leader_and_the_routes_with_their_changes() {
     let server = start_server().await;
-    add_route(&server);
     let mut interceptor = Interceptor::start(&server).await;
     let ToInterceptor::Leader(hint) = interceptor.receive().await.unwrap() else {
         panic!("the leader comes first");
     };
     assert!(hint.is_leader);
-    let mut routes = interceptor.routes().await;
+    // No routes are sent before all are known.
+    add_route(&server);
+    mark_synced(&server);
+    let routes = interceptor.routes().await;
     assert!(routes.all);
-    if routes.routes.is_empty() {
-        routes = interceptor.routes().await;
-    }
     let route = &routes.routes[0];
     assert_eq!(
         (route.id.as_str(), &route.rules[0].hosts[..]),
@@ -170,7 +206,7 @@ async fn load_counts_while_this_replica_leads() {
     in_flight(5).await;
     let ended = FromInterceptor::Load(Load {
         all: true,
-        routes: Vec::new(),
+        ..Load::default()
     });
     interceptor.send(ended).await;
     in_flight(0).await;
@@ -216,4 +252,77 @@ async fn a_silent_interceptor_is_disconnected() {
         () = silent => unreachable!(),
     };
     assert_eq!(status.code(), Code::DeadlineExceeded, "{status}");
+}
+
+#[tokio::test]
+async fn a_route_gets_the_host_of_another_namespace_only_once_it_is_free() {
+    let server = start_server().await;
+    add_route(&server);
+    add_second_route(&server, &[]);
+    let mut interceptor = Interceptor::start(&server).await;
+    let is_second = |route: &Route| route.namespace == "store";
+    assert_eq!(interceptor.route(is_second).await.rules, []);
+    server.cache.remove_route(&RouteId::parse(ROUTE).unwrap());
+    assert_eq!(
+        interceptor.route(is_second).await.rules[0].hosts,
+        ["example.com"]
+    );
+}
+
+#[tokio::test]
+async fn interceptors_share_the_requests_of_a_pod() {
+    let server = start_server().await;
+    add_second_route(&server, &[]);
+    let mut interceptor = Interceptor::start(&server).await;
+    let limits = |route: Route| {
+        (
+            route.initial_requests_per_endpoint,
+            route.max_requests_per_endpoint,
+        )
+    };
+    assert_eq!(limits(interceptor.route(|_| true).await), (2, 40));
+    let pods = ["a", "b", "c"].map(|name| crate::requests::InterceptorPod {
+        uid: neap_units::PodUid::new(name).unwrap(),
+        name: name.to_owned(),
+        is_ready: true,
+    });
+    server
+        .store
+        .requests()
+        .update_interceptors(Some(&pods), server.clock.boottime());
+    assert_eq!(limits(interceptor.route(|_| true).await), (1, 13));
+}
+
+#[tokio::test]
+async fn a_config_map_is_published_only_while_it_has_the_label() {
+    let server = start_server().await;
+    let set_label = |value: &'static str| {
+        let path = "/api/v1/namespaces/store/configmaps/pages";
+        server.api.handle(axum::http::Method::GET, path, move |_| {
+            let labels = json!({"http.keda.sh/response-body": value});
+            (
+                200,
+                Vec::new(),
+                json!({"metadata": {"labels": labels}, "data": {"a.html": "A"}}),
+            )
+        });
+    };
+    set_label("true");
+    let routes = ["a.html", "", "missing"].map(|key| json!({"rules": [], "response": {"bodyFromConfigMap": {"name": "pages", "key": key}}}));
+    add_second_route(&server, &routes);
+    // A follower does not end the stream of a silent interceptor.
+    server.leader_view.send_replace(leader(false, 4));
+    let mut interceptor = Interceptor::start(&server).await;
+    let response =
+        |route: &Route, index: usize| route.static_routes[index].response.clone().unwrap();
+    let route = interceptor
+        .route(|route| response(route, 0).status == 200)
+        .await;
+    assert_eq!(response(&route, 0).body.unwrap().content, b"A");
+    assert_eq!(response(&route, 1).pages[0].name, "a.html");
+    assert_eq!(response(&route, 2).status, 500);
+
+    set_label("false");
+    server.clock.advance(Duration::from_secs(30));
+    assert_eq!(response(&interceptor.route(|_| true).await, 0).status, 500);
 }

@@ -1,6 +1,7 @@
 //! The stream of an agent to the leader: writes samples and replays to the store.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -105,6 +106,7 @@ impl ActiveStream {
             FromAgent::Replay(replay) => self.write_replay(replay, now).map(|()| None),
             FromAgent::Samples(samples) => {
                 let sequence = samples.sequence;
+                self.set_pod_addresses(&samples.listening);
                 self.write_samples(samples, now)?;
                 let last_ack_at = self.last_ack_at;
                 if last_ack_at.is_some_and(|last| now.since(last) < ACK_INTERVAL) {
@@ -112,6 +114,24 @@ impl ActiveStream {
                 }
                 self.last_ack_at = Some(now);
                 Ok(Some(Ack { sequence }))
+            }
+        }
+    }
+
+    /// Passes the addresses of pods that have begun to listen on to the cache, and so to the interceptors.
+    fn set_pod_addresses(&self, listening: &[node::PortListening]) {
+        // Loopback addresses would be those of the interceptor, and link-local ones include the cloud's metadata.
+        let is_routed = |ip: &IpAddr| match ip.to_canonical() {
+            ip if ip.is_loopback() || ip.is_unspecified() => false,
+            IpAddr::V4(ip) => !ip.is_link_local(),
+            IpAddr::V6(ip) => !ip.is_unicast_link_local(),
+        };
+        for port in listening {
+            if let Ok(pod) = PodUid::new(&port.pod_uid)
+                && let Some(address) = port.pod_ip.parse().ok().filter(is_routed)
+            {
+                self.cache
+                    .set_pod_address(self.bindings.node(), &pod, address);
             }
         }
     }

@@ -26,7 +26,8 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Status, Streaming};
 
 use crate::ingest::{
-    CoordinatorAddresses, IngestLimits, IngestParts, IngestStats, RouteTable, StreamSlots, serve,
+    CoordinatorAddresses, IngestLimits, IngestParts, IngestStats, RouteFollower, RouteTable,
+    StreamSlots, serve,
 };
 use crate::{SamplingPlan, SeriesKey, Signal, SignalLimits, SignalStore};
 
@@ -102,7 +103,7 @@ pub(in crate::ingest) async fn start_server() -> TestServer {
     let clock = ManualClock::new(BootTime::from_micros(1_000_000_000), SystemClock.wall());
     let stop = CancellationToken::new();
     let config = IdentityConfig::new("neap", "neap-coordinator-0");
-    let identity = Identity::start(client, config, Arc::new(clock.clone()), &stop)
+    let identity = Identity::start(client.clone(), config, Arc::new(clock.clone()), &stop)
         .await
         .unwrap()
         .unwrap();
@@ -133,8 +134,14 @@ pub(in crate::ingest) async fn start_server() -> TestServer {
         stop: stop.clone(),
     };
     tokio::spawn(serve(listener, parts));
-    let followed = cache.clone();
-    tokio::spawn(async move { routes.follow(&followed).await });
+    let reader = Arc::new(neap_kube::KubeReader::new(client));
+    let follower = RouteFollower::new(
+        cache.clone(),
+        store.requests().clone(),
+        reader,
+        Arc::new(clock.clone()),
+    );
+    tokio::spawn(follower.run(routes));
     let certificate = Certificate::from_pem(bundle.lock().unwrap().as_str());
     let tls = ClientTlsConfig::new()
         .ca_certificate(certificate)
