@@ -144,7 +144,8 @@ impl Routes {
             }
             None => Backend::new(spec, &self.limits, self.dialer.clone(), changes),
         };
-        let fallback = spec.fallback.clone().map(|fallback| {
+        let fallback = spec.fallback.clone().map(|mut fallback| {
+            fallback.namespace.clone_from(&spec.namespace);
             let known = previous.and_then(|previous| previous.fallback.as_ref());
             backend(known, fallback.into(), None)
         });

@@ -86,7 +86,13 @@ pub async fn run_on(
         idle: Arc::new(Semaphore::new(config.max_idle)),
         tls: tls.clone(),
     };
-    let limits = Limits::new(config.max_held, config.max_held_per_route);
+    let max_connections = max_connections(&config);
+    let max_per_namespace = max_connections - max_connections / 4;
+    let limits = Limits::new(
+        config.max_held,
+        config.max_held_per_route,
+        max_per_namespace,
+    );
     let routes = Arc::new(Routes::new(
         limits,
         dialer,
@@ -137,7 +143,11 @@ pub async fn run_on(
     });
     tokio::spawn(ticks);
 
-    let (limits, stop_accepting) = (connection_limits(&config), CancellationToken::new());
+    let per_address = config
+        .max_connections_per_address
+        .unwrap_or(max_connections.div_ceil(2));
+    let limits = ConnectionLimits::new(max_connections, per_address);
+    let stop_accepting = CancellationToken::new();
     let mut servers = JoinSet::new();
     for (listener, tls) in listeners {
         let server = Server {
@@ -217,20 +227,14 @@ fn serve(listener: TcpListener, router: Router, stop: CancellationToken) {
     });
 }
 
-/// Returns the limits of clients' connections. Each may need another one to an endpoint.
-fn connection_limits(config: &Config) -> Arc<ConnectionLimits> {
+/// Returns the maximum number of clients' connections. Each may need another one to an endpoint.
+fn max_connections(config: &Config) -> usize {
     let files = rlimit::increase_nofile_limit(u64::MAX).unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot raise the limit of open files");
         1_024
     });
     let half = usize::try_from(files / 2).unwrap_or(usize::MAX);
-    let max = config.max_connections.min(half);
-    ConnectionLimits::new(
-        max,
-        config
-            .max_connections_per_address
-            .unwrap_or(max.div_ceil(2)),
-    )
+    config.max_connections.min(half)
 }
 
 fn connector(config: &Config) -> Connector {

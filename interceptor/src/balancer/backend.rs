@@ -33,7 +33,7 @@ const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Backend {
     state: Mutex<State>,
-    limits: Arc<RouteLimits>,
+    pub(super) limits: Arc<RouteLimits>,
     dialer: Dialer,
     /// `None` for a fallback, whose load is not reported.
     changes: Option<Arc<Changes>>,

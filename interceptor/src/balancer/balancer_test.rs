@@ -48,7 +48,7 @@ struct Model {
 
 impl Model {
     fn new() -> Self {
-        let limits = Limits::new(1_000, 0);
+        let limits = Limits::new(1_000, 0, 1_000);
         let route = Arc::new(Route::default());
         Self {
             backend: Backend::new(route, &limits, Dialer::for_tests(), None),

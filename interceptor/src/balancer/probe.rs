@@ -29,7 +29,9 @@ pub(super) async fn run(backend: Arc<Backend>) {
             for endpoint in round.endpoints {
                 if pending.len() < MAX_ATTEMPTS && pending.insert(endpoint.address) {
                     let route = round.route.clone();
+                    let at = backend.limits.schedule_probe(now);
                     attempts.spawn(async move {
+                        tokio::time::sleep_until(at).await;
                         let result = probe(&endpoint, &route).await;
                         (endpoint, result)
                     });

@@ -23,7 +23,7 @@ pub(crate) enum Admission {
 /// Why a request gets no endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// Too many requests wait already.
+    /// Too many requests wait already, or the namespace has too many in flight.
     Full,
     /// No endpoint is ready, and the request does not wait for that.
     Cold,
@@ -39,6 +39,7 @@ pub(crate) struct Visit {
     admission: Admission,
     /// Memory that the request occupies while it waits.
     bytes: usize,
+    namespace_has_room: bool,
     endpoint: Option<Arc<Endpoint>>,
     /// Whether the request had to wait because no endpoint was ready.
     was_cold: bool,
@@ -49,6 +50,7 @@ impl Visit {
     pub(crate) fn new(backend: Arc<Backend>, admission: Admission, bytes: usize) -> Self {
         let (ticket, endpoint) = backend.enter(admission);
         Self {
+            namespace_has_room: backend.limits.enter(),
             backend,
             ticket,
             admission,
@@ -60,6 +62,9 @@ impl Visit {
 
     /// Waits until an endpoint is ready and has room, and reserves it. Dropping the future ends the wait.
     pub(crate) async fn reserve_endpoint(&mut self) -> Result<Arc<Endpoint>, Refusal> {
+        if !self.namespace_has_room {
+            return Err(Refusal::Full);
+        }
         if let Some(endpoint) = &self.endpoint {
             return Ok(endpoint.clone());
         }
@@ -110,6 +115,7 @@ impl Visit {
 
 impl Drop for Visit {
     fn drop(&mut self) {
+        self.backend.limits.leave();
         self.backend.leave(self.admission, self.endpoint.as_ref());
     }
 }

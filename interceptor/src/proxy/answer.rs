@@ -18,7 +18,7 @@ pub(super) enum Failure {
     /// [`neap_proto::http::Route::problem`].
     #[error("{0}")]
     Problem(String),
-    #[error("too many requests wait")]
+    #[error("too many requests wait or are in flight")]
     Full,
     #[error("no endpoint is ready")]
     Cold,

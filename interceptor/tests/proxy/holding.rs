@@ -9,7 +9,7 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use neap_proto::http::coordinator_message::Message;
 use neap_proto::http::{Drain, Probe, Resume, Route, RouteLoad, Timeouts};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
@@ -243,4 +243,22 @@ async fn a_drain_reports_earlier_requests_and_holds_later_ones() {
     assert_eq!(pod.total(), 1);
     stream.send(Message::Resume(Resume { route: web.id }));
     assert_eq!(waiting.await.unwrap().status, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn a_client_is_asked_for_its_body_only_once_a_pod_takes_it() {
+    let cold = route("web", vec![]);
+    let (interceptor, _coordinator, mut stream) = with_route(cold.clone(), &[]).await;
+    let mut client = TcpStream::connect(interceptor.proxy).await.unwrap();
+    let head =
+        b"PUT /wait HTTP/1.1\r\nHost: web\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
+    client.write_all(head).await.unwrap();
+    stream.wait_for_load(&cold, |load| load.held == 1).await;
+    let mut status = [0; 12];
+    assert!(client.try_read(&mut status).is_err());
+    let pod = Pod::start().await;
+    stream.send_routes(false, vec![route("web", vec![endpoint(pod.address, true)])]);
+    let read = tokio::time::timeout(super::support::PATIENCE, client.read_exact(&mut status));
+    read.await.unwrap().unwrap();
+    assert_eq!(&status, b"HTTP/1.1 100");
 }

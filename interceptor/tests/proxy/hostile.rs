@@ -3,7 +3,9 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{Coordinator, Interceptor, Pki, Pod, endpoint, route, with_route};
+use super::support::{
+    Coordinator, Interceptor, Pki, Pod, endpoint, get, route, wait_until, with_route,
+};
 
 /// Sends bytes, and returns everything that is received until the interceptor closes the connection.
 async fn exchange(interceptor: &Interceptor, request: &[u8]) -> String {
@@ -137,6 +139,31 @@ async fn one_address_cannot_take_all_connections() {
     let mut other = other.connect(interceptor.proxy).await.unwrap();
     other.write_all(request).await.unwrap();
     assert_eq!(other.read_u8().await.unwrap(), b'H');
+}
+
+#[tokio::test]
+async fn a_namespace_whose_pods_do_not_answer_leaves_connections_to_others() {
+    let pod = Pod::start().await;
+    let to_pod = |name| route(name, vec![endpoint(pod.address, true)]);
+    let mut other = to_pod("other");
+    other.namespace = "other".into();
+    let pki = Pki::new();
+    let mut coordinator = Coordinator::start(&pki).await;
+    let flags = ["--max-connections=4", "--max-connections-per-address=9"];
+    let interceptor = Interceptor::start(&pki, &coordinator.address, &flags);
+    coordinator
+        .lead(vec![to_pod("a"), to_pod("b"), other])
+        .await;
+    interceptor.ready().await;
+    let stuck = ["a"; 3].map(|host| tokio::spawn(get(interceptor.proxy, host, "/wait")));
+    wait_until("the pod has all", || pod.current() == 3).await;
+    assert_eq!(interceptor.get("b", "/").await.status, 503);
+    assert_eq!(interceptor.get("other", "/").await.status, 200);
+    pod.state.gate.add_permits(3);
+    for request in stuck {
+        request.await.unwrap();
+    }
+    assert_eq!(interceptor.get("b", "/").await.status, 200);
 }
 
 /// The beginning of an HTTP/2 connection, with empty settings.
