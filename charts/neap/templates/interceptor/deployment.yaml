@@ -104,9 +104,10 @@ spec:
             httpGet:
               path: /livez
               port: admin
+            # An overloaded interceptor answers late. A restart would lose its requests and overload the others.
             periodSeconds: 10
-            timeoutSeconds: 3
-            failureThreshold: 3
+            timeoutSeconds: 10
+            failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /readyz
