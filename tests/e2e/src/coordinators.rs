@@ -131,7 +131,7 @@ impl Bed {
                 "chain out {{ type filter hook output priority 0; ip daddr {{ {set} }} drop; }}\n"
             );
         }
-        self.nft(&coordinator.pod, &(rules + "}\n"))
+        self.nft(&coordinator.pod, COORDINATOR, &(rules + "}\n"))
     }
 
     /// Drops packets from `coordinator` to the API server, in the network namespace of its pod.
@@ -144,6 +144,7 @@ impl Bed {
         let chain = format!("chain out {{ type filter hook output priority 0; {rule} }}");
         self.nft(
             &coordinator.pod,
+            COORDINATOR,
             &format!("table inet neap_test {{\n{chain}\n}}\n"),
         )
     }
@@ -154,11 +155,19 @@ impl Bed {
     /// # Errors
     /// `nft` fails.
     pub fn heal(&self, coordinator: &Coordinator) -> Result<()> {
-        self.nft(&coordinator.pod, "delete table inet neap_test\n")
+        self.nft(
+            &coordinator.pod,
+            COORDINATOR,
+            "delete table inet neap_test\n",
+        )
     }
 
-    fn nft(&self, pod: &Pod, rules: &str) -> Result<()> {
-        let process = self.process(pod, COORDINATOR)?;
+    /// Applies nftables rules in the network namespace of the pod in which `program` runs.
+    ///
+    /// # Errors
+    /// There is no such process, or `nft` fails.
+    pub fn nft(&self, pod: &Pod, program: &str, rules: &str) -> Result<()> {
+        let process = self.process(pod, program)?;
         let mut nft = Command::new("nsenter")
             .arg(format!("--net=/proc/{process}/ns/net"))
             .args(["nft", "-f", "-"])

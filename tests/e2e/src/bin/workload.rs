@@ -1,4 +1,4 @@
-//! Program of the test pods: a single-threaded server, or a load generator.
+//! Program of the test pods: a server, or a load generator.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use neap_e2e::{Load, drive};
+use neap_e2e::{Load, drive, serve_http};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
@@ -22,6 +22,15 @@ enum Mode {
         /// CPU time that each request uses, in milliseconds.
         #[arg(long, default_value_t = 0)]
         cpu_ms: u64,
+    },
+    /// Serves HTTP requests concurrently. Drops those in flight on SIGTERM.
+    Http {
+        /// Time that each request takes, in milliseconds.
+        #[arg(long, default_value_t = 0)]
+        service_ms: u64,
+        /// Time until it listens, in milliseconds.
+        #[arg(long, default_value_t = 0)]
+        start_ms: u64,
     },
     /// Opens connections at a fixed rate.
     Drive {
@@ -68,6 +77,16 @@ async fn main() -> Result<()> {
                 }
             });
             term.recv().await;
+        }
+        Mode::Http {
+            service_ms,
+            start_ms,
+        } => {
+            tokio::time::sleep(Duration::from_millis(start_ms)).await;
+            tokio::select! {
+                result = serve_http(Duration::from_millis(service_ms)) => result?,
+                _ = term.recv() => {}
+            }
         }
         Mode::Drive { to, rate, seconds } => {
             let addr = to

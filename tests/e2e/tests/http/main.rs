@@ -1,0 +1,9 @@
+//! Scaling of HTTP workloads from and to zero, on real pods and through an interceptor. The tests need a bed with Neap and
+//! its interceptors installed: `tests/run http`.
+#![allow(clippy::unwrap_used, clippy::expect_used)] // in tests, a panic reports the error
+
+mod app;
+mod cold;
+mod faults;
+mod ingress;
+mod routes;
