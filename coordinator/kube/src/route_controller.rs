@@ -31,6 +31,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent requests.
 const MAX_REQUESTS: usize = 8;
 
+/// Why a route does not work, or not entirely: reason and message of its condition.
+type Problem = (&'static str, String);
+
 /// Creates ScaledObjects and writes status while this replica leads.
 pub struct RouteController {
     writer: KubeStatusWriter,
@@ -124,7 +127,8 @@ impl RouteController {
                 if refusal.is_none() && !object.skips_scaled_object() {
                     refusal = self.write_scaled_object(id, object).await?;
                 }
-                let status = http_scaled_object_status(object, entry, hosts, refusal, self.now());
+                let problem = self.problem(id, entry, hosts, refusal);
+                let status = http_scaled_object_status(object, entry, hosts, problem, self.now());
                 if object.status.as_ref() == Some(&status) {
                     return Ok(());
                 }
@@ -134,7 +138,8 @@ impl RouteController {
                 let known = object.status.as_ref().map(|status| &status.conditions[..]);
                 let refusal = entry.error.as_deref().map(str::to_owned);
                 let generation = object.metadata.generation;
-                let ready = ready(known, hosts, refusal, generation, self.now());
+                let problem = self.problem(id, entry, hosts, refusal);
+                let ready = ready(known, problem, generation, self.now());
                 let status = InterceptorRouteStatus {
                     conditions: vec![ready],
                     owned_hosts: hosts.owned.iter().cloned().collect(),
@@ -145,6 +150,31 @@ impl RouteController {
                 self.patch_status(id, object.as_ref(), &status).await
             }
         }
+    }
+
+    /// Returns the most serious problem of a route. `refusal` is why the object has no effect.
+    fn problem(
+        &self,
+        id: &RouteId,
+        entry: &RouteEntry,
+        hosts: &RouteHosts,
+        refusal: Option<String>,
+    ) -> Option<Problem> {
+        if let Some(refusal) = refusal {
+            return Some(("Invalid", refusal));
+        }
+        if let Some(host) = hosts.refused.first() {
+            let message = format!(
+                "the host {host:?} is not allowed: it belongs to another namespace; use another one, or have its owner add this namespace to the annotation {}",
+                neap_api::keys::SHARE_HOSTS_WITH
+            );
+            return Some(("HostInUse", message));
+        }
+        let route = entry.route.as_ref()?;
+        let mut services = [&route.service].into_iter().chain(&route.fallback);
+        let error =
+            services.find_map(|service| self.cache.endpoints(&id.object.namespace, service).err());
+        error.map(|error| ("InvalidService", error))
     }
 
     fn now(&self) -> Time {
@@ -229,7 +259,7 @@ fn http_scaled_object_status(
     object: &HttpScaledObject,
     entry: &RouteEntry,
     hosts: &RouteHosts,
-    refusal: Option<String>,
+    problem: Option<Problem>,
     now: Time,
 ) -> HttpScaledObjectStatus {
     let workload = object.spec.scale_target_ref.workload();
@@ -247,29 +277,21 @@ fn http_scaled_object_status(
             .route
             .as_ref()
             .map(|route| format!("{}:{}", route.service.name, route.service.port)),
-        conditions: vec![ready(known, hosts, refusal, generation, now)],
+        conditions: vec![ready(known, problem, generation, now)],
         owned_hosts: hosts.owned.iter().cloned().collect(),
     }
 }
 
-/// Returns the condition Ready. `refusal` is why the object has no effect.
+/// Returns the condition Ready.
 fn ready(
     known: Option<&[Condition]>,
-    hosts: &RouteHosts,
-    refusal: Option<String>,
+    problem: Option<Problem>,
     generation: Option<i64>,
     now: Time,
 ) -> Condition {
-    let (status, reason, message) = match (refusal, hosts.refused.first()) {
-        (Some(refusal), _) => ("False", "Invalid", refusal),
-        (None, Some(host)) => {
-            let message = format!(
-                "the host {host:?} is not allowed: it belongs to another namespace; use another one, or have its owner add this namespace to the annotation {}",
-                neap_api::keys::SHARE_HOSTS_WITH
-            );
-            ("False", "HostInUse", message)
-        }
-        (None, None) => (
+    let (status, reason, message) = match problem {
+        Some((reason, message)) => ("False", reason, message),
+        None => (
             "True",
             "Accepted",
             "Interceptors forward requests".to_owned(),

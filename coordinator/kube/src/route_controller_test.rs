@@ -1,7 +1,9 @@
 //! Tests the controller against a fake API server.
 
 use http::Method;
+use neap_cluster::partial::service_info;
 use neap_fakes::ApiServer;
+use neap_units::ObjectKey;
 use neap_units::clock::SystemClock;
 
 use super::*;
@@ -36,6 +38,10 @@ fn controller() -> (ApiServer, Arc<ClusterCache>, RouteController) {
         });
     }
     let cache = Arc::new(ClusterCache::new());
+    let service =
+        json!({"metadata": {}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    let service = service_info(&serde_json::from_value(service).unwrap());
+    cache.apply_service(&ObjectKey::new("shop", "web"), service);
     let writer = KubeStatusWriter::new(client, Arc::new(SystemClock), "pod");
     let controller = RouteController::new(writer, cache.clone(), Arc::new(SystemClock));
     (api, cache, controller)
@@ -138,4 +144,17 @@ async fn invalid_fields_and_hosts_of_others_are_named_in_the_status() {
     );
     assert!(controller.write_all().await);
     assert_eq!(api.count(STATUS), 2, "the same status is written once");
+}
+
+#[tokio::test]
+async fn a_deleted_service_is_named_in_the_status() {
+    let (api, cache, controller) = controller();
+    cache.apply_http_scaled_object(http_scaled_object(json!({}), json!({})));
+    let objects = cache.watch_route_objects();
+    cache.remove_service(&ObjectKey::new("shop", "web"));
+    assert!(objects.has_changed().unwrap());
+    assert!(controller.write_all().await);
+    let (status, message) = ready_condition(&api);
+    assert_eq!(status, "False");
+    assert_eq!(message, "Service \"web\" does not exist");
 }

@@ -164,8 +164,8 @@ impl ClusterCache {
         &self.changed_routes
     }
 
-    /// Returns a receiver whose value changes whenever an HTTPScaledObject, an InterceptorRoute or a ScaledObject was
-    /// added, changed or removed.
+    /// Returns a receiver whose value changes whenever an HTTPScaledObject, an InterceptorRoute, its Service or a
+    /// ScaledObject was added, changed or removed.
     pub fn watch_route_objects(&self) -> watch::Receiver<u64> {
         self.route_objects_version.subscribe()
     }
@@ -323,6 +323,9 @@ impl ClusterCache {
         }
         state.select_pods_of(key);
         self.notify_users_of_service(&state, key);
+        if state.routes.by_service.contains_key(key) {
+            self.notify_route_objects_changed();
+        }
     }
 
     /// Notifies the routes that refer to a Service.
