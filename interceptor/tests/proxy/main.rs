@@ -6,9 +6,13 @@
     reason = "test helpers may panic"
 )]
 
+mod access_log;
 mod conformance;
 mod coordinators;
 mod forwarding;
 mod holding;
 mod hostile;
+mod retries;
+mod substitutes;
 mod support;
+mod tls;
