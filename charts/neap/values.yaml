@@ -60,12 +60,18 @@ rbac:
   kedaNamespace: ""
 
 capacity:
-  # Namespace of the placeholder pods that CapacityPolicies need. It must exist, and nothing else should run in it,
+  # Namespace of the CapacityBuffers or placeholder pods. It must exist, and nothing else should run in it,
   # because Neap may create Deployments there. If empty, Neap only computes and publishes how much room is needed. See
   # docs/capacity.md.
   namespace: ""
   # Image of the placeholder pods.
   image: registry.k8s.io/pause:3.10.1
+  # Whether CapacityPolicies may choose the pods that scaling in removes. Lets Neap patch pods, and creates a
+  # ValidatingAdmissionPolicy that limits it to the annotation controller.kubernetes.io/pod-deletion-cost.
+  deletionCost: false
+  # Whether CapacityPolicies may keep the node autoscaler from removing nodes. Lets Neap patch nodes, and creates a
+  # ValidatingAdmissionPolicy that limits it to two annotations and one label.
+  protectNodes: false
 
 networkPolicy:
   # Whether to limit incoming connections to Neap's pods. Outgoing connections are not limited.

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use neap_cluster::{BufferWriter, ClusterCache, Scaler};
-use neap_decider::capacity::{BufferController, BufferControllerParts};
-use neap_kube::{CapacityWatches, Client, KubePolicyStatusWriter, PlaceholderPods, Scope};
+use neap_capacity_controller::{CapacityController, CapacityParts, ServiceParts};
+use neap_cluster::{ClusterCache, Scaler};
+use neap_kube::{
+    CapacityWatches, Client, KubeAnnotator, KubeAutoscalerReader, KubeBufferWriter,
+    KubePolicyStatusWriter, KubeStatusWriter, Scope,
+};
 use neap_reporting::metrics::CapacityCollector;
 use neap_units::clock::Clock;
 
@@ -14,7 +17,7 @@ use crate::service::Service;
 /// The controller and its watches, before they run.
 pub(crate) struct Capacity {
     watches: CapacityWatches,
-    controller: BufferController,
+    controller: CapacityController,
 }
 
 impl Capacity {
@@ -26,20 +29,22 @@ impl Capacity {
     ) -> Self {
         let scope = Scope::new(&config.watched_namespaces());
         let watches = CapacityWatches::new(client.clone(), scope, cache.clone(), clock.clone());
-        let writer = (!config.capacity_namespace.is_empty()).then(|| {
-            let writer: Arc<dyn BufferWriter> = Arc::new(PlaceholderPods::new(
-                client.clone(),
-                clock.clone(),
-                &config.pod_name,
-                &config.capacity_namespace,
-                &config.capacity_image,
-            ));
-            writer
-        });
-        let controller = BufferController::new(BufferControllerParts {
+        let api = || KubeStatusWriter::new(client.clone(), clock.clone(), &config.pod_name);
+        let namespace = &config.capacity_namespace;
+        let buffer_writer = Arc::new(KubeBufferWriter::new(
+            api(),
+            namespace,
+            &config.capacity_image,
+        ));
+        let annotator = Arc::new(KubeAnnotator(api()));
+        let controller = CapacityController::new(CapacityParts {
             cache: cache.clone(),
             objects: watches.objects(),
-            writer,
+            buffer_writer: (!namespace.is_empty()).then_some(buffer_writer),
+            buffer_namespace: namespace.clone(),
+            autoscaler: Arc::new(KubeAutoscalerReader(api())),
+            deletion_cost_writer: config.capacity_deletion_cost.then_some(annotator.clone()),
+            node_protector: config.capacity_protect_nodes.then_some(annotator),
             status_writer: Arc::new(KubePolicyStatusWriter::new(
                 client.clone(),
                 clock.clone(),
@@ -53,9 +58,9 @@ impl Capacity {
         }
     }
 
-    /// Returns a scaler that makes buffers smaller before it adds replicas with `scaler`.
-    pub(crate) fn buffered_scaler(&self, scaler: Arc<dyn Scaler>) -> Arc<dyn Scaler> {
-        Arc::new(self.controller.buffered_scaler(scaler))
+    /// See [`CapacityController::scaler`].
+    pub(crate) fn scaler(&self, scaler: Arc<dyn Scaler>) -> Arc<dyn Scaler> {
+        self.controller.scaler(scaler)
     }
 
     /// Starts the controller and its watches as tasks of `service`.
@@ -64,9 +69,15 @@ impl Capacity {
         let collector = CapacityCollector { statuses };
         service.metrics.add_collector(Box::new(collector));
         service.spawn("capacity watches", self.watches.run(service.stop.clone()));
-        let leader_view = service.leader_view.clone();
-        let leads = move || leader_view.borrow().own_leadership().is_some();
-        let running = self.controller.run(leads, service.stop.clone());
+        // Not the published view of the leader: it lags behind the lease under which replicas are written.
+        let consensus = service.consensus.clone();
+        let leadership = consensus.leadership();
+        let parts = ServiceParts {
+            signals: service.store.clone(),
+            leads: Box::new(move || leadership.borrow().is_self),
+            holds_lease: Box::new(move || consensus.lease().is_some()),
+        };
+        let running = self.controller.run(parts, service.stop.clone());
         service.spawn("capacity controller", running);
     }
 }

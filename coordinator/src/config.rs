@@ -66,7 +66,7 @@ pub struct Config {
     /// Namespace of the Secrets and ConfigMaps of ClusterTriggerAuthentications. That of the coordinator if empty.
     #[arg(long, env = "NEAP_CLUSTER_OBJECT_NAMESPACE", default_value = "", value_parser = dns_label_or_empty)]
     pub cluster_object_namespace: String,
-    /// Namespace of the placeholder pods of CapacityPolicies. Without it, their buffers are only published.
+    /// Namespace of the buffers of CapacityPolicies. Without it, they are only published.
     #[arg(long, env = "NEAP_CAPACITY_NAMESPACE", default_value = "", value_parser = dns_label_or_empty)]
     pub capacity_namespace: String,
     /// Image of the placeholder pods. It has to run until it is stopped.
@@ -76,6 +76,12 @@ pub struct Config {
         default_value = "registry.k8s.io/pause:3.10.1"
     )]
     pub capacity_image: String,
+    /// Allow CapacityPolicies to set the deletion cost of pods. Needs the right to patch pods.
+    #[arg(long, env = "NEAP_CAPACITY_DELETION_COST")]
+    pub capacity_deletion_cost: bool,
+    /// Allow CapacityPolicies to protect nodes. Needs the right to patch nodes.
+    #[arg(long, env = "NEAP_CAPACITY_PROTECT_NODES")]
+    pub capacity_protect_nodes: bool,
     /// ServiceAccounts of the agents, separated by commas: `NAME`, or `NAMESPACE/NAME` with the namespace of the
     /// coordinator.
     #[arg(

@@ -144,7 +144,7 @@ async fn serve(
     let cache = Arc::new(ClusterCache::new());
     let capacity = Capacity::new(config, client, clock, &cache);
     let mut ports = ports(config, client, clock);
-    ports.scaler = capacity.buffered_scaler(ports.scaler);
+    ports.scaler = capacity.scaler(ports.scaler);
     let service_config = service_config(config, pods, identity);
     let mut service = Service::start(service_config, ports, cache.clone()).await?;
     capacity.start(&mut service);

@@ -52,5 +52,7 @@ agent:
 capacity:
   namespace: neap-capacity
   image: registry.example.com/pause:1
+  deletionCost: true
+  protectNodes: true
 priorityClasses:
   create: true

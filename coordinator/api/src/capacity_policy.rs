@@ -31,6 +31,7 @@ use crate::condition::Condition;
         type_ = "integer",
         json_path = ".status.scaledObjects"
     ),
+    printcolumn(name = "Backend", type_ = "string", json_path = ".status.backend"),
     printcolumn(name = "Buffer", type_ = "integer", json_path = ".status.buffer"),
     printcolumn(
         name = "Ready",
@@ -58,6 +59,10 @@ pub struct CapacityPolicySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 30, max = 600))]
     pub horizon_seconds: Option<i32>,
+    /// Share of the last seven days whose growth at this time of day the buffer covers. Defaults to 0.75.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1))]
+    pub quantile: Option<f64>,
     /// Smallest buffer of pods with equal requirements. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1000))]
@@ -69,7 +74,25 @@ pub struct CapacityPolicySpec {
     /// How buffers shrink. They grow at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_down: Option<BufferScaleDown>,
-    /// Whether buffers are only computed and published. Defaults to false.
+    /// How room is requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend: Option<CapacityBackend>,
+    /// The pressure above which a node is hot. What pods use there beyond their requests is added to the buffer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hot_nodes: Option<HotNodes>,
+    /// When no more replicas are added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_replicas: Option<LimitReplicas>,
+    /// Whether a replica is added for each pod on a cordoned or lost node. Defaults to true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replace_leaving_pods: Option<bool>,
+    /// Whether scaling in removes idle pods first, and then those on the least loaded node. Defaults to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion_cost: Option<bool>,
+    /// The nodes that the node autoscaler must not remove. Defaults to none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protect_nodes: Option<ProtectNodes>,
+    /// Whether everything is only computed and published. Defaults to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<bool>,
 }
@@ -88,7 +111,108 @@ pub struct BufferScaleDown {
     pub percent_per_minute: Option<i32>,
 }
 
+/// How room is requested. Defaults to Auto: CapacityBuffer if the node autoscaler reads them, else PlaceholderPods.
+/// With None, buffers are only published.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum CapacityBackend {
+    /// The first of the others that works.
+    #[default]
+    Auto,
+    /// With CapacityBuffers.
+    CapacityBuffer,
+    /// With pods of low priority.
+    PlaceholderPods,
+    /// Not at all.
+    None,
+}
+
+/// When no more replicas are added. Defaults to WhenShort: while pods wait and no node is coming. With ToCapacity,
+/// also when the existing nodes are full.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum LimitReplicas {
+    /// While pods wait for a node, and none is coming.
+    #[default]
+    WhenShort,
+    /// Also when the existing nodes are full.
+    ToCapacity,
+    /// Only at `maxReplicaCount`.
+    Never,
+}
+
+/// The pressure (PSI) above which a node is hot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HotNodes {
+    /// Percent of the last minute in which some tasks waited for a CPU. Defaults to 25. 100 is never exceeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub cpu_percent: Option<i32>,
+    /// Percent of the last minute in which some tasks waited for memory. Defaults to 10. 100 is never exceeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub memory_percent: Option<i32>,
+}
+
+/// The nodes that the node autoscaler must not remove.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProtectNodes {
+    /// Nodes whose room the forecast needs within 10 min.
+    #[serde(default)]
+    pub forecast: bool,
+    /// Nodes with running pods of Jobs of this namespace, if the selector matches the pods.
+    #[serde(default)]
+    pub jobs: bool,
+}
+
 impl CapacityPolicySpec {
+    /// Returns the share of days whose growth the buffer covers.
+    pub fn quantile(&self) -> f64 {
+        self.quantile.unwrap_or(0.75)
+    }
+
+    /// Returns how room is requested. A dry run requests none.
+    pub fn backend(&self) -> CapacityBackend {
+        self.unless_dry_run(self.backend.unwrap_or_default(), CapacityBackend::None)
+    }
+
+    /// Returns the CPU pressure above which a node is hot, in percent.
+    pub fn hot_cpu_percent(&self) -> u32 {
+        number(self.hot_nodes.and_then(|hot| hot.cpu_percent), 25)
+    }
+
+    /// Returns the memory pressure above which a node is hot, in percent.
+    pub fn hot_memory_percent(&self) -> u32 {
+        number(self.hot_nodes.and_then(|hot| hot.memory_percent), 10)
+    }
+
+    /// Returns when no more replicas are added.
+    pub fn limit_replicas(&self) -> LimitReplicas {
+        self.unless_dry_run(
+            self.limit_replicas.unwrap_or_default(),
+            LimitReplicas::Never,
+        )
+    }
+
+    /// Returns whether replicas are added for pods on leaving nodes.
+    pub fn replaces_leaving_pods(&self) -> bool {
+        self.unless_dry_run(self.replace_leaving_pods.unwrap_or(true), false)
+    }
+
+    /// Returns whether Neap chooses the pods that scaling in removes.
+    pub fn sets_deletion_cost(&self) -> bool {
+        self.unless_dry_run(self.deletion_cost.unwrap_or(false), false)
+    }
+
+    /// Returns which nodes are protected.
+    pub fn protect_nodes(&self) -> ProtectNodes {
+        self.unless_dry_run(self.protect_nodes, None)
+            .unwrap_or_default()
+    }
+
+    fn unless_dry_run<T>(&self, value: T, in_dry_run: T) -> T {
+        if self.is_dry_run() { in_dry_run } else { value }
+    }
+
     /// Returns the configured time to provision a node.
     pub fn horizon(&self) -> Option<Duration> {
         let seconds = number(Some(self.horizon_seconds?), 0);
@@ -121,7 +245,7 @@ impl CapacityPolicySpec {
         )
     }
 
-    /// Returns whether buffers are only computed and published.
+    /// Returns whether everything is only computed and published.
     pub fn is_dry_run(&self) -> bool {
         self.dry_run == Some(true)
     }
@@ -147,6 +271,13 @@ pub struct CapacityPolicyStatus {
     #[serde(default)]
     #[schemars(with = "i32")]
     pub horizon_seconds: u32,
+    /// How room is requested. Auto while Neap detects it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend: Option<CapacityBackend>,
+    /// Number of nodes that the policy protects.
+    #[serde(default)]
+    #[schemars(with = "i32")]
+    pub protected_nodes: u32,
     /// Sum of the buffers.
     #[serde(default)]
     #[schemars(with = "i32")]
@@ -154,7 +285,7 @@ pub struct CapacityPolicyStatus {
     /// Pods with equal requests and equal constraints on nodes.
     #[serde(default)]
     pub classes: Vec<CapacityClassStatus>,
-    /// Ready: the buffers are up to date. CapacityShort: pods wait for nodes longer than it takes to provision one.
+    /// Ready, CapacityReady, CapacityShort, CapacityBufferSupported and Overlapping.
     #[serde(default)]
     pub conditions: Vec<Condition>,
 }
@@ -184,10 +315,26 @@ pub struct CapacityClassStatus {
     #[serde(default)]
     #[schemars(with = "i32")]
     pub leaving: u32,
+    /// What pods on hot nodes use beyond their requests.
+    #[serde(default)]
+    #[schemars(with = "i32")]
+    pub hot: u32,
+    /// Further pods that fit on the existing nodes. Absent while the nodes are unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i32>")]
+    pub free: Option<u32>,
     /// Pods for which there should be room in addition.
     #[serde(default)]
     #[schemars(with = "i32")]
     pub buffer: u32,
+}
+
+impl CapacityClassStatus {
+    /// Returns the pressure: the pods that need room and do not fit on the existing nodes.
+    pub fn pressure(&self) -> Option<u32> {
+        let needed = self.unscheduled.saturating_add(self.buffer);
+        Some(needed.saturating_sub(self.free?))
+    }
 }
 
 #[cfg(test)]

@@ -73,6 +73,14 @@ pub mod types {
     pub const PAUSED: &str = "Paused";
     /// What the condition `ScalingActive` of an HPA would show.
     pub const HPA_ACTIVE: &str = "HPAActive";
+    /// Pods lack nodes, and none are coming.
+    pub const CAPACITY_SHORT: &str = "CapacityShort";
+    /// The replicas and buffers of a CapacityPolicy fit on the existing nodes.
+    pub const CAPACITY_READY: &str = "CapacityReady";
+    /// The node autoscaler reads CapacityBuffers.
+    pub const CAPACITY_BUFFER_SUPPORTED: &str = "CapacityBufferSupported";
+    /// A CapacityPolicy selects ScaledObjects to which another one applies.
+    pub const OVERLAPPING: &str = "Overlapping";
 }
 
 /// Condition statuses.

@@ -29,7 +29,8 @@ pub use advanced::{
     ScalingModifiers,
 };
 pub use capacity_policy::{
-    BufferScaleDown, CapacityClassStatus, CapacityPolicy, CapacityPolicySpec, CapacityPolicyStatus,
+    BufferScaleDown, CapacityBackend, CapacityClassStatus, CapacityPolicy, CapacityPolicySpec,
+    CapacityPolicyStatus, HotNodes, LimitReplicas, ProtectNodes,
 };
 pub use condition::Condition;
 pub use scale_target::{ScaleTarget, TargetKind};

@@ -5,6 +5,9 @@ mod rendered;
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::api::admissionregistration::v1::{
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
+};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{PodSpec, Secret, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -40,6 +43,12 @@ fn every_object_has_only_known_fields_and_the_common_labels() {
                 "Secret" => parse_and_serialize::<Secret>(object),
                 "ServiceAccount" => parse_and_serialize::<ServiceAccount>(object),
                 "StatefulSet" => parse_and_serialize::<StatefulSet>(object),
+                "ValidatingAdmissionPolicy" => {
+                    parse_and_serialize::<ValidatingAdmissionPolicy>(object)
+                }
+                "ValidatingAdmissionPolicyBinding" => {
+                    parse_and_serialize::<ValidatingAdmissionPolicyBinding>(object)
+                }
                 other => panic!("{settings:?}: unexpected kind {other}"),
             };
             assert_eq!(

@@ -107,6 +107,21 @@ fn roles_are_bound_in_the_expected_namespaces() {
     assert!(bindings(&["rbac.create=false"]).is_empty());
 }
 
+#[test]
+fn the_right_to_patch_pods_or_nodes_comes_with_an_admission_policy() {
+    let Some(helm) = helm() else { return };
+    for (setting, policy) in [
+        ("capacity.deletionCost=true", "neap-coordinator-pods"),
+        ("capacity.protectNodes=true", "neap-coordinator-nodes"),
+    ] {
+        let objects = render(&helm, &[setting]);
+        let bound = objects
+            .iter()
+            .filter_map(|o| o["spec"]["policyName"].as_str());
+        assert_eq!(bound.collect::<Vec<_>>(), [policy]);
+    }
+}
+
 /// Returns the rows of the table in docs/rbac.md, each with the condition under which it applies.
 fn table() -> Vec<(Rule, String)> {
     let text = std::fs::read_to_string(root().join("docs/rbac.md")).unwrap();
@@ -154,8 +169,12 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         "coordinator.tls.secretName empty" => false,
         "interceptor.enabled" if value("interceptor.enabled") != Some("true") => return vec![],
         "interceptor.enabled" => false,
-        "capacity.namespace" if value("capacity.namespace").is_none() => return vec![],
-        "capacity.namespace" => false,
+        "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes"
+            if value(when).is_none() =>
+        {
+            return vec![];
+        }
+        "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes" => false,
         "rbac.secrets=cluster" if secrets != "cluster" => return vec![],
         "rbac.secretNamespaces" if value("rbac.secretNamespaces").is_none() => return vec![],
         "rbac.clusterObjectNamespace" | "rbac.clusterObjectNamespace, rbac.secrets not none"

@@ -1,18 +1,17 @@
-//! The replicas that a target wanted during the last day, and the growth that they suggest.
+//! The replicas that a target wanted during the last week, and the growth that they suggest.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use neap_units::Timestamp;
 
-use crate::provisioning::MAX_PROVISIONING_TIME;
-
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: usize = 24 * 60;
-/// Number of minutes that are kept: one day, and the time before it from which a growth may be counted.
-const MAX_MINUTES: usize = DAY + (MAX_PROVISIONING_TIME.as_secs() / 60) as usize;
+const DAYS: usize = 7;
+/// Number of minutes that are kept, including the current one.
+const MAX_MINUTES: usize = DAYS * DAY + 1;
 
-/// The largest number of replicas in each minute of the last day. Takes 3 KiB.
+/// The largest number of replicas in each minute of the last week. Takes up to 20 KiB.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     /// Oldest minute first. Larger numbers are stored as the maximum of the type.
@@ -27,7 +26,8 @@ impl History {
         let replicas = u16::try_from(replicas).unwrap_or(u16::MAX);
         let minute = now.as_millis().div_euclid(MINUTE.as_millis() as i64);
         let Some(last) = self.minutes.back_mut() else {
-            self.minutes.push_back(replicas);
+            // Twice, so that growth within the first minute is noticed.
+            self.minutes.extend([replicas; 2]);
             self.last_minute = minute;
             return;
         };
@@ -37,31 +37,35 @@ impl History {
         }
         let previous = *last;
         let missed = minute.saturating_sub(self.last_minute).saturating_sub(1);
-        let missed = usize::try_from(missed).map_or(MAX_MINUTES, |missed| missed.min(MAX_MINUTES));
+        let missed = usize::try_from(missed)
+            .unwrap_or(usize::MAX)
+            .min(MAX_MINUTES - 1);
+        let surplus = (self.minutes.len() + missed + 1).saturating_sub(MAX_MINUTES);
+        self.minutes.drain(..surplus);
+        // Doubling the capacity would leave more than a third of it unused.
+        self.minutes.reserve_exact(missed + 1);
         self.minutes.extend(std::iter::repeat_n(previous, missed));
         self.minutes.push_back(replicas);
-        let surplus = self.minutes.len().saturating_sub(MAX_MINUTES);
-        self.minutes.drain(..surplus);
         self.last_minute = minute;
     }
 
-    /// Returns by how many replicas the target is expected to grow within `horizon`: as much as yesterday from this time
-    /// on. During the first day, as much as within the last `horizon`.
-    pub fn expected_growth(&self, horizon: Duration) -> u32 {
-        self.growth_of_yesterday(horizon)
-            .unwrap_or_else(|| self.recent_growth(horizon))
+    /// Returns by how many replicas the target is expected to grow within `horizon`: the `quantile` of its growths from
+    /// this time of day on, on the last seven days. During the first day, as much as within the last `horizon`.
+    pub fn expected_growth(&self, horizon: Duration, quantile: f64) -> u32 {
+        let starts = (1..=DAYS).map(|day| day * DAY);
+        let mut growths: Vec<u32> = starts
+            .map_while(|start| self.growth(start, start.saturating_sub(minutes(horizon))))
+            .collect();
+        growths.sort_unstable();
+        let rank = (growths.len() as f64 * quantile.min(1.0)).ceil() as usize;
+        let growth = growths.get(rank.saturating_sub(1)).copied();
+        growth.unwrap_or_else(|| self.recent_growth(horizon))
     }
 
     /// Returns by how many replicas the target has grown within the last `horizon`, or since the first record.
     pub fn recent_growth(&self, horizon: Duration) -> u32 {
         let recorded = self.minutes.len().saturating_sub(1);
         self.growth(minutes(horizon).min(recorded), 0).unwrap_or(0)
-    }
-
-    /// Returns by how many replicas the target grew within `horizon` from this time on, one day ago. Returns `None` if
-    /// the history is shorter.
-    pub fn growth_of_yesterday(&self, horizon: Duration) -> Option<u32> {
-        self.growth(DAY, DAY.saturating_sub(minutes(horizon)))
     }
 
     /// Returns the growth from `start` to the largest number until `end`. Both are numbers of minutes before the last
@@ -95,11 +99,11 @@ mod tests {
     fn the_first_day_continues_the_recent_growth() {
         let mut history = History::default();
         let horizon = Duration::from_secs(120);
-        assert_eq!(history.expected_growth(horizon), 0);
+        assert_eq!(history.expected_growth(horizon, 0.5), 0);
         record(&mut history, 0, [2, 2, 3, 7]);
-        assert_eq!(history.expected_growth(horizon), 5);
+        assert_eq!(history.expected_growth(horizon, 0.5), 5);
         record(&mut history, 4, [7, 7, 4]);
-        assert_eq!(history.expected_growth(horizon), 0, "it has shrunk");
+        assert_eq!(history.expected_growth(horizon, 0.5), 0, "it has shrunk");
     }
 
     #[test]
@@ -111,9 +115,21 @@ mod tests {
         record(&mut history, 0, day);
         // It is 9:56 on the second day. Yesterday, the target grew by 7 at 10:00.
         record(&mut history, DAY as i64, [3; 597]);
-        assert_eq!(history.expected_growth(Duration::from_secs(180)), 0);
-        assert_eq!(history.expected_growth(Duration::from_secs(240)), 7);
+        assert_eq!(history.expected_growth(Duration::from_secs(180), 0.5), 0);
+        assert_eq!(history.expected_growth(Duration::from_secs(240), 0.5), 7);
         assert!(history.minutes.len() <= MAX_MINUTES);
+    }
+
+    #[test]
+    fn the_quantile_selects_one_of_the_last_seven_days() {
+        let mut history = History::default();
+        for (day, growth) in (0..).zip([99, 3, 7, 1, 5, 2, 6, 4]) {
+            record(&mut history, day * DAY as i64, [0, growth, 0]);
+        }
+        record(&mut history, 8 * DAY as i64, [0]);
+        let growths =
+            [0.0, 0.5, 0.75, 1.0].map(|quantile| history.expected_growth(MINUTE, quantile));
+        assert_eq!(growths, [1, 4, 6, 7]);
     }
 
     #[test]

@@ -8,8 +8,9 @@ mod buffer;
 mod history;
 mod planner;
 mod provisioning;
+mod surge;
 
 pub use buffer::{Buffer, Pace};
 pub use history::History;
-pub use planner::{ClassPlan, Planner, Settings, TargetObservation};
+pub use planner::{ClassPlan, Plan, Planner, Settings, TargetObservation};
 pub use provisioning::ProvisioningTime;

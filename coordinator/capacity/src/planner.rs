@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use neap_units::{ObjectKey, Timestamp};
 
+use crate::provisioning::MAX_PROVISIONING_TIME;
+use crate::surge::{Replacements, Surge};
 use crate::{Buffer, History, Pace};
 
 /// A target at one point in time.
@@ -23,13 +25,19 @@ pub struct TargetObservation {
     pub unscheduled: u32,
     /// Pods on nodes that are about to be removed. Their replacements need room elsewhere.
     pub leaving: u32,
+    /// What pods on hot nodes use beyond their requests, in pods.
+    pub hot: u32,
+    /// Whether replicas may be added for the leaving pods.
+    pub may_surge: bool,
 }
 
 /// Limits and speeds of the buffers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Settings {
     /// Time to provision a node.
     pub horizon: Duration,
+    /// Share of the days whose growth is covered, from 0 to 1.
+    pub quantile: f64,
     /// Smallest buffer of a class, in pods. The limits of the ScaledObjects take precedence.
     pub min: u32,
     /// Largest buffer of a class, in pods.
@@ -45,18 +53,39 @@ pub struct ClassPlan {
     pub wanted: u32,
     /// Expected growth until a node that is requested now could be ready.
     pub growth: u32,
+    /// Expected growth within 10 min, within the limits of the buffer.
+    pub later_growth: u32,
     /// Pods without a node.
     pub unscheduled: u32,
     /// Pods on nodes that are about to be removed.
     pub leaving: u32,
+    /// What pods on hot nodes use beyond their requests, in pods.
+    pub hot: u32,
     /// Pods for which there should be room in addition to the replicas.
     pub buffer: u32,
+}
+
+/// The result of a calculation.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// The scheduling classes by name.
+    pub classes: BTreeMap<Arc<str>, ClassPlan>,
+    /// The targets whose leaving pods are replaced, and their replicas with the replacements.
+    pub min_replicas: HashMap<ObjectKey, u32>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct TargetState {
+    history: History,
+    surge: Surge,
+    /// Leaving pods without a replacement.
+    moving: u32,
 }
 
 /// Remembers the histories of targets, and the buffers of their scheduling classes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Planner {
-    histories: HashMap<ObjectKey, History>,
+    targets: HashMap<ObjectKey, TargetState>,
     buffers: BTreeMap<Arc<str>, Buffer>,
 }
 
@@ -83,40 +112,66 @@ impl Planner {
         targets: &[TargetObservation],
         settings: &Settings,
         now: Timestamp,
-    ) -> BTreeMap<Arc<str>, ClassPlan> {
-        let mut plans: BTreeMap<Arc<str>, ClassPlan> = BTreeMap::new();
+    ) -> Plan {
+        let mut plan = Plan::default();
         // Pods that are needed, and pods that the ScaledObjects allow, in addition to the replicas.
         let mut needs: BTreeMap<Arc<str>, (u32, u32)> = BTreeMap::new();
-        let mut histories = HashMap::with_capacity(targets.len());
+        let mut states = HashMap::with_capacity(targets.len());
         for target in targets {
-            let mut history = self.histories.remove(&target.key).unwrap_or_default();
-            history.record(now, target.wanted);
-            let growth = history.expected_growth(settings.horizon);
-            histories.insert(target.key.clone(), history);
+            let mut state = self.targets.remove(&target.key).unwrap_or_default();
+            let surge = if target.may_surge {
+                state
+                    .surge
+                    .observe(target.wanted, target.leaving, target.max_replicas, now)
+            } else {
+                state.surge = Surge::default();
+                Replacements::default()
+            };
+            state.history.record(now, target.wanted - surge.existing);
+            let [growth, later_growth] = [settings.horizon, MAX_PROVISIONING_TIME]
+                .map(|horizon| state.history.expected_growth(horizon, settings.quantile));
+            // Replacements ask for nodes themselves. So do the successors of evicted pods.
+            let moving = target.leaving - surge.requested;
+            self.spend(&target.class, state.moving.saturating_sub(moving));
+            state.moving = moving;
+            states.insert(target.key.clone(), state);
+            if let Some(min) = surge.min_replicas {
+                plan.min_replicas.insert(target.key.clone(), min);
+            }
 
-            let allowed = target.max_replicas.saturating_add(target.leaving);
-            let allowed = allowed.saturating_sub(target.wanted);
-            let needed = growth.saturating_add(target.leaving).min(allowed);
+            let replicas = target.wanted.max(surge.min_replicas.unwrap_or(0));
+            let allowed = target
+                .max_replicas
+                .saturating_add(moving)
+                .saturating_sub(replicas);
+            let needed = growth.saturating_add(moving).saturating_add(target.hot);
             let (class_needed, class_allowed) = needs.entry(target.class.clone()).or_default();
-            *class_needed = class_needed.saturating_add(needed);
-            *class_allowed = class_allowed.saturating_add(allowed);
-
-            let plan = plans.entry(target.class.clone()).or_default();
-            plan.wanted = plan.wanted.saturating_add(target.wanted);
-            plan.growth = plan.growth.saturating_add(growth);
-            plan.unscheduled = plan.unscheduled.saturating_add(target.unscheduled);
-            plan.leaving = plan.leaving.saturating_add(target.leaving);
+            let class = plan.classes.entry(target.class.clone()).or_default();
+            for (sum, pods) in [
+                (class_needed, needed.min(allowed)),
+                (class_allowed, allowed),
+                (&mut class.wanted, target.wanted),
+                (&mut class.growth, growth),
+                (&mut class.later_growth, later_growth.min(allowed)),
+                (&mut class.unscheduled, target.unscheduled),
+                (&mut class.leaving, target.leaving),
+                (&mut class.hot, target.hot),
+            ] {
+                *sum = sum.saturating_add(pods);
+            }
         }
-        self.histories = histories;
-        self.buffers.retain(|class, _| plans.contains_key(class));
-        for (class, plan) in &mut plans {
-            let (needed, allowed) = needs.get(class).copied().unwrap_or_default();
-            let buffer = self.buffers.entry(class.clone()).or_default();
+        self.targets = states;
+        self.buffers
+            .retain(|name, _| plan.classes.contains_key(name));
+        for (name, class) in &mut plan.classes {
+            let (needed, allowed) = needs.get(name).copied().unwrap_or_default();
+            let buffer = self.buffers.entry(name.clone()).or_default();
             let needed = needed.max(settings.min);
             buffer.adjust(needed, allowed.min(settings.max), settings.pace, now);
-            plan.buffer = buffer.pods();
+            class.buffer = buffer.pods();
+            class.later_growth = class.later_growth.min(settings.max);
         }
-        plans
+        plan
     }
 }
 
@@ -126,6 +181,7 @@ mod tests {
 
     const SETTINGS: Settings = Settings {
         horizon: Duration::from_secs(120),
+        quantile: 0.5,
         min: 0,
         max: 20,
         pace: Pace {
@@ -142,6 +198,8 @@ mod tests {
             max_replicas: 30,
             unscheduled: 0,
             leaving: 0,
+            hot: 0,
+            may_surge: false,
         }
     }
 
@@ -163,7 +221,7 @@ mod tests {
             target("b", "small", 4),
             target("c", "large", 2),
         ];
-        let plans = planner.plan(&after, &SETTINGS, at(1));
+        let plans = planner.plan(&after, &SETTINGS, at(1)).classes;
         let buffers: Vec<_> = plans
             .iter()
             .map(|(class, plan)| (&**class, plan.buffer))
@@ -176,9 +234,29 @@ mod tests {
         let mut moving = target("a", "small", 30);
         moving.unscheduled = 7;
         moving.leaving = 3;
-        let plans = Planner::default().plan(&[moving], &SETTINGS, at(0));
+        let plans = Planner::default().plan(&[moving], &SETTINGS, at(0)).classes;
         let plan = plans.get("small").unwrap();
         assert_eq!((plan.unscheduled, plan.buffer), (7, 3));
+    }
+
+    #[test]
+    fn a_leaving_pod_gets_room_only_once() {
+        let buffers = |may_surge, steps: [(u32, u32); 4]| {
+            let mut planner = Planner::default();
+            steps.map(|(wanted, leaving)| {
+                let target = TargetObservation {
+                    leaving,
+                    may_surge,
+                    ..target("a", "small", wanted)
+                };
+                planner.plan(&[target], &SETTINGS, at(0)).classes["small"].buffer
+            })
+        };
+        assert_eq!(
+            buffers(false, [(10, 0), (10, 3), (10, 1), (10, 0)]),
+            [0, 3, 1, 0]
+        );
+        assert_eq!(buffers(true, [(10, 0), (10, 3), (13, 3), (13, 0)]), [0; 4]);
     }
 
     #[test]
@@ -186,7 +264,9 @@ mod tests {
         let mut planner = Planner::default();
         planner.restore("small".into(), 8);
         planner.restore("gone".into(), 4);
-        let plans = planner.plan(&[target("a", "small", 2)], &SETTINGS, at(0));
+        let plans = planner
+            .plan(&[target("a", "small", 2)], &SETTINGS, at(0))
+            .classes;
         assert_eq!(plans.get("small").unwrap().buffer, 8);
         assert_eq!(planner.spend("small", 6), 2);
         assert_eq!(planner.spend("gone", 1), 0);

@@ -9,8 +9,9 @@ use proptest::prelude::*;
 fn settings() -> impl Strategy<Value = Settings> {
     let horizon = (30_u64..=600).prop_map(Duration::from_secs);
     let after = (0_u64..=600).prop_map(Duration::from_secs);
-    (horizon, 0_u32..10, 0_u32..50, after, 1_u32..=100).prop_map(
-        |(horizon, min, max, after, percent_per_minute)| Settings {
+    (horizon, 0_u32..10, 0_u32..50, after, 1_u32..=100, 0.0..=1.0).prop_map(
+        |(horizon, min, max, after, percent_per_minute, quantile)| Settings {
+            quantile,
             horizon,
             min,
             max,
@@ -33,22 +34,26 @@ fn target() -> impl Strategy<Value = (u8, u32, u32, u32, u32)> {
 
 /// Steps with the seconds since the previous one, and the targets.
 fn steps() -> impl Strategy<Value = Vec<(i64, Vec<TargetObservation>)>> {
-    let targets = prop::collection::vec(target(), 0..5).prop_map(|targets| {
+    let targets = prop::collection::vec((target(), 0_u32..20), 0..5).prop_map(|targets| {
         let observed = targets.into_iter().enumerate();
         observed
             .map(
-                |(index, (class, max_replicas, wanted, unscheduled, leaving))| TargetObservation {
-                    key: ObjectKey::new("shop", index.to_string()),
-                    class: class.to_string().into(),
-                    wanted,
-                    max_replicas,
-                    unscheduled,
-                    leaving,
+                |(index, ((class, max_replicas, wanted, unscheduled, leaving), hot))| {
+                    TargetObservation {
+                        key: ObjectKey::new("shop", index.to_string()),
+                        class: class.to_string().into(),
+                        wanted,
+                        max_replicas,
+                        unscheduled,
+                        leaving,
+                        hot,
+                        may_surge: index % 2 == 0,
+                    }
                 },
             )
             .collect()
     });
-    prop::collection::vec((0_i64..10_000, targets), 1..60)
+    prop::collection::vec((prop_oneof![0_i64..100, 0_i64..50_000], targets), 1..60)
 }
 
 proptest! {
@@ -59,7 +64,13 @@ proptest! {
         for (elapsed, targets) in steps {
             seconds += elapsed;
             let now = Timestamp::from_millis(seconds * 1_000);
-            for (class, plan) in planner.plan(&targets, &settings, now) {
+            let plan = planner.plan(&targets, &settings, now);
+            for target in &targets {
+                if let Some(min) = plan.min_replicas.get(&target.key) {
+                    prop_assert!(target.may_surge && *min <= target.max_replicas);
+                }
+            }
+            for (class, plan) in plan.classes {
                 prop_assert!(plan.buffer <= settings.max);
                 let allowed: u32 = targets
                     .iter()

@@ -16,7 +16,7 @@ impl ChangeSet {
     pub const SPEC: Self = Self(1);
     /// The ScaledObject was deleted.
     pub const DELETED: Self = Self(1 << 1);
-    /// The target was created or deleted, or its replicas, selector or pod template changed.
+    /// The target was created or deleted, or its replicas, selector, pod template or capacity bounds changed.
     pub const TARGET: Self = Self(1 << 2);
     /// A pod changed that the target's selector or a registered selector matches.
     pub const PODS: Self = Self(1 << 3);

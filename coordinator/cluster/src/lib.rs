@@ -16,6 +16,7 @@ mod expansion;
 mod hpa;
 mod interner;
 mod labels;
+mod node;
 mod object_source;
 mod owner;
 pub mod partial;
@@ -41,12 +42,17 @@ pub use cache::{
     CachedAuthentication, ChangedRoutes, ClusterCache, ObjectCounts, RouteEntry, RouteObject,
     ScaledObjectEntry,
 };
-pub use capacity::{BufferId, BufferWriter, CapacityObjects, PolicyStatusWriter, WrittenBuffer};
+pub use capacity::{
+    AutoscalerReader, AutoscalerStatus, BufferId, BufferKind, BufferState, BufferWriter,
+    CapacityBounds, CapacityObjects, DeletionCostWriter, NodeProtector, Nodes, PolicyStatusWriter,
+    ScaleUpEvent, Shortage, WrittenBuffer,
+};
 pub use changes::{ChangeReceiver, ChangeSet};
 pub use config_reader::{ConfigData, ConfigReader, ReadError};
 pub use expansion::expand_references;
 pub use hpa::{HpaInfo, RemovableHpa};
 pub use labels::Labels;
+pub use node::{NodeInfo, PROTECTED_LABEL, PROTECTION_ANNOTATIONS};
 pub use object_source::{ObjectSource, SourceError};
 pub use owner::{KedaEvidence, KedaPresence, Owner};
 pub use pauses::ScalingPauses;

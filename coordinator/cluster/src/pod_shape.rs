@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use neap_units::{Format, MilliValue, Quantity};
+
 /// Requests and constraints of the pods of one template. Pods of equal shape fit on the same nodes, so they form a
 /// *scheduling class*.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -39,11 +41,10 @@ impl PodShape {
     pub fn quantities(&self) -> impl Iterator<Item = (&str, String)> {
         self.requests.iter().map(|(resource, amount)| {
             let quantity = match &**resource {
-                "cpu" if amount % 1_000 == 0 => (amount / 1_000).to_string(),
-                "cpu" => format!("{amount}m"),
-                _ => binary_quantity(*amount),
+                "cpu" => Quantity::from_milli(MilliValue::new(*amount)),
+                _ => Quantity::from_units(*amount, Format::BinarySi),
             };
-            (&**resource, quantity)
+            (&**resource, quantity.to_string())
         })
     }
 
@@ -63,17 +64,6 @@ impl PodShape {
 // one CapacityPolicy.
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0100_0000_01b3;
-
-/// Writes a number with the largest binary suffix that does not round it.
-fn binary_quantity(amount: i64) -> String {
-    let suffixes = [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)];
-    for (suffix, unit) in suffixes {
-        if amount > 0 && amount % unit == 0 {
-            return format!("{}{suffix}", amount / unit);
-        }
-    }
-    amount.to_string()
-}
 
 #[cfg(test)]
 mod tests {

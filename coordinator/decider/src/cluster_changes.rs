@@ -72,6 +72,7 @@ impl Decider {
             return false;
         };
         target.owner = self.parts.cache.owner(key);
+        target.capacity = self.parts.cache.capacity_bounds(key);
         if target.is_deleting() || !target.owner.is_neap() {
             target.write_throttle.cancel_write();
         }

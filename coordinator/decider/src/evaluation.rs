@@ -11,6 +11,7 @@ use neap_reporting::{Report, Verdict};
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, Timestamp};
 
+use super::capacity_bounds::bounded_spec;
 use super::decider::{Decider, DeciderParts};
 use super::leadership::LeaderTerm;
 use super::mass_scale_down;
@@ -344,7 +345,8 @@ fn run_engine(target: &Target, readings: &CollectedReadings, now: Timestamp) -> 
         selector_error,
         readings: &readings.for_engine(),
     };
-    Some(evaluate(&compiled.spec, &target.state, &observation, now))
+    let spec = bounded_spec(&compiled.spec, target.capacity.as_deref(), scale.replicas);
+    Some(evaluate(&spec, &target.state, &observation, now))
 }
 
 impl DeciderParts {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use neap_api::{AuthenticationRef, ScaledObject};
 use neap_cluster::{
-    ChangeReceiver, ClusterCache, ObjectKind, ScaleResource, TargetId, TargetInfo, UpdatedScale,
-    testing as pods,
+    CapacityBounds, ChangeReceiver, ClusterCache, ObjectKind, ScaleResource, TargetId, TargetInfo,
+    UpdatedScale, testing as pods,
 };
 use neap_consensus::{
     Leader, LeaderId, Leadership, LogPosition, NodeId, ProposeError, StateMachine,
@@ -480,6 +480,41 @@ async fn a_write_that_is_applied_after_the_next_one_has_failed_is_not_a_reset() 
     }
     let now = test.clock.boottime();
     assert!(!test.target().conflicts.is_contested(now));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn capacity_bounds_add_replicas_or_stop_their_growth_but_remove_none() {
+    let mut test = TestDecider::start().await;
+    test.set_leader(1, 1);
+    test.apply_scaled_object("first", &workload_trigger());
+    test.add_producers();
+    let term = test.decider.leader_term.unwrap();
+    for (current, min, max, expected) in [
+        (1, None, Some(2), 2),
+        (1, None, None, 3),
+        (1, Some(5), None, 5),
+        (1, Some(5), Some(4), 4),
+        (1, Some(500), None, 100),
+        (2, None, Some(0), 2),
+    ] {
+        test.observe_replicas(current);
+        test.clock.advance(Duration::from_secs(60));
+        let bounds = Arc::new(CapacityBounds {
+            min,
+            max,
+            shortage: None,
+        });
+        test.cache.set_capacity_bounds([(key(), bounds)].into());
+        test.process_changes();
+        let write = test
+            .decider
+            .evaluate_target(&key(), &term, test.clock.boottime());
+        assert_eq!(
+            write.map_or(current, |write| write.to),
+            expected,
+            "{min:?} {max:?}"
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -24,7 +24,7 @@
 //! Start reading at [`Decider::run`].
 
 mod behavior;
-pub mod capacity;
+mod capacity_bounds;
 mod cleanup;
 mod cluster_changes;
 mod commit;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use kube_core::ResourceExt;
 use neap_api::{Pause, ScaledObject};
 use neap_cluster::{
-    Owner, PodSpec, ScaledObjectEntry, Selector, TargetInfo, TargetProblem, is_older_version,
+    CapacityBounds, Owner, PodSpec, ScaledObjectEntry, Selector, TargetInfo, TargetProblem,
+    is_older_version,
 };
 use neap_engine::{Condition, DecisionState, Evaluation};
 use neap_reporting::Verdict;
@@ -103,6 +104,8 @@ pub(super) struct Target {
     pub(super) conflicts: ConflictDetector,
     /// Why Neap keeps the replicas although the last evaluation asked for fewer.
     pub(super) scale_down_held: Option<Arc<str>>,
+    /// What the nodes of the cluster mean for the replicas.
+    pub(super) capacity: Option<Arc<CapacityBounds>>,
     /// Number of pods at the last evaluation whose node has no connected agent.
     pub(super) pods_without_agent: usize,
     /// The writes since the last successful one whose outcome is unknown. The latest is at the end.
@@ -143,6 +146,7 @@ impl Target {
             write_throttle: WriteThrottle::default(),
             conflicts: ConflictDetector::default(),
             scale_down_held: None,
+            capacity: None,
             pods_without_agent: 0,
             unconfirmed_writes: VecDeque::new(),
             cleanup_in_progress: false,
@@ -350,6 +354,7 @@ impl Target {
             conditions,
             contested: contested.then(|| self.last_writer().to_owned()),
             scale_down_held: self.scale_down_held.clone(),
+            capacity: self.capacity.clone(),
             without_agent: self.pods_without_agent,
             without_data: self.metrics_without_data(now),
         }

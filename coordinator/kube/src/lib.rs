@@ -22,7 +22,9 @@ mod status_writer;
 mod user_agent;
 
 pub use api_server_probe::ApiServerProbe;
-pub use capacity::{CapacityWatches, KubePolicyStatusWriter, PlaceholderPods};
+pub use capacity::{
+    CapacityWatches, KubeAnnotator, KubeAutoscalerReader, KubeBufferWriter, KubePolicyStatusWriter,
+};
 pub use client::{ClientError, infer_client};
 pub use coordinator_pods::coordinator_pods;
 pub(crate) use event::{NewEvent, Regarding};

@@ -108,6 +108,14 @@ impl KubeStatusWriter {
         })
     }
 
+    /// Reads an object or a list. Returns `None` if it does not exist.
+    pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>, StatusError> {
+        match self.send(Request::get(path), None).await {
+            Err(StatusError::NotFound) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
     /// Sends a merge patch as Neap's field manager.
     pub(crate) async fn patch(&self, path: &str, patch: Value) -> Result<Value, StatusError> {
         let timeout = TIMEOUT.as_secs();
@@ -270,7 +278,7 @@ fn scaled_object_path(key: &ObjectKey) -> String {
     )
 }
 
-fn ignore_not_found(result: Result<Value, StatusError>) -> Result<(), StatusError> {
+pub(crate) fn ignore_not_found(result: Result<Value, StatusError>) -> Result<(), StatusError> {
     match result {
         Ok(_) | Err(StatusError::NotFound) => Ok(()),
         Err(error) => Err(error),

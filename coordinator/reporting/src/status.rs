@@ -10,7 +10,7 @@ use neap_api::{
     GroupVersionKindResource, Health, HealthStatus, ScaledObject, ScaledObjectStatus,
     TriggerActivityStatus, types_and_authentications,
 };
-use neap_cluster::{Owner, ScaleResource};
+use neap_cluster::{CapacityBounds, Owner, ScaleResource};
 use neap_engine::{ConditionType, Evaluation, MetricSpec, ScalingSpec};
 use neap_units::clock::Clock;
 use neap_units::{ObjectKey, Timestamp};
@@ -55,6 +55,8 @@ pub enum Verdict {
         contested: Option<String>,
         /// Why the target is not scaled down, although the evaluation asks for it.
         scale_down_held: Option<Arc<str>>,
+        /// What the nodes of the cluster mean for the replicas.
+        capacity: Option<Arc<CapacityBounds>>,
         /// Number of pods on nodes without a reporting agent.
         without_agent: usize,
         /// Names of the metrics whose query returned data before and returns none now.
@@ -132,6 +134,7 @@ pub(super) fn status(
             conditions: computed,
             contested,
             scale_down_held,
+            capacity,
             without_agent,
             without_data,
         } => {
@@ -145,6 +148,14 @@ pub(super) fn status(
                 &mut conditions,
                 SCALE_DOWN_HELD,
                 reason.map(|reason| ("SourceLostData", reason.to_string())),
+            );
+            let shortage = capacity
+                .as_ref()
+                .and_then(|bounds| bounds.shortage.as_ref());
+            set_own_condition(
+                &mut conditions,
+                types::CAPACITY_SHORT,
+                shortage.map(|shortage| (&*shortage.reason, shortage.message.clone())),
             );
             set_own_condition(&mut conditions, AGENTS_MISSING, (*without_agent > 0).then(|| {
                 ("NoAgentOnNode", format!("{without_agent} pods run on nodes without a reporting agent; their metrics count as missing"))
@@ -401,7 +412,9 @@ pub(super) fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Tran
             types::PAUSED if was_true => (true, "ScaledObjectUnpaused"),
             types::FALLBACK if is_true => (true, "ScaledObjectFallbackActivated"),
             types::FALLBACK if was_true => (true, "ScaledObjectFallbackDeactivated"),
-            AGENTS_MISSING | DATA_MISSING | SCALE_DOWN_HELD if is_true => (false, reason),
+            AGENTS_MISSING | DATA_MISSING | SCALE_DOWN_HELD | types::CAPACITY_SHORT if is_true => {
+                (false, reason)
+            }
             _ => return None,
         };
         Some(Transition {

@@ -94,6 +94,14 @@ spec:
             - name: NEAP_CAPACITY_IMAGE
               value: {{ $.Values.capacity.image | quote }}
             {{- end }}
+            {{- if .Values.capacity.deletionCost }}
+            - name: NEAP_CAPACITY_DELETION_COST
+              value: "true"
+            {{- end }}
+            {{- if .Values.capacity.protectNodes }}
+            - name: NEAP_CAPACITY_PROTECT_NODES
+              value: "true"
+            {{- end }}
             - name: NEAP_TOLERANCE
               value: {{ .Values.decision.tolerance | quote }}
             - name: NEAP_DOWNSCALE_STABILIZATION

@@ -23,6 +23,18 @@
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
+{{- if .Values.capacity.protectNodes }}
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [patch]
+{{- end }}
+- apiGroups: [karpenter.sh]
+  resources: [nodeclaims]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [cluster-autoscaler-status]
+  verbs: [get]
 {{- end }}
 
 {{/* Objects in the namespaces of ScaledObjects. */}}
@@ -42,6 +54,14 @@
 - apiGroups: [neap.dev]
   resources: [capacitypolicies/status]
   verbs: [patch]
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list]
+{{- if .Values.capacity.deletionCost }}
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [patch]
+{{- end }}
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
@@ -101,11 +121,17 @@
   verbs: [get]
 {{- end }}
 
-{{/* The Deployments of placeholder pods. */}}
+{{/* The objects of buffers. */}}
 {{- define "neap.rules.capacity" -}}
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, list, create, patch, delete]
+- apiGroups: [autoscaling.x-k8s.io]
+  resources: [capacitybuffers]
+  verbs: [list, create, patch, delete]
+- apiGroups: [""]
+  resources: [podtemplates]
+  verbs: [list, create, patch, delete]
 {{- end }}
 
 {{/* Secrets and ConfigMaps with the credentials of ClusterTriggerAuthentications. */}}

@@ -85,6 +85,7 @@ pub(crate) const MATRIX: &[&[&str]] = &[
         "watchNamespaces={shop}",
     ],
     &["capacity.namespace=neap-capacity"],
+    &["capacity.deletionCost=true", "capacity.protectNodes=true"],
     &["coordinator.tls.secretName=given"],
     &[
         "watchNamespaces={shop,billing}",

@@ -7,6 +7,7 @@
 //! it. `retain_*` follows a complete list, and removes the objects that are not in it.
 
 mod authentications;
+mod capacity_bounds;
 mod owners;
 mod pod_index;
 mod pods;
@@ -32,7 +33,10 @@ pub use self::routes::{ChangedRoutes, RouteEntry, RouteObject};
 pub use self::scaled_objects::ScaledObjectEntry;
 use crate::changes::{ChangeReceiver, ChangeSender};
 use crate::watch_age::WatchAges;
-use crate::{HpaInfo, KedaPresence, ObjectKind, ScalingPauses, SyncStatus, TargetId, TargetState};
+use crate::{
+    CapacityBounds, HpaInfo, KedaPresence, ObjectKind, ScalingPauses, SyncStatus, TargetId,
+    TargetState,
+};
 
 /// Number of cached objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -80,6 +84,7 @@ struct State {
     hpas: HashMap<ObjectKey, HpaInfo>,
     hpas_by_target: HashMap<TargetId, BTreeSet<ObjectKey>>,
     routes: Routes,
+    capacity_bounds: HashMap<ObjectKey, Arc<CapacityBounds>>,
     keda: KedaPresence,
     /// Namespaces with a Lease of a KEDA that does not serve the cluster.
     keda_namespaces: BTreeSet<Arc<str>>,

@@ -15,6 +15,33 @@ pub struct BufferId {
     pub policy: Arc<str>,
     /// The scheduling class. See [`PodShape::class`].
     pub class: Arc<str>,
+    /// The objects that it consists of.
+    pub kind: BufferKind,
+}
+
+/// The objects that a buffer consists of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum BufferKind {
+    /// A CapacityBuffer and its PodTemplate.
+    CapacityBuffer,
+    /// A Deployment of placeholder pods.
+    PlaceholderPods,
+}
+
+impl BufferKind {
+    /// All kinds.
+    pub const ALL: [Self; 2] = [Self::CapacityBuffer, Self::PlaceholderPods];
+}
+
+/// What the conditions of a buffer show.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BufferState {
+    /// None of the following.
+    Written,
+    /// A node autoscaler has accepted the CapacityBuffer.
+    ReadyForProvisioning,
+    /// Some or all pods are refused, such as by a quota. Contains the message.
+    Refused(String),
 }
 
 /// A buffer that exists in the cluster.
@@ -24,17 +51,25 @@ pub struct WrittenBuffer {
     pub id: BufferId,
     /// Number of pods.
     pub pods: u32,
+    /// What its conditions show.
+    pub state: BufferState,
 }
 
 /// Writes buffers where the node autoscaler of the cluster reads them.
 ///
 /// All methods are idempotent. Implementations do not retry, and they limit the time that a call may take.
 pub trait BufferWriter: Send + Sync {
-    /// Returns all buffers, also those of deleted CapacityPolicies.
+    /// Returns whether the API server serves CapacityBuffers in the version that Neap writes.
     ///
     /// # Errors
     /// [`StatusError`].
-    fn list(&self) -> BoxFuture<'_, Result<Vec<WrittenBuffer>, StatusError>>;
+    fn serves_capacity_buffers(&self) -> BoxFuture<'_, Result<bool, StatusError>>;
+
+    /// Returns all buffers of a kind, also those of deleted CapacityPolicies.
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    fn list(&self, kind: BufferKind) -> BoxFuture<'_, Result<Vec<WrittenBuffer>, StatusError>>;
 
     /// Creates a buffer of `pods` pods of this shape, or resizes it. `namespace` is that of the real pods.
     ///

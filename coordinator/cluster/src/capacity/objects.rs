@@ -1,6 +1,6 @@
-//! Cached CapacityPolicies, and the nodes that are about to be removed.
+//! Cached CapacityPolicies and nodes.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use kube_core::Resource;
@@ -8,6 +8,11 @@ use neap_api::CapacityPolicy;
 use neap_units::{NodeName, ObjectKey};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+
+use crate::NodeInfo;
+
+/// Nodes by name.
+pub type Nodes = HashMap<NodeName, Arc<NodeInfo>>;
 
 /// The objects that only the calculation of buffers needs. They are separate from the
 /// [`ClusterCache`](crate::ClusterCache), because no scaling decision waits for them.
@@ -22,7 +27,8 @@ struct State {
     policies: BTreeMap<ObjectKey, Arc<CapacityPolicy>>,
     /// Number of watches that have not listed their CapacityPolicies yet.
     missing_lists: usize,
-    leaving_nodes: HashSet<NodeName>,
+    nodes: Arc<Nodes>,
+    are_nodes_listed: bool,
 }
 
 impl CapacityObjects {
@@ -31,7 +37,8 @@ impl CapacityObjects {
         let state = State {
             policies: BTreeMap::new(),
             missing_lists: watches,
-            leaving_nodes: HashSet::new(),
+            nodes: Arc::default(),
+            are_nodes_listed: false,
         };
         Self {
             state: Mutex::new(state),
@@ -80,25 +87,34 @@ impl CapacityObjects {
         state.missing_lists = state.missing_lists.saturating_sub(1);
     }
 
-    /// Returns the nodes that are about to be removed.
-    pub fn leaving_nodes(&self) -> HashSet<NodeName> {
-        self.state.lock().leaving_nodes.clone()
+    /// Returns all nodes. Returns `None` until they have been listed.
+    pub fn nodes(&self) -> Option<Arc<Nodes>> {
+        let state = self.state.lock();
+        state.are_nodes_listed.then(|| state.nodes.clone())
     }
 
-    /// Records whether a node is about to be removed.
-    pub fn set_leaving(&self, node: &NodeName, is_leaving: bool) {
-        let nodes = &mut self.state.lock().leaving_nodes;
-        if is_leaving {
-            nodes.insert(node.clone());
-        } else {
-            nodes.remove(node);
-        }
+    /// Adds or replaces a node.
+    pub fn apply_node(&self, name: NodeName, node: NodeInfo) {
+        Arc::make_mut(&mut self.state.lock().nodes).insert(name, Arc::new(node));
     }
 
-    /// Removes the nodes that are not in `listed`.
+    /// Removes a node.
+    pub fn remove_node(&self, name: &NodeName) {
+        Arc::make_mut(&mut self.state.lock().nodes).remove(name);
+    }
+
+    /// Removes the nodes that are not in `listed`, which is a complete list.
     pub fn retain_nodes(&self, listed: &HashSet<NodeName>) {
-        let nodes = &mut self.state.lock().leaving_nodes;
-        nodes.retain(|node| listed.contains(node));
+        let mut state = self.state.lock();
+        Arc::make_mut(&mut state.nodes).retain(|name, _| listed.contains(name));
+        state.are_nodes_listed = true;
+    }
+
+    /// Records that nodes are no longer watched.
+    pub fn forget_nodes(&self) {
+        let mut state = self.state.lock();
+        state.nodes = Arc::default();
+        state.are_nodes_listed = false;
     }
 
     fn update_policies(&self, update: impl FnOnce(&mut BTreeMap<ObjectKey, Arc<CapacityPolicy>>)) {

@@ -4,6 +4,7 @@
 
 mod hpa;
 mod managed_fields;
+mod node;
 mod objects;
 mod pod;
 mod pod_shape;
@@ -13,7 +14,10 @@ mod workload;
 
 pub use hpa::hpa_info;
 pub use managed_fields::{ManagedFields, last_writer};
-pub use objects::{PartialHpa, PartialPod, PartialService, PartialWorkload, TargetMeta};
+pub use node::node_info;
+pub use objects::{
+    PartialHpa, PartialNode, PartialPod, PartialService, PartialWorkload, TargetMeta,
+};
 pub use pod::PodConverter;
 pub use service::service_info;
 pub use workload::{scale_info, template_of, workload_info, workload_info_from_json};

@@ -4,11 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use k8s_openapi::api::core::v1::Taint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
     LabelSelector, ObjectMeta, OwnerReference, Time,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube_core::NamespaceResourceScope;
+use kube_core::{ClusterResourceScope, NamespaceResourceScope};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
@@ -87,9 +88,19 @@ where
 
 macro_rules! impl_resource {
     ($name:ident, $group:literal, $version:literal, $kind:literal, $plural:literal) => {
+        impl_resource!(
+            $name,
+            $group,
+            $version,
+            $kind,
+            $plural,
+            NamespaceResourceScope
+        );
+    };
+    ($name:ident, $group:literal, $version:literal, $kind:literal, $plural:literal, $scope:ty) => {
         impl kube_core::Resource for $name {
             type DynamicType = ();
-            type Scope = NamespaceResourceScope;
+            type Scope = $scope;
 
             fn kind(_: &()) -> Cow<'_, str> {
                 $kind.into()
@@ -257,6 +268,34 @@ pub(super) struct PartialHpaStatus {
     pub(super) current_metrics: Vec<PartialMetric>,
     #[serde(deserialize_with = "or_default")]
     pub(super) conditions: Vec<PartialCondition>,
+}
+
+/// The fields of a Node that Neap reads.
+#[derive(Debug, Clone, Deserialize)]
+pub struct PartialNode {
+    /// Standard metadata, without finalizers and managed fields.
+    #[serde(deserialize_with = "partial_meta")]
+    pub metadata: ObjectMeta,
+    #[serde(default)]
+    pub(super) spec: PartialNodeSpec,
+    #[serde(default)]
+    pub(super) status: PartialNodeStatus,
+}
+impl_resource!(PartialNode, "", "v1", "Node", "nodes", ClusterResourceScope);
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct PartialNodeSpec {
+    pub(super) unschedulable: bool,
+    #[serde(deserialize_with = "or_default")]
+    pub(super) taints: Vec<Taint>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct PartialNodeStatus {
+    #[serde(deserialize_with = "or_default")]
+    pub(super) allocatable: BTreeMap<String, String>,
 }
 
 /// The fields of a Service that Neap reads.

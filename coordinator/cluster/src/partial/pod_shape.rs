@@ -79,7 +79,11 @@ fn pod_requests(spec: Spec) -> Requests {
 
 /// Returns the requests of a container. Limits apply where a request is absent.
 fn requests(resources: &PartialResources) -> Requests {
-    let quantities = resources.limits.iter().chain(&resources.requests);
+    amounts(resources.limits.iter().chain(&resources.requests))
+}
+
+/// Converts quantities of resources to the units of [`PodShape::requests`].
+pub(super) fn amounts<'a>(quantities: impl Iterator<Item = (&'a String, &'a String)>) -> Requests {
     quantities
         .filter_map(|(resource, text)| {
             let quantity: Quantity = text.parse().ok()?;

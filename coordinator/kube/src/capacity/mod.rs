@@ -1,12 +1,15 @@
-//! Reads CapacityPolicies and writes their status, and requests room with placeholder pods.
+//! Reads CapacityPolicies and writes their status. Writes what node autoscalers read, and reads what they report.
 
-mod buffer_objects;
-mod node;
-mod placeholder_pods;
+mod annotator;
+mod autoscaler_reader;
+mod buffer_writer;
+mod json;
 mod pod_template;
 mod policy_status_writer;
 mod watches;
 
-pub use placeholder_pods::PlaceholderPods;
+pub use annotator::KubeAnnotator;
+pub use autoscaler_reader::KubeAutoscalerReader;
+pub use buffer_writer::KubeBufferWriter;
 pub use policy_status_writer::KubePolicyStatusWriter;
 pub use watches::CapacityWatches;

@@ -1,6 +1,6 @@
 //! The pods for which room is requested: they reserve the requests of the real ones, and do nothing.
 
-use neap_cluster::{BufferId, PodShape, WrittenBuffer};
+use neap_cluster::{BufferId, BufferKind, PodShape};
 use serde_json::{Map, Value, json};
 
 /// Label with the scheduling class.
@@ -24,16 +24,13 @@ pub(super) fn labels(id: &BufferId) -> Value {
     json!({CLASS: id.class, POLICY: id.policy})
 }
 
-/// Reads an object with the [`labels`] of a buffer and its size in `spec.replicas`.
-pub(super) fn written_buffer(object: &Value) -> Option<WrittenBuffer> {
+/// Returns the buffer whose [`labels`] an object has.
+pub(super) fn buffer_id(object: &Value, kind: BufferKind) -> Option<BufferId> {
     let labels = &object["metadata"]["labels"];
-    let pods = object["spec"]["replicas"].as_u64().unwrap_or(0);
-    Some(WrittenBuffer {
-        id: BufferId {
-            policy: labels[POLICY].as_str()?.into(),
-            class: labels[CLASS].as_str()?.into(),
-        },
-        pods: u32::try_from(pods).unwrap_or(u32::MAX),
+    Some(BufferId {
+        policy: labels[POLICY].as_str()?.into(),
+        class: labels[CLASS].as_str()?.into(),
+        kind,
     })
 }
 
@@ -51,7 +48,6 @@ pub(super) fn placeholder_template(
     let mut limits = requests.clone();
     limits.retain(|resource, _| !OVERCOMMITTED.contains(&resource.as_str()));
     let mut spec = json!({
-        "priorityClassName": PRIORITY_CLASS,
         "terminationGracePeriodSeconds": 0,
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
@@ -71,6 +67,9 @@ pub(super) fn placeholder_template(
             },
         }],
     });
+    if id.kind == BufferKind::PlaceholderPods {
+        spec["priorityClassName"] = PRIORITY_CLASS.into();
+    }
     let constraints = serde_json::from_str(&shape.constraints).unwrap_or_default();
     if let (Value::Object(spec), Value::Object(constraints)) = (&mut spec, constraints) {
         spec.extend(constraints);
@@ -132,6 +131,7 @@ mod tests {
         let id = BufferId {
             policy: "u-1".into(),
             class: "00ff".into(),
+            kind: BufferKind::PlaceholderPods,
         };
         let template = placeholder_template(&id, "shop", &shape, "pause");
         let spec = &template["spec"];

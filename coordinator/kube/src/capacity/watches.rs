@@ -9,12 +9,12 @@ use kube::ResourceExt;
 use kube::api::Api;
 use kube::core::DeserializeGuard;
 use neap_api::CapacityPolicy;
+use neap_cluster::partial::{PartialNode, node_info};
 use neap_cluster::{CapacityObjects, ClusterCache, MAX_WATCH_AGE};
 use neap_units::clock::Clock;
 use neap_units::{NodeName, ObjectKey};
 use tokio_util::sync::CancellationToken;
 
-use super::node::PartialNode;
 use crate::source::{Scope, Watch, WatchHandler, includes, run_watch};
 
 /// Fills [`CapacityObjects`] from an API server.
@@ -97,7 +97,7 @@ impl CapacityWatches {
                 () = run_watch(watch, &mut handler, self.clock.as_ref(), &never) => {}
                 _ = policy_count.wait_for(|count| *count == 0) => {}
             }
-            self.objects.retain_nodes(&HashSet::new());
+            self.objects.forget_nodes();
         }
     }
 
@@ -160,13 +160,13 @@ impl WatchHandler for NodeHandler {
 
     fn apply(&mut self, node: PartialNode) -> Option<NodeName> {
         let name = NodeName::new(&node.name_any()).ok()?;
-        self.0.set_leaving(&name, node.is_leaving());
+        self.0.apply_node(name.clone(), node_info(node));
         Some(name)
     }
 
     fn remove(&mut self, node: PartialNode) {
         if let Ok(name) = NodeName::new(&node.name_any()) {
-            self.0.set_leaving(&name, false);
+            self.0.remove_node(&name);
         }
     }
 

@@ -33,6 +33,7 @@ async fn nodes_are_watched_only_while_there_is_a_policy() {
     let cache = Arc::new(ClusterCache::new());
     let watches = CapacityWatches::new(client, Scope::Cluster, cache, Arc::new(SystemClock));
     let objects = watches.objects();
+    let is_leaving = || Some(objects.nodes()?.values().any(|node| node.is_leaving));
     let stop = CancellationToken::new();
     let running = tokio::spawn(watches.run(stop.clone()));
     wait_until(|| objects.policies().is_some()).await;
@@ -41,16 +42,16 @@ async fn nodes_are_watched_only_while_there_is_a_policy() {
     let policy = json!({"apiVersion": "neap.dev/v1alpha1", "kind": "CapacityPolicy",
         "metadata": {"name": "all", "namespace": "shop", "uid": "u-1"}, "spec": {"maxBuffer": 3}});
     api.tell(POLICIES, "ADDED", policy.clone());
-    wait_until(|| !objects.leaving_nodes().is_empty()).await;
+    wait_until(|| is_leaving() == Some(true)).await;
     let policies = objects.policies().unwrap();
     assert_eq!(policies.first().unwrap().spec.max_buffer(), 3);
     api.tell(NODES, "MODIFIED", node(false));
-    wait_until(|| objects.leaving_nodes().is_empty()).await;
+    wait_until(|| is_leaving() == Some(false)).await;
 
     api.tell(NODES, "MODIFIED", node(true));
-    wait_until(|| !objects.leaving_nodes().is_empty()).await;
+    wait_until(|| is_leaving() == Some(true)).await;
     api.tell(POLICIES, "DELETED", policy);
-    wait_until(|| objects.leaving_nodes().is_empty()).await;
+    wait_until(|| is_leaving().is_none()).await;
     stop.cancel();
     running.await.unwrap();
 }

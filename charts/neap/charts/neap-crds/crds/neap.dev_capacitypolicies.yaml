@@ -20,6 +20,9 @@ spec:
     - jsonPath: .status.scaledObjects
       name: ScaledObjects
       type: integer
+    - jsonPath: .status.backend
+      name: Backend
+      type: string
     - jsonPath: .status.buffer
       name: Buffer
       type: integer
@@ -40,8 +43,19 @@ spec:
           spec:
             description: The ScaledObjects of one namespace whose new replicas should not wait for nodes, and the size of the buffers that Neap requests for them. ScaledObjects whose pods have equal requests and equal constraints on nodes share a buffer.
             properties:
+              backend:
+                description: "How room is requested. Defaults to Auto: CapacityBuffer if the node autoscaler reads them, else PlaceholderPods. With None, buffers are only published."
+                enum:
+                - Auto
+                - CapacityBuffer
+                - PlaceholderPods
+                - None
+                type: string
+              deletionCost:
+                description: Whether scaling in removes idle pods first, and then those on the least loaded node. Defaults to false.
+                type: boolean
               dryRun:
-                description: Whether buffers are only computed and published. Defaults to false.
+                description: Whether everything is only computed and published. Defaults to false.
                 type: boolean
               horizonSeconds:
                 description: Seconds that the cluster needs to provision a node. Defaults to what Neap has observed.
@@ -49,6 +63,29 @@ spec:
                 maximum: 600
                 minimum: 30
                 type: integer
+              hotNodes:
+                description: The pressure above which a node is hot. What pods use there beyond their requests is added to the buffer.
+                properties:
+                  cpuPercent:
+                    description: Percent of the last minute in which some tasks waited for a CPU. Defaults to 25. 100 is never exceeded.
+                    format: int32
+                    maximum: 100
+                    minimum: 1
+                    type: integer
+                  memoryPercent:
+                    description: Percent of the last minute in which some tasks waited for memory. Defaults to 10. 100 is never exceeded.
+                    format: int32
+                    maximum: 100
+                    minimum: 1
+                    type: integer
+                type: object
+              limitReplicas:
+                description: "When no more replicas are added. Defaults to WhenShort: while pods wait and no node is coming. With ToCapacity, also when the existing nodes are full."
+                enum:
+                - WhenShort
+                - ToCapacity
+                - Never
+                type: string
               maxBuffer:
                 description: Largest buffer of pods with equal requirements. Defaults to 10.
                 format: int32
@@ -61,6 +98,25 @@ spec:
                 maximum: 1000
                 minimum: 0
                 type: integer
+              protectNodes:
+                description: The nodes that the node autoscaler must not remove. Defaults to none.
+                properties:
+                  forecast:
+                    description: Nodes whose room the forecast needs within 10 min.
+                    type: boolean
+                  jobs:
+                    description: Nodes with running pods of Jobs of this namespace, if the selector matches the pods.
+                    type: boolean
+                type: object
+              quantile:
+                description: Share of the last seven days whose growth at this time of day the buffer covers. Defaults to 0.75.
+                format: double
+                maximum: 1
+                minimum: 0
+                type: number
+              replaceLeavingPods:
+                description: Whether a replica is added for each pod on a cordoned or lost node. Defaults to true.
+                type: boolean
               scaleDown:
                 description: How buffers shrink. They grow at once.
                 properties:
@@ -111,6 +167,14 @@ spec:
           status:
             description: Observed state of the buffers. All numbers without a unit are numbers of pods.
             properties:
+              backend:
+                description: "How room is requested. Defaults to Auto: CapacityBuffer if the node autoscaler reads them, else PlaceholderPods. With None, buffers are only published."
+                enum:
+                - Auto
+                - CapacityBuffer
+                - PlaceholderPods
+                - None
+                type: string
               buffer:
                 default: 0
                 description: Sum of the buffers.
@@ -127,9 +191,18 @@ spec:
                       description: Pods for which there should be room in addition.
                       format: int32
                       type: integer
+                    free:
+                      description: Further pods that fit on the existing nodes. Absent while the nodes are unknown.
+                      format: int32
+                      type: integer
                     growth:
                       default: 0
                       description: Expected growth until a new node could be ready.
+                      format: int32
+                      type: integer
+                    hot:
+                      default: 0
+                      description: What pods on hot nodes use beyond their requests.
                       format: int32
                       type: integer
                     leaving:
@@ -160,7 +233,7 @@ spec:
                 type: array
               conditions:
                 default: []
-                description: "Ready: the buffers are up to date. CapacityShort: pods wait for nodes longer than it takes to provision one."
+                description: Ready, CapacityReady, CapacityShort, CapacityBufferSupported and Overlapping.
                 items:
                   description: One observed condition of an object. Unlike `metav1.Condition`, it has no transition time.
                   properties:
@@ -189,6 +262,11 @@ spec:
               observedGeneration:
                 description: The generation of the spec that was applied.
                 format: int64
+                type: integer
+              protectedNodes:
+                default: 0
+                description: Number of nodes that the policy protects.
+                format: int32
                 type: integer
               scaledObjects:
                 default: 0

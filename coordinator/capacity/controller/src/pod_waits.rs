@@ -1,6 +1,7 @@
 //! How long pods wait for a node.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use neap_capacity::ProvisioningTime;
@@ -10,19 +11,19 @@ use neap_units::clock::BootTime;
 
 /// Pods without a node, and since when they have been known.
 #[derive(Debug, Default)]
-pub(super) struct PodWaits {
+pub(crate) struct PodWaits {
     since: HashMap<PodUid, BootTime>,
     provisioning_time: ProvisioningTime,
 }
 
 /// Returns whether a pod waits for a node.
-pub(super) fn is_unscheduled(pod: &PodInfo) -> bool {
+pub(crate) fn is_unscheduled(pod: &PodInfo) -> bool {
     pod.node.is_none() && pod.phase == PodPhase::Pending && !pod.deleting
 }
 
 impl PodWaits {
     /// Records the state of all pods at `now`. Pods that are no longer among them are forgotten.
-    pub(super) fn observe<'a>(&mut self, pods: impl Iterator<Item = &'a PodInfo>, now: BootTime) {
+    pub(crate) fn observe<'a>(&mut self, pods: impl Iterator<Item = &'a PodInfo>, now: BootTime) {
         let mut waiting = HashMap::new();
         for pod in pods {
             let since = self.since.get(&pod.uid).copied();
@@ -37,14 +38,21 @@ impl PodWaits {
         self.since = waiting;
     }
 
-    /// Returns for how long a pod has been waiting.
-    pub(super) fn waited(&self, pod: &PodInfo, now: BootTime) -> Duration {
-        let since = self.since.get(&pod.uid);
-        since.map_or(Duration::ZERO, |since| now.since(*since))
+    /// Returns which of `pods` has been waiting longest, and for how long.
+    pub(crate) fn longest(
+        &self,
+        pods: &[Arc<PodInfo>],
+        now: BootTime,
+    ) -> Option<(Arc<PodInfo>, Duration)> {
+        let waiting = pods
+            .iter()
+            .filter_map(|pod| Some((pod, *self.since.get(&pod.uid)?)));
+        let (pod, since) = waiting.min_by_key(|(_, since)| *since)?;
+        Some((pod.clone(), now.since(since)))
     }
 
     /// Returns the expected time to provision a node.
-    pub(super) fn provisioning_time(&self) -> Duration {
+    pub(crate) fn provisioning_time(&self) -> Duration {
         self.provisioning_time.estimate()
     }
 }
@@ -63,9 +71,12 @@ mod tests {
         let mut waits = PodWaits::default();
         waits.observe([&*waiting].into_iter(), at(0));
         waits.observe([&*waiting].into_iter(), at(50));
-        assert_eq!(waits.waited(&waiting, at(50)), Duration::from_secs(50));
+        assert_eq!(
+            waits.longest(&[waiting], at(50)).unwrap().1,
+            Duration::from_secs(50)
+        );
         waits.observe([&*bound].into_iter(), at(80));
         assert_eq!(waits.provisioning_time(), Duration::from_secs(80));
-        assert_eq!(waits.waited(&bound, at(90)), Duration::ZERO);
+        assert_eq!(waits.longest(&[bound], at(90)), None);
     }
 }

@@ -1,0 +1,108 @@
+//! What the parts of the controller share.
+
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+
+use neap_api::CapacityPolicyStatus;
+use neap_cluster::{
+    AutoscalerReader, BufferWriter, CapacityObjects, ClusterCache, DeletionCostWriter,
+    NodeProtector, PolicyStatusWriter, Shortage, StatusError,
+};
+use neap_signals::SignalStore;
+use neap_units::clock::{BootTime, Clock};
+use neap_units::{ObjectKey, TargetRef};
+use parking_lot::Mutex;
+
+use crate::policy_plan::PolicyPlan;
+use crate::probe::Support;
+use crate::survey::Survey;
+
+/// The last status of each CapacityPolicy, for metrics. Empty on followers.
+pub type PublishedStatuses = Arc<Mutex<Vec<(ObjectKey, CapacityPolicyStatus)>>>;
+
+/// What the controller works with.
+pub struct CapacityParts {
+    /// ScaledObjects, targets and pods.
+    pub cache: Arc<ClusterCache>,
+    /// CapacityPolicies and nodes.
+    pub objects: Arc<CapacityObjects>,
+    /// Requests room. Without it, the buffers are only published.
+    pub buffer_writer: Option<Arc<dyn BufferWriter>>,
+    /// Namespace of the placeholder pods. Their room counts as free.
+    pub buffer_namespace: String,
+    /// Reads whether nodes are coming.
+    pub autoscaler: Arc<dyn AutoscalerReader>,
+    /// Set if Neap may annotate pods.
+    pub deletion_cost_writer: Option<Arc<dyn DeletionCostWriter>>,
+    /// Set if Neap may annotate nodes.
+    pub node_protector: Option<Arc<dyn NodeProtector>>,
+    /// Reports on the policies.
+    pub status_writer: Arc<dyn PolicyStatusWriter>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+}
+
+/// The parts that exist only once the coordinator runs. It needs the controller's scaler to start.
+pub struct ServiceParts {
+    /// Usage of pods and pressure of nodes.
+    pub signals: Arc<SignalStore>,
+    /// Returns whether this replica is the leader.
+    pub leads: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Returns whether its lease is valid. If the lease is only late, writes wait, but nothing has to be read again.
+    pub holds_lease: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
+pub(crate) struct Context {
+    pub(crate) parts: CapacityParts,
+    pub(crate) service: OnceLock<ServiceParts>,
+    pub(crate) latest: Latest,
+}
+
+/// The latest result of each part.
+#[derive(Default)]
+pub(crate) struct Latest {
+    /// The plan that covers each target, and the target's scheduling class.
+    pub(crate) targets: Mutex<HashMap<TargetRef, PlanAndClass>>,
+    pub(crate) survey: Mutex<Arc<Survey>>,
+    pub(crate) support: Mutex<Support>,
+    /// What was read about the ScaledObjects whose pods wait for nodes.
+    pub(crate) shortages: Mutex<HashMap<ObjectKey, Option<Shortage>>>,
+    pub(crate) protection_error: Mutex<Option<StatusError>>,
+    /// By the UID of the policy.
+    pub(crate) deletion_cost_errors: Mutex<HashMap<Arc<str>, StatusError>>,
+    pub(crate) statuses: PublishedStatuses,
+}
+
+type PlanAndClass = (Arc<PolicyPlan>, Arc<str>);
+
+impl Context {
+    pub(crate) fn now(&self) -> BootTime {
+        self.parts.clock.boottime()
+    }
+
+    /// Requests take time, so callers check this before each write.
+    pub(crate) fn may_write(&self) -> bool {
+        self.leads()
+            && self
+                .service
+                .get()
+                .is_some_and(|service| (service.holds_lease)())
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        self.service.get().is_some_and(|service| (service.leads)())
+    }
+
+    pub(crate) fn survey(&self) -> Arc<Survey> {
+        self.latest.survey.lock().clone()
+    }
+}
+
+/// A part that runs after each planning. It skips plans while it is busy.
+pub(crate) trait Worker: Default {
+    fn update(
+        &mut self,
+        context: &Context,
+        plans: &[Arc<PolicyPlan>],
+    ) -> impl Future<Output = ()> + Send;
+}

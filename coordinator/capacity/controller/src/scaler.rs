@@ -1,0 +1,130 @@
+//! What has to be written just before the replicas. These are written in any case.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use neap_api::CapacityBackend;
+use neap_cluster::{
+    Precondition, Scale, ScaleError, Scaler, StatusError, TargetState, UpdatedScale,
+};
+use neap_units::clock::BootTime;
+use neap_units::{LeaderId, TargetRef};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::context::Context;
+use crate::deletion_order::{deletion_cost, pods_to_remove};
+
+/// Maximum time by which a buffer delays a scale write. Without a smaller buffer, the new pods still get their places,
+/// but the node autoscaler may add a node too many.
+const MAX_BUFFER_DELAY: Duration = Duration::from_millis(200);
+/// The same for deletion costs. It is taken from the 2 s of a write that scales down.
+const MAX_COST_DELAY: Duration = Duration::from_millis(500);
+/// Maximum number of pods that get a cost before one scale write. The ReplicaSet chooses the others.
+const MAX_COSTS: usize = 32;
+
+/// Replicas that are about to be added.
+pub(crate) struct ScaleUp {
+    /// UID of the CapacityPolicy.
+    pub(crate) policy: Arc<str>,
+    pub(crate) class: Arc<str>,
+    pub(crate) target: TargetRef,
+    pub(crate) from: u32,
+    pub(crate) to: u32,
+    /// Notified once the buffer is smaller.
+    pub(crate) done: oneshot::Sender<()>,
+}
+
+pub(crate) struct CapacityScaler {
+    pub(crate) scaler: Arc<dyn Scaler>,
+    pub(crate) context: Arc<Context>,
+    pub(crate) scale_ups: mpsc::Sender<ScaleUp>,
+}
+
+impl CapacityScaler {
+    async fn prepare(&self, target: &TargetRef, replicas: i32) {
+        let covered = self.context.latest.targets.lock().get(target).cloned();
+        let Some((plan, class)) = covered else { return };
+        let TargetState::Found(info) = self.context.parts.cache.target(target) else {
+            return;
+        };
+        let [from, to] =
+            [info.replicas, replicas].map(|replicas| u32::try_from(replicas).unwrap_or(0));
+        let has_buffer = plan
+            .classes
+            .get(&class)
+            .is_some_and(|(_, class)| class.buffer > 0);
+        if to > from && has_buffer {
+            let (done, is_done) = oneshot::channel();
+            let scale_up = ScaleUp {
+                policy: plan.uid.clone(),
+                class,
+                target: target.clone(),
+                from,
+                to,
+                done,
+            };
+            if self.scale_ups.try_send(scale_up).is_ok() && plan.backend != CapacityBackend::None {
+                let _ = timeout(MAX_BUFFER_DELAY, is_done).await;
+            }
+        } else if (1..from).contains(&to) && plan.policy.spec.sets_deletion_cost() {
+            let result = self.set_deletion_costs(target, to).await;
+            let mut errors = self.context.latest.deletion_cost_errors.lock();
+            match result {
+                Ok(()) => errors.remove(&plan.uid),
+                Err(error) => errors.insert(plan.uid.clone(), error),
+            };
+        }
+    }
+
+    async fn set_deletion_costs(
+        &self,
+        target: &TargetRef,
+        replicas: u32,
+    ) -> Result<(), StatusError> {
+        let parts = &self.context.parts;
+        let Some(writer) = &parts.deletion_cost_writer else {
+            return Ok(());
+        };
+        let pods = pods_to_remove(
+            &self.context,
+            &parts.cache.pods_of(target),
+            replicas as usize,
+        );
+        let cost = deletion_cost(parts.clock.wall());
+        let writes: Vec<_> = pods
+            .iter()
+            .take(MAX_COSTS)
+            .map(|pod| writer.set_deletion_cost(pod, cost))
+            .collect();
+        let results = timeout(MAX_COST_DELAY, join_all(writes))
+            .await
+            .map_err(|_| {
+                StatusError::Unreachable(format!("no response within {MAX_COST_DELAY:?}"))
+            })?;
+        results.into_iter().collect()
+    }
+}
+
+impl Scaler for CapacityScaler {
+    fn read<'a>(&'a self, target: &'a TargetRef) -> BoxFuture<'a, Result<Scale, ScaleError>> {
+        self.scaler.read(target)
+    }
+
+    fn write<'a>(
+        &'a self,
+        target: &'a TargetRef,
+        replicas: i32,
+        precondition: Precondition<'a>,
+        leader: LeaderId,
+        deadline: BootTime,
+    ) -> BoxFuture<'a, Result<UpdatedScale, ScaleError>> {
+        Box::pin(async move {
+            self.prepare(target, replicas).await;
+            self.scaler
+                .write(target, replicas, precondition, leader, deadline)
+                .await
+        })
+    }
+}

@@ -1,0 +1,59 @@
+//! Annotates pods and nodes. The admission policies of the chart allow exactly these changes.
+
+use futures::future::BoxFuture;
+use neap_cluster::{
+    DeletionCostWriter, NodeProtector, PROTECTED_LABEL, PROTECTION_ANNOTATIONS, PodInfo,
+    StatusError,
+};
+use neap_units::NodeName;
+use serde_json::json;
+
+use super::json::{elements, text};
+use crate::status_writer::{KubeStatusWriter, ignore_not_found};
+
+const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+
+/// Sets deletion costs and protects nodes through an API server.
+#[derive(Debug)]
+pub struct KubeAnnotator(pub KubeStatusWriter);
+
+impl DeletionCostWriter for KubeAnnotator {
+    fn set_deletion_cost<'a>(
+        &'a self,
+        pod: &'a PodInfo,
+        cost: i32,
+    ) -> BoxFuture<'a, Result<(), StatusError>> {
+        Box::pin(async move {
+            let path = format!("/api/v1/namespaces/{}/pods/{}", pod.namespace, pod.name);
+            let patch = json!({"metadata": {"annotations": {DELETION_COST: cost.to_string()}}});
+            ignore_not_found(self.0.patch(&path, patch).await)
+        })
+    }
+}
+
+impl NodeProtector for KubeAnnotator {
+    fn protected_nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>, StatusError>> {
+        Box::pin(async move {
+            let path = format!("/api/v1/nodes?labelSelector={PROTECTED_LABEL}");
+            let list = self.0.get(&path).await?.unwrap_or_default();
+            let names = elements(&list["items"]).map(|node| text(&node["metadata"]["name"]));
+            Ok(names.filter_map(|name| NodeName::new(name).ok()).collect())
+        })
+    }
+
+    fn set_protected<'a>(
+        &'a self,
+        node: &'a NodeName,
+        is_protected: bool,
+    ) -> BoxFuture<'a, Result<(), StatusError>> {
+        Box::pin(async move {
+            // In a merge patch, null removes a key.
+            let value = json!(is_protected.then_some("true"));
+            let mut patch = json!({"metadata": {"labels": {PROTECTED_LABEL: value}}});
+            for key in PROTECTION_ANNOTATIONS {
+                patch["metadata"]["annotations"][key] = value.clone();
+            }
+            ignore_not_found(self.0.patch(&format!("/api/v1/nodes/{node}"), patch).await)
+        })
+    }
+}
