@@ -67,7 +67,7 @@ impl Capacity {
     pub(crate) fn start(self, service: &mut Service) {
         let statuses = self.controller.statuses();
         let collector = CapacityCollector { statuses };
-        service.metrics.add_collector(Box::new(collector));
+        service.metrics.add_workload_collector(Box::new(collector));
         service.spawn("capacity watches", self.watches.run(service.stop.clone()));
         // Not the published view of the leader: it lags behind the lease under which replicas are written.
         let consensus = service.consensus.clone();

@@ -269,6 +269,11 @@ impl Metrics {
         self.registry.lock().register_collector(collector);
     }
 
+    /// Adds a collector whose labels name workloads.
+    pub fn add_workload_collector(&self, collector: Box<dyn Collector>) {
+        self.workload_registry.lock().register_collector(collector);
+    }
+
     /// Records one evaluation.
     pub fn record_evaluation(&self, duration: Duration) {
         self.evaluations.inc();
