@@ -7,7 +7,7 @@ use std::io::Write;
 use clap::Args;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
-use neap_api::{CapacityPolicy, CapacityPolicyStatus, condition};
+use neap_api::{CapacityPolicy, CapacityPolicyStatus};
 
 use crate::cluster::{Cluster, ClusterFlags, block_on, from_api};
 use crate::error::CliError;
@@ -18,7 +18,9 @@ use crate::table::Table;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 All numbers are numbers of pods. GROWTH is expected until a new node could be ready, UNSCHEDULED pods have no
-node, and LEAVING ones are on cordoned nodes. BUFFER is the room that is requested in addition to WANTED.")]
+node, and LEAVING ones are on cordoned or lost nodes. HOT is what pods on nodes under pressure use beyond their
+requests. BUFFER is the room that is requested in addition to WANTED. FREE pods fit on the existing nodes, and
+PRESSURE is what needs new ones.")]
 pub(crate) struct PressureArgs {
     /// Show the CapacityPolicies of all namespaces
     #[arg(short = 'A', long)]
@@ -64,7 +66,10 @@ fn text(policies: &[CapacityPolicy], out: &mut dyn Write) -> Result<(), CliError
         "GROWTH",
         "UNSCHEDULED",
         "LEAVING",
+        "HOT",
         "BUFFER",
+        "FREE",
+        "PRESSURE",
     ]);
     for policy in policies {
         let (namespace, name) = (policy.namespace().unwrap_or_default(), policy.name_any());
@@ -75,11 +80,14 @@ fn text(policies: &[CapacityPolicy], out: &mut dyn Write) -> Result<(), CliError
                 class.growth,
                 class.unscheduled,
                 class.leaving,
+                class.hot,
                 class.buffer,
             ];
             let names = [namespace.clone(), name.clone(), class.requests.clone()];
             let numbers = numbers.map(|number| number.to_string());
-            table.row(names.into_iter().chain(numbers));
+            let room = [class.free, class.pressure()]
+                .map(|pods| pods.map_or_else(|| "-".to_owned(), |pods| pods.to_string()));
+            table.row(names.into_iter().chain(numbers).chain(room));
         }
     }
     table.write(out)?;
@@ -95,26 +103,31 @@ fn text(policies: &[CapacityPolicy], out: &mut dyn Write) -> Result<(), CliError
     Ok(())
 }
 
-/// Describes the state of a policy in one line.
+/// Describes the state of a policy.
 fn summary(status: &CapacityPolicyStatus, is_dry_run: bool) -> String {
     let mut text = format!(
         "{} ScaledObjects, a node takes {} s",
         status.scaled_objects, status.horizon_seconds
     );
+    if let Some(backend) = status.backend {
+        text = format!("{text}, backend {backend:?}");
+    }
+    if status.protected_nodes > 0 {
+        text = format!("{text}, {} protected nodes", status.protected_nodes);
+    }
     if is_dry_run {
         text.push_str(", dry run");
     }
-    for (type_, expected) in [
-        (condition::types::READY, condition::status::TRUE),
-        ("CapacityShort", condition::status::FALSE),
-    ] {
-        let found = condition::find(&status.conditions, type_);
-        if let Some(found) = found.filter(|found| found.status != expected) {
-            text = format!(
-                "{text}; {}={}: {}",
-                found.type_, found.status, found.message
-            );
-        }
+    // Conditions have a message only if there is something to explain.
+    for found in status
+        .conditions
+        .iter()
+        .filter(|found| !found.message.is_empty())
+    {
+        text = format!(
+            "{text}\n  {}={} ({}): {}",
+            found.type_, found.status, found.reason, found.message
+        );
     }
     text
 }
@@ -129,8 +142,8 @@ mod tests {
     fn classes_and_problems_are_printed() {
         let policies = json!([
             {"metadata": {"namespace": "shop", "name": "all"}, "spec": {}, "status": {
-                "scaledObjects": 2, "horizonSeconds": 95,
-                "classes": [{"name": "00ff", "requests": "cpu=500m", "wanted": 8, "growth": 3, "buffer": 3}],
+                "scaledObjects": 2, "horizonSeconds": 95, "backend": "CapacityBuffer",
+                "classes": [{"name": "00ff", "requests": "cpu=500m", "wanted": 8, "growth": 3, "buffer": 3, "free": 1}],
                 "conditions": [
                     {"type": "Ready", "status": "True", "reason": "BuffersRequested"},
                     {"type": "CapacityShort", "status": "True", "reason": "NoNodeAdded", "message": "pods wait"},
@@ -144,10 +157,11 @@ mod tests {
         assert_eq!(
             String::from_utf8(out).unwrap(),
             "\
-NAMESPACE   POLICY   REQUESTS   WANTED   GROWTH   UNSCHEDULED   LEAVING   BUFFER
-shop        all      cpu=500m   8        3        0             0         3
+NAMESPACE   POLICY   REQUESTS   WANTED   GROWTH   UNSCHEDULED   LEAVING   HOT   BUFFER   FREE   PRESSURE
+shop        all      cpu=500m   8        3        0             0         0     3        1      2
 
-shop/all: 2 ScaledObjects, a node takes 95 s; CapacityShort=True: pods wait
+shop/all: 2 ScaledObjects, a node takes 95 s, backend CapacityBuffer
+  CapacityShort=True (NoNodeAdded): pods wait
 shop/new: no coordinator has applied it yet
 "
         );

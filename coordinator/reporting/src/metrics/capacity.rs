@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use neap_api::CapacityPolicyStatus;
+use neap_api::{CapacityClassStatus, CapacityPolicyStatus, condition};
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
@@ -13,8 +13,75 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::writer::MetricWriter;
 
-/// Collects the sums of each CapacityPolicy. Its scheduling classes are only in its status, because their number has no
-/// limit.
+/// Returns the value of a gauge, if it is known.
+type GaugeValue = fn(&CapacityPolicyStatus) -> Option<u32>;
+
+const GAUGES: [(&str, &str, GaugeValue); 10] = [
+    (
+        "neap_capacity_wanted_pods",
+        "Replicas that are wanted now",
+        |status| sum(status, |class| Some(class.wanted)),
+    ),
+    (
+        "neap_capacity_growth_pods",
+        "Expected growth until a new node could be ready",
+        |status| sum(status, |class| Some(class.growth)),
+    ),
+    (
+        "neap_capacity_unscheduled_pods",
+        "Pods without a node",
+        |status| sum(status, |class| Some(class.unscheduled)),
+    ),
+    (
+        "neap_capacity_leaving_pods",
+        "Pods on nodes that are about to be removed",
+        |status| sum(status, |class| Some(class.leaving)),
+    ),
+    (
+        "neap_capacity_hot_pods",
+        "What pods on hot nodes use beyond their requests",
+        |status| sum(status, |class| Some(class.hot)),
+    ),
+    (
+        "neap_capacity_buffer_pods",
+        "Pods for which there should be room in addition to the replicas",
+        |status| Some(status.buffer),
+    ),
+    (
+        "neap_capacity_pressure_pods",
+        "Pods that need room and do not fit on the existing nodes",
+        |status| sum(status, CapacityClassStatus::pressure),
+    ),
+    (
+        "neap_capacity_protected_nodes",
+        "Nodes that the node autoscaler must not remove",
+        |status| Some(status.protected_nodes),
+    ),
+    (
+        "neap_capacity_horizon_seconds",
+        "Expected time to provision a node",
+        |status| Some(status.horizon_seconds),
+    ),
+    (
+        "neap_capacity_short",
+        "1 if pods lack nodes and none are coming",
+        |status| {
+            let short = condition::find(&status.conditions, condition::types::CAPACITY_SHORT)?;
+            Some((short.status == condition::status::TRUE).into())
+        },
+    ),
+];
+
+fn sum(
+    status: &CapacityPolicyStatus,
+    pods: fn(&CapacityClassStatus) -> Option<u32>,
+) -> Option<u32> {
+    let mut classes = status.classes.iter();
+    classes.try_fold(0, |sum, class| Some(pods(class)?.saturating_add(sum)))
+}
+
+/// Collects the sums of each CapacityPolicy. Its scheduling classes are only in its status, because they change with
+/// the pod templates.
 #[derive(Debug)]
 pub struct CapacityCollector {
     /// The last status of each policy. Empty on followers.
@@ -24,14 +91,17 @@ pub struct CapacityCollector {
 /// One gauge per policy.
 struct PolicyGauges<'a> {
     statuses: &'a [(ObjectKey, CapacityPolicyStatus)],
-    value: fn(&CapacityPolicyStatus) -> u32,
+    value: GaugeValue,
 }
 
 impl EncodeMetric for PolicyGauges<'_> {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         for (key, status) in self.statuses {
             let labels = [("namespace", &*key.namespace), ("policy", &*key.name)];
-            let gauge = ConstGauge::new(i64::from((self.value)(status)));
+            let Some(value) = (self.value)(status) else {
+                continue;
+            };
+            let gauge = ConstGauge::new(i64::from(value));
             gauge.encode(encoder.encode_family(&labels)?)?;
         }
         Ok(())
@@ -49,25 +119,11 @@ impl Collector for CapacityCollector {
             return Ok(());
         }
         let mut writer = MetricWriter(encoder);
-        let mut gauge = |name: &str, help: &str, value: fn(&CapacityPolicyStatus) -> u32| {
+        for (name, help, value) in GAUGES {
             let statuses = &statuses;
-            writer.metric(name, help, &PolicyGauges { statuses, value })
-        };
-        gauge(
-            "neap_capacity_buffer_pods",
-            "Pods for which there should be room in addition to the replicas",
-            |status| status.buffer,
-        )?;
-        gauge(
-            "neap_capacity_unscheduled_pods",
-            "Pods without a node",
-            |status| status.classes.iter().map(|class| class.unscheduled).sum(),
-        )?;
-        gauge(
-            "neap_capacity_horizon_seconds",
-            "Expected time to provision a node",
-            |status| status.horizon_seconds,
-        )
+            writer.metric(name, help, &PolicyGauges { statuses, value })?;
+        }
+        Ok(())
     }
 }
 
@@ -77,6 +133,15 @@ mod tests {
     use prometheus_client::registry::Registry;
 
     use super::*;
+
+    #[test]
+    fn the_dashboard_shows_every_gauge() {
+        let dashboard = std::fs::read_to_string("../../charts/neap/files/dashboard.json").unwrap();
+        serde_json::from_str::<serde_json::Value>(&dashboard).unwrap();
+        for (name, ..) in GAUGES {
+            assert!(dashboard.contains(&format!("{name}{{")), "{name}");
+        }
+    }
 
     #[test]
     fn each_policy_has_its_own_series() {
