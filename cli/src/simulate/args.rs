@@ -89,6 +89,10 @@ pub(crate) struct SimulateArgs {
     #[arg(long, value_name = "NAME: VALUE", value_parser = parse_header, env = "NEAP_PROMETHEUS_HEADER", hide_env_values = true)]
     pub(crate) header: Vec<(String, String)>,
 
+    /// Compare the forecasts of a CapacityPolicy, if a new node takes this time; default: 2m
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "2m", value_parser = parse_horizon)]
+    pub(crate) forecast: Option<Duration>,
+
     /// Write a chart to this SVG file
     #[arg(long, value_name = "FILE.svg")]
     pub(crate) chart: Option<PathBuf>,
@@ -141,6 +145,13 @@ impl PaceArg {
             Self::Every(interval) => Pace::Every(interval),
         }
     }
+}
+
+fn parse_horizon(text: &str) -> Result<Duration, String> {
+    let horizon = duration::parse(text).ok();
+    horizon
+        .filter(|horizon| (30..=600).contains(&horizon.as_secs()))
+        .ok_or_else(|| "it must be a duration from 30s to 10m".to_owned())
 }
 
 fn parse_target(text: &str) -> Result<(String, f64), String> {

@@ -3,6 +3,7 @@
 mod args;
 pub mod chart;
 mod drive;
+mod forecast;
 mod inputs;
 mod need;
 mod object;

@@ -7,6 +7,7 @@ use neap_units::Timestamp;
 use serde::Serialize;
 
 use super::drive::{Change, Outcome, Track};
+use super::forecast::ForecastCost;
 use super::run::SimulationResult;
 use super::summary::Summary;
 use crate::duration;
@@ -62,13 +63,28 @@ pub(super) fn text(
     table.write(out)?;
     for result in results {
         writeln!(out, "\n{}", result.label)?;
-        if result.outcome.changes.len() <= MAX_LISTED_CHANGES {
+        if !result.forecasts.is_empty() {
+            write_forecasts(&result.forecasts, out)?;
+        } else if result.outcome.changes.len() <= MAX_LISTED_CHANGES {
             write_changes(&result.outcome, load, out)?;
         } else {
             write_periods(&result.outcome, load, out)?;
         }
     }
     Ok(())
+}
+
+fn write_forecasts(forecasts: &[ForecastCost], out: &mut dyn Write) -> io::Result<()> {
+    let mut table = Table::new();
+    table.row(["FORECAST", "POD-SECONDS WITHOUT A NODE", "OF UNUSED ROOM"]);
+    for cost in forecasts {
+        table.row([
+            cost.forecast.to_owned(),
+            cost.waiting_pod_seconds.to_string(),
+            cost.unused_pod_seconds.to_string(),
+        ]);
+    }
+    table.write(out)
 }
 
 fn write_changes(outcome: &Outcome, load: &Load, out: &mut dyn Write) -> io::Result<()> {
@@ -206,6 +222,8 @@ struct Json<'a> {
 struct JsonSimulation<'a> {
     name: &'a str,
     figures: &'a Summary,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    forecasts: &'a [ForecastCost],
     changes: Vec<JsonChange<'a>>,
 }
 
@@ -227,6 +245,7 @@ pub(super) fn json(
     let simulations = results.iter().map(|result| JsonSimulation {
         name: &result.label,
         figures: &result.outcome.summary,
+        forecasts: &result.forecasts,
         changes: result
             .outcome
             .changes

@@ -8,6 +8,7 @@ use neap_units::MilliValue;
 use super::args::{Format, SimulateArgs};
 use super::chart;
 use super::drive::{Outcome, Scenario, simulate};
+use super::forecast::{self, ForecastCost};
 use super::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject, read_object};
 use super::print;
 use crate::clock::CommandClock;
@@ -18,6 +19,8 @@ use crate::load::{Column, Load, LoadSource, RangeQuery, fetch_prometheus, merge}
 pub(super) struct SimulationResult {
     pub(super) label: String,
     pub(super) outcome: Outcome,
+    /// Empty without `--forecast`.
+    pub(super) forecasts: Vec<ForecastCost>,
 }
 
 /// Runs `neap simulate`.
@@ -29,6 +32,11 @@ pub(crate) fn run(
     clock: &CommandClock,
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
+    if args.forecast.is_some() && args.output == Format::Csv {
+        return Err(CliError::client(
+            "--output is csv; with --forecast, it must be text or json",
+        ));
+    }
     let mut objects = vec![read_object(&args.filename, args)?];
     if let Some(against) = &args.against {
         objects.push(read_object(against, args)?);
@@ -60,9 +68,13 @@ pub(crate) fn run(
             start: load.start(),
             end: load.end(),
         };
+        let outcome = simulate(&scenario);
+        let compare =
+            |horizon| forecast::compare(&outcome.track, load.end(), spec.max_replicas, horizon);
         results.push(SimulationResult {
             label: object.label,
-            outcome: simulate(&scenario),
+            forecasts: args.forecast.map(compare).unwrap_or_default(),
+            outcome,
         });
     }
     let duration = (clock.elapsed)().saturating_sub(started);
