@@ -5,7 +5,14 @@
 start_kwok() {
   local file
   local -a configs=()
-  for file in "$BED_BIN"/kwok-stages/*.yaml; do configs+=(--config "$file"); done
+  cp -rL "$BED_BIN/kwok-stages" "$BED/"
+  # Lets a pod take time to start.
+  cat >>"$BED/kwok-stages/pod-fast-pod-ready.yaml" <<'YAML'
+  delay:
+    durationMilliseconds: 0
+    durationFrom: {expressionFrom: '.metadata.annotations["bed.neap.dev/start-time"]'}
+YAML
+  for file in "$BED"/kwok-stages/*.yaml; do configs+=(--config "$file"); done
   start_service control kwok "$BED_BIN/kwok" --kubeconfig "$BED/certs/kwok.kubeconfig" "${configs[@]}" \
     --manage-all-nodes=false --manage-nodes-with-annotation-selector=kwok.x-k8s.io/node=fake \
     --cidr=10.64.0.0/11 --node-lease-duration-seconds=40 --v=WARN

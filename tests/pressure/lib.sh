@@ -1,0 +1,172 @@
+# Functions that the parts of the suite "pressure" share.
+#
+# Each scenario has a name. It is that of a namespace with the Deployment, the ScaledObject and the CapacityPolicy "web",
+# and the label "pool" of the nodes that only these pods use. So scenarios can run at the same time.
+# shellcheck shell=bash
+
+PODS_PER_NODE=4
+# Seconds until a new node exists.
+NODE_DELAY=60
+COORDINATOR=system:serviceaccount:neap-system:neap-coordinator
+BUFFERS=/apis/autoscaling.x-k8s.io/v1beta1/namespaces/neap-capacity/capacitybuffers
+PLACEHOLDERS=/apis/apps/v1/namespaces/neap-capacity/deployments
+TEMPLATES=/api/v1/namespaces/neap-capacity/podtemplates
+deployment() { echo "/apis/apps/v1/namespaces/$1/deployments/${2:-web}"; }
+scaled_object() { echo "/apis/keda.sh/v1alpha1/namespaces/$1/scaledobjects/web"; }
+policy() { echo "/apis/neap.dev/v1alpha1/namespaces/$1/capacitypolicies/${2:-web}"; }
+pods() { echo "/api/v1/namespaces/$1/pods?labelSelector=app=web"; }
+nodes() { echo "/api/v1/nodes?labelSelector=pool=$1"; }
+
+k() { "$bed_tools/kubectl" "$bed_name" "$@"; }
+# api PATH [CURL ARGUMENT]...: sends a request. kubectl needs too much CPU for polling.
+api() {
+  nsenter --net="$NETNS" curl -fsSN -A pressure --cacert "$BED/certs/ca.crt" --cert "$BED/certs/admin.crt" \
+    --key "$BED/certs/admin.key" "$API_SERVER$1" "${@:2}"
+}
+# merge PATH PATCH
+merge() { api "$1" -X PATCH -H 'Content-Type: application/merge-patch+json' -d "$2" >/dev/null; }
+# apply PATH: creates or changes an object from the YAML on standard input.
+apply() {
+  api "$1?fieldManager=test&force=true" -X PATCH -H 'Content-Type: application/apply-patch+yaml' --data-binary @- >/dev/null
+}
+
+# holds PATH FILTER: succeeds if a jq filter is true for an object.
+holds() { [ "$(api "$1" | jq "$2")" = true ]; }
+# eventually PATH FILTER: waits for that. Prints the object if it does not happen.
+eventually() {
+  local deadline=$((SECONDS + 180))
+  until holds "$@" 2>/dev/null; do
+    if [ $SECONDS -ge $deadline ]; then
+      api "$1" | jq -c 'del(.. | .managedFields?)' | cut -c 1-3000
+      return 1
+    fi
+    sleep 1
+  done
+}
+# gets_condition PATH TYPE REASON
+gets_condition() { eventually "$1" "any(.status.conditions[]; .type == \"$2\" and .reason == \"$3\")"; }
+# gets_ready SCENARIO REPLICAS
+gets_ready() { eventually "$(deployment "$1")" "[.spec.replicas, .status.readyReplicas] == [$2, $2]"; }
+
+background=()
+# in_background COMMAND...: runs a command in a process group of its own, until the end of the part.
+in_background() {
+  set -m
+  "$@" &
+  background+=($!)
+  set +m
+}
+stop_background() {
+  local pid
+  for pid in "${background[@]}"; do
+    kill -- "-$pid"
+    wait "$pid"
+  done 2>/dev/null
+  background=()
+}
+
+# add_node SCENARIO NUMBER [PODS]: adds the simulated node SCENARIO-NUMBER.
+add_node() {
+  jq --arg pool "$1" --arg name "$1-$2" --arg cpu $((2 * ${3:-$PODS_PER_NODE})) '
+    .metadata.name = $name | .metadata.labels += {pool: $pool, "kubernetes.io/hostname": $name} | .status[].cpu = $cpu
+  ' "$BED/kwok-nodes.json" | api /api/v1/nodes -H 'Content-Type: application/json' -d @- >/dev/null
+}
+
+# pod_spec SCENARIO: simulated nodes start no containers, so the image need not exist.
+pod_spec() {
+  echo "nodeSelector: {pool: $1}, tolerations: [{key: kwok.x-k8s.io/node, operator: Exists}]," \
+    "containers: [{name: main, image: none, resources: {requests: {cpu: 1900m}}}]"
+}
+
+# add_workload SCENARIO REPLICAS MAXIMUM [START TIME]: adds a workload that needs REPLICAS for each unit of load. The
+# load is the number of pods of another Deployment, which no scheduler handles.
+add_workload() {
+  k create -n "$1" -f - >/dev/null <<YAML
+apiVersion: v1
+kind: Namespace
+metadata: {name: $1, labels: {suite: pressure}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: load}
+spec:
+  selector: {matchLabels: {app: load}}
+  template:
+    metadata: {labels: {app: load}}
+    spec: {schedulerName: none, containers: [{name: main, image: none}]}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: $2
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}, annotations: {bed.neap.dev/start-time: ${4:-0s}}}
+    spec: {$(pod_spec "$1")}
+---
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata: {name: web}
+spec:
+  scaleTargetRef: {name: web}
+  minReplicaCount: $2
+  maxReplicaCount: $3
+  advanced:
+    horizontalPodAutoscalerConfig:
+      behavior:
+        scaleUp: {policies: [{type: Pods, value: 100, periodSeconds: 15}]}
+        scaleDown: {stabilizationWindowSeconds: 0}
+  triggers: [{type: kubernetes-workload, metadata: {podSelector: app=load, value: "$(jq -n "1 / $2")"}}]
+YAML
+}
+# set_load SCENARIO UNITS
+set_load() { merge "$(deployment "$1" load)" "{\"spec\": {\"replicas\": $2}}"; }
+# set_policy SCENARIO SPEC [NAME]
+set_policy() {
+  apply "$(policy "$1" "${3:-web}")" <<YAML
+apiVersion: neap.dev/v1alpha1
+kind: CapacityPolicy
+metadata: {name: ${3:-web}}
+spec: $2
+YAML
+}
+
+replace_leader() {
+  local leader='/api/v1/namespaces/neap-system/pods?labelSelector=neap.dev/role=leader'
+  eventually /apis/apps/v1/namespaces/neap-system/statefulsets/neap-coordinator '.status.readyReplicas == 3' &&
+    eventually "$leader" '.items | length == 1' &&
+    k -n neap-system delete pods -l neap.dev/role=leader
+}
+
+add_definitions() {
+  k apply --server-side -f "$BED_BIN/karpenter-crds/" >/dev/null &&
+    k wait --for=condition=Established -f "$BED_BIN/karpenter-crds/" >/dev/null
+}
+
+set_up() {
+  k create namespace neap-capacity >/dev/null &&
+    k label namespace neap-capacity pod-security.kubernetes.io/enforce=restricted >/dev/null &&
+    add_definitions &&
+    "$bed_tools/install" "$bed_name" --set coordinator.replicas=3 \
+      --set capacity.namespace=neap-capacity,capacity.deletionCost=true,capacity.protectNodes=true
+}
+
+nothing_remains() {
+  local path
+  for path in "$BUFFERS" "$TEMPLATES" "$PLACEHOLDERS" '/api/v1/nodes?labelSelector=neap.dev/protected'; do
+    eventually "$path" '.items == []' || return 1
+  done
+}
+
+# run_part NAME: runs the function part_NAME, and removes its scenarios.
+run_part() {
+  echo "--- $1"
+  "part_${1//-/_}"
+  k delete capacitypolicies --all --all-namespaces >/dev/null
+  check "without policies, no buffer and no protection remains" nothing_remains
+  stop_background
+  k delete namespaces -l suite=pressure >/dev/null
+  check "the nodes are removed" k delete nodes -l pool --timeout 60s
+  k -n kube-system delete configmap cluster-autoscaler-status --ignore-not-found >/dev/null
+}
