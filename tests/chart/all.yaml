@@ -57,5 +57,7 @@ interceptor:
 capacity:
   namespace: neap-capacity
   image: registry.example.com/pause:1
+  deletionCost: true
+  protectNodes: true
 priorityClasses:
   create: true

@@ -52,6 +52,7 @@ fn routes() -> Vec<Route> {
     let origin = Endpoint {
         address: format!("127.0.0.1:{ORIGIN_PORT}"),
         ready: true,
+        ..Endpoint::default()
     };
     let warm = (0..ROUTES).map(|index| route(&host(index), vec![origin.clone()]));
     let cold = COLD_HOSTS.map(|host| route(host, Vec::new()));
