@@ -90,7 +90,7 @@ async fn the_interop_cases_of_grpc_pass() {
     let address = free_address();
     let port = format!("--port={}", address.port());
     let _server = serve(tool("server").arg(port), address).await;
-    through_interceptor(address, UpstreamProtocol::H2c, async |proxy| {
+    through_interceptor(address, UpstreamProtocol::Http2, async |proxy| {
         for case in GRPC_CASES {
             run(tool("client")
                 .arg(format!("--server_host={}", proxy.ip()))
