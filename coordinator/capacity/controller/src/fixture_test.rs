@@ -15,6 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, from_value, json};
 
 use super::*;
+use crate::probe::Probe;
 
 #[derive(Default)]
 pub(super) struct State {
