@@ -8,6 +8,10 @@ use std::time::Duration;
 
 use neap_proto::node;
 
+/// The pressure of the kind `full` is reported only for pods that are read at this interval or more often. Only triggers use
+/// it, and most pods have none.
+pub const MAX_FULL_PRESSURE_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Maximum number of pods with a directive. Kubelets run at most half as many in practice.
 const MAX_PODS: usize = 1024;
 /// Maximum number of ports, and of addresses, of a pod.

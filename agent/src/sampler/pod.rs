@@ -12,7 +12,7 @@ use super::sockets::{SocketContext, Sockets};
 use super::usage::{CpuFile, MemoryFile};
 use crate::cgroup::file::CgroupFile;
 use crate::cgroup::parse::{self, Pressure};
-use crate::directives::PodPlan;
+use crate::directives::{MAX_FULL_PRESSURE_INTERVAL, PodPlan};
 use crate::series::slot::Slot;
 use crate::series::table::{Definition, Table};
 
@@ -291,7 +291,10 @@ impl Pod {
             pressure.some.record(context.table, totals.some_us, at, || {
                 Definition::of_pod(some, &self.uid, interval)
             });
-            pressure.full.record(context.table, totals.full_us, at, || {
+            let full_us = totals
+                .full_us
+                .filter(|_| interval <= MAX_FULL_PRESSURE_INTERVAL);
+            pressure.full.record(context.table, full_us, at, || {
                 Definition::of_pod(full, &self.uid, interval)
             });
         }

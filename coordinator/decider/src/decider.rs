@@ -67,6 +67,9 @@ pub struct DeciderParts {
 /// each node of a target reports it once a second.
 const USAGE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// From this number of targets on, that time is twice as long.
+const MANY_TARGETS: usize = 5_000;
+
 /// Settings of the decider.
 #[derive(Debug, Clone)]
 pub struct DeciderSettings {
@@ -301,9 +304,14 @@ impl Decider {
     }
 
     fn on_signal_changes(&mut self) {
+        let usage_interval = if self.targets.len() < MANY_TARGETS {
+            USAGE_INTERVAL
+        } else {
+            2 * USAGE_INTERVAL
+        };
         for (key, signals) in self.parts.store.changed_targets().drain() {
             let interval = if signals.is_usage() {
-                USAGE_INTERVAL
+                usage_interval
             } else {
                 self.parts.settings.coalesce
             };

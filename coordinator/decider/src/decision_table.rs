@@ -39,7 +39,8 @@ pub struct Command {
 impl Command {
     /// Encodes the command for the log.
     pub fn encode(&self) -> Bytes {
-        encode(self).into()
+        // The log keeps entries in memory, and counts only their length.
+        encode(self).into_boxed_slice().into()
     }
 
     /// Decodes the result of [`encode`](Self::encode).

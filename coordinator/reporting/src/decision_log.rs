@@ -83,6 +83,7 @@ impl DecisionLog {
         let decision = Arc::new(LoggedDecision::new(now, evaluation, is_scaled));
         let mut state = self.state.lock();
         let entry = state.targets.entry(key.clone()).or_default();
+        let previous = entry.latest.as_ref().map(|latest| latest.desired);
         *entry = TargetEntry {
             latest: Some(decision.clone()),
             metric_targets: targets.clone(),
@@ -91,7 +92,8 @@ impl DecisionLog {
             cold_start: entry.cold_start.take(),
         };
         drop(state);
-        let former = self.history.last_desired(key);
+        // A full history may have dropped all changes of the target.
+        let former = self.history.last_desired(key).or(previous);
         if (is_scaled && evaluation.write.is_some()) || former != Some(evaluation.desired) {
             self.history.record(key, decision);
         }
@@ -196,25 +198,21 @@ impl DecisionLog {
             now - REPEAT_CHANGES_FOR
         };
         let mut bytes = 0;
-        let mut fits = |decision: &LoggedDecision| {
-            // What cannot fit is not rendered.
-            if bytes <= MAX_REPORT_BYTES {
-                bytes += decision.json().len();
-            }
-            bytes <= MAX_REPORT_BYTES
+        let mut render_if_room = |key: &ObjectKey, decision: &LoggedDecision| {
+            let row = (bytes < MAX_REPORT_BYTES).then(|| decision.to_row(key))?;
+            bytes += row.decision.len();
+            (bytes <= MAX_REPORT_BYTES).then_some(row)
         };
         let changes = self.history.own_since(since).into_iter();
         let changes = changes
-            .filter(|(_, change)| fits(change))
-            .map(|(key, change)| change.to_row(&key))
+            .filter_map(|(key, change)| render_if_room(&key, &change))
             .collect();
         let entries = self.entries().into_iter();
         let targets = entries.map(|(key, entry)| TargetRow {
             summary: serde_json::to_string(&entry.summary(&key)).unwrap_or_default(),
             latest: entry
                 .latest
-                .filter(|latest| fits(latest))
-                .map(|latest| latest.json().to_owned()),
+                .and_then(|latest| Some(render_if_room(&key, &latest)?.decision)),
             key,
         });
         (targets.collect(), changes)

@@ -142,7 +142,7 @@ fn node_usage(node: &NodeName, view: &NodeView<'_>) -> NodeUsage {
         pods += 1;
         let keys = view.pod_series(pod);
         for backlog in keys.filter(|key| matches!(key.signal, Signal::AcceptBacklog(_))) {
-            if let Some(waiting) = view.last(backlog) {
+            if let Some(waiting) = view.last(&backlog) {
                 queue = Some(queue.unwrap_or(0) + waiting);
             }
         }
@@ -194,7 +194,7 @@ fn accept_queues(view: &NodeView<'_>, pod: &PodInfo) -> Vec<AcceptQueue> {
         let Signal::AcceptBacklog(port) = key.signal else {
             continue;
         };
-        if let Some(waiting) = view.last(key) {
+        if let Some(waiting) = view.last(&key) {
             let queue = AcceptQueue {
                 address: port.to_string(),
                 waiting,

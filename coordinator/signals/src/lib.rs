@@ -36,5 +36,5 @@ pub use series_key::{SeriesKey, Signal, Subject};
 pub use signal_set::SignalSet;
 pub use spool_reading::SpoolReading;
 pub use store::{SignalError, SignalLimits, SignalStats, SignalStore};
-pub use stream_writer::{Batch, NodeTime, ReplayPoint, StreamWriter};
+pub use stream_writer::{Batch, NODE_PRESSURE_WINDOW, NodeTime, ReplayPoint, StreamWriter};
 pub use subscriptions::Subscription;

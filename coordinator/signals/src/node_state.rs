@@ -1,6 +1,7 @@
 //! The series of one node.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use neap_triggers::Spool;
@@ -15,8 +16,8 @@ use super::series_slots::{Entry, SeriesSlots, Slot};
 use super::spool_reading::SpoolReading;
 use super::store::SignalLimits;
 
-/// Number of a pod's series that are searched for a container id.
-const SEARCHED_FOR_ID: usize = 16;
+/// Number of a pod's series that are searched for an equal subject.
+const SEARCHED_FOR_SUBJECT: usize = 16;
 
 /// Time within which a new stream has to define the series of the previous one. The others are then removed.
 const REDEFINE_WITHIN: Duration = Duration::from_secs(15);
@@ -100,7 +101,7 @@ impl NodeState {
     pub(super) fn define(
         &mut self,
         key: SeriesKey,
-        interval: i64,
+        interval: u32,
         since_agent_start: bool,
     ) -> Slot {
         if let Some(slot) = self.slots.find(&key) {
@@ -111,11 +112,12 @@ impl NodeState {
             }
             return slot;
         }
-        let key = self.with_shared_ids(key);
-        let pod = key.subject.pod().cloned();
+        let subject = self.share(key.subject);
+        let pod = subject.pod().cloned();
         let slot = self.slots.insert(Entry {
             series: Series::new(metric_kind(&key.signal), interval, since_agent_start),
-            key,
+            subject,
+            signal: key.signal,
         });
         if let Some(pod) = pod {
             self.slots_by_pod.entry(pod).or_default().push(slot);
@@ -123,26 +125,19 @@ impl NodeState {
         slot
     }
 
-    /// Replaces the ids in `key` by equal ones of other series of the pod, so that they take memory only once.
-    fn with_shared_ids(&self, key: SeriesKey) -> SeriesKey {
-        let pod = key.subject.pod();
+    /// Returns an equal subject that shares its memory with the other series of the pod.
+    fn share(&self, subject: Subject) -> Arc<Subject> {
+        let pod = subject.pod();
         let Some((pod, slots)) = pod.and_then(|pod| self.slots_by_pod.get_key_value(pod)) else {
-            return key;
+            return Arc::new(subject);
         };
-        let subject = match &key.subject {
-            Subject::Container(_, container) => {
-                let slots = slots.iter().rev().take(SEARCHED_FOR_ID);
-                let subjects = slots.filter_map(|slot| Some(&self.slots.get(*slot)?.key.subject));
-                let mut ids = subjects.filter_map(|subject| match subject {
-                    Subject::Container(_, id) => Some(id),
-                    _ => None,
-                });
-                let known = ids.find(|id| *id == container);
-                Subject::Container(pod.clone(), known.unwrap_or(container).clone())
-            }
-            _ => Subject::Pod(pod.clone()),
-        };
-        SeriesKey { subject, ..key }
+        let slots = slots.iter().rev().take(SEARCHED_FOR_SUBJECT);
+        let mut entries = slots.filter_map(|slot| self.slots.get(*slot));
+        match (entries.find(|entry| *entry.subject == subject), subject) {
+            (Some(known), _) => known.subject.clone(),
+            (None, Subject::Container(_, id)) => Arc::new(Subject::Container(pod.clone(), id)),
+            (None, _) => Arc::new(Subject::Pod(pod.clone())),
+        }
     }
 
     pub(super) fn entry_mut(&mut self, slot: Slot) -> Option<&mut Entry> {
@@ -153,7 +148,7 @@ impl NodeState {
     pub(super) fn remove(&mut self, slot: Slot) -> Option<SeriesKey> {
         let entry = self.slots.remove(slot)?;
         self.points -= entry.series.points();
-        if let Some(pod) = entry.key.subject.pod()
+        if let Some(pod) = entry.subject.pod()
             && let Some(slots) = self.slots_by_pod.get_mut(pod)
         {
             slots.retain(|other| *other != slot);
@@ -161,7 +156,7 @@ impl NodeState {
                 self.slots_by_pod.remove(pod);
             }
         }
-        Some(entry.key)
+        Some(entry.key())
     }
 
     fn remove_where(&mut self, condition: impl Fn(&Series) -> bool) {
@@ -195,12 +190,12 @@ impl NodeState {
     }
 
     /// Returns the current series of a pod and its containers.
-    pub(super) fn pod_series(&self, pod: &PodUid) -> impl Iterator<Item = &SeriesKey> {
+    pub(super) fn pod_series(&self, pod: &PodUid) -> impl Iterator<Item = SeriesKey> {
         let slots = self.slots_by_pod.get(pod).into_iter().flatten();
         let entries = slots.filter_map(|slot| self.slots.get(*slot));
         entries
             .filter(|entry| entry.series.is_current)
-            .map(|entry| &entry.key)
+            .map(Entry::key)
     }
 
     /// Returns the number of series.
@@ -212,7 +207,7 @@ impl NodeState {
     pub(super) fn spool_counts(&self) -> HashMap<Spool, SpoolCount> {
         let mut counts = self.spools.previous_counts().clone();
         counts.extend(self.slots.iter().filter_map(|entry| {
-            let Signal::SpoolFiles(spool) = &entry.key.signal else {
+            let Signal::SpoolFiles(spool) = &entry.signal else {
                 return None;
             };
             Some((Spool::clone(spool), self.current_count(&entry.series)?))

@@ -96,7 +96,7 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the series of a pod and its containers, in no particular order.
-    pub fn pod_series(&self, pod: &PodUid) -> impl Iterator<Item = &'a SeriesKey> {
+    pub fn pod_series(&self, pod: &PodUid) -> impl Iterator<Item = SeriesKey> {
         self.state.pod_series(pod)
     }
 

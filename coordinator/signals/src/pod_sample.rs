@@ -282,7 +282,7 @@ fn required_signals(source: &Source) -> SignalSet {
 }
 
 /// Interval at which CPU time and pressure of a scaled pod are read.
-const CPU_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const CPU_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which its memory is read. Reading memory statistics is expensive for the kernel.
 const MEMORY_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval at which accept queues are read.

@@ -52,20 +52,16 @@ const RECENT_AGE: i64 = 20 * SECOND;
 
 /// Maximum number of points after downsampling, for any sampling interval.
 const CAPACITY: usize = 1_024;
-/// Number of points that are added between two downsamplings.
-const DOWNSAMPLE_EVERY: usize = 16;
 /// Numbers of points for which memory is reserved at first. There may be millions of series. The values of many never
 /// change, and of most others only [`RECENT_POINTS`] are kept.
 const FIRST_CAPACITIES: [usize; 3] = [1, RECENT_POINTS + 1, 10];
-/// Number of points for which memory is reserved beyond that.
+/// Number of points for which memory is reserved beyond that. A history is downsampled when it has used them.
 const MORE_POINTS: usize = 8;
 
 /// The points of one series, oldest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct PointHistory {
     points: Vec<Point>,
-    /// Number of points at which the history is downsampled again.
-    downsample_at: usize,
 }
 
 impl PointHistory {
@@ -99,8 +95,9 @@ impl PointHistory {
         self.points.push(point);
         match retention {
             Retention::Recent => self.thin_out_after_push(point.at),
-            Retention::Window(window) if self.points.len() >= self.downsample_at => {
+            Retention::Window(window) if self.points.len() == self.points.capacity() => {
                 self.downsample(window);
+                self.points.reserve_exact(MORE_POINTS);
             }
             Retention::Window(_) => {}
         }
@@ -172,8 +169,7 @@ impl PointHistory {
         });
         self.points
             .drain(..self.points.len().saturating_sub(CAPACITY));
-        self.downsample_at = self.points.len() + DOWNSAMPLE_EVERY;
-        self.points.shrink_to(self.downsample_at + MORE_POINTS);
+        self.points.shrink_to(self.points.len() + MORE_POINTS);
     }
 
     /// Returns the total at `at`, interpolated between points. After the last point it is the last total. Returns

@@ -51,7 +51,7 @@ pub(super) struct Series {
     kind: MetricKind,
     history: PointHistory,
     /// Interval between readings, microseconds.
-    pub(super) interval: i64,
+    pub(super) interval: u32,
     /// The agent keeps the total, which starts at 0 with each agent process.
     pub(super) since_agent_start: bool,
     /// The current stream has defined the series. Otherwise it is left from the previous stream.
@@ -61,7 +61,7 @@ pub(super) struct Series {
 }
 
 impl Series {
-    pub(super) fn new(kind: MetricKind, interval: i64, since_agent_start: bool) -> Self {
+    pub(super) fn new(kind: MetricKind, interval: u32, since_agent_start: bool) -> Self {
         Self {
             kind,
             history: PointHistory::default(),
@@ -223,7 +223,7 @@ impl Series {
     fn known_until(&self, last: Point, last_batch_at: i64, now: i64) -> i64 {
         match self.kind {
             // The last reading may be one interval older than the batch that confirms it.
-            MetricKind::Counter => last.at.max(last_batch_at - self.interval),
+            MetricKind::Counter => last.at.max(last_batch_at - i64::from(self.interval)),
             MetricKind::Gauge => last.at.max(last_batch_at).max(now),
         }
     }
@@ -268,7 +268,7 @@ impl Series {
         let first = self.history.first()?;
         let length = i64::try_from(window.as_micros()).unwrap_or(i64::MAX);
         let delay = match self.kind {
-            MetricKind::Counter => self.interval,
+            MetricKind::Counter => i64::from(self.interval),
             MetricKind::Gauge => 0,
         };
         Some(first.at.saturating_add(length).saturating_add(delay))

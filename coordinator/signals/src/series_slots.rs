@@ -6,14 +6,15 @@
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::ops::Range;
+use std::sync::Arc;
 
 use hashbrown::HashTable;
 
 use super::series::Series;
-use super::series_key::SeriesKey;
+use super::series_key::{SeriesKey, Signal, Subject};
 
 /// Number of slots for which memory is reserved at least when there is no room.
-const MORE_SLOTS: usize = 32;
+const MORE_SLOTS: usize = 16;
 
 /// Number of a slot.
 pub(super) type Slot = u32;
@@ -21,8 +22,23 @@ pub(super) type Slot = u32;
 /// A series with its key.
 #[derive(Debug)]
 pub(super) struct Entry {
-    pub(super) key: SeriesKey,
+    /// Shared with the other series of the same pod or container.
+    pub(super) subject: Arc<Subject>,
+    pub(super) signal: Signal,
     pub(super) series: Series,
+}
+
+impl Entry {
+    pub(super) fn key(&self) -> SeriesKey {
+        SeriesKey {
+            subject: Subject::clone(&self.subject),
+            signal: self.signal.clone(),
+        }
+    }
+
+    fn borrowed_key(&self) -> (&Subject, &Signal) {
+        (&self.subject, &self.signal)
+    }
 }
 
 /// Series by slot and by key.
@@ -42,9 +58,11 @@ impl SeriesSlots {
 
     /// Returns the slot of a series.
     pub(super) fn find(&self, key: &SeriesKey) -> Option<Slot> {
+        let key = (&key.subject, &key.signal);
         let hash = self.hasher.hash_one(key);
         let slot = self.slots_by_key.find(hash, |slot| {
-            self.get(*slot).is_some_and(|entry| entry.key == *key)
+            self.get(*slot)
+                .is_some_and(|entry| entry.borrowed_key() == key)
         });
         slot.copied()
     }
@@ -67,7 +85,7 @@ impl SeriesSlots {
 
     /// Adds a series whose key is new. Returns its slot.
     pub(super) fn insert(&mut self, entry: Entry) -> Slot {
-        let hash = self.hasher.hash_one(&entry.key);
+        let hash = self.hasher.hash_one(entry.borrowed_key());
         let slot = self.free.pop().unwrap_or_else(|| {
             if self.slots.len() == self.slots.capacity() {
                 self.slots
@@ -81,7 +99,7 @@ impl SeriesSlots {
         let (slots, hasher) = (&self.slots, &self.hasher);
         self.slots_by_key.insert_unique(hash, slot, |other| {
             let entry = slots.get(*other as usize).and_then(Option::as_ref);
-            entry.map_or(0, |entry| hasher.hash_one(&entry.key))
+            entry.map_or(0, |entry| hasher.hash_one(entry.borrowed_key()))
         });
         slot
     }
@@ -89,7 +107,7 @@ impl SeriesSlots {
     /// Removes a series.
     pub(super) fn remove(&mut self, slot: Slot) -> Option<Entry> {
         let entry = self.slots.get_mut(slot as usize)?.take()?;
-        let hash = self.hasher.hash_one(&entry.key);
+        let hash = self.hasher.hash_one(entry.borrowed_key());
         let indexed = self.slots_by_key.find_entry(hash, |other| *other == slot);
         if let Ok(indexed) = indexed {
             indexed.remove();

@@ -5,7 +5,7 @@ const S: i64 = 1_000_000;
 
 #[test]
 fn a_counter_is_constant_after_its_last_point_until_the_last_confirmed_reading() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     for second in 0..=10 {
         cpu.append_counter(second * S, second as u64 * 500_000, 0, Retention::FULL);
     }
@@ -24,7 +24,7 @@ fn a_counter_is_constant_after_its_last_point_until_the_last_confirmed_reading()
 
 #[test]
 fn the_last_unchanged_reading_of_a_counter_is_added() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(0, 0, 0, Retention::FULL);
     cpu.append_counter(10 * S, 1_000_000, S, Retention::FULL);
     let window = cpu.window(WINDOW, 10 * S, 10 * S).unwrap();
@@ -85,7 +85,7 @@ fn a_window_that_is_not_covered_is_none() {
     assert!(backlog.window(WINDOW, 12 * S, 12 * S).is_some());
     assert_eq!(backlog.covered_at(WINDOW), Some(12 * S));
 
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     assert_eq!(cpu.covered_at(WINDOW), None);
     cpu.append_counter(10 * S, 0, 0, Retention::FULL);
     let covered = cpu.covered_at(WINDOW).unwrap();
@@ -95,7 +95,7 @@ fn a_window_that_is_not_covered_is_none() {
 
 #[test]
 fn lower_totals_are_dropped_until_the_third_one_resets_the_series() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(S, 900, 0, Retention::FULL);
     assert_eq!(
         cpu.append_counter(2 * S, 100, 0, Retention::FULL),
@@ -128,7 +128,7 @@ fn lower_totals_are_dropped_until_the_third_one_resets_the_series() {
 
 #[test]
 fn replayed_points_cover_the_window() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(10 * S, 1_000, 0, Retention::FULL);
     cpu.merge_replay(&[(7 * S, 400.0), (8 * S, 600.0)], 600);
     assert_eq!(
@@ -208,7 +208,7 @@ fn a_replay_without_newer_points_does_not_change_the_last_value() {
 
 #[test]
 fn replayed_points_are_added_once_at_both_ends() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(5 * S, 500, 0, Retention::FULL);
     cpu.append_counter(10 * S, 1_000, 0, Retention::FULL);
     let replay = [
@@ -230,7 +230,7 @@ fn replayed_points_are_added_once_at_both_ends() {
 
 #[test]
 fn a_replay_places_the_increase_of_a_counter_at_its_time() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     for second in 0..=10 {
         cpu.append_counter(second * S, second as u64 * 1_000, 0, Retention::FULL);
     }
@@ -250,7 +250,7 @@ fn a_replay_places_the_increase_of_a_counter_at_its_time() {
 
 #[test]
 fn three_lower_totals_in_a_replay_reset_a_counter_of_the_kernel() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(10 * S, 9_000, 0, Retention::FULL);
     let replay = [(50 * S, 0.0), (60 * S, 100.0), (70 * S, 200.0)];
     let mut replaced = cpu.clone();
@@ -271,7 +271,7 @@ fn three_lower_totals_in_a_replay_reset_a_counter_of_the_kernel() {
     );
     assert_eq!(cpu.last_value(), Some(201));
 
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(10 * S, 9_000, 0, Retention::FULL);
     cpu.merge_replay(&[(50 * S, 5.0), (60 * S, 9_500.0)], 9_500);
     assert_eq!((cpu.points(), cpu.last_value()), (2, Some(9_500)));
@@ -286,7 +286,7 @@ fn one_lower_total_in_a_replay_resets_a_total_that_the_agent_keeps() {
     assert_eq!((backlog.points(), backlog.last_value()), (2, Some(0)));
     assert_eq!(mean(&backlog, 10, 60), 0.0);
 
-    let mut drops = Series::new(MetricKind::Counter, S, true);
+    let mut drops = Series::new(MetricKind::Counter, 1_000_000, true);
     drops.append_counter(10 * S, 9, 0, Retention::FULL);
     assert_eq!(
         drops.merge_replay(&[(50 * S, 1.0)], 1),
@@ -297,7 +297,7 @@ fn one_lower_total_in_a_replay_resets_a_total_that_the_agent_keeps() {
 
 #[test]
 fn replayed_points_are_downsampled() {
-    let mut cpu = Series::new(MetricKind::Counter, S, false);
+    let mut cpu = Series::new(MetricKind::Counter, 1_000_000, false);
     cpu.append_counter(0, 0, 0, Retention::FULL);
     let replay: Vec<_> = (1..=36_000)
         .map(|tick| (tick * 100_000, tick as f64))

@@ -12,6 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::clock_offset::ClockOffset;
 use super::node_state::NodeState;
+use super::pod_sample::CPU_INTERVAL;
 use super::point_history::{Retention, recent_part};
 use super::series::{AppendOutcome, MetricKind, Series};
 use super::series_key::{SeriesKey, Signal};
@@ -20,9 +21,7 @@ use super::signal_set::SignalSet;
 use super::store::{SignalError, SignalStore};
 
 /// The longest window over which the pressure of a node can be read.
-const NODE_PRESSURE_WINDOW: Duration = Duration::from_secs(60);
-/// Series with a window are read at this interval or more often, in microseconds.
-const MAX_REQUESTED_INTERVAL: i64 = 1_000_000;
+pub const NODE_PRESSURE_WINDOW: Duration = Duration::from_secs(60);
 
 /// A time on a node's boot clock (`CLOCK_BOOTTIME`), in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,7 +123,7 @@ impl Batch<'_> {
         {
             return Err(SignalError::TooManySeries { limit });
         }
-        let interval = i64::try_from(interval.as_micros()).unwrap_or(i64::MAX);
+        let interval = u32::try_from(interval.as_micros()).unwrap_or(u32::MAX);
         let slot = self.state.define(key, interval, since_agent_start);
         self.slots_by_id.insert(id, slot);
         Ok(())
@@ -170,7 +169,7 @@ impl Batch<'_> {
             return;
         };
         // `None` if nothing but `neap top` uses the series.
-        let window = match (entry.key.subject.pod(), &entry.key.signal) {
+        let window = match (entry.subject.pod(), &entry.signal) {
             (Some(pod), signal) => {
                 let subscriptions = &self.store.subscriptions;
                 subscriptions.longest_window(pod, SignalSet::of(signal))
@@ -187,7 +186,7 @@ impl Batch<'_> {
         let outcome = append(&mut entry.series, retention);
         let points_after = entry.series.points();
         let is_stored = matches!(outcome, Some(AppendOutcome::Stored | AppendOutcome::Reset));
-        let changed = (is_used && is_stored).then(|| entry.key.clone());
+        let changed = (is_used && is_stored).then(|| entry.key());
         self.state.points = self.state.points - points_before + points_after;
         let Some(outcome) = outcome else {
             counters.undefined_points.fetch_add(1, Ordering::Relaxed);
@@ -244,7 +243,7 @@ impl Batch<'_> {
             .collect();
         self.append(id, |series, retention| {
             // If the former leader has requested the series, its target may not have subscribed yet.
-            let was_requested = series.interval <= MAX_REQUESTED_INTERVAL;
+            let was_requested = u128::from(series.interval) <= CPU_INTERVAL.as_micros();
             let needed = match retention {
                 Retention::Recent if !was_requested => recent_part(&points),
                 _ => &points,

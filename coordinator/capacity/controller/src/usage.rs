@@ -1,19 +1,17 @@
 //! What the agents report about pods and nodes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use neap_api::CapacityPolicySpec;
 use neap_cluster::PodInfo;
 use neap_signals::pod_sample::resource_usage;
-use neap_signals::{NodeView, PressureKind, PressureResource, SeriesKey, Signal, Subject};
+use neap_signals::{
+    NODE_PRESSURE_WINDOW, NodeView, PressureKind, PressureResource, SeriesKey, Signal, Subject,
+};
 use neap_triggers::{RESOURCE_WINDOW, ResourceKind, ResourceSource};
 
 use crate::context::Context;
 use crate::node_load::requests;
-
-/// A shorter pressure would be over before a node is ready.
-const PRESSURE_WINDOW: Duration = Duration::from_secs(60);
 
 /// Returns how much a pod uses, in thousandths of a core or in bytes.
 pub(crate) fn usage(context: &Context, pod: &PodInfo, resource: ResourceKind) -> Option<f64> {
@@ -69,7 +67,7 @@ fn node_pressure(context: &Context, pod: &PodInfo, resource: PressureResource) -
         signal: Signal::Pressure(resource, PressureKind::Some),
     };
     // The reading is in microseconds per second.
-    let reading = read_node(context, pod, |view| view.window(&key, PRESSURE_WINDOW))?;
+    let reading = read_node(context, pod, |view| view.window(&key, NODE_PRESSURE_WINDOW))?;
     Some((reading.value / 1e4).min(100.0))
 }
 

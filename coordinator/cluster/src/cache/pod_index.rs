@@ -17,6 +17,7 @@ use crate::{Labels, PodInfo, Selector};
 pub(super) struct PodIndex<S> {
     namespaces: HashMap<Arc<str>, NamespaceIndex<S>>,
     by_uid: HashMap<PodUid, Arc<PodInfo>>,
+    /// Static pods. The cgroups of all others have the pod's own UID.
     by_cgroup_uid: HashMap<PodUid, Arc<PodInfo>>,
     selections: HashMap<S, Selection>,
 }
@@ -35,7 +36,7 @@ struct Selection {
 #[derive(Debug)]
 struct NamespaceIndex<S> {
     pods: HashMap<Box<str>, Arc<PodInfo>>,
-    /// Pods by label key and value.
+    /// Pods by label key and value. Has only the keys that selectors have required, because pods have many other labels.
     by_label: HashMap<Arc<str>, HashMap<Arc<str>, HashSet<PodUid>>>,
     /// Selectors that require a label with one value, by that key and value.
     selectors_by_label: HashMap<(Arc<str>, Arc<str>), Vec<S>>,
@@ -50,6 +51,24 @@ impl<S> Default for NamespaceIndex<S> {
             by_label: HashMap::new(),
             selectors_by_label: HashMap::new(),
             other_selectors: Vec::new(),
+        }
+    }
+}
+
+impl<S> NamespaceIndex<S> {
+    /// Indexes the pods by a label, unless none has it.
+    fn index_label(&mut self, key: &Arc<str>) {
+        if self.by_label.contains_key(key) {
+            return;
+        }
+        for pod in self.pods.values() {
+            if let Some((_, value)) = pod.labels.iter().find(|(known, _)| *known == key) {
+                let values = self.by_label.entry(key.clone()).or_default();
+                values
+                    .entry(value.clone())
+                    .or_default()
+                    .insert(pod.uid.clone());
+            }
         }
     }
 }
@@ -104,8 +123,10 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
             }
         }
         self.by_uid.insert(pod.uid.clone(), pod.clone());
-        self.by_cgroup_uid
-            .insert(pod.cgroup_uid.clone(), pod.clone());
+        if pod.cgroup_uid != pod.uid {
+            self.by_cgroup_uid
+                .insert(pod.cgroup_uid.clone(), pod.clone());
+        }
         if let Some(index) = self.namespaces.get_mut(&pod.namespace) {
             index.pods.insert(pod.name.clone(), pod);
         }
@@ -116,13 +137,12 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
     fn add_to_selections(&mut self, pod: &Arc<PodInfo>) -> Vec<S> {
         let index = self.namespaces.entry(pod.namespace.clone()).or_default();
         for (key, value) in pod.labels.iter() {
-            index
-                .by_label
-                .entry(key.clone())
-                .or_default()
-                .entry(value.clone())
-                .or_default()
-                .insert(pod.uid.clone());
+            if let Some(values) = index.by_label.get_mut(key) {
+                values
+                    .entry(value.clone())
+                    .or_default()
+                    .insert(pod.uid.clone());
+            }
         }
         let matching = self.matching_selectors(&pod.namespace, &pod.labels);
         for selector in &matching {
@@ -215,6 +235,12 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
             }
             self.remove_selector(&id);
         }
+        if let Some((key, _)) = selector.required_pair() {
+            self.namespaces
+                .entry(namespace.clone())
+                .or_default()
+                .index_label(key);
+        }
         let uids = self
             .select(&namespace, &selector)
             .into_iter()
@@ -288,11 +314,9 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         let Some(index) = self.namespaces.get(namespace) else {
             return Vec::new();
         };
-        match selector.required_pair() {
-            Some((key, value)) => index
-                .by_label
-                .get(key)
-                .and_then(|values| values.get(value))
+        let pair = selector.required_pair();
+        match pair.and_then(|(key, value)| Some(index.by_label.get(key)?.get(value))) {
+            Some(uids) => uids
                 .into_iter()
                 .flatten()
                 .filter_map(|uid| self.by_uid.get(uid))
@@ -310,7 +334,8 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
 
     /// Returns the pod with this UID in the names of its cgroups.
     pub(super) fn by_cgroup_uid(&self, uid: &PodUid) -> Option<&Arc<PodInfo>> {
-        self.by_cgroup_uid.get(uid)
+        let pod = self.by_uid.get(uid).filter(|pod| pod.cgroup_uid == *uid);
+        pod.or_else(|| self.by_cgroup_uid.get(uid))
     }
 
     /// Returns all pods, in no particular order.

@@ -1,6 +1,6 @@
 //! A decision, made by this process or received from a leader.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use neap_engine::Evaluation;
@@ -26,7 +26,7 @@ pub(crate) struct DecisionRow {
 /// Estimated memory of a trigger, step or condition in an [`Evaluation`], in bytes.
 const PART_BYTES: usize = 384;
 
-/// A decision with its JSON text, which is rendered on first use.
+/// A decision. Its JSON text is rendered for each use, because it is larger than the evaluation.
 #[derive(Debug)]
 pub(crate) struct LoggedDecision {
     /// Wall clock time in whole microseconds, as in a [`DecisionRow`].
@@ -36,7 +36,8 @@ pub(crate) struct LoggedDecision {
     pub(crate) is_scaled: bool,
     /// `None` if another process made the decision.
     pub(crate) evaluation: Option<Arc<Evaluation>>,
-    json: OnceLock<String>,
+    /// Empty if this process made the decision.
+    received_json: String,
 }
 
 impl LoggedDecision {
@@ -48,14 +49,14 @@ impl LoggedDecision {
             desired: evaluation.desired,
             is_scaled,
             evaluation: Some(evaluation.clone()),
-            json: OnceLock::new(),
+            received_json: String::new(),
         }
     }
 
     /// Returns the estimated memory, in bytes.
     pub(super) fn size(&self) -> usize {
         let Some(evaluation) = &self.evaluation else {
-            return self.json().len();
+            return self.received_json.len();
         };
         let why = &evaluation.explanation;
         let parts = why.triggers.len() + why.steps.len() + evaluation.conditions.len();
@@ -63,19 +64,20 @@ impl LoggedDecision {
     }
 
     /// Returns the [`Decision`] as JSON text.
-    pub(crate) fn json(&self) -> &str {
-        self.json.get_or_init(|| {
-            let decision = self.evaluation.as_deref().map(|evaluation| Decision {
-                at: self.at,
-                scaled: self.is_scaled,
-                evaluation,
-            });
-            serde_json::to_string(&decision).unwrap_or_default()
-        })
+    pub(crate) fn json(&self) -> String {
+        let Some(evaluation) = self.evaluation.as_deref() else {
+            return self.received_json.clone();
+        };
+        let decision = Decision {
+            at: self.at,
+            scaled: self.is_scaled,
+            evaluation,
+        };
+        serde_json::to_string(&decision).unwrap_or_default()
     }
 
     pub(crate) fn to_value(&self) -> Value {
-        serde_json::from_str(self.json()).unwrap_or_default()
+        serde_json::from_str(&self.json()).unwrap_or_default()
     }
 
     pub(crate) fn to_row(&self, key: &ObjectKey) -> DecisionRow {
@@ -83,7 +85,7 @@ impl LoggedDecision {
             key: key.clone(),
             at_micros: self.at.as_microsecond(),
             desired: self.desired,
-            decision: self.json().to_owned(),
+            decision: self.json(),
         }
     }
 }
@@ -95,7 +97,7 @@ impl From<DecisionRow> for LoggedDecision {
             desired: row.desired,
             is_scaled: false,
             evaluation: None,
-            json: OnceLock::from(row.decision),
+            received_json: row.decision,
         }
     }
 }

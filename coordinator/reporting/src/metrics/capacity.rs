@@ -7,8 +7,7 @@ use neap_api::{CapacityClassStatus, CapacityPolicyStatus, condition};
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder};
-use prometheus_client::metrics::MetricType;
+use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::writer::MetricWriter;
@@ -88,40 +87,16 @@ pub struct CapacityCollector {
     pub statuses: Arc<Mutex<Vec<(ObjectKey, CapacityPolicyStatus)>>>,
 }
 
-/// One gauge per policy.
-struct PolicyGauges<'a> {
-    statuses: &'a [(ObjectKey, CapacityPolicyStatus)],
-    value: GaugeValue,
-}
-
-impl EncodeMetric for PolicyGauges<'_> {
-    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        for (key, status) in self.statuses {
-            let labels = [("namespace", &*key.namespace), ("policy", &*key.name)];
-            let Some(value) = (self.value)(status) else {
-                continue;
-            };
-            let gauge = ConstGauge::new(i64::from(value));
-            gauge.encode(encoder.encode_family(&labels)?)?;
-        }
-        Ok(())
-    }
-
-    fn metric_type(&self) -> MetricType {
-        MetricType::Gauge
-    }
-}
-
 impl Collector for CapacityCollector {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let statuses = self.statuses.lock().clone();
-        if statuses.is_empty() {
-            return Ok(());
-        }
         let mut writer = MetricWriter(encoder);
         for (name, help, value) in GAUGES {
-            let statuses = &statuses;
-            writer.metric(name, help, &PolicyGauges { statuses, value })?;
+            let gauges = statuses.iter().filter_map(|(key, status)| {
+                let labels = [("namespace", &*key.namespace), ("policy", &*key.name)];
+                Some((labels, ConstGauge::new(value(status)?)))
+            });
+            writer.family(name, help, gauges)?;
         }
         Ok(())
     }

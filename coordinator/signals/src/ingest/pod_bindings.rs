@@ -218,7 +218,8 @@ impl PodBindings {
         }
         if self.pending.is_empty() {
             // After a start of the coordinator, all series of the node were pending.
-            self.pending = HashMap::new();
+            self.pending.shrink_to_fit();
+            self.unknown_pods.shrink_to_fit();
         }
         resolved
     }

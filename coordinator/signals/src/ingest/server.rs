@@ -32,6 +32,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of streams per connection. An agent opens one.
 const STREAMS_PER_CONNECTION: u32 = 8;
+/// Number of bytes that a client may send ahead. After an election, all agents send their history at once.
+const STREAM_WINDOW: u32 = 16 << 10;
+
 /// Number of messages that are buffered for an agent.
 pub(super) const SEND_BUFFER: usize = 16;
 
@@ -82,6 +85,7 @@ pub async fn serve(listener: TcpListener, parts: IngestParts) -> Result<(), Serv
     tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .initial_stream_window_size(STREAM_WINDOW)
         .max_concurrent_streams(Some(STREAMS_PER_CONNECTION))
         .add_service(service)
         .add_optional_service(interceptors)

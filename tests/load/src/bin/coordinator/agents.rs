@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Result;
-use neap_agent::directives::{Plan, PodPlan, Settings};
+use neap_agent::directives::{MAX_FULL_PRESSURE_INTERVAL, Plan, PodPlan, Settings};
 use neap_agent::series::slot::Slot;
 use neap_agent::series::table::{Definition, Table};
 use neap_load::replicas::agent::Feed;
@@ -94,9 +94,12 @@ impl SampledPod {
             });
         }
         // Only the CPU is under pressure.
-        let stalled = [self.cpu_time / 100, self.cpu_time / 400, 0, 0, 0, 0];
+        let full = |value| (interval <= MAX_FULL_PRESSURE_INTERVAL).then_some(value);
+        let stalled = [self.cpu_time / 100, 0, 0]
+            .into_iter()
+            .flat_map(|some| [Some(some), full(some / 4)]);
         for ((slot, kind), value) in self.pressure.iter_mut().zip(PRESSURE).zip(stalled) {
-            slot.record(table, Some(value), at, || {
+            slot.record(table, value, at, || {
                 Definition::of_pod(kind, &self.uid, interval)
             });
         }

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 /// Number of routes with an endpoint.
 const ROUTES: usize = 200;
-/// Routes without an endpoint. Each has its own namespace, which may hold only half of all requests.
+/// Routes without an endpoint. Each has its own namespace, because one may not have all connections.
 const COLD_HOSTS: [&str; 2] = ["cold-a", "cold-b"];
 const HELD_REQUESTS: usize = 10_000;
 const ROUNDS: u32 = 5;

@@ -57,6 +57,9 @@ impl Server {
         command
             .env("TOKIO_WORKER_THREADS", "1")
             .env("NEAP_LOG", "warn")
+            // One client holds all requests, on a few routes.
+            .env("NEAP_MAX_HELD", "40000")
+            .env("NEAP_MAX_CONNECTIONS_PER_ADDRESS", "20000")
             .env("NEAP_BIND_ADDRESS", "127.0.0.1")
             .env("NEAP_COORDINATOR", coordinator::ADDRESS)
             .env("NEAP_POD_NAME", "interceptor")
