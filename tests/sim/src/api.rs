@@ -60,6 +60,8 @@ pub(crate) struct ScaleRequest {
     pub(crate) leader: LeaderId,
     pub(crate) host: Host,
     pub(crate) sent: Time,
+    /// The leadership for which the coordinator had a lease at that moment. A lease may begin and end within one step.
+    pub(crate) lease: Option<LeaderId>,
     /// When the coordinator received the pause of the target, if it is paused.
     pub(crate) paused_since: Option<Time>,
     /// Whether the coordinator received the confirmation of the write.

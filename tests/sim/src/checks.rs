@@ -17,7 +17,7 @@ use crate::load::{POLLING_INTERVAL, SignalSource, TARGETS};
 use crate::logs::Logs;
 use crate::net::Host;
 use crate::sim::{COORDINATORS, FAULTS_START, Sim};
-use crate::time::{TICK, Time, micros, ms};
+use crate::time::{Time, micros, ms};
 
 /// How much sooner than its cooldown a target may be scaled to zero. A write is later than its decision by the duration
 /// of the commit, so that the times between two writes and between their decisions differ.
@@ -49,8 +49,6 @@ pub(crate) struct Checks {
     pub(crate) writes: Vec<ScaleWrite>,
     /// All requests to write a scale that were executed, including those that were refused.
     pub(crate) requests: Vec<ScaleRequest>,
-    /// Each change of the leadership that has a lease, with its time.
-    leases: Vec<(Time, Option<LeaderId>)>,
     /// Number of writes by a former leader that arrived after a write by its successor.
     pub(crate) late_writes: u64,
     /// Number of times that a coordinator became the leader.
@@ -84,16 +82,6 @@ impl Sim {
         if leases.len() > 1 {
             self.report_violation(format!("two leases at the same time: {leases:?}"));
         }
-        let current = leases.first().map(|(_, leader)| *leader);
-        if self.lease_at(self.now) != current {
-            self.checks.leases.push((self.now, current));
-        }
-    }
-
-    /// Returns the leadership that had a lease at the end of the step at `time`.
-    fn lease_at(&self, time: Time) -> Option<LeaderId> {
-        let mut leases = self.checks.leases.iter().rev();
-        leases.find(|(since, _)| *since <= time)?.1
     }
 
     /// Checks that no two disks have different committed entries at the same index.
@@ -182,10 +170,7 @@ impl Sim {
     /// Checks that the write was sent under a lease. It may be applied after that.
     fn check_lease(&self, write: &ScaleWrite) -> Option<String> {
         let request = &write.request;
-        // The lease may have ended in the step in which the write was sent.
-        let steps = [request.sent, request.sent - micros(TICK)];
-        let held = steps.map(|step| self.lease_at(step));
-        (!held.contains(&Some(request.leader))).then(|| {
+        (request.lease != Some(request.leader)).then(|| {
             format!(
                 "sent without a lease, {} ms ago",
                 (self.now - request.sent) / 1_000

@@ -38,6 +38,8 @@ pub(crate) struct Client {
     pub(crate) host: Host,
     pub(crate) clock: MachineClock,
     pub(crate) bug: Option<Bug>,
+    /// Returns the leadership for which this coordinator has a lease now.
+    pub(crate) lease: Arc<dyn Fn() -> Option<LeaderId> + Send + Sync>,
     /// When this coordinator received the current pause, if targets are paused.
     pub(crate) paused_since: Arc<Mutex<Option<Time>>>,
 }
@@ -177,6 +179,7 @@ impl Scaler for Client {
                 leader,
                 host: self.host,
                 sent: self.net.inner().now(),
+                lease: (self.lease)(),
                 paused_since: *self.paused_since.lock().unwrap(),
                 acknowledged: Arc::default(),
             };

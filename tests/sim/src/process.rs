@@ -182,11 +182,14 @@ impl Sim {
             let clock = MachineClock::new(self.now, boottime, coordinator.wall_offset.clone());
             (clock, Instant::now())
         };
+        let handles = Arc::new(OnceLock::<Handles>::new());
+        let started = Arc::downgrade(&handles);
         let client = Arc::new(Client {
             net: self.net.clone(),
             host,
             clock: clock.clone(),
             bug: self.bug,
+            lease: Arc::new(move || Some(started.upgrade()?.get()?.consensus.lease()?.leader())),
             paused_since: Arc::default(),
         });
         let ports = Ports {
@@ -213,7 +216,7 @@ impl Sim {
             before_commit: None,
             cluster_seed: Some(self.random.u64(..)),
         };
-        let (handles, shutdown) = (Arc::new(OnceLock::new()), CancellationToken::new());
+        let shutdown = CancellationToken::new();
         let result = Arc::new(Mutex::new(None));
         let service = {
             let (handles, shutdown) = (handles.clone(), shutdown.clone());
