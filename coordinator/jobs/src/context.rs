@@ -1,0 +1,59 @@
+//! What the tasks of all ScaledJobs share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_cluster::CapacityObjects;
+use neap_decider::poll::AuthContext;
+use neap_kube::KubeStatusWriter;
+use neap_reporting::metrics::Metrics;
+use neap_triggers::TriggerContext;
+use neap_units::clock::Clock;
+use tokio::sync::Semaphore;
+
+/// What ScaledJobs need from the rest of the coordinator.
+pub struct JobContext {
+    /// The API server.
+    pub api: KubeStatusWriter,
+    /// The cache, and the credentials of triggers.
+    pub auth: AuthContext,
+    /// Shared by all triggers.
+    pub triggers: TriggerContext,
+    /// CapacityPolicies.
+    pub capacity: Arc<CapacityObjects>,
+    /// Interval for ScaledJobs without `pollingInterval`.
+    pub polling_interval: Duration,
+    /// Metrics.
+    pub metrics: Arc<Metrics>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+}
+
+impl JobContext {
+    /// Returns why `neap pause` has stopped scaling in a namespace.
+    pub(crate) fn pause_in(&self, namespace: &str) -> Option<Arc<str>> {
+        self.auth.cache.pauses().borrow().of(namespace).cloned()
+    }
+
+    /// Whether KEDA runs the ScaledJobs of a namespace, or may do so.
+    pub(crate) fn is_left_to_keda(&self, namespace: &str) -> bool {
+        !self.auth.cache.keda_presence_in(namespace).is_gone()
+    }
+}
+
+/// Limits the concurrent work of one namespace.
+#[derive(Debug)]
+pub(crate) struct NamespaceSlots {
+    /// Requests for Jobs and pods.
+    pub(crate) requests: Semaphore,
+    pub(crate) polls: Semaphore,
+}
+
+impl Default for NamespaceSlots {
+    fn default() -> Self {
+        Self {
+            requests: Semaphore::new(4),
+            polls: Semaphore::new(32),
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Runs ScaledJobs. The leader has one task for each, which repeats these steps at the polling interval:
+//!
+//! 1. List the Jobs. If that fails, nothing is created.
+//! 2. Delete those of an older generation.
+//! 3. Poll the triggers. They come after the list, so that a Job that ends in between is not replaced for its own message.
+//! 4. Create the missing Jobs, one after the other.
+//! 5. Delete the finished Jobs beyond the history limits.
+//!
+//! Jobs are numbered without gaps, and the API server keeps the last number. So a request that is repeated, arrives late or
+//! comes from a former leader has the name of an existing Job, and is refused.
+
+mod cleanup;
+mod context;
+mod controller;
+mod job;
+mod new_job;
+mod provisioning;
+mod runner;
+#[cfg(test)]
+mod runner_test;
+mod status;
+mod strategy;
+mod triggers;
+
+pub use context::JobContext;
+pub use controller::run;

@@ -1,0 +1,402 @@
+//! The task of one ScaledJob.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_api::{ScaledJob, keys, validate};
+use neap_cluster::StatusError;
+use neap_engine::jobs::JobDecision;
+use neap_kube::WatchedScaledJob;
+use neap_reporting::metrics::JobPoll;
+use neap_units::ObjectKey;
+use neap_units::clock::BootTime;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::sync::watch;
+
+use crate::context::{JobContext, NamespaceSlots};
+use crate::job::{Job, jobs_path};
+use crate::new_job::{last_number, new_job, recorded_number};
+use crate::status::{NotReady, Report, scaled_job_path};
+use crate::triggers::{Poll, Triggers};
+use crate::{cleanup, provisioning, strategy};
+
+/// Time after which the credentials of the triggers are read again.
+const CREDENTIALS_MAX_AGE: Duration = Duration::from_secs(45);
+
+/// Interval at which Jobs that wait for nodes are checked.
+const PROVISIONING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Time after which a decision is outdated, and the remaining Jobs need a new one.
+const MAX_CREATION_TIME: Duration = Duration::from_secs(30);
+
+/// Maximum number of finished Jobs that one round deletes.
+const MAX_DELETIONS: usize = 1_000;
+
+pub(crate) struct Runner {
+    context: Arc<JobContext>,
+    slots: Arc<NamespaceSlots>,
+    key: ObjectKey,
+    object: watch::Receiver<Arc<WatchedScaledJob>>,
+    triggers: Triggers,
+    /// When the triggers have to be built again.
+    triggers_expire: BootTime,
+    /// When the next round is due, or the current one was.
+    due: BootTime,
+    /// Number of the last Job that is known to have been created.
+    last_number: u64,
+    /// Whether Jobs are suspended until they have nodes.
+    has_waiting_jobs: bool,
+}
+
+impl Runner {
+    pub(crate) fn new(
+        context: Arc<JobContext>,
+        slots: Arc<NamespaceSlots>,
+        key: ObjectKey,
+        object: watch::Receiver<Arc<WatchedScaledJob>>,
+    ) -> Self {
+        let now = context.clock.boottime();
+        Self {
+            context,
+            slots,
+            key,
+            object,
+            triggers: Triggers::default(),
+            triggers_expire: now,
+            due: now,
+            last_number: 0,
+            has_waiting_jobs: false,
+        }
+    }
+
+    pub(crate) async fn run(mut self) {
+        loop {
+            let wakeup = Box::pin(self.step()).await;
+            tokio::select! {
+                () = self.context.clock.sleep_until(wakeup) => {}
+                Ok(()) = self.object.changed() => self.object.mark_changed(),
+            }
+        }
+    }
+
+    /// Does what is due, and returns when to continue.
+    pub(crate) async fn step(&mut self) -> BootTime {
+        let now = self.context.clock.boottime();
+        let watched = {
+            let watched = self.object.borrow_and_update();
+            if watched.has_changed() {
+                (self.due, self.triggers_expire) = (now, now);
+            }
+            watched.clone()
+        };
+        let seconds = watched
+            .object
+            .spec
+            .polling_interval
+            .map(|seconds| seconds.max(1).unsigned_abs());
+        let interval = seconds.map_or(self.context.polling_interval, |seconds| {
+            Duration::from_secs(seconds.into())
+        });
+        if self.context.is_left_to_keda(&self.key.namespace) {
+            return now + interval;
+        }
+        let mut report = Report::new(self.context.clone(), self.key.clone(), &watched.object);
+        if now >= self.due {
+            let pause = self.pause(&watched.object);
+            report.set_paused(pause.as_deref());
+            if pause.is_none() {
+                let outcome = self.scale(&watched, &mut report).await;
+                report.set_ready(outcome);
+            }
+            self.due = now + interval;
+        }
+        if self.has_waiting_jobs {
+            self.start_provisioned_jobs(&mut report).await;
+        }
+        report.publish().await;
+        if self.has_waiting_jobs {
+            self.due.min(now + PROVISIONING_INTERVAL)
+        } else {
+            self.due
+        }
+    }
+
+    /// Returns why no Jobs may be created.
+    fn pause(&self, object: &ScaledJob) -> Option<Arc<str>> {
+        let own = object.is_paused().then(|| "ScaledJob is paused".into());
+        own.or_else(|| self.context.pause_in(&self.key.namespace))
+    }
+
+    async fn scale(
+        &mut self,
+        watched: &WatchedScaledJob,
+        report: &mut Report,
+    ) -> Result<(), NotReady> {
+        let object = &watched.object;
+        self.build_triggers(watched).await?;
+        let mut jobs: Vec<Job> = self.list(&jobs_path(&self.key.namespace)).await?;
+        self.last_number = self.last_number.max(last_number(object, &jobs));
+        self.has_waiting_jobs = jobs
+            .iter()
+            .any(|job| job.metadata.annotations.provisioning_class.is_some());
+        self.delete_replaced(object, &mut jobs, report).await?;
+        let pods = if strategy::needs_pods(&object.spec) && jobs.iter().any(Job::is_running) {
+            self.list(&format!("/api/v1/namespaces/{}/pods", self.key.namespace))
+                .await?
+        } else {
+            Vec::new()
+        };
+
+        let delay = self.context.clock.boottime().since(self.due);
+        let polls = self.triggers.poll(&self.context, &self.slots).await;
+        self.publish_metrics(&polls, delay);
+        let readings: Vec<_> = polls
+            .iter()
+            .filter_map(|poll| poll.reading.clone().ok())
+            .collect();
+        let decision = strategy::decide(&object.spec, &readings, &jobs, &pods);
+        report.set_activity(decision.active, &polls);
+        let mut errors = self.triggers.errors.clone();
+        errors.extend(polls.into_iter().filter_map(|poll| poll.reading.err()));
+
+        // A quota may refuse new Jobs until finished ones are deleted.
+        let created = self.create(object, decision, report).await;
+        let deleted = self.delete_history(object, &jobs).await;
+        created.and(deleted)?;
+        if errors.is_empty() {
+            return Ok(());
+        }
+        // The credentials may have changed.
+        self.triggers_expire = self.due;
+        Err(if readings.is_empty() {
+            NotReady::AllTriggersFail(errors)
+        } else {
+            NotReady::SomeTriggersFail(errors)
+        })
+    }
+
+    async fn build_triggers(&mut self, watched: &WatchedScaledJob) -> Result<(), NotReady> {
+        let now = self.context.clock.boottime();
+        if now < self.triggers_expire {
+            return Ok(());
+        }
+        let errors = match &watched.error {
+            Some(error) => vec![error.clone()],
+            None => validate::scaled_job(&watched.object)
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+        };
+        if !errors.is_empty() {
+            return Err(NotReady::Invalid(errors));
+        }
+        let _slot = self.slots.polls.acquire().await;
+        self.triggers = Triggers::build(&self.context, &watched.object).await;
+        if self.triggers.valid.is_empty() {
+            return Err(NotReady::Invalid(self.triggers.errors.clone()));
+        }
+        self.triggers_expire = now + CREDENTIALS_MAX_AGE;
+        Ok(())
+    }
+
+    /// Lists the Jobs or the pods of the ScaledJob.
+    async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, NotReady> {
+        let _slot = self.slots.requests.acquire().await;
+        let listed = self
+            .context
+            .api
+            .list(path, (keys::SCALED_JOB_NAME, &self.key.name))
+            .await;
+        listed.map_err(|error| {
+            NotReady::Request(
+                "JobListFailed",
+                format!("No Jobs are created, because the existing ones are unknown: {error}"),
+            )
+        })
+    }
+
+    async fn create(
+        &mut self,
+        object: &ScaledJob,
+        decision: JobDecision,
+        report: &mut Report,
+    ) -> Result<(), NotReady> {
+        let (first, deadline) = (
+            self.last_number,
+            self.context.clock.boottime() + MAX_CREATION_TIME,
+        );
+        let mut result = Ok(());
+        for _ in 0..decision.create {
+            let _slot = self.slots.requests.acquire().await;
+            let has_changed = self.object.has_changed().unwrap_or(true)
+                || self.context.is_left_to_keda(&self.key.namespace);
+            if has_changed
+                || self.pause(object).is_some()
+                || self.context.clock.boottime() > deadline
+            {
+                break;
+            }
+            let number = self.last_number.saturating_add(1);
+            let mut job = new_job(object, number);
+            provisioning::suspend_if_group(&self.context, object, number, &mut job);
+            self.has_waiting_jobs |= job["spec"]["suspend"] == true;
+            // The Job may exist despite an error. The next list shows that; until then, no later number is used.
+            if let Err(error) = self
+                .context
+                .api
+                .create(&jobs_path(&self.key.namespace), job)
+                .await
+            {
+                result = Err(NotReady::Request(
+                    "KEDAJobCreateFailed",
+                    format!("Failed to create a Job: {error}"),
+                ));
+                break;
+            }
+            self.last_number = number;
+        }
+        if self.last_number > first {
+            let JobDecision {
+                scale_to,
+                max_scale,
+                ..
+            } = decision;
+            let count = self.last_number - first;
+            report.add_event(
+                "KEDAJobsCreated",
+                format!("Created {count} jobs: a queue of {scale_to} needs {max_scale}"),
+            );
+        }
+        result
+    }
+
+    async fn delete_replaced(
+        &self,
+        object: &ScaledJob,
+        jobs: &mut Vec<Job>,
+        report: &mut Report,
+    ) -> Result<(), NotReady> {
+        let replaced: Vec<_> = jobs
+            .iter()
+            .filter(|job| cleanup::is_replaced(object, job))
+            .collect();
+        if replaced.is_empty() {
+            return Ok(());
+        }
+        let (count, in_foreground) = (
+            replaced.len(),
+            cleanup::replaces_in_foreground(&object.spec),
+        );
+        report.add_event(
+            "ScaledJobRolloutCleanupStarted",
+            format!("Deleting {count} jobs of previous generations"),
+        );
+        let deleted = self.delete(object, &replaced, in_foreground).await;
+        deleted.map_err(|error| {
+            NotReady::Request("ScaledJobRolloutCleanupFailed", error.to_string())
+        })?;
+        report.add_event(
+            "ScaledJobRolloutCleanupCompleted",
+            format!("Deleted {count} jobs of previous generations"),
+        );
+        jobs.retain(|job| in_foreground || !cleanup::is_replaced(object, job));
+        Ok(())
+    }
+
+    async fn delete_history(&self, object: &ScaledJob, jobs: &[Job]) -> Result<(), NotReady> {
+        let mut finished = cleanup::beyond_history(&object.spec, jobs);
+        finished.truncate(MAX_DELETIONS);
+        let deleted = self.delete(object, &finished, false).await;
+        deleted.map_err(|error| NotReady::Request("JobCleanupFailed", error.to_string()))
+    }
+
+    /// Records the last number, which only these Jobs may show, and deletes them.
+    async fn delete(
+        &self,
+        object: &ScaledJob,
+        jobs: &[&Job],
+        in_foreground: bool,
+    ) -> Result<(), StatusError> {
+        if self.last_number > recorded_number(object) {
+            let patch = json!({"metadata": {"annotations": {keys::LAST_JOB_NUMBER: self.last_number.to_string()}}});
+            self.context
+                .api
+                .patch(&scaled_job_path(&self.key), patch)
+                .await?;
+        }
+        let policy = if in_foreground {
+            "Foreground"
+        } else {
+            "Background"
+        };
+        for job in jobs {
+            let _slot = self.slots.requests.acquire().await;
+            let path = format!(
+                "{}/{}?propagationPolicy={policy}",
+                jobs_path(&self.key.namespace),
+                job.metadata.name
+            );
+            self.context.api.delete(&path).await?;
+        }
+        Ok(())
+    }
+
+    async fn start_provisioned_jobs(&mut self, report: &mut Report) {
+        let (context, namespace) = (&*self.context, &*self.key.namespace);
+        // The next round reports a failed list.
+        let Ok(jobs) = self.list::<Job>(&jobs_path(namespace)).await else {
+            return;
+        };
+        let mut last_outcome = None;
+        self.has_waiting_jobs = false;
+        for job in &jobs {
+            let Some(class) = &job.metadata.annotations.provisioning_class else {
+                continue;
+            };
+            let _slot = self.slots.requests.acquire().await;
+            let request = provisioning::Request {
+                context,
+                namespace,
+                job,
+                class,
+            };
+            let outcome = request.advance().await.unwrap_or_else(|error| {
+                tracing::warn!(namespace, job = job.metadata.name, %error, "cannot request room for a Job; retrying");
+                None
+            });
+            self.has_waiting_jobs |= outcome.is_none();
+            last_outcome = outcome.or(last_outcome);
+        }
+        if let Some(outcome) = last_outcome {
+            let event = if outcome.status == "True" {
+                "Provisioned"
+            } else {
+                "ProvisioningFailed"
+            };
+            report.set_condition(outcome, event);
+        }
+    }
+
+    fn publish_metrics(&self, polls: &[Poll<'_>], delay: Duration) {
+        let polls = polls.iter().map(|poll| JobPoll {
+            trigger: poll.trigger,
+            reading: poll
+                .reading
+                .as_ref()
+                .ok()
+                .map(|reading| (reading.queue_length, reading.active)),
+            duration: poll.duration,
+        });
+        self.context
+            .metrics
+            .compat
+            .publish_scaled_job(&self.key, polls, delay);
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.context.metrics.compat.forget_scaled_job(&self.key);
+    }
+}

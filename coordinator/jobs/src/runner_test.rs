@@ -1,0 +1,307 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Method;
+use neap_cluster::CapacityObjects;
+use neap_cluster::{ClusterCache, KedaPresence};
+use neap_decider::poll::AuthContext;
+use neap_fakes::{ApiServer, status};
+use neap_kube::{KubeReader, KubeStatusWriter, WatchedScaledJob};
+use neap_units::ObjectKey;
+use neap_units::clock::{BootTime, ManualClock};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use crate::JobContext;
+use crate::runner::Runner;
+
+const JOBS: &str = "/apis/batch/v1/namespaces/shop/jobs";
+const PODS: &str = "/api/v1/namespaces/shop/pods";
+const OBJECT: &str = "/apis/keda.sh/v1alpha1/namespaces/shop/scaledjobs/work";
+
+/// A ScaledJob whose queue has three messages, on a fake API server.
+struct Test {
+    server: ApiServer,
+    context: Arc<JobContext>,
+    object: Value,
+    jobs: Arc<Mutex<Vec<Value>>>,
+}
+
+fn list(items: impl Into<Value>) -> Value {
+    json!({"metadata": {}, "items": items.into()})
+}
+
+impl Test {
+    fn new(mut spec: Value) -> Self {
+        let (server, client) = ApiServer::new();
+        let clock = Arc::new(ManualClock::new(
+            BootTime::default(),
+            "2026-01-01T08:00:00Z".parse().unwrap(),
+        ));
+        let cache = Arc::new(ClusterCache::new());
+        cache.set_keda_presence(KedaPresence::Absent);
+        let context = Arc::new(JobContext {
+            api: KubeStatusWriter::new(client.clone(), clock.clone(), "neap-0"),
+            auth: AuthContext {
+                cache,
+                secrets: Arc::new(KubeReader::new(client)),
+                cluster_namespaces: [].into(),
+            },
+            triggers: Default::default(),
+            capacity: Arc::new(CapacityObjects::new(0)),
+            polling_interval: Duration::from_secs(30),
+            metrics: Arc::default(),
+            clock,
+        });
+        spec["jobTargetRef"]["template"] = json!({"spec": {"containers": [{"name": "work"}]}});
+        spec["triggers"] = json!([{"type": "cron", "metadata": {
+            "timezone": "UTC", "start": "0 6 * * *", "end": "0 12 * * *", "desiredReplicas": "3",
+        }}]);
+        let object = json!({"metadata": {"namespace": "shop", "name": "work", "uid": "1", "generation": 2}, "spec": spec});
+        let jobs = Arc::<Mutex<Vec<Value>>>::default();
+        let listed = jobs.clone();
+        server.handle(Method::GET, JOBS, move |_| {
+            (200, vec![], list(listed.lock().clone()))
+        });
+        server.handle(Method::PATCH, OBJECT, |_| (200, vec![], json!({})));
+        server.get(PODS, list(json!([])));
+        let test = Self {
+            server,
+            context,
+            object,
+            jobs,
+        };
+        test.answer_creations_with(201);
+        test
+    }
+
+    /// Stores new Jobs, whatever the answer is.
+    fn answer_creations_with(&self, code: u16) {
+        let jobs = self.jobs.clone();
+        self.server.handle(Method::POST, JOBS, move |sent| {
+            let mut jobs = jobs.lock();
+            if jobs
+                .iter()
+                .any(|job| job["metadata"]["name"] == sent.body["metadata"]["name"])
+            {
+                return (409, vec![], status(409, "AlreadyExists", "already exists"));
+            }
+            jobs.push(sent.body.clone());
+            (code, vec![], json!({}))
+        });
+    }
+
+    /// Runs one round as a new leader. Returns the number of Jobs afterwards.
+    async fn round(&self) -> usize {
+        let object = serde_json::from_value(self.object.clone()).unwrap();
+        let (_sender, object) = watch::channel(Arc::new(WatchedScaledJob {
+            object,
+            error: None,
+        }));
+        let mut runner = Runner::new(
+            self.context.clone(),
+            Arc::default(),
+            ObjectKey::new("shop", "work"),
+            object,
+        );
+        Box::pin(runner.step()).await;
+        self.jobs.lock().len()
+    }
+
+    fn condition(&self, kind: &str) -> Value {
+        let patch = self.server.last(&format!("{OBJECT}/status")).body;
+        let mut conditions = patch["status"]["conditions"].as_array().unwrap().iter();
+        conditions
+            .find(|condition| condition["type"] == kind)
+            .unwrap()
+            .clone()
+    }
+
+    fn name(&self, index: usize) -> String {
+        self.jobs.lock()[index]["metadata"]["name"]
+            .as_str()
+            .unwrap()
+            .into()
+    }
+
+    fn deleted(&self) -> Vec<String> {
+        let requests = self.server.all(&Method::DELETE).into_iter();
+        requests
+            .map(|sent| sent.path.rsplit('/').next().unwrap().into())
+            .collect()
+    }
+}
+
+#[tokio::test]
+async fn jobs_are_created_once_and_look_like_those_of_keda() {
+    let mut test = Test::new(json!({}));
+    test.object["metadata"]["labels"] = json!({"team": "a", "private": "b"});
+    test.object["metadata"]["annotations"] =
+        json!({"scaledjob.keda.sh/job-excluded-labels": "private"});
+    assert_eq!([test.round().await, test.round().await], [3, 3]);
+    let job = test.jobs.lock()[0].clone();
+    assert_eq!(job["metadata"]["labels"]["team"], "a");
+    assert_eq!(job["metadata"]["labels"]["private"], Value::Null);
+    assert_eq!(job["metadata"]["ownerReferences"][0]["controller"], true);
+    assert_eq!(
+        job["spec"]["template"]["spec"]["restartPolicy"],
+        "OnFailure"
+    );
+    assert_eq!(test.condition("Ready")["reason"], "ScaledJobReady");
+    assert_eq!(test.condition("Active")["status"], "True");
+}
+
+#[tokio::test]
+async fn a_lost_answer_creates_no_job_twice() {
+    let test = Test::new(json!({}));
+    test.answer_creations_with(504);
+    assert_eq!(test.round().await, 1);
+    assert_eq!(test.condition("Ready")["reason"], "KEDAJobCreateFailed");
+    test.answer_creations_with(201);
+    assert_eq!(test.round().await, 3);
+}
+
+#[tokio::test]
+async fn a_leader_whose_list_misses_the_jobs_of_another_creates_none() {
+    let test = Test::new(json!({}));
+    test.server.get(JOBS, list(json!([])));
+    assert_eq!([test.round().await, test.round().await], [3, 3]);
+}
+
+#[tokio::test]
+async fn numbers_continue_after_all_jobs_are_gone() {
+    let mut test = Test::new(json!({}));
+    test.round().await;
+    test.object["metadata"]["annotations"] =
+        test.server.last(OBJECT).body["metadata"]["annotations"].take();
+    test.jobs.lock().clear();
+    test.round().await;
+    assert!(test.name(0).ends_with("-4"), "{}", test.name(0));
+}
+
+#[tokio::test]
+async fn a_failed_list_a_pause_and_keda_each_block_creation() {
+    let test = Test::new(json!({}));
+    test.server
+        .handle(Method::GET, JOBS, |_| (500, vec![], json!({})));
+    assert_eq!(test.round().await, 0);
+    assert_eq!(test.condition("Ready")["reason"], "JobListFailed");
+
+    let mut test = Test::new(json!({}));
+    test.object["metadata"]["annotations"] = json!({"autoscaling.keda.sh/paused": "true"});
+    assert_eq!(test.round().await, 0);
+    assert_eq!(test.condition("Paused")["status"], "True");
+
+    let test = Test::new(json!({}));
+    test.context
+        .auth
+        .cache
+        .set_keda_presence(KedaPresence::Running {
+            namespace: "keda".into(),
+        });
+    assert_eq!(test.round().await, 0);
+}
+
+#[tokio::test]
+async fn pending_jobs_get_no_duplicates() {
+    for strategy in ["accurate", "custom"] {
+        let strategy = json!({"strategy": strategy, "customScalingRunningJobPercentage": "0", "pendingPodConditions": ["Ready"]});
+        let test = Test::new(json!({"scalingStrategy": strategy}));
+        assert_eq!([test.round().await, test.round().await], [3, 3]);
+        let pod = |job, ready| {
+            json!({
+                "metadata": {"labels": {"job-name": test.name(job)}},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
+            })
+        };
+        test.server
+            .get(PODS, list([pod(0, "True"), pod(1, "False")]));
+        assert_eq!(test.round().await, 4);
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_trigger_does_not_stop_the_others() {
+    let mut test = Test::new(json!({}));
+    let triggers = test.object["spec"]["triggers"].as_array_mut().unwrap();
+    triggers.push(json!({"type": "cpu", "metricType": "Utilization", "metadata": {}}));
+    assert_eq!(test.round().await, 3);
+    let expected = "spec.triggers[1]: metricType: \"Utilization\" is not allowed: the triggers of a ScaledJob have none";
+    assert_eq!(test.condition("Ready")["message"], expected);
+}
+
+#[tokio::test]
+async fn only_an_immediate_rollout_deletes_jobs_and_only_older_ones() {
+    for (strategy, generation, deleted) in
+        [("immediate", 3, 3), ("gradual", 3, 0), ("immediate", 1, 0)]
+    {
+        let mut test = Test::new(json!({"rollout": {"strategy": strategy}}));
+        test.round().await;
+        test.object["metadata"]["generation"] = json!(generation);
+        assert_eq!(
+            (test.round().await, test.deleted().len()),
+            (3 + deleted, deleted)
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_history_keeps_the_jobs_that_ended_last() {
+    let test = Test::new(json!({"successfulJobsHistoryLimit": 1}));
+    test.round().await;
+    for (job, (kind, hour)) in
+        test.jobs
+            .lock()
+            .iter_mut()
+            .zip([("Complete", 7), ("Complete", 6), ("Failed", 5)])
+    {
+        let ended = format!("2026-01-01T0{hour}:00:00Z");
+        job["status"]["conditions"] =
+            json!([{"type": kind, "status": "True", "lastTransitionTime": ended}]);
+    }
+    test.round().await;
+    assert_eq!(test.deleted(), [test.name(1)]);
+}
+
+#[tokio::test]
+async fn a_group_starts_once_its_request_has_an_outcome() {
+    for (condition, created, reason) in [
+        (Some("Accepted"), "07:50", None),
+        (Some("Accepted"), "07:40", Some("TimedOut")),
+        (Some("Provisioned"), "08:00", Some("Provisioned")),
+        (Some("Failed"), "08:00", Some("Failed")),
+        (None, "07:58", Some("NotSupported")),
+    ] {
+        let test = Test::new(json!({"maxReplicaCount": 1, "jobTargetRef": {"parallelism": 4}}));
+        let policy = json!({"metadata": {"namespace": "shop", "name": "all"}, "spec": {}});
+        test.context
+            .capacity
+            .apply_policy(serde_json::from_value(policy).unwrap());
+        test.round().await;
+        assert_eq!(test.jobs.lock()[0]["spec"]["suspend"], true);
+
+        let job = format!("{JOBS}/{}", test.name(0));
+        let request = format!(
+            "/apis/autoscaling.x-k8s.io/v1/namespaces/shop/provisioningrequests/{}",
+            test.name(0)
+        );
+        let conditions = condition.map(|kind| json!({"type": kind, "status": "True"}));
+        let created = format!("2026-01-01T{created}:00Z");
+        test.server.get(&request, json!({"metadata": {"creationTimestamp": created}, "status": {"conditions": conditions.as_slice()}}));
+        test.server
+            .handle(Method::PATCH, &job, |_| (200, vec![], json!({})));
+        let before = test.server.count(&job);
+        test.round().await;
+        assert_eq!(
+            test.server.count(&job) - before,
+            usize::from(reason.is_some())
+        );
+        if let Some(reason) = reason {
+            assert_eq!(test.condition("Provisioned")["reason"], reason);
+            let spec = &test.server.last(&job).body["spec"];
+            assert_eq!(spec["suspend"], false);
+            assert_eq!(spec["template"].is_object(), reason == "Provisioned");
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Applies `spec.scalingStrategy`.
+
+use std::collections::HashSet;
+
+use neap_api::{MultipleScalersCalculation, ScaledJobSpec};
+use neap_engine::jobs::{
+    JobCalculation, JobCounts, JobDecision, JobPod, JobScaling, JobStrategy, JobTrigger, is_pending,
+};
+
+use crate::job::{Job, Pod};
+
+/// Whether the strategy treats Jobs differently until their pods run.
+pub(crate) fn needs_pods(spec: &ScaledJobSpec) -> bool {
+    scaling(spec).strategy != JobStrategy::Default
+}
+
+/// Decides how many Jobs to create.
+pub(crate) fn decide(
+    spec: &ScaledJobSpec,
+    triggers: &[JobTrigger],
+    jobs: &[Job],
+    pods: &[Pod],
+) -> JobDecision {
+    let (scaling, counts) = (scaling(spec), count(spec, jobs, pods));
+    let mut decision = scaling.decide(triggers, counts);
+    // KEDA subtracts only a share of the pending Jobs. But their messages are still in the queue, and would get further Jobs.
+    if let JobStrategy::Custom { deduction: 0.., .. } = scaling.strategy {
+        let unclaimed = decision.max_scale + scaling.min() - counts.pending;
+        decision.create = decision.create.min(unclaimed).max(0);
+    }
+    decision
+}
+
+fn count(spec: &ScaledJobSpec, jobs: &[Job], pods: &[Pod]) -> JobCounts {
+    let required = spec
+        .scaling_strategy
+        .iter()
+        .flat_map(|strategy| &strategy.pending_pod_conditions);
+    let required: Vec<&str> = required.map(String::as_str).collect();
+    let has_started = |pod: &&Pod| {
+        let conditions: Vec<_> = pod
+            .status
+            .true_conditions()
+            .map(|condition| &*condition.kind)
+            .collect();
+        let pod = JobPod {
+            running_or_succeeded: matches!(&*pod.status.phase, "Running" | "Succeeded"),
+            true_conditions: &conditions,
+        };
+        !is_pending(&[pod], &required)
+    };
+    let started: HashSet<_> = pods
+        .iter()
+        .filter(has_started)
+        .map(|pod| &pod.metadata.labels.job_name)
+        .collect();
+    let mut counts = JobCounts {
+        running: 0,
+        pending: 0,
+    };
+    for job in jobs.iter().filter(|job| job.is_running()) {
+        counts.running += 1;
+        counts.pending += i64::from(!started.contains(&job.metadata.name));
+    }
+    counts
+}
+
+fn scaling(spec: &ScaledJobSpec) -> JobScaling {
+    let settings = spec.scaling_strategy.clone().unwrap_or_default();
+    let share = settings
+        .custom_scaling_running_job_percentage
+        .and_then(|text| text.parse::<f64>().ok());
+    JobScaling {
+        min_replicas: spec.min_replica_count,
+        max_replicas: spec.max_replica_count,
+        strategy: match settings.strategy {
+            Some(neap_api::JobStrategy::Custom) => JobStrategy::Custom {
+                deduction: settings.custom_scaling_queue_length_deduction.unwrap_or(0),
+                // Larger numbers could overflow the count.
+                running_share: share.filter(|share| share.abs() < 1e6),
+            },
+            Some(neap_api::JobStrategy::Accurate) => JobStrategy::Accurate,
+            Some(neap_api::JobStrategy::Eager) => JobStrategy::Eager,
+            _ => JobStrategy::Default,
+        },
+        calculation: match settings.multiple_scalers_calculation {
+            Some(MultipleScalersCalculation::Min) => JobCalculation::Min,
+            Some(MultipleScalersCalculation::Avg) => JobCalculation::Avg,
+            Some(MultipleScalersCalculation::Sum) => JobCalculation::Sum,
+            _ => JobCalculation::Max,
+        },
+    }
+}

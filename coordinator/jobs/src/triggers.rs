@@ -1,0 +1,152 @@
+//! Builds and polls the triggers of a ScaledJob.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use kube_core::ResourceExt;
+use neap_api::{ScaleTrigger, ScaledJob};
+use neap_cluster::partial::pod_template;
+use neap_decider::poll::resolve;
+use neap_decider::{common_trigger_config, count_pods};
+use neap_engine::jobs::JobTrigger;
+use neap_triggers::{Activation, BuiltTrigger, PollCall, Source, Target};
+use serde_json::json;
+
+use crate::context::{JobContext, NamespaceSlots};
+
+/// Maximum duration of a poll. A trigger may have a shorter timeout.
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The triggers of one generation of a ScaledJob.
+#[derive(Debug, Default)]
+pub(crate) struct Triggers {
+    pub(crate) valid: Vec<BuiltTrigger>,
+    /// Why the others cannot be built.
+    pub(crate) errors: Vec<String>,
+}
+
+/// The result of polling one trigger.
+#[derive(Debug)]
+pub(crate) struct Poll<'a> {
+    pub(crate) trigger: &'a BuiltTrigger,
+    pub(crate) reading: Result<JobTrigger, String>,
+    pub(crate) duration: Duration,
+}
+
+impl Triggers {
+    /// Reads the credentials of the triggers and builds them.
+    pub(crate) async fn build(context: &JobContext, object: &ScaledJob) -> Self {
+        let mut triggers = Self::default();
+        for (index, trigger) in object.spec.triggers.iter().enumerate() {
+            match Box::pin(build(context, object, index, trigger)).await {
+                Ok(built) => triggers.valid.push(built),
+                Err(error) => triggers
+                    .errors
+                    .push(format!("spec.triggers[{index}]: {error}")),
+            }
+        }
+        triggers
+    }
+
+    pub(crate) async fn poll(&self, context: &JobContext, slots: &NamespaceSlots) -> Vec<Poll<'_>> {
+        let polls = self.valid.iter().map(|trigger| async move {
+            let _slot = slots.polls.acquire().await;
+            let started = context.clock.boottime();
+            let reading = read(context, trigger).await;
+            let duration = context.clock.boottime().since(started);
+            context.metrics.record_poll(duration, reading.is_ok());
+            let reading =
+                reading.map_err(|error| format!("spec.triggers[{}]: {error}", trigger.index));
+            Poll {
+                trigger,
+                reading,
+                duration,
+            }
+        });
+        join_all(polls).await
+    }
+}
+
+async fn build(
+    context: &JobContext,
+    object: &ScaledJob,
+    index: usize,
+    trigger: &ScaleTrigger,
+) -> Result<BuiltTrigger, String> {
+    if let Some(metric_type) = trigger.metric_type() {
+        return Err(format!(
+            "metricType: {metric_type:?} is not allowed: the triggers of a ScaledJob have none"
+        ));
+    }
+    let template = pod_template(&json!(object.spec.job_target_ref.template));
+    let container = object
+        .spec
+        .env_source_container_name
+        .as_deref()
+        .filter(|name| !name.is_empty());
+    let namespace = object.namespace().unwrap_or_default();
+    let resolved = resolve(
+        &context.auth,
+        &namespace,
+        trigger,
+        template.as_ref(),
+        container,
+    )
+    .await;
+    let resolved = resolved.map_err(|error| error.to_string())?;
+    let config = common_trigger_config(object, trigger, index, &resolved, &context.triggers);
+    neap_triggers::build(&config).map_err(|error| error.to_string())
+}
+
+/// As in KEDA, the first metric has the length of the queue, and the target value is the mean of all.
+async fn read(context: &JobContext, trigger: &BuiltTrigger) -> Result<JobTrigger, String> {
+    let wall = context.clock.wall();
+    let (queue_length, active) = match &trigger.source {
+        Source::Polled(source) => {
+            let reading = source
+                .poll(PollCall {
+                    wall,
+                    timeout: POLL_TIMEOUT,
+                })
+                .await;
+            let reading = reading.map_err(|error| error.to_string())?;
+            let value = reading
+                .values
+                .first()
+                .ok_or("the event source returned no value")?;
+            (value.as_f64(), reading.active)
+        }
+        Source::Schedule(schedule) => {
+            let reading = schedule.read(wall);
+            (reading.value.as_f64(), reading.active)
+        }
+        Source::Workload(pods) => {
+            let count = count_pods(
+                &context.auth.cache,
+                &pods.namespace,
+                &pods.selector,
+                pods.group_by_node,
+            ) as f64;
+            (
+                count,
+                matches!(trigger.activation, Activation::Above(threshold) if count > threshold),
+            )
+        }
+        _ => {
+            return Err(format!(
+                "type: {:?} is not allowed: a ScaledJob needs an event source that can be polled",
+                trigger.trigger_type
+            ));
+        }
+    };
+    let targets = trigger.metrics.iter().map(|metric| match metric.target {
+        Target::External { value, .. } => value.as_f64(),
+        Target::Resource { .. } | Target::Pods { .. } => 0.0,
+    });
+    let target = targets.sum::<f64>() / trigger.metrics.len() as f64;
+    Ok(JobTrigger {
+        queue_length,
+        target,
+        active,
+    })
+}
