@@ -1,0 +1,14 @@
+//! The validating admission webhook for KEDA's four kinds. Every replica serves it.
+//!
+//! The rules are those of [`neap_api::validate`]. The coordinator applies them again before it scales, so nothing depends on
+//! the webhook. It lets `kubectl apply` show an error at once.
+
+mod ca_bundle;
+mod metrics;
+mod review;
+mod server;
+
+pub use ca_bundle::publish_ca_bundle;
+pub use metrics::AdmissionMetrics;
+pub use review::Reviewer;
+pub use server::serve;

@@ -1,0 +1,282 @@
+//! Answers one AdmissionReview.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::PodSpec;
+use kube_core::object::HasSpec;
+use kube_core::{Resource, ResourceExt};
+use neap_api::validate::{self, Refusal, Surroundings, Workload};
+use neap_api::{ClusterTriggerAuthentication, ScaledJob, ScaledObject, TriggerAuthentication};
+use neap_cluster::{ClusterCache, ConfigReader};
+use neap_kube::KubeStatusWriter;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use crate::AdmissionMetrics;
+
+/// Maximum number of violations in one answer.
+const MAX_SHOWN: usize = 10;
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Review {
+    request: Request,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Request {
+    uid: String,
+    kind: Kind,
+    #[serde(default)]
+    dry_run: bool,
+    object: Box<RawValue>,
+    old_object: Option<Box<RawValue>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Kind {
+    kind: String,
+}
+
+impl Request {
+    /// Returns the object if the rules of its kind have to be applied. One that Neap cannot decode is admitted, and gets the
+    /// error in its status.
+    fn object_to_check<K>(&self, refusals: &mut Vec<Refusal>) -> Option<K>
+    where
+        K: Resource + HasSpec<Spec: PartialEq> + Serialize + DeserializeOwned,
+    {
+        let mut object: K = serde_json::from_str(self.object.get()).ok()?;
+        let old = self
+            .old_object
+            .as_ref()
+            .and_then(|old| serde_json::from_str(old.get()).ok());
+        if old.is_some_and(|old| validate::only_removes_finalizers(&old, &object)) {
+            return None;
+        }
+        object.meta_mut().managed_fields = None;
+        refusals.extend(validate::size(&object));
+        refusals.is_empty().then_some(object)
+    }
+}
+
+/// Applies the rules.
+pub struct Reviewer {
+    /// Reads targets, which are cached only once a ScaledObject refers to them.
+    pub api: KubeStatusWriter,
+    /// HPAs and ScaledObjects.
+    pub cache: Arc<ClusterCache>,
+    /// Reads LimitRanges.
+    pub config: Arc<dyn ConfigReader>,
+    /// The counters.
+    pub metrics: Arc<AdmissionMetrics>,
+}
+
+impl Reviewer {
+    pub(crate) async fn review(&self, Review { request }: Review) -> Value {
+        let (mut refusals, mut warnings) = (Vec::new(), Vec::new());
+        let violations = match request.kind.kind.as_str() {
+            "ScaledObject" => match request.object_to_check(&mut refusals) {
+                Some(object) => {
+                    warnings = validate::scaled_object_warnings(&object);
+                    self.check_scaled_object(&object, &request).await
+                }
+                None => None,
+            },
+            "ScaledJob" => request
+                .object_to_check::<ScaledJob>(&mut refusals)
+                .map(|object| validate::scaled_job(&object)),
+            "TriggerAuthentication" => request
+                .object_to_check::<TriggerAuthentication>(&mut refusals)
+                .map(|object| validate::trigger_authentication(&object.spec)),
+            "ClusterTriggerAuthentication" => request
+                .object_to_check::<ClusterTriggerAuthentication>(&mut refusals)
+                .map(|object| validate::trigger_authentication(&object.spec.0)),
+            _ => None,
+        };
+        refusals.extend(violations.unwrap_or_default());
+        let mut response =
+            json!({"uid": request.uid, "allowed": refusals.is_empty(), "warnings": warnings});
+        if !refusals.is_empty() {
+            let messages: Vec<_> = refusals
+                .iter()
+                .take(MAX_SHOWN)
+                .map(ToString::to_string)
+                .collect();
+            response["status"] =
+                json!({"code": 403, "reason": "Forbidden", "message": messages.join("; ")});
+        }
+        json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response})
+    }
+
+    /// Returns `None` for a review that cannot come from an API server.
+    async fn check_scaled_object(
+        &self,
+        object: &ScaledObject,
+        request: &Request,
+    ) -> Option<Vec<Refusal>> {
+        let namespace = object.namespace().filter(|name| is_name(name))?;
+        let mut surroundings = self.cache.surroundings(object);
+        if !request.dry_run
+            && object
+                .spec
+                .triggers
+                .iter()
+                .any(|trigger| trigger.is_cpu_or_memory())
+        {
+            self.read_workload(&namespace, object, &mut surroundings)
+                .await;
+        }
+        let refusals = validate::scaled_object(
+            object,
+            &surroundings,
+            validate::Request {
+                dry_run: request.dry_run,
+            },
+        );
+        self.metrics
+            .record(&namespace, request.old_object.is_some(), refusals.first());
+        Some(refusals)
+    }
+
+    /// Adds the containers of the target. They are not checked if a request fails.
+    async fn read_workload(
+        &self,
+        namespace: &str,
+        object: &ScaledObject,
+        surroundings: &mut Surroundings,
+    ) {
+        let (kind, name) = (
+            object.spec.scale_target_ref.group_version_kind(),
+            &object.spec.scale_target_ref.name,
+        );
+        let resource = match (&*kind.group, &*kind.kind) {
+            ("apps", "Deployment") if is_name(name) => "deployments",
+            ("apps", "StatefulSet") if is_name(name) => "statefulsets",
+            _ => return,
+        };
+        let path = format!("/apis/apps/v1/namespaces/{namespace}/{resource}/{name}");
+        let (Ok(workload), Ok(defaults)) = tokio::join!(
+            self.api.get(&path),
+            self.config.container_defaults(namespace)
+        ) else {
+            return;
+        };
+        surroundings.defaults = defaults;
+        surroundings.workload = match workload
+            .map(|workload| PodSpec::deserialize(&workload["spec"]["template"]["spec"]))
+        {
+            Some(Ok(pod)) => Workload::from(&pod),
+            Some(Err(_)) => Workload::Unchecked,
+            None => Workload::Missing,
+        };
+    }
+}
+
+/// Whether a text can be the name of an object, and so is safe in a path and in a label.
+fn is_name(text: &str) -> bool {
+    text.len() <= 253
+        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
+}
+
+#[cfg(test)]
+mod tests {
+    use neap_fakes::ApiServer;
+    use neap_kube::KubeReader;
+    use neap_units::clock::SystemClock;
+
+    use super::*;
+
+    fn scaled_object(name: &str, trigger: &str) -> Value {
+        json!({
+            "kind": "ScaledObject",
+            "metadata": {"namespace": "shop", "name": name},
+            "spec": {"scaleTargetRef": {"name": "web"}, "minReplicaCount": 1, "triggers": [{"type": trigger, "metadata": {}}]},
+        })
+    }
+
+    /// Reviews an object in a namespace where the ScaledObject `first` scales a Deployment without requests.
+    async fn review(object: &Value, old: Option<&Value>) -> Value {
+        let (server, client) = ApiServer::new();
+        let deployment = json!({"spec": {"template": {"spec": {"containers": [{"name": "app"}]}}}});
+        server.get("/apis/apps/v1/namespaces/shop/deployments/web", deployment);
+        server.get(
+            "/api/v1/namespaces/shop/limitranges",
+            json!({"metadata": {}, "items": []}),
+        );
+        let reviewer = Reviewer {
+            api: KubeStatusWriter::new(client.clone(), Arc::new(SystemClock), "neap-0"),
+            cache: Arc::new(ClusterCache::new()),
+            config: Arc::new(KubeReader::new(client)),
+            metrics: Arc::default(),
+        };
+        reviewer
+            .cache
+            .apply_scaled_object(serde_json::from_value(scaled_object("first", "cron")).unwrap());
+        let review = json!({"request": {"uid": "7", "kind": {"kind": object["kind"]}, "object": object, "oldObject": old}});
+        reviewer
+            .review(serde_json::from_str(&review.to_string()).unwrap())
+            .await["response"]
+            .take()
+    }
+
+    #[tokio::test]
+    async fn refusals_have_the_messages_of_keda() {
+        let identity = json!({"podIdentity": {"provider": "azure-workload", "identityId": ""}});
+        let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});
+        for (object, expected) in [
+            (
+                scaled_object("second", "cron"),
+                "is already managed by the ScaledObject 'first'",
+            ),
+            (
+                scaled_object("first", "cpu"),
+                "the container app doesn't have the cpu request defined",
+            ),
+            (
+                json!({"kind": "ScaledJob", "metadata": {}, "spec": job}),
+                "no triggers defined",
+            ),
+            (
+                json!({"kind": "ClusterTriggerAuthentication", "metadata": {}, "spec": identity}),
+                "identityId",
+            ),
+        ] {
+            let response = review(&object, None).await;
+            assert_eq!(response["allowed"], false, "{object}");
+            assert!(
+                response["status"]["message"].to_string().contains(expected),
+                "{response}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_setting_without_effect_is_admitted_with_a_warning() {
+        let mut object = scaled_object("first", "cron");
+        object["spec"]["cooldownPeriod"] = json!(5);
+        let response = review(&object, None).await;
+        assert_eq!(
+            (&response["uid"], &response["allowed"]),
+            (&json!("7"), &json!(true))
+        );
+        assert!(
+            response["warnings"][0]
+                .to_string()
+                .contains("CooldownPeriod"),
+            "{response}"
+        );
+    }
+
+    #[tokio::test]
+    async fn an_invalid_object_can_lose_its_finalizer() {
+        let object = scaled_object("second", "cron");
+        let mut old = object.clone();
+        old["metadata"]["finalizers"] = json!(["finalizer.keda.sh"]);
+        assert_eq!(review(&object, Some(&old)).await["allowed"], true);
+    }
+}
