@@ -78,6 +78,8 @@ pub struct PodPlan {
     pub passive_opens: bool,
     /// TCP ports whose first listener is reported.
     pub watch_listen: Vec<u16>,
+    /// TCP ports whose connections are counted.
+    pub count_connections: Vec<u16>,
     /// The pod's addresses.
     pub pod_ips: Vec<IpAddr>,
     /// Whether the pod uses the node's network namespace.
@@ -93,6 +95,7 @@ impl PodPlan {
             ports: Vec::new(),
             passive_opens: false,
             watch_listen: Vec::new(),
+            count_connections: Vec::new(),
             pod_ips: Vec::new(),
             host_network: false,
         }
@@ -100,7 +103,10 @@ impl PodPlan {
 
     /// Whether the plan needs the pod's network namespace.
     pub fn needs_sockets(&self) -> bool {
-        !(self.ports.is_empty() && self.watch_listen.is_empty()) || self.passive_opens
+        !(self.ports.is_empty()
+            && self.watch_listen.is_empty()
+            && self.count_connections.is_empty())
+            || self.passive_opens
     }
 }
 
@@ -206,18 +212,20 @@ fn pod_plan(wire: &node::PodDirective, settings: &Settings, refused: &mut Vec<Re
             ),
         }
     }
-    for wanted in &wire.watch_listen {
-        match port(*wanted) {
-            Some(port) if plan.watch_listen.len() < MAX_PER_POD => {
-                if !plan.watch_listen.contains(&port) {
-                    plan.watch_listen.push(port);
-                }
+    for (field, wanted, ports) in [
+        ("watch_listen", &wire.watch_listen, &mut plan.watch_listen),
+        (
+            "count_connections",
+            &wire.count_connections,
+            &mut plan.count_connections,
+        ),
+    ] {
+        for wanted in wanted {
+            match port(*wanted) {
+                Some(port) if ports.contains(&port) => {}
+                Some(port) if ports.len() < MAX_PER_POD => ports.push(port),
+                _ => refuse(field, wanted.to_string(), "1 to 65535, at most 64 ports"),
             }
-            _ => refuse(
-                "watch_listen",
-                wanted.to_string(),
-                "1 to 65535, at most 64 ports",
-            ),
         }
     }
     for address in &wire.pod_ips {

@@ -94,6 +94,40 @@ podMonitor:
   # Scrape interval.
   interval: 15s
 
+dashboard:
+  # Creates a ConfigMap with files/dashboard.json, for the sidecar of Grafana's chart.
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
+
+otlp:
+  # URL of an OpenTelemetry collector, to which coordinators and interceptors push their metrics.
+  endpoint: ""
+  # http/protobuf or grpc.
+  protocol: http/protobuf
+
+scaledJobs:
+  # Runs ScaledJobs. Neap may then create Jobs, and so pods, in the namespaces that it serves.
+  enabled: true
+
+webhook:
+  # Refuses invalid objects when they are applied. Without it, their status shows the same errors.
+  enabled: true
+
+# Seconds between two polls for objects without pollingInterval.
+polling:
+  # While a target that can go to zero has replicas.
+  active: 10
+  # For a target that always has replicas.
+  alwaysRunning: 15
+  # At zero, and for ScaledJobs.
+  atZero: 30
+  # For aws-cloudwatch, azure-monitor, datadog, github-runner and new-relic.
+  metered: 30
+
+# Further objects to install. They may contain templates.
+extraObjects: []
+
 # Defaults of scaling decisions, like the --horizontal-pod-autoscaler-* flags of kube-controller-manager.
 decision:
   # Largest deviation of the ratio of current to desired metric value from 1.0 that causes no scaling.
@@ -158,6 +192,17 @@ coordinator:
   podAnnotations: {}
   # Additional environment variables of the container, as EnvVars.
   extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  # A podAntiAffinity in it replaces that of the setting above.
+  affinity: {}
+  # Replace the default, which spreads the pods over zones.
+  topologySpreadConstraints: []
+  dnsConfig: {}
+  hostAliases: []
+  startupProbe: {periodSeconds: 1, failureThreshold: 60}
+  livenessProbe: {periodSeconds: 10, timeoutSeconds: 3, failureThreshold: 3}
+  readinessProbe: {periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 2}
 
 agent:
   # full        accept queues, pressure, CPU and memory; needs hostPID and the capabilities below
@@ -249,6 +294,9 @@ interceptor:
     key: ca.crt
   # Whether to log each request.
   accessLog: false
+  # Allows routes to bypass the interceptors while their pods are warm. Neap may then write the endpoints of Services whose
+  # names end in "-bypass".
+  bypass: false
   resources:
     requests:
       cpu: 50m

@@ -20,7 +20,7 @@ use crate::service::Service;
 /// Interval at which the pods of the interceptors are checked.
 const POD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Selects the interceptors' pods.
-const INTERCEPTORS: &str = "app.kubernetes.io/name=neap-interceptor";
+pub(crate) const INTERCEPTORS: &str = "app.kubernetes.io/name=neap-interceptor";
 
 /// Starts the server of `service` on `listener`. Agents and interceptors use `addresses` to find the leader. Without
 /// `routes`, no interceptor can connect.

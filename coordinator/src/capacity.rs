@@ -58,6 +58,11 @@ impl Capacity {
         }
     }
 
+    /// Returns the watched CapacityPolicies and nodes.
+    pub(crate) fn objects(&self) -> Arc<neap_cluster::CapacityObjects> {
+        self.watches.objects()
+    }
+
     /// See [`CapacityController::scaler`].
     pub(crate) fn scaler(&self, scaler: Arc<dyn Scaler>) -> Arc<dyn Scaler> {
         self.controller.scaler(scaler)

@@ -74,6 +74,30 @@ pub struct Config {
     /// Allow CapacityPolicies to protect nodes. Needs the right to patch nodes.
     #[arg(long, env = "NEAP_CAPACITY_PROTECT_NODES")]
     pub capacity_protect_nodes: bool,
+    /// Run ScaledJobs. Needs the right to create Jobs.
+    #[arg(long, env = "NEAP_SCALED_JOBS")]
+    pub scaled_jobs: bool,
+    /// Allow routes to bypass the interceptors. Needs the right to write EndpointSlices.
+    #[arg(long, env = "NEAP_HTTP_BYPASS")]
+    pub http_bypass: bool,
+    /// Address of the admission webhook. Without it, there is none.
+    #[arg(long, env = "NEAP_WEBHOOK_LISTEN")]
+    pub webhook_listen: Option<SocketAddr>,
+    /// Default of pollingInterval, in seconds, while a target that can go to zero has replicas.
+    #[arg(long, env = "NEAP_POLLING_ACTIVE", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    pub polling_active: u32,
+    /// The same for a target that always has replicas.
+    #[arg(long, env = "NEAP_POLLING_ALWAYS_RUNNING", default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..))]
+    pub polling_always_running: u32,
+    /// The same at zero, and for ScaledJobs.
+    #[arg(long, env = "NEAP_POLLING_AT_ZERO", default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..))]
+    pub polling_at_zero: u32,
+    /// The same for metered and rate-limited APIs.
+    #[arg(long, env = "NEAP_POLLING_METERED", default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..))]
+    pub polling_metered: u32,
+    /// OpenTelemetry.
+    #[command(flatten)]
+    pub otlp: neap_otlp::OtlpConfig,
     /// ServiceAccounts of the agents, separated by commas: `NAME`, or `NAMESPACE/NAME` with the namespace of the
     /// coordinator.
     #[arg(
@@ -158,6 +182,17 @@ fn tolerance(text: &str) -> Result<f64, String> {
 }
 
 impl Config {
+    /// Returns the intervals for objects without `pollingInterval`.
+    pub fn polling(&self) -> neap_decider::PollingDefaults {
+        let seconds = |seconds: u32| Duration::from_secs(seconds.into());
+        neap_decider::PollingDefaults {
+            active: seconds(self.polling_active),
+            always_running: seconds(self.polling_always_running),
+            at_zero: seconds(self.polling_at_zero),
+            metered: seconds(self.polling_metered),
+        }
+    }
+
     /// Returns the namespaces to watch. Empty means all.
     pub fn watched_namespaces(&self) -> Vec<String> {
         self.watch_namespaces

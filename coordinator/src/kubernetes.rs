@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::agent_server::{follow_routes, serve_agents};
 use crate::capacity::Capacity;
 use crate::config::Config;
+use crate::controllers::Controllers;
 use crate::membership::{
     self, Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus,
 };
@@ -47,8 +48,8 @@ pub enum RunError {
     /// The requested recovery of the cluster failed.
     #[error("cannot recover the cluster")]
     Recover(#[from] RecoverError),
-    /// The port for agents cannot be bound.
-    #[error("cannot listen for agents on {address}")]
+    /// The port for agents or that of the webhook cannot be bound.
+    #[error("cannot listen on {address}")]
     Listen {
         /// The configured address.
         address: SocketAddr,
@@ -147,13 +148,24 @@ async fn serve(
     ports.scaler = capacity.scaler(ports.scaler);
     let service_config = service_config(config, pods, identity);
     let mut service = Service::start(service_config, ports, cache.clone()).await?;
+    let controllers = Controllers {
+        config,
+        client,
+        clock,
+    };
+    let scaled_jobs = controllers.start_scaled_jobs(&mut service, capacity.objects());
+    controllers.start_authentications(&mut service, scaled_jobs);
+    if config.http_bypass {
+        controllers.start_bypass(&mut service);
+    }
+    if let Some(address) = config.webhook_listen {
+        controllers.start_webhook(&mut service, listen(address).await?, identity.clone());
+    }
     capacity.start(&mut service);
+    export_metrics(&mut service, config);
     let access = HttpAccess::new(Some(identity.clone()));
     service.serve_http(config.http_listen, access).await?;
-    let address = config.node_listen;
-    let listener = TcpListener::bind(address)
-        .await
-        .map_err(|source| RunError::Listen { address, source })?;
+    let listener = listen(config.node_listen).await?;
     let has_interceptors = !config.interceptor_accounts().is_empty();
     let routes = has_interceptors.then(|| {
         let writer = KubeStatusWriter::new(client.clone(), clock.clone(), &config.pod_name);
@@ -257,6 +269,19 @@ fn reconcile_membership(
     recovery
 }
 
+async fn listen(address: SocketAddr) -> Result<TcpListener, RunError> {
+    let bound = TcpListener::bind(address).await;
+    bound.map_err(|source| RunError::Listen { address, source })
+}
+
+fn export_metrics(service: &mut Service, config: &Config) {
+    let (otlp, metrics) = (config.otlp.clone(), service.metrics.clone());
+    let exporting = otlp.export("neap-coordinator", config.pod_name.clone(), move || {
+        metrics.encode()
+    });
+    service.spawn_until_stopped("OpenTelemetry export", exporting);
+}
+
 fn renew_certificates(service: &mut Service, identity: Arc<Identity>) {
     let expiring = identity.clone();
     service
@@ -329,6 +354,7 @@ fn service_config(config: &Config, pods: &BootstrapPods, identity: &Identity) ->
         consensus,
         decide: DeciderSettings {
             engine: config.engine(),
+            polling: config.polling(),
             ..DeciderSettings::default()
         },
         signals: SignalLimits::default(),

@@ -10,6 +10,7 @@ pub mod process;
 
 mod agent_server;
 mod capacity;
+mod controllers;
 mod drivers;
 mod http_server;
 mod membership;

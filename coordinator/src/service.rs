@@ -116,6 +116,10 @@ pub struct Service {
     pub metrics: Arc<Metrics>,
     /// What the HTTP port answers from. It admits everyone; [`serve_http`](Self::serve_http) replaces that.
     pub http: HttpState,
+    /// Reads the credentials of triggers.
+    pub auth: AuthContext,
+    /// Shared by all triggers.
+    pub triggers: TriggerContext,
     /// Cancelled when the service stops.
     pub stop: CancellationToken,
     tasks: JoinSet<(&'static str, Result<(), String>)>,
@@ -190,6 +194,7 @@ impl Service {
             cache: cache.clone(),
             clock: clock.clone(),
         }));
+        let triggers = triggers.with_local_addresses(config.allow_local_addresses);
         let decider = Decider::new(
             DeciderParts {
                 cache: cache.clone(),
@@ -207,7 +212,7 @@ impl Service {
                 log_opened,
                 settings: config.decide,
             },
-            triggers.with_local_addresses(config.allow_local_addresses),
+            triggers.clone(),
             stop.clone(),
         );
         let leader_view = leader_view_channel(&consensus);
@@ -254,6 +259,8 @@ impl Service {
             metrics,
             stop: stop.clone(),
             http: http_state,
+            auth: auth.clone(),
+            triggers,
             tasks: JoinSet::new(),
             before_stop: None,
         };
@@ -303,6 +310,18 @@ impl Service {
         self.tasks.spawn(async move {
             run.await;
             (task, Ok(()))
+        });
+    }
+
+    /// Like [`spawn`](Self::spawn), for a task that is dropped when the service stops.
+    pub fn spawn_until_stopped(
+        &mut self,
+        task: &'static str,
+        run: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let running = self.stop.clone().run_until_cancelled_owned(Box::pin(run));
+        self.spawn(task, async move {
+            running.await;
         });
     }
 

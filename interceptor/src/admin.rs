@@ -67,12 +67,19 @@ async fn queue(State(proxy): State<Arc<Proxy>>) -> Json<BTreeMap<String, QueueCo
 
 async fn metrics(State(proxy): State<Arc<Proxy>>) -> Response {
     const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    let gauge = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-    proxy.metrics.held.set(gauge(proxy.routes.held()));
-    let connections = gauge(proxy.connections.len());
-    proxy.metrics.connections.set(connections);
-    match proxy.metrics.encode() {
+    match scrape(&proxy) {
         Ok(text) => ([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
+}
+
+/// Returns the current metrics as OpenMetrics text.
+pub(crate) fn scrape(proxy: &Proxy) -> Result<String, std::fmt::Error> {
+    let gauge = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+    proxy.metrics.held.set(gauge(proxy.routes.held()));
+    proxy
+        .metrics
+        .connections
+        .set(gauge(proxy.connections.len()));
+    proxy.metrics.encode()
 }

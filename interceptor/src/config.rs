@@ -116,6 +116,9 @@ pub struct Config {
     /// Maximum time after that for requests to complete.
     #[arg(long, env = "KEDA_HTTP_DRAIN_TIMEOUT", default_value = "30s", value_parser = duration)]
     pub drain_timeout: Duration,
+    /// OpenTelemetry.
+    #[command(flatten)]
+    pub otlp: neap_otlp::OtlpConfig,
     /// TLS.
     #[command(flatten)]
     pub tls: TlsConfig,
@@ -150,11 +153,6 @@ pub(crate) fn warn_of_ignored_variables() {
             "KEDA_HTTP_DIRECT_POD_ROUTING",
             "false",
             "requests always go to the addresses of pods",
-        ),
-        (
-            "OTEL_EXPORTER_OTLP_METRICS_ENABLED",
-            "true",
-            "scrape /metrics",
         ),
         (
             "OTEL_EXPORTER_OTLP_TRACES_ENABLED",

@@ -28,5 +28,7 @@ mod tls;
 mod upstream;
 
 pub use config::Config;
+#[cfg(feature = "fuzzing")]
+pub use proxy::fuzzing;
 pub use run::{Error, run, run_on};
 pub use tls::{TlsConfig, TlsError};

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admin::{admin_router, metrics_router};
+use crate::admin::{admin_router, metrics_router, scrape};
 use crate::balancer::{Changes, Limits, TICK};
 use crate::config::{Config, warn_of_ignored_variables};
 use crate::load;
@@ -123,6 +123,15 @@ pub async fn run_on(
             .clone()
             .run_until_cancelled_owned(tls.follow_files()),
     );
+    let scraped = proxy.clone();
+    let exporting =
+        config
+            .otlp
+            .clone()
+            .export("neap-interceptor", config.pod_name.clone(), move || {
+                scrape(&scraped)
+            });
+    tokio::spawn(stop_all.clone().run_until_cancelled_owned(exporting));
     let (leader, leader_queue) = watch::channel(None);
     tokio::spawn(load::report(routes.clone(), changes, leader_queue));
     let interceptor = Interceptor::new(

@@ -13,3 +13,6 @@ agent:
 interceptor:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
+# Most suites apply invalid objects, to test what the coordinator does with them. The suite "keda" has the webhook.
+webhook:
+  enabled: false

@@ -26,7 +26,18 @@ networkPolicy:
 decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSeconds: 0}
 prometheusRule: {enabled: true, labels: {release: prometheus}}
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
+dashboard: {enabled: true}
+otlp: {endpoint: "http://collector.monitoring:4317", protocol: grpc}
+polling: {active: 5, alwaysRunning: 20, atZero: 60, metered: 120}
+extraObjects: [{apiVersion: v1, kind: ConfigMap, metadata: {name: "{{ .Release.Name }}-extra"}}]
 coordinator:
+  extraVolumes: [{name: credentials, secret: {secretName: credentials}}]
+  extraVolumeMounts: [{name: credentials, mountPath: /credentials}]
+  affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}}
+  topologySpreadConstraints: [{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: ScheduleAnyway}]
+  dnsConfig: {options: [{name: ndots, value: "2"}]}
+  hostAliases: [{ip: 192.0.2.1, hostnames: [broker]}]
+  livenessProbe: {failureThreshold: 6}
   replicas: 5
   serviceAccount: {create: true, name: keda-operator, annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/x"}}
   persistence: {enabled: true, size: 2Gi, storageClassName: fast}

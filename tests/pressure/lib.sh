@@ -17,53 +17,8 @@ policy() { echo "/apis/neap.dev/v1alpha1/namespaces/$1/capacitypolicies/${2:-web
 pods() { echo "/api/v1/namespaces/$1/pods?labelSelector=app=web"; }
 nodes() { echo "/api/v1/nodes?labelSelector=pool=$1"; }
 
-k() { "$bed_tools/kubectl" "$bed_name" "$@"; }
-# api PATH [CURL ARGUMENT]...: sends a request. kubectl needs too much CPU for polling.
-api() {
-  nsenter --net="$NETNS" curl -fsSN -A pressure --cacert "$BED/certs/ca.crt" --cert "$BED/certs/admin.crt" \
-    --key "$BED/certs/admin.key" "$API_SERVER$1" "${@:2}"
-}
-# merge PATH PATCH
-merge() { api "$1" -X PATCH -H 'Content-Type: application/merge-patch+json' -d "$2" >/dev/null; }
-# apply PATH: creates or changes an object from the YAML on standard input.
-apply() {
-  api "$1?fieldManager=test&force=true" -X PATCH -H 'Content-Type: application/apply-patch+yaml' --data-binary @- >/dev/null
-}
-
-# holds PATH FILTER: succeeds if a jq filter is true for an object.
-holds() { [ "$(api "$1" | jq "$2")" = true ]; }
-# eventually PATH FILTER: waits for that. Prints the object if it does not happen.
-eventually() {
-  local deadline=$((SECONDS + 180))
-  until holds "$@" 2>/dev/null; do
-    if [ $SECONDS -ge $deadline ]; then
-      api "$1" | jq -c 'del(.. | .managedFields?)' | cut -c 1-3000
-      return 1
-    fi
-    sleep 1
-  done
-}
-# gets_condition PATH TYPE REASON
-gets_condition() { eventually "$1" "any(.status.conditions[]; .type == \"$2\" and .reason == \"$3\")"; }
 # gets_ready SCENARIO REPLICAS
 gets_ready() { eventually "$(deployment "$1")" "[.spec.replicas, .status.readyReplicas] == [$2, $2]"; }
-
-background=()
-# in_background COMMAND...: runs a command in a process group of its own, until the end of the part.
-in_background() {
-  set -m
-  "$@" &
-  background+=($!)
-  set +m
-}
-stop_background() {
-  local pid
-  for pid in "${background[@]}"; do
-    kill -- "-$pid"
-    wait "$pid"
-  done 2>/dev/null
-  background=()
-}
 
 # add_node SCENARIO NUMBER [PODS]: adds the simulated node SCENARIO-NUMBER.
 add_node() {

@@ -1,4 +1,4 @@
-//! Queries listening TCP sockets of one network namespace through sock_diag.
+//! Queries the TCP sockets of one network namespace through sock_diag.
 
 use std::io;
 use std::net::IpAddr;
@@ -95,10 +95,29 @@ impl DiagSocket {
         Ok(found)
     }
 
+    /// Calls `handle` for each established connection to a port. The kernel searches the connections of the whole node.
+    ///
+    /// # Errors
+    /// Returns the kernel's error.
+    pub fn connections(
+        &mut self,
+        port: u16,
+        mut handle: impl FnMut(wire::TcpConnection),
+    ) -> io::Result<()> {
+        for family in [Family::V4, Family::V6] {
+            self.sequence = self.sequence.wrapping_add(1);
+            let request = wire::connections_request(self.sequence, family, port);
+            self.dump(&request, |body| {
+                wire::tcp_connection(body).into_iter().for_each(&mut handle)
+            })?;
+        }
+        Ok(())
+    }
+
     /// Sends a dump request and calls `handle` for each socket in the answer.
     fn dump(&mut self, request: &[u8], mut handle: impl FnMut(&[u8])) -> io::Result<()> {
         self.send(request)?;
-        let mut buffer = vec![0u8; BUFFER];
+        let mut buffer = [0u8; BUFFER];
         for _ in 0..MAX_READS {
             let length = self.receive(&mut buffer)?;
             for answer in wire::answers(buffer.get(..length).unwrap_or_default(), self.sequence) {

@@ -1,4 +1,4 @@
-//! The sock_diag messages for listening TCP sockets (linux/netlink.h, linux/inet_diag.h).
+//! The sock_diag messages for TCP sockets (linux/netlink.h, linux/inet_diag.h).
 //!
 //! Not taken from a library, because look-ups happen at 10 Hz per port and must not allocate. The
 //! parsers accept any bytes without panicking.
@@ -15,6 +15,8 @@ const NLM_F_DUMP: u16 = 0x300;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
 const IPPROTO_TCP: u8 = 6;
+const INET_DIAG_INFO: u16 = 2;
+const TCP_ESTABLISHED: u8 = 1;
 const TCP_LISTEN: u8 = 10;
 
 /// Matches any socket (INET_DIAG_NOCOOKIE).
@@ -69,6 +71,14 @@ pub fn listeners_request(sequence: u32, family: Family, port: u16) -> [u8; REQUE
         port,
         ANY_COOKIE,
     )
+}
+
+/// Creates a request for all established connections to a port in one address family, with their struct tcp_info.
+pub fn connections_request(sequence: u32, family: Family, port: u16) -> [u8; REQUEST_LENGTH] {
+    let mut request = listeners_request(sequence, family, port);
+    put(&mut request, 18, &[1 << (INET_DIAG_INFO - 1)]);
+    put(&mut request, 20, &(1u32 << TCP_ESTABLISHED).to_ne_bytes());
+    request
 }
 
 fn inet_request(
@@ -189,6 +199,34 @@ pub fn tcp_listener(body: &[u8]) -> Option<TcpListener> {
         cookie: array(body, 44)?,
         backlog: u32_at(body, 56)?,
         limit: u32_at(body, 60)?,
+    })
+}
+
+/// What struct tcp_info shows of one connection. Times are in milliseconds, in steps of the kernel's tick.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TcpConnection {
+    /// Time since data was last received. `None` if there was none.
+    pub received_ago: Option<u32>,
+    /// Time since data was last sent. `None` if there was none.
+    pub sent_ago: Option<u32>,
+    /// Time since the peer acknowledged all sent data. `None` if it has not.
+    pub acknowledged_ago: Option<u32>,
+}
+
+/// Parses struct inet_diag_msg and the attributes after it. Returns `None` if they have no struct tcp_info.
+pub fn tcp_connection(body: &[u8]) -> Option<TcpConnection> {
+    let mut attribute = body.get(72..)?;
+    while u16_at(attribute, 2)? != INET_DIAG_INFO {
+        let length = usize::from(u16_at(attribute, 0)?);
+        attribute = attribute.get(align(length.max(1))..)?;
+    }
+    let info = attribute.get(4..)?;
+    let (unacknowledged, segments_in, segments_out) =
+        (u32_at(info, 24)?, u32_at(info, 152)?, u32_at(info, 156)?);
+    Some(TcpConnection {
+        received_ago: u32_at(info, 52).filter(|_| segments_in > 0),
+        sent_ago: u32_at(info, 44).filter(|_| segments_out > 0),
+        acknowledged_ago: u32_at(info, 56).filter(|_| unacknowledged == 0),
     })
 }
 

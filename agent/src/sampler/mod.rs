@@ -7,6 +7,7 @@
 //! clock of their own.
 
 mod batch;
+mod connections;
 mod container;
 mod mailbox;
 mod node_series;

@@ -1,5 +1,5 @@
-//! The sockets of one pod: accept queues, passive opens, and the first listener of each watched
-//! port.
+//! The sockets of one pod: accept queues, connections, passive opens, and the first listener of
+//! each watched port.
 
 use std::fs::File;
 use std::io;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use neap_proto::node::{PortListening, SeriesKind};
 use neap_units::clock::BootTime;
 
+use super::connections::CountedPort;
 use crate::cgroup::parse::number;
 use crate::directives::PodPlan;
 use crate::net::accept_queue::{AcceptQueue, is_listening};
@@ -56,6 +57,7 @@ pub(super) struct Sockets {
     /// Declared ports, with the ports that the pod listens on instead.
     port_mapping: Vec<(u16, u16)>,
     ports: Vec<Port>,
+    counted: Vec<CountedPort>,
     watched: Vec<WatchedPort>,
     /// Time until which watched ports are looked up at [`WATCH_INTERVAL`].
     watch_until: BootTime,
@@ -108,6 +110,7 @@ impl Sockets {
             namespace_check_due: NEVER,
             port_mapping,
             ports: Vec::new(),
+            counted: Vec::new(),
             watched: Vec::new(),
             watch_until: BootTime::default(),
             passive_opens: Slot::default(),
@@ -129,6 +132,7 @@ impl Sockets {
     pub(super) fn set_plan(&mut self, plan: &PodPlan, now: BootTime, table: &mut Table) {
         self.is_needed = plan.needs_sockets();
         self.set_ports(&plan.ports, now, table);
+        self.set_counted(&plan.count_connections, now, table);
         self.set_watched(&plan.watch_listen, now);
         if plan.passive_opens {
             self.passive_opens_due = self.passive_opens_due.min(now);
@@ -163,6 +167,18 @@ impl Sockets {
                 self.ports
                     .push(Port::new(*declared, actual, *interval, now));
             }
+        }
+    }
+
+    fn set_counted(&mut self, wanted: &[u16], now: BootTime, table: &mut Table) {
+        if self.counted.iter().map(|counted| &counted.port).ne(wanted) {
+            for counted in &mut self.counted {
+                counted.remove_series(table);
+            }
+            self.counted = wanted
+                .iter()
+                .map(|port| CountedPort::new(*port, now))
+                .collect();
         }
     }
 
@@ -311,6 +327,9 @@ impl Sockets {
                 watched.due = now.next_multiple(SLOW_WATCH_INTERVAL);
             }
         }
+        for counted in self.counted.iter_mut().filter(|port| port.due <= now) {
+            counted.read(pod, &mut open.diag, context.at, table)?;
+        }
         if self.passive_opens_due <= now {
             self.passive_opens_due = now.next_multiple(PASSIVE_OPENS_INTERVAL);
             let value = open.read_passive_opens(context);
@@ -332,7 +351,8 @@ impl Sockets {
         if self.namespace.is_some() {
             let ports = self.ports.iter().map(|port| port.due);
             let watched = self.watched.iter().map(|watched| watched.due);
-            let earliest = ports.chain(watched).min().unwrap_or(NEVER);
+            let counted = self.counted.iter().map(|counted| counted.due);
+            let earliest = ports.chain(watched).chain(counted).min().unwrap_or(NEVER);
             self.due = self.due.min(earliest).min(self.passive_opens_due);
         }
     }
@@ -342,6 +362,9 @@ impl Sockets {
         self.namespace = None;
         for port in &mut self.ports {
             port.remove_series(table);
+        }
+        for counted in &mut self.counted {
+            counted.remove_series(table);
         }
         self.passive_opens.remove(table);
         for watched in &mut self.watched {

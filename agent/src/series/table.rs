@@ -105,6 +105,8 @@ pub fn is_gauge(kind: SeriesKind) -> bool {
         SeriesKind::MemoryWorkingSet
             | SeriesKind::AcceptBacklog
             | SeriesKind::AcceptLimit
+            | SeriesKind::BusyConnections
+            | SeriesKind::ActiveConnections
             | SeriesKind::SpoolFiles
             | SeriesKind::NodeMemoryWorkingSet
             | SeriesKind::NodeLoad1

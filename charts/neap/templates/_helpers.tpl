@@ -85,3 +85,13 @@ imagePullSecrets:
   "prometheus.io/path" "/metrics" -}}
 {{- mustMergeOverwrite $own $root.Values.commonAnnotations (index . 1).podAnnotations | toYaml -}}
 {{- end }}
+
+{{/* Variables that let a process push its metrics. Takes the value otlp. */}}
+{{- define "neap.otlpEnv" -}}
+- name: OTEL_EXPORTER_OTLP_METRICS_ENABLED
+  value: "true"
+- name: OTEL_EXPORTER_OTLP_ENDPOINT
+  value: {{ .endpoint | quote }}
+- name: OTEL_EXPORTER_OTLP_PROTOCOL
+  value: {{ .protocol }}
+{{- end }}

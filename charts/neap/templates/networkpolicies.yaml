@@ -39,6 +39,11 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if .Values.webhook.enabled }}
+    # API servers are not pods, so they cannot be selected.
+    - ports:
+        - port: webhook
+    {{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

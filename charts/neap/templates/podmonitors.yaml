@@ -29,6 +29,12 @@ spec:
         credentials:
           name: neap-viewer
           key: token
+      # KEDA's dashboard expects the name that Prometheus gives to the label without honorLabels.
+      metricRelabelings:
+        - action: replace
+          sourceLabels: [__name__, namespace]
+          regex: keda_.+;(.+)
+          targetLabel: exported_namespace
       {{- end }}
 {{- end }}
 ---

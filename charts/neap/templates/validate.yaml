@@ -11,3 +11,15 @@
 {{- if eq .Values.coordinator.serviceAccount.name .Values.agent.serviceAccount.name }}
 {{- fail (printf "agent.serviceAccount.name: %s: must differ from coordinator.serviceAccount.name: agents have no rights, the coordinator has" .Values.agent.serviceAccount.name) }}
 {{- end }}
+{{- if and .Values.interceptor.bypass .Values.watchNamespaces (not (has .Release.Namespace .Values.watchNamespaces)) }}
+{{- fail (printf "watchNamespaces: %v: with interceptor.bypass, add %s, where the pods of the interceptors are" .Values.watchNamespaces .Release.Namespace) }}
+{{- end }}
+{{- $ofKeda := list }}
+{{- range $key, $instead := .Files.Get "files/keda-values.yaml" | fromYaml }}
+{{- if hasKey $.Values $key }}
+{{- $ofKeda = append $ofKeda (printf "%s: %s" $key $instead) }}
+{{- end }}
+{{- end }}
+{{- with $ofKeda }}
+{{- fail (printf "these are values of KEDA's chart:\n%s" (join "\n" .)) }}
+{{- end }}

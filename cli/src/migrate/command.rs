@@ -17,8 +17,7 @@ use crate::cluster::{
 use crate::error::CliError;
 
 /// Kinds that need KEDA, and why.
-const NOT_SUPPORTED: [(&str, &str); 3] = [
-    ("ScaledJob", "Neap does not run ScaledJobs"),
+const NOT_SUPPORTED: [(&str, &str); 2] = [
     ("CloudEventSource", NO_CLOUD_EVENTS),
     ("ClusterCloudEventSource", NO_CLOUD_EVENTS),
 ];

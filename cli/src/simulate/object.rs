@@ -164,6 +164,14 @@ fn scaled_object(
         settings: settings(pace),
     };
     let compiled = compile(&input).map_err(|invalid| several(invalid.errors))?;
+    if let Some(invalid) = compiled.trigger_errors {
+        return Err(several(invalid.errors));
+    }
+    // A simulation has one pace, that of a running target.
+    let intervals = compiled.triggers.iter().map(|trigger| {
+        neap_decider::PollingDefaults::default().interval(&compiled, trigger, i32::MAX)
+    });
+    let polling_interval = intervals.min().unwrap_or_default();
     let mut spec = Arc::unwrap_or_clone(compiled.spec);
     let mut input_kinds = Vec::new();
     let mut queries = Vec::new();
@@ -187,9 +195,11 @@ fn scaled_object(
             Source::Resource(resource) => InputKind::PerPod(resource.window),
             Source::NodeLocal(NodeLocal::AcceptQueue(queue)) => InputKind::PerPod(queue.window),
             Source::NodeLocal(NodeLocal::Pressure(pressure)) => InputKind::PerPod(pressure.window),
-            Source::Polled(_) | Source::Spool(_) | Source::Workload(_) | Source::Requests(_) => {
-                InputKind::Value
-            }
+            Source::Polled(_)
+            | Source::Spool(_)
+            | Source::Workload(_)
+            | Source::Requests(_)
+            | Source::Invalid(_) => InputKind::Value,
         });
     }
     // The names of the target are only used in messages.
@@ -202,7 +212,7 @@ fn scaled_object(
         .map_err(|fault| CliError::client(document.error(fault).to_string()))?;
     Ok(SimulatedObject {
         label: label(document),
-        pace: pace.pace(compiled.polling_interval),
+        pace: pace.pace(polling_interval),
         warnings: compiled.warnings,
         spec,
         input_kinds,

@@ -28,8 +28,23 @@ pub const ALLOWED_HOSTS: &str = "neap.dev/allowed-hosts";
 /// Annotation of Neap: `true` scales the target down together with many others of the same metrics server,
 /// even if the server seems to have lost its data.
 pub const ALLOW_MASS_SCALE_DOWN: &str = "neap.dev/allow-mass-scale-down";
+/// Annotation of Neap: seconds between two polls while the target is at zero or at its idle count.
+pub const POLLING_INTERVAL_AT_ZERO: &str = "neap.dev/polling-interval-at-zero";
+/// Annotation of Neap: with `true`, cpu and memory triggers with a name are variables of the formula.
+pub const RESOURCES_IN_FORMULA: &str = "neap.dev/resources-in-formula";
+/// Annotation of Neap: a JSON list of periods with their own minimum and maximum.
+pub const REPLICA_SCHEDULE: &str = "neap.dev/replica-schedule";
+/// Annotation of Neap: with `true`, the policies of `behavior.scaleDown` also apply on the way to zero.
+pub const GRADUAL_SCALE_TO_ZERO: &str = "neap.dev/gradual-scale-to-zero";
+/// Annotation of Neap on a ScaledJob: the class of its ProvisioningRequests, or `none`.
+pub const PROVISIONING_CLASS: &str = "neap.dev/provisioning-class";
+/// Annotation that Neap sets on a ScaledJob: the number in the name of its last Job.
+pub const LAST_JOB_NUMBER: &str = "neap.dev/last-job-number";
 /// Annotation of Neap on a route: maximum number of requests that one pod handles at the same time.
 pub const MAX_REQUESTS_PER_POD: &str = "neap.dev/max-requests-per-pod";
+/// Annotation of Neap on a route: with `true`, the Service `NAME-bypass` leads to the pods while they are busy and have
+/// room, and to the interceptors otherwise.
+pub const BYPASS_WHEN_WARM: &str = "neap.dev/bypass-when-warm";
 /// Annotation of Neap on a route: with `false`, a pod gets requests only once the kubelet reports it as ready.
 pub const PROBE_PODS: &str = "neap.dev/probe-pods";
 /// Annotation of Neap on a route: comma-separated namespaces that may use its hosts too, or `*` for all.

@@ -6,6 +6,7 @@
 
 pub mod condition;
 pub mod crd;
+mod extensions;
 pub mod http;
 pub mod keys;
 pub mod schema;
@@ -33,6 +34,7 @@ pub use capacity_policy::{
     CapacityPolicyStatus, HotNodes, LimitReplicas, ProtectNodes,
 };
 pub use condition::Condition;
+pub use extensions::{Extensions, ReplicaPeriod};
 pub use scale_target::{ScaleTarget, TargetKind};
 pub use scaled_job::{
     JobStrategy, MultipleScalersCalculation, PropagationPolicy, Rollout, RolloutStrategy,

@@ -211,3 +211,10 @@ pub struct ScaledJobStatus {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub triggers_activity: BTreeMap<String, TriggerActivityStatus>,
 }
+
+impl ScaledJob {
+    /// Whether an annotation stops the creation of Jobs.
+    pub fn is_paused(&self) -> bool {
+        crate::keys::bool_annotation(self.metadata.annotations.as_ref(), crate::keys::PAUSED)
+    }
+}

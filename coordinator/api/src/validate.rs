@@ -51,7 +51,8 @@ pub fn scaled_object(
     replicas::check(&so.spec, &mut refusals);
     names::check(so, &mut refusals);
     fallback::check(&so.spec, &mut refusals);
-    scaling_modifiers::check(&so.spec, &mut refusals);
+    let extensions = crate::Extensions::read(so, &mut refusals);
+    scaling_modifiers::check(&so.spec, extensions.resources_in_formula, &mut refusals);
     behavior::check(&so.spec, &mut refusals);
     owners::check(so, surroundings, &mut refusals);
     if !request.dry_run {

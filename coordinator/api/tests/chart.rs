@@ -6,7 +6,7 @@ mod rendered;
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::admissionregistration::v1::{
-    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{PodSpec, Secret, Service, ServiceAccount};
@@ -48,6 +48,9 @@ fn every_object_has_only_known_fields_and_the_common_labels() {
                 }
                 "ValidatingAdmissionPolicyBinding" => {
                     parse_and_serialize::<ValidatingAdmissionPolicyBinding>(object)
+                }
+                "ValidatingWebhookConfiguration" => {
+                    parse_and_serialize::<ValidatingWebhookConfiguration>(object)
                 }
                 other => panic!("{settings:?}: unexpected kind {other}"),
             };

@@ -108,13 +108,15 @@ fn roles_are_bound_in_the_expected_namespaces() {
 }
 
 #[test]
-fn the_right_to_patch_pods_or_nodes_comes_with_an_admission_policy() {
+fn each_far_reaching_right_comes_with_an_admission_policy() {
     let Some(helm) = helm() else { return };
     for (setting, policy) in [
         ("capacity.deletionCost=true", "neap-coordinator-pods"),
         ("capacity.protectNodes=true", "neap-coordinator-nodes"),
+        ("scaledJobs.enabled=true", "neap-coordinator-jobs"),
+        ("interceptor.bypass=true", "neap-coordinator-endpointslices"),
     ] {
-        let objects = render(&helm, &[setting]);
+        let objects = render(&helm, &["scaledJobs.enabled=false", setting]);
         let bound = objects
             .iter()
             .filter_map(|o| o["spec"]["policyName"].as_str());
@@ -161,14 +163,20 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         "always" => false,
         "rbac.kedaNamespace empty" if value("rbac.kedaNamespace").is_some() => return vec![],
         "rbac.kedaNamespace empty" => false,
-        "rbac.takeOver" if value("rbac.takeOver") == Some("false") => return vec![],
-        "rbac.takeOver" => false,
+        "rbac.takeOver" | "scaledJobs.enabled" | "webhook.enabled"
+            if value(when) == Some("false") =>
+        {
+            return vec![];
+        }
+        "rbac.takeOver" | "scaledJobs.enabled" | "webhook.enabled" => false,
         "coordinator.tls.secretName empty" if value("coordinator.tls.secretName").is_some() => {
             return vec![];
         }
         "coordinator.tls.secretName empty" => false,
-        "interceptor.enabled" if value("interceptor.enabled") != Some("true") => return vec![],
-        "interceptor.enabled" => false,
+        "interceptor.enabled" | "interceptor.bypass" if value(when) != Some("true") => {
+            return vec![];
+        }
+        "interceptor.enabled" | "interceptor.bypass" => false,
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes"
             if value(when).is_none() =>
         {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_api::http::ServicePort;
 
-use crate::{PodInfo, PodSpec, Readiness, Selector};
+use crate::{PodInfo, Readiness, Selector};
 
 /// The cached fields of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -50,7 +50,7 @@ pub enum TargetPort {
 }
 
 /// The pods behind a port of a Service.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Endpoints {
     /// The pods that have an address, sorted by it.
     pub pods: Vec<Endpoint>,
@@ -59,14 +59,14 @@ pub struct Endpoints {
 }
 
 /// A pod behind a port of a Service.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Endpoint {
     /// Address and target port.
     pub address: SocketAddr,
     /// Whether the Service would send connections to it.
     pub is_ready: bool,
-    /// Its spec, which has the probes.
-    pub spec: Arc<PodSpec>,
+    /// The pod.
+    pub pod: Arc<PodInfo>,
 }
 
 impl ServiceInfo {
@@ -99,7 +99,7 @@ impl ServiceInfo {
             Some(Endpoint {
                 address: SocketAddr::new(*ip, target),
                 is_ready,
-                spec: pod.spec.clone(),
+                pod: pod.clone(),
             })
         };
         let mut pods: Vec<_> = pods

@@ -51,7 +51,10 @@ impl Target {
             });
         }
         // Until Neap can scale the target, the HPA is better than no autoscaler.
-        let is_scalable = self.compiled().is_some() && self.scale.is_some();
+        let is_scalable = self
+            .compiled()
+            .is_some_and(|compiled| compiled.trigger_errors.is_none())
+            && self.scale.is_some();
         match &self.owner {
             Owner::LeftoverHpa(hpa) if is_scalable => Some(Cleanup::DeleteHpa(hpa.clone())),
             Owner::Neap if restores && !self.has_finalizer() => Some(Cleanup::SetFinalizer),

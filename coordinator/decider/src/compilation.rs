@@ -39,7 +39,14 @@ impl Decider {
         if let SpecState::Ready(compiled) = &mut target.spec {
             let (pause, _) = pause(&target.object);
             if compiled.spec.pause != pause {
-                Arc::make_mut(&mut Arc::make_mut(compiled).spec).pause = pause;
+                let compiled = Arc::make_mut(compiled);
+                for spec in compiled
+                    .replica_schedule
+                    .specs_mut()
+                    .chain([&mut compiled.spec])
+                {
+                    Arc::make_mut(spec).pause = pause;
+                }
             }
         }
         let (compile_id, object) = (target.compile_id, target.object.clone());
@@ -159,10 +166,16 @@ impl Decider {
             .cloned()
             .collect();
         self.parts.cache.set_pod_selectors(key, &selectors);
-        self.parts
-            .poller
-            .set(key, poll_specs(&compiled, references));
+        target.polls = poll_specs(&compiled, references);
+        let may_become_valid = compiled.trigger_errors.is_some()
+            && target.object.spec.triggers.iter().any(has_references);
         target.spec = SpecState::Ready(compiled);
+        target.update_polling_intervals(&self.parts.settings.polling);
+        self.parts.poller.set(key, target.polls.clone());
+        if may_become_valid {
+            let compile_id = target.compile_id;
+            self.retry_references_later(key.clone(), compile_id, INVALID_RETRY_INTERVAL);
+        }
         self.request_signals(key);
         self.schedule_evaluation(key);
     }
@@ -175,6 +188,7 @@ impl Decider {
             tracing::warn!(target = %key, error = %invalid, "invalid ScaledObject; it is not scaled");
         }
         target.spec = SpecState::Invalid(invalid);
+        target.polls.clear();
         target.polled.clear();
         target.workload_selectors.clear();
         self.parts.poller.remove(key);
@@ -212,6 +226,7 @@ fn workload_selectors(compiled: &CompiledSpec) -> Vec<Option<Selector>> {
         .collect()
 }
 
+/// The intervals are set afterwards, because they depend on the replicas.
 fn poll_specs(compiled: &CompiledSpec, references: &References) -> Vec<PollSpec> {
     let triggers = compiled.triggers.iter().enumerate();
     triggers
@@ -222,7 +237,7 @@ fn poll_specs(compiled: &CompiledSpec, references: &References) -> Vec<PollSpec>
             Some(PollSpec {
                 trigger: index,
                 source: source.clone(),
-                interval: compiled.polling_interval,
+                interval: Duration::MAX,
                 digests: Arc::new(references.triggers[index].digests.clone()),
             })
         })

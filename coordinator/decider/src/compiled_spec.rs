@@ -21,7 +21,9 @@ use neap_triggers::{
 use neap_units::{MilliValue, Timestamp};
 
 use super::references::References;
+use super::replica_schedule::ReplicaSchedule;
 use super::{behavior, trigger_specs};
+use super::{formula_resources, invalid_triggers};
 use crate::poll::Resolved;
 
 /// A valid ScaledObject in the form that the decider works with.
@@ -40,8 +42,13 @@ pub struct CompiledSpec {
     pub targets: Arc<MetricTargets>,
     /// Problems that do not prevent scaling.
     pub warnings: Vec<String>,
-    /// Interval at which event sources are polled.
-    pub polling_interval: Duration,
+    /// Why some triggers could not be built. The others scale the target.
+    pub trigger_errors: Option<InvalidSpec>,
+    /// `spec.pollingInterval`.
+    pub polling_interval: Option<Duration>,
+    /// Replaces it at zero and at the idle count.
+    pub polling_interval_at_zero: Option<Duration>,
+    pub(super) replica_schedule: ReplicaSchedule,
     /// For each trigger of `spec`, the metrics server that it polls, as host and port.
     pub metrics_servers: Vec<Option<Arc<str>>>,
 }
@@ -112,7 +119,12 @@ pub struct CompileInput<'a> {
 pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     let object = input.object;
     let mut errors = validation_errors(input);
-    let triggers = build_triggers(input, &mut errors);
+    // Validation has reported their errors.
+    let extensions = neap_api::Extensions::read(object, &mut Vec::new());
+    let triggers = build_triggers(input);
+    for (index, trigger) in triggers.iter().enumerate() {
+        errors.extend(trigger_specs::check_pods(input.pods, index, trigger));
+    }
     let behavior = behavior::convert(object).unwrap_or_else(|error| {
         errors.push(error);
         None
@@ -121,7 +133,10 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         errors.push(error);
         None
     });
-    let (specs, inputs) = trigger_specs::trigger_specs(&triggers);
+    let (mut specs, inputs) = trigger_specs::trigger_specs(&triggers);
+    if extensions.resources_in_formula && scaling_modifiers.is_some() {
+        formula_resources::make_variables(&mut specs);
+    }
     let mut names = BTreeSet::new();
     for spec in &specs {
         if !names.insert(spec.metric_name.as_str()) {
@@ -131,7 +146,16 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
             ));
         }
     }
-    if !errors.is_empty() {
+    let trigger_errors = invalid_triggers::errors(&triggers);
+    let has_valid_trigger = triggers
+        .iter()
+        .any(|trigger| !matches!(trigger.source, Source::Invalid(_)));
+    if !errors.is_empty() || !has_valid_trigger {
+        errors.extend(
+            trigger_errors
+                .into_iter()
+                .flat_map(|invalid| invalid.errors),
+        );
         return Err(InvalidSpec { errors });
     }
 
@@ -140,6 +164,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     let trigger_warnings = triggers.iter().flat_map(|trigger| &trigger.warnings);
     warnings.extend(trigger_warnings.map(ToString::to_string));
     warnings.extend(pause_warning);
+    warnings.extend(trigger_errors.as_ref().map(ToString::to_string));
 
     let spec = &object.spec;
     let min_replicas = min_replicas(object);
@@ -170,7 +195,10 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
             FirstStep::Behavior
         },
         restore_original: spec.restore_to_original_replica_count(),
-        settings: trigger_specs::engine_settings(input.settings, &triggers),
+        settings: Settings {
+            gradual_deactivation: extensions.gradual_scale_to_zero,
+            ..trigger_specs::engine_settings(input.settings, &triggers)
+        },
     };
     let engine_errors: Vec<String> = neap_engine::validate_spec(&spec)
         .into_iter()
@@ -184,7 +212,10 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
             errors: engine_errors,
         });
     }
+    // The schema has the same minimum. Without it, polls would follow each other without a pause.
+    let polling_interval = object.spec.polling_interval().max(Duration::from_secs(1));
     Ok(CompiledSpec {
+        replica_schedule: ReplicaSchedule::new(&extensions.replica_schedule, &spec, input.context)?,
         targets: Arc::new(MetricTargets::of(&spec)),
         spec: Arc::new(spec),
         trigger_indexes: inputs
@@ -198,8 +229,9 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         triggers,
         inputs,
         warnings,
-        // The schema has the same minimum. Without it, polls would follow each other without a pause.
-        polling_interval: object.spec.polling_interval().max(Duration::from_secs(1)),
+        trigger_errors,
+        polling_interval: object.spec.polling_interval.and(Some(polling_interval)),
+        polling_interval_at_zero: extensions.polling_interval_at_zero,
     })
 }
 
@@ -237,24 +269,46 @@ fn min_replicas(object: &ScaledObject) -> i32 {
     }
 }
 
-fn build_triggers(input: &CompileInput<'_>, errors: &mut Vec<String>) -> Vec<BuiltTrigger> {
-    let mut triggers = Vec::with_capacity(input.object.spec.triggers.len());
-    for (index, resolved) in input.references.triggers.iter().enumerate() {
-        match neap_triggers::build(&trigger_config(input, index, resolved)) {
-            Ok(trigger) => {
-                errors.extend(trigger_specs::check_pods(input.pods, index, &trigger));
-                triggers.push(trigger);
-            }
-            Err(error) => errors.push(format!("spec.triggers[{index}]: {error}")),
+fn build_triggers(input: &CompileInput<'_>) -> Vec<BuiltTrigger> {
+    let build = |index, resolved| {
+        if let Some(error) = input.references.errors.get(&index) {
+            return Err(error.clone());
         }
-    }
-    triggers
+        neap_triggers::build(&trigger_config(input, index, resolved))
+            .map_err(|error| error.to_string())
+    };
+    let triggers = input
+        .object
+        .spec
+        .triggers
+        .iter()
+        .zip(&input.references.triggers);
+    let built = triggers.enumerate().map(|(index, (trigger, resolved))| {
+        build(index, resolved)
+            .unwrap_or_else(|error| invalid_triggers::stand_in(trigger, index, &error))
+    });
+    built.collect()
 }
 
 fn trigger_config(input: &CompileInput<'_>, index: usize, resolved: &Resolved) -> TriggerConfig {
     let object = input.object;
     let trigger = &object.spec.triggers[index];
     let has_formula = object.spec.scaling_modifiers().is_some();
+    TriggerConfig {
+        request_metrics: input.request_metrics.get(index).cloned().flatten(),
+        as_metric_source: has_formula && trigger.name().is_some() && !trigger.is_pod_local(),
+        ..common_trigger_config(object, trigger, index, resolved, input.context)
+    }
+}
+
+/// Returns the configuration of a trigger, as far as it is the same in a ScaledObject and a ScaledJob.
+pub fn common_trigger_config<K: ResourceExt<DynamicType = ()>>(
+    object: &K,
+    trigger: &neap_api::ScaleTrigger,
+    index: usize,
+    resolved: &Resolved,
+    context: &TriggerContext,
+) -> TriggerConfig {
     TriggerConfig {
         name: trigger.name().map(str::to_owned),
         metadata: trigger.metadata.clone(),
@@ -267,11 +321,9 @@ fn trigger_config(input: &CompileInput<'_>, index: usize, resolved: &Resolved) -
         object: ScalableObject {
             namespace: object.namespace().unwrap_or_default(),
             name: object.name_any(),
-            kind: "ScaledObject".to_owned(),
+            kind: K::kind(&()).into_owned(),
         },
-        request_metrics: input.request_metrics.get(index).cloned().flatten(),
-        as_metric_source: has_formula && trigger.name().is_some() && !trigger.is_pod_local(),
-        ..TriggerConfig::new(trigger.type_.clone(), input.context.clone())
+        ..TriggerConfig::new(trigger.type_.clone(), context.clone())
     }
 }
 

@@ -24,6 +24,7 @@ use super::decision_table::DecisionTable;
 use super::evaluation_schedule::EvaluationSchedule;
 use super::leadership::LeaderTerm;
 use super::mass_scale_down::SourceActivity;
+use super::polling_intervals::PollingDefaults;
 use super::references::References;
 use super::scale_write_limiter::ScaleWriteLimiter;
 use super::scale_writes::FinishedWrite;
@@ -75,6 +76,8 @@ const MANY_TARGETS: usize = 5_000;
 pub struct DeciderSettings {
     /// Settings of the engine: the flags of the HPA controller, and Neap's own.
     pub engine: Settings,
+    /// Intervals for objects without `pollingInterval`.
+    pub polling: PollingDefaults,
     /// Minimum time between two evaluations of a target. Changes within it are evaluated together.
     pub coalesce: Duration,
     /// Interval at which changed decision state is committed if no scale write needs it earlier.
@@ -87,6 +90,7 @@ impl Default for DeciderSettings {
     fn default() -> Self {
         Self {
             engine: Settings::default(),
+            polling: PollingDefaults::default(),
             coalesce: Duration::from_millis(20),
             commit_interval: Duration::from_secs(1),
             time_commit_interval: Duration::from_secs(10),

@@ -13,6 +13,7 @@ use neap_units::{ObjectKey, Timestamp};
 
 use super::capacity_bounds::bounded_spec;
 use super::decider::{Decider, DeciderParts};
+use super::invalid_triggers;
 use super::leadership::LeaderTerm;
 use super::mass_scale_down;
 use super::readings::{CollectedReadings, ReadingSources, collect_readings, describe_outdated};
@@ -41,7 +42,12 @@ impl Decider {
             return;
         }
         let mut writes = Vec::new();
+        let delay = self
+            .schedule
+            .next_due()
+            .map_or(Duration::ZERO, |due| now.since(due));
         for key in self.schedule.take_due(now) {
+            self.parts.metrics.compat.record_delay(&key, delay);
             writes.extend(self.evaluate_target(&key, &term, now));
         }
         let state_due = self.has_uncommitted_changes() && now >= self.next_commit;
@@ -172,6 +178,9 @@ impl Decider {
             self.parts.report_status(target, verdict, decision_time);
             return None;
         }
+        if target.update_polling_intervals(&self.parts.settings.polling) {
+            self.parts.poller.set(key, target.polls.clone());
+        }
         let sources = ReadingSources {
             store: &self.parts.store,
             cache: &self.parts.cache,
@@ -277,6 +286,11 @@ impl Decider {
             self.parts
                 .decision_log
                 .record(key, &evaluation, owner, is_scaled, targets);
+            if let Some(errors) = &compiled.trigger_errors {
+                self.parts
+                    .decision_log
+                    .record_fault(key, &errors.to_string());
+            }
         }
         if let Some(reason) = &target.scale_down_held {
             self.parts.decision_log.record_fault(key, reason);
@@ -347,13 +361,18 @@ fn run_engine(target: &Target, readings: &CollectedReadings, now: Timestamp) -> 
         selector_error,
         readings: &readings.for_engine(),
     };
+    let spec = readings.scheduled_spec.as_ref().unwrap_or(&compiled.spec);
     let while_held = readings
         .has_held_requests
-        .then(|| spec_while_held(&compiled.spec))
+        .then(|| spec_while_held(spec))
         .flatten();
-    let spec = while_held.as_ref().unwrap_or(&compiled.spec);
+    let spec = while_held.as_ref().unwrap_or(spec);
     let spec = bounded_spec(spec, target.capacity.as_deref(), scale.replicas);
-    Some(evaluate(&spec, &target.state, &observation, now))
+    let mut evaluation = evaluate(&spec, &target.state, &observation, now);
+    if let Some(errors) = &compiled.trigger_errors {
+        invalid_triggers::report(errors, &mut evaluation);
+    }
+    Some(evaluation)
 }
 
 impl DeciderParts {

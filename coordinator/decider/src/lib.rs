@@ -39,6 +39,8 @@ mod decision_table;
 mod evaluation;
 mod evaluation_schedule;
 mod fair_queue;
+mod formula_resources;
+mod invalid_triggers;
 mod leadership;
 #[cfg(test)]
 mod leadership_test;
@@ -49,10 +51,12 @@ mod pods;
 pub mod poll;
 mod poll_events;
 mod polled_reading;
+mod polling_intervals;
 mod readings;
 #[cfg(test)]
 mod readings_test;
 mod references;
+mod replica_schedule;
 mod requests;
 mod scale_write_limiter;
 mod scale_writes;
@@ -63,8 +67,10 @@ mod trigger_specs;
 mod write_slots;
 mod write_throttle;
 
-pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, compile};
+pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, common_trigger_config, compile};
 pub use decider::{Decider, DeciderParts, DeciderSettings};
 pub use decision_clock::{CommittedTime, DecisionClock, LogOpenTime};
 pub use decision_table::{Command, DecisionStateMachine, DecisionTable, FORMAT, TargetRecord};
+pub use polling_intervals::PollingDefaults;
+pub use readings::count_pods;
 pub use references::References;

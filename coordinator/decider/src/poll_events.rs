@@ -49,7 +49,12 @@ impl Decider {
                 keda_metrics.record_failed_reading(key, &metric.name);
             }
         }
-        let interval = compiled.polling_interval;
+        let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
+        let interval =
+            self.parts
+                .settings
+                .polling
+                .interval(compiled, &compiled.triggers[trigger], replicas);
         let mut reading = PolledReading {
             at: result.at,
             outdated_at: result.at + self.parts.poller.max_reading_age(interval),

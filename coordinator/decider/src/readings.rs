@@ -1,19 +1,25 @@
 //! Collects the current reading of each trigger for the engine.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{ClusterCache, MAX_WATCH_AGE, ObjectKind, Selector};
-use neap_engine::{Failure, FailureCause, PodReadings, Reading, Sample, ValueReading};
+use neap_engine::{
+    Failure, FailureCause, MetricSpec, PodReadings, Reading, Sample, ScalingSpec, ValueReading,
+};
 use neap_signals::SignalStore;
 use neap_triggers::{Activation, BuiltTrigger, Source};
 use neap_units::clock::{BootTime, Clock};
 use neap_units::{MilliValue, Timestamp};
 
 use super::decision_clock::DecisionClock;
+use super::formula_resources;
+use super::partial_count::start_of_interval;
 use super::partial_count::{RECHECK_INTERVAL, count_to_keep};
 use super::pod_samples::{PodSamples, ScaleUpThreshold, collect_pod_samples};
 use super::polled_reading::PolledReading;
+use super::polling_intervals::failure_interval;
 use super::requests::{self, RequestFailure};
 use super::spool;
 use super::target::Target;
@@ -34,7 +40,9 @@ pub(super) struct CollectedReadings {
     readings: Vec<OwnedReading>,
     /// When the readings may change although no new signal arrives, for example because a window slides.
     pub(super) recheck_after: Option<Duration>,
-    /// The next time at which a `cron` trigger starts or ends.
+    /// The spec of the current period, if the target has a schedule of its limits.
+    pub(super) scheduled_spec: Option<Arc<ScalingSpec>>,
+    /// The next time at which such a period or a `cron` trigger starts or ends.
     pub(super) next_schedule_change: Option<jiff::Timestamp>,
     /// Number of pods on nodes without a connected agent.
     pub(super) pods_without_agent: usize,
@@ -68,6 +76,18 @@ impl CollectedReadings {
     /// Returns the readings in the form that the engine takes.
     pub(super) fn for_engine(&self) -> Vec<Reading<'_>> {
         self.readings.iter().map(OwnedReading::borrow).collect()
+    }
+
+    /// Returns a failure that counts once per `interval`.
+    fn repeated_failure(
+        &mut self,
+        error: &str,
+        interval: Duration,
+        now: Timestamp,
+    ) -> OwnedReading {
+        let start = start_of_interval(interval, now);
+        self.recheck_within(Some((start + interval).since(now)));
+        Failure::source(error, start).into()
     }
 
     fn recheck_within(&mut self, delay: Option<Duration>) {
@@ -157,7 +177,10 @@ pub(super) fn collect_readings(
         Some(remaining) if pods_without_agent > 0 => collected.recheck_within(Some(remaining)),
         _ => collected.pods_without_agent = pods_without_agent,
     }
-    for &(index, metric) in &compiled.inputs {
+    (collected.scheduled_spec, collected.next_schedule_change) =
+        compiled.replica_schedule.read(sources.clock.wall());
+    let interval = failure_interval(compiled, replicas);
+    for (&(index, metric), spec) in compiled.inputs.iter().zip(&compiled.spec.triggers) {
         let trigger = &compiled.triggers[index];
         let reading = match &trigger.source {
             Source::Resource(_) | Source::NodeLocal(_) | Source::Workload(_)
@@ -170,6 +193,22 @@ pub(super) fn collect_readings(
                     at: now,
                 }
             }
+            Source::Resource(source) if matches!(spec.metric, MetricSpec::External { .. }) => {
+                // The usage of idle pods falls without a new sample.
+                collected.recheck_within((replicas > 0).then_some(RECHECK_INTERVAL));
+                let (unit, samples) =
+                    (&trigger.metrics[metric].target, &pod_samples[index].per_pod);
+                match formula_resources::average(source, unit, &target.pods, samples) {
+                    _ if replicas == 0 => OwnedReading::count(0, None, now),
+                    Some(value) => OwnedReading::Value {
+                        values: [value],
+                        active: None,
+                        at: now,
+                    },
+                    None => pod_reading(PodSamples::default(), now),
+                }
+            }
+            Source::Invalid(error) => collected.repeated_failure(error, interval, now),
             Source::Resource(_) | Source::NodeLocal(_) => {
                 let samples = std::mem::take(&mut pod_samples[index]);
                 let metric_target = &trigger.metrics[metric].target;
@@ -186,7 +225,6 @@ pub(super) fn collect_readings(
                 );
                 let metric_target = &trigger.metrics[metric].target;
                 let to_keep = count_to_keep(metric_target, &compiled.spec, replicas);
-                let interval = compiled.polling_interval;
                 match spool::count_files(&spool_reading, &source.path, to_keep, interval, now) {
                     Ok(files) => OwnedReading::count(files, None, now),
                     Err(failure) => {
@@ -196,6 +234,11 @@ pub(super) fn collect_readings(
                 }
             }
             Source::Polled(_) => match target.polled.get(index).and_then(Option::as_ref) {
+                Some(PolledReading {
+                    result: Err(error),
+                    interval: polled_every,
+                    ..
+                }) if *polled_every != interval => collected.repeated_failure(error, interval, now),
                 Some(polled) => {
                     let next_change = polled.next_change(sources.now).since(sources.now);
                     collected.recheck_within(Some(next_change));
@@ -223,7 +266,6 @@ pub(super) fn collect_readings(
                 collected.recheck_within(requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;
                 let to_keep = count_to_keep(metric_target, &compiled.spec, replicas);
-                let interval = compiled.polling_interval;
                 let request_metric = &source.metrics[metric];
                 match requests::measure(&reading, request_metric, to_keep, interval, now) {
                     Ok(value) => OwnedReading::Value {
@@ -318,7 +360,7 @@ fn workload_reading(trigger: &BuiltTrigger, count: Option<usize>, now: Timestamp
 }
 
 /// Counts the selected pods that have not terminated, or the nodes that they run on.
-fn count_pods(
+pub fn count_pods(
     cache: &ClusterCache,
     namespace: &str,
     selector: &Selector,

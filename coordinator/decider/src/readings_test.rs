@@ -85,7 +85,7 @@ async fn an_outdated_reading_fails_once_per_polling_interval() {
     let mut queue = Queue::start(fallback).await;
     queue.receive(Some(3));
     // Outdated after three intervals and the timeout of a poll. The third failure is two intervals later.
-    assert_eq!(queue.run(3_600), Some((90 + 30 + 60, 5)));
+    assert_eq!(queue.run(3_600), Some((30 + 30 + 20, 5)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,7 @@
 //! Data from other objects that a ScaledObject refers to.
 
+use std::collections::BTreeMap;
+
 use neap_api::ScaledObject;
 use neap_api::validate::NamespaceDefaults;
 use neap_cluster::PodTemplate;
@@ -11,6 +13,8 @@ use crate::poll::{AuthContext, AuthError, Resolved, has_references, resolve};
 pub struct References {
     /// For each trigger, its credentials and environment variables.
     pub triggers: Vec<Resolved>,
+    /// Why those of a trigger cannot be used, by its index.
+    pub errors: BTreeMap<usize, String>,
     /// Resource requests that the namespace's LimitRanges set for containers without any.
     pub defaults: NamespaceDefaults,
 }
@@ -27,14 +31,14 @@ impl References {
         }
         Some(Self {
             triggers: vec![Resolved::default(); triggers.len()],
-            defaults: NamespaceDefaults::default(),
+            ..Self::default()
         })
     }
 
     /// Reads the references of an object in `namespace`.
     ///
     /// # Errors
-    /// Returns the first [`AuthError`].
+    /// Returns the first [`AuthError`] that is temporary, or that concerns all triggers.
     pub(super) async fn read(
         context: &AuthContext,
         namespace: &str,
@@ -43,15 +47,28 @@ impl References {
     ) -> Result<Self, AuthError> {
         let container = object.spec.scale_target_ref.env_source_container_name();
         let mut triggers = Vec::with_capacity(object.spec.triggers.len());
-        for trigger in &object.spec.triggers {
-            triggers.push(resolve(context, namespace, trigger, template, container).await?);
+        let mut errors = BTreeMap::new();
+        for (index, trigger) in object.spec.triggers.iter().enumerate() {
+            triggers.push(
+                match resolve(context, namespace, trigger, template, container).await {
+                    Err(error) if !error.is_temporary() => {
+                        errors.insert(index, error.to_string());
+                        Resolved::default()
+                    }
+                    resolved => resolved?,
+                },
+            );
         }
         let defaults = if needs_defaults(object, template) {
             context.secrets.container_defaults(namespace).await?
         } else {
             NamespaceDefaults::default()
         };
-        Ok(Self { triggers, defaults })
+        Ok(Self {
+            triggers,
+            errors,
+            defaults,
+        })
     }
 }
 

@@ -22,6 +22,7 @@ use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
 use super::mass_scale_down::TargetActivity;
 use super::pods::PodView;
+use super::poll::PollSpec;
 use super::polled_reading::PolledReading;
 use super::requests::listeners;
 use super::write_throttle::WriteThrottle;
@@ -88,6 +89,8 @@ pub(super) struct Target {
     pub(super) pods_listed: bool,
     /// The containers, requests and ports of the pods with which the spec was compiled.
     pub(super) pod_shape: Option<Arc<PodSpec>>,
+    /// What the poller polls for the target.
+    pub(super) polls: Vec<PollSpec>,
     /// For each polled trigger, its latest reading. `None` for other triggers and before the first poll.
     pub(super) polled: Vec<Option<PolledReading>>,
     /// For each `kubernetes-workload` trigger, the selector of the pods that it counts.
@@ -137,6 +140,7 @@ impl Target {
             pods: Vec::new(),
             pods_listed: false,
             pod_shape: None,
+            polls: Vec::new(),
             polled: Vec::new(),
             workload_selectors: Vec::new(),
             watched_signals: HashMap::new(),

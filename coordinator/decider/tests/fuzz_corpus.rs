@@ -8,14 +8,11 @@ mod corpus;
 mod targets;
 
 use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 
 use neap_decider::{Command, DecisionTable, TargetRecord};
 use neap_units::clock::SystemClock;
 use neap_units::{ObjectKey, Timestamp};
-
-use corpus::CORPUS;
 
 #[test]
 fn peer_messages_of_the_corpus_and_variants_pass() {
@@ -36,7 +33,7 @@ fn snapshots_of_the_corpus_and_variants_pass() {
 #[test]
 #[ignore = "writes the valid inputs of the corpus"]
 fn write_corpus() {
-    let state = fs::read(Path::new(CORPUS).join("state/busy")).expect("a decision state");
+    let state = fs::read(corpus::folder().join("state/busy")).expect("a decision state");
     let command = Command {
         at: Timestamp::from_millis(5_000),
         wall_micros: 1_767_225_600_000_000,
@@ -50,7 +47,7 @@ fn write_corpus() {
     };
     let state_machine = DecisionTable::new(Arc::new(SystemClock)).state_machine();
     for (target, name, bytes) in neap_consensus::fuzzing::corpus(command.encode(), state_machine) {
-        let folder = Path::new(CORPUS).join(target);
+        let folder = corpus::folder().join(target);
         fs::create_dir_all(&folder).expect("a folder");
         fs::write(folder.join(name), bytes).expect("a file");
     }

@@ -8,6 +8,7 @@ use crate::evaluation::{ConditionStatus, ConditionType, Event, EventKind};
 use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
 use crate::explanation::{Direction, NextCause, Step};
 use crate::metrics::{Replicas, TriggerInputs};
+use crate::rate_limits::{self, Events};
 use crate::replica_calculator::total;
 use crate::spec::{FirstStep, MetricSpec, ScalingSpec};
 use crate::trigger_input::TriggerInput;
@@ -359,7 +360,7 @@ fn keep_current(builder: &mut EvaluationBuilder<'_>, inputs: &TriggerInputs<'_, 
 }
 
 /// Scales down to the idle count, min or zero in one step once the cooldown has ended. As in KEDA, the
-/// scaling behavior does not apply. `None` if the target cannot be deactivated yet.
+/// scaling behavior does not apply by default. `None` if the target cannot be deactivated yet.
 fn deactivate(
     builder: &mut EvaluationBuilder<'_>,
     inputs: &TriggerInputs<'_, '_>,
@@ -397,6 +398,9 @@ fn deactivate(
         return None;
     }
     hpa::list_triggers(builder, inputs);
+    if let Some(step) = gradual_step(builder, to) {
+        return Some(step);
+    }
     builder.steps.push(Step::Deactivated { from: current, to });
     let event = Event {
         kind: EventKind::Normal,
@@ -412,6 +416,34 @@ fn deactivate(
         rules: Rules::Activation {
             event: Some(event),
             hpa_from: to,
+        },
+    })
+}
+
+/// Returns the next step towards `to`, if the deactivation is gradual and the policies do not allow all of it yet.
+fn gradual_step(builder: &mut EvaluationBuilder<'_>, to: i32) -> Option<Decision> {
+    let (spec, now) = (builder.spec, builder.now);
+    let behavior = spec
+        .behavior
+        .as_ref()
+        .filter(|_| spec.settings.gradual_deactivation)?;
+    let current = builder.observation.spec_replicas;
+    let events = Events {
+        up: &builder.state.up_events,
+        down: &builder.state.down_events,
+    };
+    let allowed = rate_limits::limit(Direction::Down, &behavior.scale_down, current, events, now);
+    // There are no steps between the minimum and the idle count.
+    if allowed < spec.hpa_min() {
+        return None;
+    }
+    let desired = normalize::limit_by_policies(builder, behavior, current, to);
+    builder.add_deadline(now + spec.settings.sync_period, NextCause::Cooldown);
+    Some(Decision {
+        desired,
+        hpa_desired: Some(desired),
+        rules: Rules::Hpa {
+            reason: "Triggers are not active".to_owned(),
         },
     })
 }

@@ -92,7 +92,7 @@ fn report_stabilization(
 }
 
 /// Limits the change from `current` to `replicas` by the scaling policies, then by min or max.
-fn limit_by_policies(
+pub(crate) fn limit_by_policies(
     builder: &mut EvaluationBuilder<'_>,
     behavior: &Behavior,
     current: i32,

@@ -133,6 +133,8 @@ pub struct Settings {
     /// Share by which noise can change the ratio of value to target. While the load is noisy, a smaller
     /// change of the ratio has to persist before the target scales up.
     pub noise_margin: f64,
+    /// Whether the policies for scaling down also limit the way to zero or to the idle count. In KEDA they do not.
+    pub gradual_deactivation: bool,
 }
 
 impl Default for Settings {
@@ -148,6 +150,7 @@ impl Default for Settings {
             reversal_hold: Duration::from_secs(15),
             sync_period: Duration::from_secs(15),
             noise_margin: 0.1,
+            gradual_deactivation: false,
         }
     }
 }

@@ -39,11 +39,19 @@ pub(crate) struct NewEvent<'a> {
 }
 
 impl NewEvent<'_> {
+    /// Events about objects without a namespace belong in `default`.
+    fn namespace(&self) -> &str {
+        match self.regarding.namespace {
+            "" => "default",
+            namespace => namespace,
+        }
+    }
+
     /// Returns path and query of the POST request that creates the Event.
     pub(crate) fn path(&self) -> String {
         format!(
             "/apis/events.k8s.io/v1/namespaces/{}/events?fieldManager={FIELD_MANAGER}",
-            self.regarding.namespace
+            self.namespace()
         )
     }
 
@@ -62,7 +70,7 @@ impl NewEvent<'_> {
         json!({
             "apiVersion": "events.k8s.io/v1",
             "kind": "Event",
-            "metadata": {"generateName": format!("{}-", object.name), "namespace": object.namespace},
+            "metadata": {"generateName": format!("{}-", object.name), "namespace": self.namespace()},
             "eventTime": format!("{:.6}", self.time),
             "reportingController": "neap-coordinator",
             "reportingInstance": self.pod_name,

@@ -6,6 +6,7 @@
 //! Only this crate, `neap-identity` and the `neap` command use the Kubernetes client.
 
 mod api_server_probe;
+mod authentication_controller;
 mod capacity;
 mod client;
 mod coordinator_pods;
@@ -15,6 +16,7 @@ mod leader_labeler;
 mod object_page;
 mod retry_after;
 mod route_controller;
+mod scaled_jobs;
 mod scaler;
 mod source;
 mod stateful_set;
@@ -22,6 +24,7 @@ mod status_writer;
 mod user_agent;
 
 pub use api_server_probe::ApiServerProbe;
+pub use authentication_controller::AuthenticationController;
 pub use capacity::{
     CapacityWatches, KubeAnnotator, KubeAutoscalerReader, KubeBufferWriter, KubePolicyStatusWriter,
 };
@@ -34,6 +37,7 @@ pub use leader_labeler::LeaderLabeler;
 pub use object_page::{ObjectPage, UndecodableObject};
 pub(crate) use retry_after::{DEFAULT_RETRY_AFTER, retry_after};
 pub use route_controller::RouteController;
+pub use scaled_jobs::{ScaledJobs, WatchedScaledJob, watch_scaled_jobs};
 pub use scaler::KubeScaler;
 pub use source::{Discovery, KubeReader, KubeSource, Scope};
 pub use stateful_set::{

@@ -11,8 +11,10 @@ use futures::future::BoxFuture;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::request::Builder;
 use http::{Request, StatusCode};
+use http_body_util::{BodyExt, Limited};
 use kube::Client;
 use kube::client::Body;
+use kube::core::ListMeta;
 use neap_api::keys::FINALIZER;
 use neap_cluster::{
     EventRecord, EventSeverity, FIELD_MANAGER, RemovableHpa, StatusError, StatusWriter,
@@ -20,12 +22,20 @@ use neap_cluster::{
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::{DEFAULT_RETRY_AFTER, NewEvent, Regarding, retry_after};
 
 /// Timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
+
+/// Objects per page of a list, and the maximum number of pages.
+const PAGE_SIZE: usize = 500;
+const MAX_PAGES: usize = 100;
 
 const JSON: &str = "application/json";
 const MERGE_PATCH: &str = "application/merge-patch+json";
@@ -65,6 +75,16 @@ impl KubeStatusWriter {
         request: Builder,
         body: Option<Value>,
     ) -> Result<Value, StatusError> {
+        let response = self.exchange(request, body).await?;
+        Ok(serde_json::from_slice(&response).unwrap_or(Value::Null))
+    }
+
+    /// Sends one request and returns the body of a successful response.
+    async fn exchange(
+        &self,
+        request: Builder,
+        body: Option<Value>,
+    ) -> Result<Vec<u8>, StatusError> {
         let now = self.clock.boottime();
         let throttled_until = *self.throttled_until.lock();
         if let Some(until) = throttled_until.filter(|until| *until > now) {
@@ -80,7 +100,11 @@ impl KubeStatusWriter {
             .map_err(|error| StatusError::Unreachable(error.to_string()))?;
         let exchange = async {
             let (parts, body) = self.client.send(request).await?.into_parts();
-            let bytes = body.collect_bytes().await?;
+            let bytes = Limited::new(body, MAX_RESPONSE_BYTES)
+                .collect()
+                .await
+                .map_err(kube::Error::Service)?
+                .to_bytes();
             Ok::<_, kube::Error>((parts, bytes))
         };
         let (parts, bytes) = tokio::time::timeout(TIMEOUT, exchange)
@@ -91,10 +115,10 @@ impl KubeStatusWriter {
             .map_err(|error| StatusError::Unreachable(error.to_string()))?;
         let status = parts.status;
         let retry_after = retry_after(&parts.headers).unwrap_or(DEFAULT_RETRY_AFTER);
-        let content: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         if status.is_success() {
-            return Ok(content);
+            return Ok(bytes.into());
         }
+        let content: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         let message = content["message"]
             .as_str()
             .map_or_else(|| status.to_string(), str::to_owned);
@@ -110,15 +134,55 @@ impl KubeStatusWriter {
     }
 
     /// Reads an object or a list. Returns `None` if it does not exist.
-    pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>, StatusError> {
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    pub async fn get(&self, path: &str) -> Result<Option<Value>, StatusError> {
         match self.send(Request::get(path), None).await {
             Err(StatusError::NotFound) => Ok(None),
             result => result.map(Some),
         }
     }
 
+    /// Lists the objects at `path` that have a label. The list is at least as new as the call.
+    ///
+    /// # Errors
+    /// [`StatusError`], also if an object cannot be decoded or there are more than 50,000.
+    pub async fn list<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        (key, value): (&str, &str),
+    ) -> Result<Vec<T>, StatusError> {
+        #[derive(Deserialize)]
+        struct Page<T> {
+            metadata: ListMeta,
+            items: Vec<T>,
+        }
+        let (mut objects, mut next) = (Vec::new(), String::new());
+        for _ in 0..MAX_PAGES {
+            let request = Request::get(format!(
+                "{path}?labelSelector={key}%3D{value}&limit={PAGE_SIZE}&continue={next}"
+            ));
+            let page = self.exchange(request, None).await?;
+            let page: Page<T> = serde_json::from_slice(&page)
+                .map_err(|error| StatusError::Unreachable(error.to_string()))?;
+            objects.extend(page.items);
+            next = page.metadata.continue_.unwrap_or_default();
+            if next.is_empty() {
+                return Ok(objects);
+            }
+        }
+        Err(StatusError::Refused(format!(
+            "more than {} objects",
+            objects.len()
+        )))
+    }
+
     /// Sends a merge patch as Neap's field manager.
-    pub(crate) async fn patch(&self, path: &str, patch: Value) -> Result<Value, StatusError> {
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    pub async fn patch(&self, path: &str, patch: Value) -> Result<Value, StatusError> {
         let timeout = TIMEOUT.as_secs();
         let path = format!("{path}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
         let request = Request::patch(path).header(CONTENT_TYPE, MERGE_PATCH);
@@ -126,18 +190,49 @@ impl KubeStatusWriter {
     }
 
     /// Creates or updates an object by server-side apply, and takes over its fields.
-    pub(crate) async fn apply(&self, path: &str, object: Value) -> Result<Value, StatusError> {
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    pub async fn apply(&self, path: &str, object: Value) -> Result<Value, StatusError> {
         let timeout = TIMEOUT.as_secs();
         let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true&timeout={timeout}s");
         let request = Request::patch(path).header(CONTENT_TYPE, APPLY_PATCH);
         self.send(request, Some(object)).await
     }
 
-    async fn create_event(&self, record: &EventRecord) -> Result<(), StatusError> {
+    /// Creates an object in the collection at `path`.
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    pub async fn create(&self, path: &str, object: Value) -> Result<Value, StatusError> {
+        let timeout = TIMEOUT.as_secs();
+        let path = format!("{path}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
+        self.send(Request::post(path).header(CONTENT_TYPE, JSON), Some(object))
+            .await
+    }
+
+    /// Deletes an object if it exists.
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    pub async fn delete(&self, path: &str) -> Result<(), StatusError> {
+        ignore_not_found(self.send(Request::delete(path), None).await)
+    }
+
+    /// Creates an Event about an object of this API version and kind.
+    ///
+    /// # Errors
+    /// [`StatusError`].
+    pub async fn create_event_about(
+        &self,
+        api_version: &str,
+        kind: &str,
+        record: &EventRecord,
+    ) -> Result<(), StatusError> {
         let event = NewEvent {
             regarding: Regarding {
-                api_version: "keda.sh/v1alpha1",
-                kind: "ScaledObject",
+                api_version,
+                kind,
                 namespace: &record.regarding.namespace,
                 name: &record.regarding.name,
                 uid: Some(&record.uid),
@@ -179,9 +274,8 @@ impl KubeStatusWriter {
         }
     }
 
-    async fn set_keda_finalizer(&self, key: &ObjectKey) -> Result<(), StatusError> {
-        let path = scaled_object_path(key);
-        self.change_finalizers(&path, |finalizers| {
+    pub(crate) async fn set_keda_finalizer(&self, path: &str) -> Result<(), StatusError> {
+        self.change_finalizers(path, |finalizers| {
             if !finalizers.iter().any(|finalizer| finalizer == FINALIZER) {
                 finalizers.push(FINALIZER.into());
             }
@@ -250,11 +344,11 @@ impl StatusWriter for KubeStatusWriter {
         &'a self,
         record: &'a EventRecord,
     ) -> BoxFuture<'a, Result<(), StatusError>> {
-        Box::pin(self.create_event(record))
+        Box::pin(self.create_event_about("keda.sh/v1alpha1", "ScaledObject", record))
     }
 
     fn set_finalizer<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), StatusError>> {
-        Box::pin(self.set_keda_finalizer(key))
+        Box::pin(async move { self.set_keda_finalizer(&scaled_object_path(key)).await })
     }
 
     fn check_deletion<'a>(&'a self, _: &'a ObjectKey) -> BoxFuture<'a, Result<(), StatusError>> {

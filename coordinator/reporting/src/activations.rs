@@ -20,8 +20,10 @@ struct StepDurations(Family<[(&'static str, &'static str); 1], Histogram>);
 
 impl Collector for StepDurations {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
-        let help = "Duration of the steps from a held HTTP request to the first response.";
-        let name = "neap_http_activation_seconds";
+        let (name, help) = (
+            "neap_http_activation_seconds",
+            "Duration of the steps from a held HTTP request to the first response.",
+        );
         self.0
             .encode(encoder.encode_descriptor(name, help, None, self.0.metric_type())?)
     }

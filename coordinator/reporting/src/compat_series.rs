@@ -1,7 +1,9 @@
 //! Values of the metrics that KEDA and kube-state-metrics would have, from one report.
 
 use neap_cluster::Owner;
-use neap_engine::{MetricValue, TriggerExplanation, TriggerOutcome};
+use neap_engine::{
+    ConditionStatus, ConditionType, Evaluation, MetricValue, TriggerExplanation, TriggerOutcome,
+};
 
 use crate::metrics::{TargetSeries, TriggerSeries};
 use crate::status::{Report, Verdict};
@@ -38,8 +40,32 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
             .map_or(evaluation.explanation.current, |(_, status)| status),
         desired: evaluation.desired,
         paused: spec.pause.is_full() || matches!(report.owner, Owner::Paused { .. }),
+        reason: main_reason(evaluation).to_owned(),
         triggers: triggers.collect(),
     })
+}
+
+/// Returns the reason of the first condition that keeps the replicas from following the triggers.
+fn main_reason(evaluation: &Evaluation) -> &str {
+    let by_precedence = [
+        (ConditionType::Paused, ConditionStatus::True),
+        (ConditionType::Fallback, ConditionStatus::True),
+        (ConditionType::Ready, ConditionStatus::False),
+        (ConditionType::Active, ConditionStatus::False),
+        (ConditionType::ScalingActive, ConditionStatus::False),
+        (ConditionType::ScalingLimited, ConditionStatus::True),
+        (ConditionType::AbleToScale, ConditionStatus::True),
+    ];
+    let find = |wanted| {
+        evaluation
+            .conditions
+            .iter()
+            .find(|condition| (condition.kind, condition.status) == wanted)
+    };
+    by_precedence
+        .into_iter()
+        .find_map(find)
+        .map_or("Unknown", |condition| &condition.reason)
 }
 
 fn trigger_value(why: &TriggerExplanation) -> Option<f64> {
@@ -57,7 +83,7 @@ fn trigger_value(why: &TriggerExplanation) -> Option<f64> {
 
 /// Returns the name that KEDA gives to a trigger without `name`: `kubernetes-workload` becomes
 /// `kubernetesWorkloadScaler`.
-fn scaler_name(kind: &str) -> String {
+pub(crate) fn scaler_name(kind: &str) -> String {
     let mut name = String::with_capacity(kind.len() + 6);
     let mut upper = false;
     for c in kind.chars() {

@@ -265,6 +265,8 @@ fn metric_kind(signal: &Signal) -> MetricKind {
         Signal::MemoryWorkingSet
         | Signal::AcceptBacklog(_)
         | Signal::AcceptLimit(_)
+        | Signal::BusyConnections(_)
+        | Signal::ActiveConnections(_)
         | Signal::SpoolFiles(_)
         | Signal::NodeMemoryWorkingSet
         | Signal::NodeLoad => MetricKind::Gauge,

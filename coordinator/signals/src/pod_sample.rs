@@ -38,7 +38,8 @@ pub fn sample(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option<Pod
         | Source::Schedule(_)
         | Source::Spool(_)
         | Source::Workload(_)
-        | Source::Requests(_) => None,
+        | Source::Requests(_)
+        | Source::Invalid(_) => None,
     }
 }
 
@@ -76,12 +77,13 @@ pub fn covered_at(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option
         | Source::Schedule(_)
         | Source::Spool(_)
         | Source::Workload(_)
-        | Source::Requests(_) => None,
+        | Source::Requests(_)
+        | Source::Invalid(_) => None,
     }
 }
 
 /// Returns the containers whose resources count: the one that the trigger names, or all app containers and sidecars.
-fn measured_containers<'a>(
+pub fn measured_containers<'a>(
     pod: &'a PodInfo,
     source: &'a ResourceSource,
 ) -> impl Iterator<Item = &'a Container> {
@@ -277,7 +279,8 @@ fn required_signals(source: &Source) -> SignalSet {
         | Source::Schedule(_)
         | Source::Spool(_)
         | Source::Workload(_)
-        | Source::Requests(_) => SignalSet::EMPTY,
+        | Source::Requests(_)
+        | Source::Invalid(_) => SignalSet::EMPTY,
     }
 }
 
@@ -310,6 +313,7 @@ pub fn sampling_requests(source: &Source) -> Vec<(SamplingKind, Duration)> {
         | Source::Schedule(_)
         | Source::Spool(_)
         | Source::Workload(_)
-        | Source::Requests(_) => Vec::new(),
+        | Source::Requests(_)
+        | Source::Invalid(_) => Vec::new(),
     }
 }

@@ -19,6 +19,8 @@ pub(super) enum Retention {
     Window(Duration),
     /// Enough to report current usage: the default window of a CPU trigger, at any sampling interval.
     Recent,
+    /// Only the last point, for a gauge that has no windows.
+    Latest,
 }
 
 /// The longest window that a trigger may have.
@@ -52,16 +54,54 @@ const RECENT_AGE: i64 = 20 * SECOND;
 
 /// Maximum number of points after downsampling, for any sampling interval.
 const CAPACITY: usize = 1_024;
-/// Numbers of points for which memory is reserved at first. There may be millions of series. The values of many never
-/// change, and of most others only [`RECENT_POINTS`] are kept.
-const FIRST_CAPACITIES: [usize; 3] = [1, RECENT_POINTS + 1, 10];
+/// Numbers of points for which memory is reserved at first. There may be millions of series. Of most, only
+/// [`RECENT_POINTS`] are kept.
+const FIRST_CAPACITIES: [usize; 2] = [RECENT_POINTS + 1, 10];
 /// Number of points for which memory is reserved beyond that. A history is downsampled when it has used them.
 const MORE_POINTS: usize = 8;
 
 /// The points of one series, oldest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct PointHistory {
-    points: Vec<Point>,
+    points: Points,
+}
+
+/// Half of all series never have a second point. They need no allocation.
+#[derive(Debug, Clone)]
+enum Points {
+    One(Point),
+    Many(Vec<Point>),
+}
+
+impl Default for Points {
+    fn default() -> Self {
+        Self::Many(Vec::new())
+    }
+}
+
+impl std::ops::Deref for Points {
+    type Target = [Point];
+
+    fn deref(&self) -> &[Point] {
+        match self {
+            Self::One(point) => std::slice::from_ref(point),
+            Self::Many(points) => points,
+        }
+    }
+}
+
+impl Points {
+    fn edit(&mut self, edit: impl FnOnce(&mut Vec<Point>)) {
+        let mut points = match std::mem::take(self) {
+            Self::One(point) => vec![point],
+            Self::Many(points) => points,
+        };
+        edit(&mut points);
+        *self = match points[..] {
+            [point] => Self::One(point),
+            _ => Self::Many(points),
+        };
+    }
 }
 
 impl PointHistory {
@@ -86,45 +126,26 @@ impl PointHistory {
         if self.last().is_some_and(|last| point.at <= last.at) {
             return;
         }
-        let count = self.points.len();
-        if count == self.points.capacity() {
-            let first = FIRST_CAPACITIES.into_iter().find(|first| *first > count);
-            let capacity = first.unwrap_or(count + MORE_POINTS);
-            self.points.reserve_exact(capacity - count);
+        if self.points.is_empty() || retention == Retention::Latest {
+            self.points = Points::One(point);
+            return;
         }
-        self.points.push(point);
-        match retention {
-            Retention::Recent => self.thin_out_after_push(point.at),
-            Retention::Window(window) if self.points.len() == self.points.capacity() => {
-                self.downsample(window);
-                self.points.reserve_exact(MORE_POINTS);
+        self.points.edit(|points| {
+            let count = points.len();
+            if count == points.capacity() {
+                let first = FIRST_CAPACITIES.into_iter().find(|first| *first > count);
+                points.reserve_exact(first.unwrap_or(count + MORE_POINTS) - count);
             }
-            Retention::Window(_) => {}
-        }
-    }
-
-    /// Applies [`Retention::Recent`] after one point was added. At most
-    /// `RECENT_POINTS + RECENT_AGE / RECENT_DISTANCE + 2` points remain.
-    fn thin_out_after_push(&mut self, newest: i64) {
-        // The point that has just ceased to be one of the newest.
-        if let Some(index) = self.points.len().checked_sub(RECENT_POINTS + 1)
-            && let Some(previous_index) = index.checked_sub(1)
-            && let (Some(previous), Some(point)) =
-                (self.points.get(previous_index), self.points.get(index))
-            && point.at - previous.at < RECENT_DISTANCE
-        {
-            self.points.remove(index);
-        }
-        while self.points.len() > RECENT_POINTS
-            && let Some(second) = self.points.get(1)
-            && newest - second.at >= RECENT_AGE
-        {
-            self.points.remove(0);
-        }
-        if self.points.len() <= RECENT_POINTS {
-            // A replay may have had more points.
-            self.points.shrink_to(RECENT_POINTS + 1);
-        }
+            points.push(point);
+            match retention {
+                Retention::Window(_) if points.len() < points.capacity() => {}
+                Retention::Window(window) => {
+                    downsample(points, window);
+                    points.reserve_exact(MORE_POINTS);
+                }
+                Retention::Recent | Retention::Latest => thin_out_after_push(points, point.at),
+            }
+        });
     }
 
     /// Adds those of `replayed` (oldest first) that are older than all present points. A total that is higher than the
@@ -141,35 +162,11 @@ impl PointHistory {
             }
         }
         older.reverse();
-        self.points.reserve_exact(older.len());
-        self.points.splice(..0, older);
-        self.downsample(MAX_WINDOW);
-    }
-
-    /// Removes the points that `window` does not need, and applies [`RESOLUTIONS`] and [`CAPACITY`].
-    fn downsample(&mut self, window: Duration) {
-        let Some(newest) = self.last() else { return };
-        let window = i64::try_from(window.as_micros()).unwrap_or(i64::MAX);
-        let maximum_age = window.max(RECENT_AGE);
-        let too_old = self
-            .points
-            .partition_point(|point| newest.at - point.at > maximum_age);
-        // One older point is kept: a window that starts between it and the next one needs both.
-        self.points.drain(..too_old.saturating_sub(1));
-        // Distances count from the older point. Otherwise each run would replace the point that the last one has kept.
-        let mut last_kept = i64::MIN;
-        self.points.retain(|point| {
-            let age = newest.at - point.at;
-            let resolution = RESOLUTIONS.iter().find(|(limit, _)| age <= *limit);
-            let is_kept = resolution.is_none_or(|(_, distance)| point.at >= last_kept + distance);
-            if is_kept {
-                last_kept = point.at;
-            }
-            is_kept
+        self.points.edit(|points| {
+            points.reserve_exact(older.len());
+            points.splice(..0, older);
+            downsample(points, MAX_WINDOW);
         });
-        self.points
-            .drain(..self.points.len().saturating_sub(CAPACITY));
-        self.points.shrink_to(self.points.len() + MORE_POINTS);
     }
 
     /// Returns the total at `at`, interpolated between points. After the last point it is the last total. Returns
@@ -212,6 +209,54 @@ impl PointHistory {
     }
 }
 
+/// Applies [`Retention::Recent`] after one point was added. At most
+/// `RECENT_POINTS + RECENT_AGE / RECENT_DISTANCE + 2` points remain.
+fn thin_out_after_push(points: &mut Vec<Point>, newest: i64) {
+    // The point that has just ceased to be one of the newest.
+    if let Some(index) = points.len().checked_sub(RECENT_POINTS + 1)
+        && let Some(previous_index) = index.checked_sub(1)
+        && let (Some(previous), Some(point)) = (points.get(previous_index), points.get(index))
+        && point.at - previous.at < RECENT_DISTANCE
+    {
+        points.remove(index);
+    }
+    while points.len() > RECENT_POINTS
+        && let Some(second) = points.get(1)
+        && newest - second.at >= RECENT_AGE
+    {
+        points.remove(0);
+    }
+    if points.len() <= RECENT_POINTS {
+        // A replay may have had more points.
+        points.shrink_to(RECENT_POINTS + 1);
+    }
+}
+
+/// Removes the points that `window` does not need, and applies [`RESOLUTIONS`] and [`CAPACITY`].
+fn downsample(points: &mut Vec<Point>, window: Duration) {
+    let Some(newest) = points.last().copied() else {
+        return;
+    };
+    let window = i64::try_from(window.as_micros()).unwrap_or(i64::MAX);
+    let maximum_age = window.max(RECENT_AGE);
+    let too_old = points.partition_point(|point| newest.at - point.at > maximum_age);
+    // One older point is kept: a window that starts between it and the next one needs both.
+    points.drain(..too_old.saturating_sub(1));
+    // Distances count from the older point. Otherwise each run would replace the point that the last one has kept.
+    let mut last_kept = i64::MIN;
+    points.retain(|point| {
+        let age = newest.at - point.at;
+        let resolution = RESOLUTIONS.iter().find(|(limit, _)| age <= *limit);
+        let is_kept = resolution.is_none_or(|(_, distance)| point.at >= last_kept + distance);
+        if is_kept {
+            last_kept = point.at;
+        }
+        is_kept
+    });
+    points.drain(..points.len().saturating_sub(CAPACITY));
+    points.shrink_to(points.len() + MORE_POINTS);
+}
+
 /// Returns those of the replayed points (time and total, oldest first) that [`Retention::Recent`] needs.
 pub(super) fn recent_part(points: &[(i64, f64)]) -> &[(i64, f64)] {
     let newest = points.last().map_or(0, |(at, _)| *at);
@@ -228,6 +273,13 @@ mod tests {
         Point {
             at: ms * 1_000,
             total,
+        }
+    }
+
+    fn capacity(history: &PointHistory) -> usize {
+        match &history.points {
+            Points::One(_) => 1,
+            Points::Many(points) => points.capacity(),
         }
     }
 
@@ -296,9 +348,9 @@ mod tests {
         let replayed: Vec<Point> = (0..16).map(|n| point(n * 40_000, n as f64)).collect();
         let mut history = PointHistory::default();
         history.prepend(&replayed);
-        assert_eq!(history.points.capacity(), replayed.len());
+        assert_eq!(capacity(&history), replayed.len());
         history.push(point(640_000, 16.0), Retention::Recent);
-        assert_eq!(history.points.capacity(), RECENT_POINTS + 1);
+        assert_eq!(capacity(&history), RECENT_POINTS + 1);
     }
 
     #[test]
@@ -309,7 +361,7 @@ mod tests {
             history.push(point(second * 1_000, second as f64), retention);
             let start = (second - 30).max(0);
             assert_eq!(history.total_at(start * SECOND), Some(start as f64));
-            assert!(history.points.capacity() < 64, "after {second} s");
+            assert!(capacity(&history) < 64, "after {second} s");
         }
     }
 

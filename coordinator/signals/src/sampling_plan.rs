@@ -24,6 +24,11 @@ pub enum SamplingKind {
     },
     /// Connections that enter the accept queues of the pod's network namespace.
     PassiveOpens,
+    /// Busy and active connections to a TCP port.
+    Connections {
+        /// Port on which the container listens.
+        port: u16,
+    },
     /// The first listener of a TCP port, and the pod's address at that time.
     Listener {
         /// Port on which the container will listen.
@@ -64,9 +69,30 @@ pub struct SamplingPlan {
 }
 
 impl SamplingPlan {
-    /// Replaces the requests for the agent of `node`, which are sorted and have no duplicates.
+    /// Replaces the requests for the agent of `node`, which are sorted and have no duplicates. Those for connections stay.
     pub fn set_requests(&self, node: &NodeName, requests: Arc<[SamplingRequest]>) {
+        self.update(node, |_, connections| [&requests, connections].concat());
+    }
+
+    /// Replaces the requests of the kind [`SamplingKind::Connections`], which belong to routes and not to targets.
+    pub fn set_connection_requests(&self, node: &NodeName, requests: &[SamplingRequest]) {
+        self.update(node, |others, _| [others, requests].concat());
+    }
+
+    /// `replace` gets the current requests of targets, and those for connections.
+    fn update(
+        &self,
+        node: &NodeName,
+        replace: impl FnOnce(&[SamplingRequest], &[SamplingRequest]) -> Vec<SamplingRequest>,
+    ) {
         let mut by_node = self.by_node.lock();
+        let known = by_node
+            .get(node)
+            .map(|known| known.borrow().clone())
+            .unwrap_or_default();
+        let end = known
+            .partition_point(|request| !matches!(request.kind, SamplingKind::Connections { .. }));
+        let requests: Arc<[_]> = replace(&known[..end], &known[end..]).into();
         match by_node.get(node) {
             Some(current) if requests.is_empty() && current.receiver_count() == 0 => {
                 by_node.remove(node);

@@ -40,6 +40,10 @@ pub enum Signal {
     AcceptBacklog(u16),
     /// Gauge: maximum of that backlog.
     AcceptLimit(u16),
+    /// Gauge: connections to a TCP port on which a request waits for its response.
+    BusyConnections(u16),
+    /// Gauge: connections to a TCP port that are busy or have just carried data.
+    ActiveConnections(u16),
     /// Counter: TCP connections that entered an accept queue of the pod's network namespace.
     PassiveOpens,
     /// Gauge: files that wait in a spool of the node. Boxed, because the other kinds are far smaller and more frequent.

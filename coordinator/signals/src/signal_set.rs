@@ -32,6 +32,8 @@ impl SignalSet {
             Signal::Pressure(PressureResource::Memory, PressureKind::Full) => 12,
             Signal::Pressure(PressureResource::Io, PressureKind::Some) => 13,
             Signal::Pressure(PressureResource::Io, PressureKind::Full) => 14,
+            Signal::BusyConnections(_) => 15,
+            Signal::ActiveConnections(_) => 16,
         };
         Self(1 << bit)
     }

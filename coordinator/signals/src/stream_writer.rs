@@ -1,6 +1,5 @@
 //! Writing the messages of one agent's stream to the store.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use super::pod_sample::CPU_INTERVAL;
 use super::point_history::{Retention, recent_part};
 use super::series::{AppendOutcome, MetricKind, Series};
 use super::series_key::{SeriesKey, Signal};
-use super::series_slots::Slot;
+use super::series_slots::SlotsById;
 use super::signal_set::SignalSet;
 use super::store::{SignalError, SignalStore};
 
@@ -56,7 +55,7 @@ pub struct StreamWriter {
     store: Arc<SignalStore>,
     node: Arc<Mutex<NodeState>>,
     connection: u64,
-    slots_by_id: HashMap<u32, Slot>,
+    slots_by_id: SlotsById,
 }
 
 impl StreamWriter {
@@ -69,7 +68,7 @@ impl StreamWriter {
             store,
             node,
             connection,
-            slots_by_id: HashMap::new(),
+            slots_by_id: SlotsById::default(),
         }
     }
 
@@ -95,7 +94,7 @@ impl StreamWriter {
 /// One message that is being written. It locks the node, so it must be short-lived.
 pub struct Batch<'a> {
     store: &'a Arc<SignalStore>,
-    slots_by_id: &'a mut HashMap<u32, Slot>,
+    slots_by_id: &'a mut SlotsById,
     state: MutexGuard<'a, NodeState>,
     changed_pods: Vec<(PodUid, SignalSet)>,
     changed_spools: Vec<Spool>,
@@ -119,7 +118,7 @@ impl Batch<'_> {
         let limit = self.store.limits.series_per_node;
         // Several ids may refer to one series, so both are counted.
         if (self.state.len() >= limit && self.state.series(&key).is_none())
-            || (self.slots_by_id.len() >= limit && !self.slots_by_id.contains_key(&id))
+            || (self.slots_by_id.len() >= limit && self.slots_by_id.get(id).is_none())
         {
             return Err(SignalError::TooManySeries { limit });
         }
@@ -131,7 +130,7 @@ impl Batch<'_> {
 
     /// Removes a series, because the agent can no longer read it.
     pub fn remove_series(&mut self, id: u32) {
-        let Some(slot) = self.slots_by_id.remove(&id) else {
+        let Some(slot) = self.slots_by_id.remove(id) else {
             return;
         };
         if let Some(key) = self.state.remove(slot) {
@@ -163,8 +162,8 @@ impl Batch<'_> {
     ) {
         let counters = &self.store.counters;
         let has_room = self.has_room();
-        let slot = self.slots_by_id.get(&id);
-        let Some(entry) = slot.and_then(|slot| self.state.entry_mut(*slot)) else {
+        let slot = self.slots_by_id.get(id);
+        let Some(entry) = slot.and_then(|slot| self.state.entry_mut(slot)) else {
             counters.undefined_points.fetch_add(1, Ordering::Relaxed);
             return;
         };
@@ -179,9 +178,11 @@ impl Batch<'_> {
             (None, _) => None,
         };
         let is_used = window.is_some();
-        let retention = window
-            .filter(|_| has_room)
-            .map_or(Retention::Recent, Retention::Window);
+        let retention = match (&entry.signal, window) {
+            (Signal::MemoryWorkingSet, _) => Retention::Latest,
+            (_, Some(window)) if has_room => Retention::Window(window),
+            _ => Retention::Recent,
+        };
         let points_before = entry.series.points();
         let outcome = append(&mut entry.series, retention);
         let points_after = entry.series.points();
@@ -246,6 +247,7 @@ impl Batch<'_> {
             let was_requested = u128::from(series.interval) <= CPU_INTERVAL.as_micros();
             let needed = match retention {
                 Retention::Recent if !was_requested => recent_part(&points),
+                Retention::Latest => &points[points.len().saturating_sub(1)..],
                 _ => &points,
             };
             Some(series.merge_replay(needed, last_value))

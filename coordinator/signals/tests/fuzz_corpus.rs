@@ -8,7 +8,6 @@ mod corpus;
 mod targets;
 
 use std::fs;
-use std::path::Path;
 
 use neap_proto::node::agent_message::Message as Content;
 use neap_proto::node::{
@@ -16,8 +15,6 @@ use neap_proto::node::{
     SeriesDefinition, SeriesKind, SpoolProblem,
 };
 use prost::Message;
-
-use corpus::CORPUS;
 
 #[test]
 fn agent_messages_of_the_corpus_and_variants_pass() {
@@ -28,7 +25,7 @@ fn agent_messages_of_the_corpus_and_variants_pass() {
 #[test]
 #[ignore = "writes the valid inputs of the corpus"]
 fn write_corpus() {
-    let folder = Path::new(CORPUS).join("agent_messages");
+    let folder = corpus::folder().join("agent_messages");
     fs::create_dir_all(&folder).expect("a folder");
     let inputs = [
         (

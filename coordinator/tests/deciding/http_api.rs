@@ -130,7 +130,9 @@ async fn the_list_shows_another_owner_and_the_replicas_that_neap_would_set() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invalid_object_is_listed_with_its_error() {
     let coordinator = start_with_three_producers().await;
-    coordinator.scaled_object("web", spec("none"));
+    let mut spec = spec("none");
+    spec["minReplicaCount"] = json!(10);
+    coordinator.scaled_object("web", spec);
     coordinator
         .advance_until(coordinator.status_writer.condition("web", "Ready", "False"))
         .await;

@@ -5,6 +5,7 @@
 
 mod agent_signals;
 mod alerts;
+mod extensions;
 mod fakes;
 mod http_access;
 mod http_api;

@@ -258,7 +258,11 @@ async fn the_hpa_of_keda_is_kept_while_neap_cannot_scale_the_target() {
         .push(trigger);
     coordinator.scaled_object("web", unsupported);
     coordinator
-        .advance_until(coordinator.status_writer.condition("web", "Ready", "False"))
+        .advance_until(coordinator.status_writer.condition_containing(
+            "web",
+            "Ready",
+            "no-such-trigger",
+        ))
         .await;
     coordinator.advance(Duration::from_secs(30));
     // Another target shows that the decider has processed everything before.

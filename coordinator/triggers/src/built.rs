@@ -192,6 +192,8 @@ pub enum Source {
     Spool(Spool),
     /// HTTP requests to the workload, reported by the interceptors.
     Requests(Requests),
+    /// None, because the trigger could not be built. Has the reason.
+    Invalid(Arc<str>),
 }
 
 /// CPU or memory usage of the target's pods.

@@ -81,9 +81,20 @@ impl AsyncRead for Client {
         let stream = &self.connection.stream;
         loop {
             ready!(stream.poll_read_ready(context))?;
-            match stream.try_read_buf(buffer) {
+            let mut has_read = false;
+            let result = stream.try_io(Interest::READABLE, || {
+                let length = stream.try_read_buf(buffer)?;
+                has_read = true;
+                // A short read has emptied the socket. Clearing its readiness now saves a system call per request.
+                if length > 0 && buffer.remaining() > 0 {
+                    return Err(io::ErrorKind::WouldBlock.into());
+                }
+                Ok(())
+            });
+            match result {
+                _ if has_read => return Poll::Ready(Ok(())),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return Poll::Ready(result.map(drop)),
+                result => return Poll::Ready(result),
             }
         }
     }

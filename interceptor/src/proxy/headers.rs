@@ -15,7 +15,7 @@ const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host")
 const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
 /// Headers that concern one connection only.
-static HOP_BY_HOP: [HeaderName; 9] = [
+pub(super) static HOP_BY_HOP: [HeaderName; 9] = [
     header::CONNECTION,
     HeaderName::from_static("keep-alive"),
     HeaderName::from_static("proxy-connection"),
@@ -133,6 +133,10 @@ fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
 }
 
 fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    // Comparing the few names is quicker than hashing those of the list.
+    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
+        return;
+    }
     let named: Vec<HeaderName> = tokens(headers, &header::CONNECTION)
         .filter(|token| headers.contains_key(*token))
         .filter_map(|token| token.parse().ok())
@@ -191,8 +195,10 @@ fn add_forwarded(
 fn tokens<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
     let values = headers.get_all(name).into_iter();
     values
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
+        .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
+        // Bytes that are no text must not hide the rest of the list. The recipient may skip them.
+        .flat_map(<[u8]>::utf8_chunks)
+        .map(|chunk| chunk.valid())
         .map(str::trim)
 }
 

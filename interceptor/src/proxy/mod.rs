@@ -4,8 +4,11 @@ mod answer;
 mod client;
 mod connection_limits;
 mod forward;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod handler;
 mod headers;
+mod informational;
 mod observation;
 mod response_body;
 mod server;

@@ -11,14 +11,17 @@ use http::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Client;
 use super::connection_limits::ConnectionLimits;
 use super::handler::Proxy;
+use super::informational::Informational;
 use crate::tls::Tls;
 
 /// Maximum time for the TLS handshake of a client.
@@ -29,8 +32,6 @@ pub(super) const STREAM_WINDOW: u32 = 64 << 10;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 /// Maximum size of the headers of a request, bytes.
 const MAX_HEADER_BYTES: u32 = 64 * 1024;
-/// Maximum number of headers of a request over HTTP/1.
-const MAX_HEADERS: usize = 256;
 /// Maximum number of requests at the same time on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 1_000;
 /// Maximum number of streams that a client has reset before they were handled.
@@ -96,8 +97,10 @@ impl Server {
             tasks.spawn(serve(client.clone(), client, proxy, builder, stop));
             return;
         };
-        let handshake =
-            tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.acceptor().accept(client.clone()));
+        let handshake = tokio::time::timeout(
+            HANDSHAKE_TIMEOUT,
+            accept_tls(tls.acceptor(), client.clone()),
+        );
         tasks.spawn(async move {
             match handshake.await.unwrap_or_else(|late| Err(late.into())) {
                 Ok(stream) => serve(Box::new(stream), client, proxy, builder, stop).await,
@@ -107,13 +110,26 @@ impl Server {
     }
 }
 
+async fn accept_tls(acceptor: TlsAcceptor, client: Client) -> io::Result<TlsStream<Client>> {
+    let mut stream = acceptor.accept(client).await?;
+    // The server detects the protocol by the first bytes, and would accept HTTP/1 from a client that has chosen HTTP/2.
+    if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
+        let mut first_bytes = stream.fill_buf().await?.iter().zip(b"PRI * HTTP/2.0");
+        if first_bytes.any(|(received, expected)| received != expected) {
+            return Err(io::Error::other("invalid preface of HTTP/2"));
+        }
+    }
+    Ok(stream)
+}
+
 fn connection_builder(client_timeout: Duration) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
+        // Copying a small body costs less than a vectored write.
+        .writev(false)
         .header_read_timeout(client_timeout)
-        .max_headers(MAX_HEADERS)
         .max_buf_size(MAX_HEADER_BYTES as usize);
     builder
         .http2()
@@ -136,6 +152,7 @@ struct Shared {
     /// Whether a request has arrived since the last check.
     is_used: AtomicBool,
     is_http2: AtomicBool,
+    informational: Informational,
 }
 
 async fn serve(
@@ -151,15 +168,24 @@ async fn serve(
         proxy,
         is_used: false.into(),
         is_http2: false.into(),
+        informational: Informational::default(),
     });
-    let service = service_fn(|request| {
+    let service = service_fn(|mut request| {
         let shared = shared.clone();
         shared.is_used.store(true, Ordering::Relaxed);
         shared
             .is_http2
             .store(request.version() == Version::HTTP_2, Ordering::Relaxed);
-        async move { Ok::<_, Infallible>(shared.proxy.handle(&shared.client, request).await) }
+        if request.version() == Version::HTTP_11 {
+            shared.informational.forward_for(&mut request);
+        }
+        async move {
+            let response = shared.proxy.handle(&shared.client, request).await;
+            shared.informational.finish().await;
+            Ok::<_, Infallible>(response)
+        }
     });
+    let stream = shared.informational.insert_into(stream);
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     // The builder's own time limit applies only to HTTP/1, once the first bytes have shown the protocol.

@@ -24,9 +24,12 @@ impl Matcher {
     /// `host` may have a port, and `path` is escaped.
     pub(crate) fn matches(&self, host: &str, path: &str, headers: &HeaderMap) -> bool {
         let (name, path) = (host_name(host), path::unescape(path));
-        let is_host = |host: &String| match host.strip_prefix('*') {
-            Some(expected) => host::suffixes(&name).any(|suffix| suffix == expected),
-            None => *host == name,
+        let is_host = |host: &String| {
+            let host = host_name(host);
+            match host.strip_prefix('*') {
+                Some(expected) => host::suffixes(&name).any(|suffix| suffix == expected),
+                None => host.is_empty() || host == name,
+            }
         };
         let is_prefix = |prefix: &String| {
             let mut segments = path::segments(&path);

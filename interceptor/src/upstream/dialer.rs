@@ -15,8 +15,6 @@ use super::connection::{Protocol, Sender};
 use crate::socket;
 use crate::tls::Tls;
 
-/// Maximum number of headers in a response.
-const MAX_HEADERS: usize = 256;
 /// Unlike a TCP handshake, that of TLS waits for the pod's process.
 const TLS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -90,7 +88,7 @@ async fn handshake(
     match protocol {
         Protocol::Http1 => {
             let (sender, connection) = http1::Builder::new()
-                .max_headers(MAX_HEADERS)
+                .writev(false)
                 .handshake(stream)
                 .await?;
             tokio::spawn(connection.with_upgrades());

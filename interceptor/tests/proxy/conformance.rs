@@ -11,6 +11,7 @@ use tokio::process::{Child, Command};
 use super::support::{
     Coordinator, Interceptor, Pki, Pod, endpoint, free_address, route, wait_until,
 };
+use super::tls::{serve_tls, write_certificate};
 
 /// The cases of gRPC's interop client that need no credentials of a cloud and no load balancer.
 const GRPC_CASES: [&str; 14] = [
@@ -74,14 +75,16 @@ async fn through_interceptor(
 #[ignore = "conformance"]
 async fn h2spec_passes() {
     let pod = Pod::start().await;
-    through_interceptor(pod.address, UpstreamProtocol::Unspecified, async |proxy| {
-        let report = run(tool("h2spec")
-            .arg(format!("--host={}", proxy.ip()))
-            .arg(format!("--port={}", proxy.port())))
-        .await;
-        println!("h2spec: {}", report.lines().last().unwrap());
-    })
+    // Without TLS, an invalid preface of HTTP/2 is a bad request of HTTP/1.1, and is answered as such.
+    let folder = tempfile::tempdir().unwrap();
+    write_certificate(&folder.path().join("tls"), "web");
+    let proxy = serve_tls(folder.path(), &pod).await;
+    let report = run(tool("h2spec")
+        .args(["--tls", "--insecure"])
+        .arg(format!("--host={}", proxy.ip()))
+        .arg(format!("--port={}", proxy.port())))
     .await;
+    println!("h2spec: {}", report.lines().last().unwrap());
 }
 
 #[tokio::test]

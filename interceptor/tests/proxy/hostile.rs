@@ -203,3 +203,26 @@ async fn floods_of_http2_frames_end_the_connection() {
         assert!(answer.contains(reason), "{answer:?}");
     }
 }
+
+#[tokio::test]
+async fn informational_responses_precede_the_final_one_and_only_reach_clients_that_know_them() {
+    let pod = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let web = route("web", vec![endpoint(pod.local_addr().unwrap(), true)]);
+    tokio::spawn(async move {
+        let answer = "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\ncontent-length: 9\r\n\r\nHTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
+        while let Ok((mut stream, _)) = pod.accept().await {
+            assert!(stream.read(&mut [0; 1_024]).await.unwrap() > 0);
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    let (interceptor, _coordinator, _stream) = with_route(web, &[]).await;
+    let answer = exchange(
+        &interceptor,
+        b"GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n",
+    )
+    .await;
+    let expected = "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHTTP/1.1 204 ";
+    assert!(answer.starts_with(expected), "{answer}");
+    let answer = exchange(&interceptor, b"GET / HTTP/1.0\r\nHost: web\r\n\r\n").await;
+    assert!(answer.starts_with("HTTP/1.0 204 "), "{answer}");
+}

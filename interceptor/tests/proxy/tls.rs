@@ -14,7 +14,7 @@ use tokio_rustls::TlsConnector;
 use super::support::{PATIENCE, Pod, endpoint, free_address, route, with_route};
 
 /// Writes `FILE.crt` and `FILE.key`.
-fn write_certificate(file: &Path, name: &str) -> CertificateDer<'static> {
+pub(crate) fn write_certificate(file: &Path, name: &str) -> CertificateDer<'static> {
     let signed = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     std::fs::create_dir_all(file.parent().unwrap()).unwrap();
     std::fs::write(file.with_extension("crt"), signed.cert.pem()).unwrap();
@@ -27,7 +27,7 @@ fn write_certificate(file: &Path, name: &str) -> CertificateDer<'static> {
 }
 
 /// Starts an interceptor with TLS in front of `pod`. Its default certificate is `tls` in `folder`.
-async fn serve_tls(folder: &Path, pod: &Pod) -> SocketAddr {
+pub(crate) async fn serve_tls(folder: &Path, pod: &Pod) -> SocketAddr {
     let (address, folder) = (free_address(), folder.display());
     let flags = [
         "--tls-enabled=true",
@@ -37,7 +37,7 @@ async fn serve_tls(folder: &Path, pod: &Pod) -> SocketAddr {
         &format!("--tls-cert-stores={folder}"),
     ];
     // It keeps running without its coordinator.
-    with_route(route("web", vec![endpoint(pod.address, true)]), &flags).await;
+    with_route(route("*", vec![endpoint(pod.address, true)]), &flags).await;
     address
 }
 

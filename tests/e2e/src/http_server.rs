@@ -10,14 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 
 static IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 
-/// Answers requests without a body on port 8080, each after `service`. The answer is a JSON object with the number of requests
+/// Answers requests without a body on `port`, each after `service`. The answer is a JSON object with the number of requests
 /// `inFlight` at its arrival, and the time since which the server has been `listening`. `/ready` neither waits nor counts.
 ///
 /// # Errors
 /// The port cannot be used.
-pub async fn serve_http(service: Duration) -> io::Result<()> {
+pub async fn serve_http(port: u16, service: Duration) -> io::Result<()> {
     let listening = Timestamp::now().as_microsecond();
-    let listener = TcpListener::bind(("0.0.0.0", 8080)).await?;
+    let listener = TcpListener::bind(("0.0.0.0", port)).await?;
     loop {
         let (stream, _) = listener.accept().await?;
         tokio::spawn(serve(stream, service, listening));

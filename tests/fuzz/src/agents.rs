@@ -57,7 +57,8 @@ fn check(view: &NodeView<'_>, node: &NodeName, now: BootTime) {
         signal,
     });
     let of_pods = view.pods().flat_map(|pod| view.pod_series(pod));
-    for key in of_pods.chain(&of_node) {
+    for key in of_pods.chain(of_node) {
+        let key = &key;
         if let Some(pod) = key.subject.pod() {
             assert_ne!(pod.as_str(), "theirs");
         }

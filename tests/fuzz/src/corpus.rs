@@ -2,12 +2,18 @@
 //! that the targets belong to.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
 
-/// Folder of the corpora. Cargo runs tests in the folder of their package.
-pub(crate) const CORPUS: &str = "../../tests/fuzz/corpus";
+/// Returns the folder with the corpora. Tests run in the folder of their package.
+pub(crate) fn folder() -> PathBuf {
+    let candidates = ["..", "../.."].map(|root| Path::new(root).join("tests/fuzz/corpus"));
+    candidates
+        .into_iter()
+        .find(|folder| folder.is_dir())
+        .expect("the corpora")
+}
 
 /// Number of variants that each target runs on. They are the same each time.
 const VARIANTS: u64 = 50_000;
@@ -29,7 +35,7 @@ impl Drop for Input {
 
 /// Runs a target on each input of its corpus, and on variants.
 pub(crate) fn run(target: &str, run: fn(&[u8])) {
-    let folder = Path::new(CORPUS).join(target);
+    let folder = folder().join(target);
     let files = fs::read_dir(&folder).expect("the corpus");
     let mut paths: Vec<_> = files.map(|file| file.expect("entry").path()).collect();
     paths.sort();

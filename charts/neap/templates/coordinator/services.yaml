@@ -18,6 +18,11 @@ spec:
     - name: http
       port: 9702
       targetPort: http
+    {{- if .Values.webhook.enabled }}
+    - name: webhook
+      port: 443
+      targetPort: webhook
+    {{- end }}
 ---
 # Gives each replica a DNS name, also before it is ready.
 apiVersion: v1

@@ -102,6 +102,25 @@ spec:
             - name: NEAP_CAPACITY_PROTECT_NODES
               value: "true"
             {{- end }}
+            {{- if .Values.scaledJobs.enabled }}
+            - name: NEAP_SCALED_JOBS
+              value: "true"
+            {{- end }}
+            {{- if .Values.interceptor.bypass }}
+            - name: NEAP_HTTP_BYPASS
+              value: "true"
+            {{- end }}
+            {{- if .Values.webhook.enabled }}
+            - name: NEAP_WEBHOOK_LISTEN
+              value: {{ printf "%s:9443" .Values.listenAddress | quote }}
+            {{- end }}
+            {{- range $state, $seconds := .Values.polling }}
+            - name: NEAP_POLLING_{{ snakecase $state | upper }}
+              value: {{ int $seconds | quote }}
+            {{- end }}
+            {{- if .Values.otlp.endpoint }}
+            {{- include "neap.otlpEnv" .Values.otlp | nindent 12 }}
+            {{- end }}
             - name: NEAP_TOLERANCE
               value: {{ .Values.decision.tolerance | quote }}
             - name: NEAP_DOWNSCALE_STABILIZATION
@@ -135,26 +154,31 @@ spec:
               containerPort: 9701
             - name: http
               containerPort: 9702
+            {{- if .Values.webhook.enabled }}
+            - name: webhook
+              containerPort: 9443
+            {{- end }}
           startupProbe:
             httpGet:
               path: /healthz
               port: http
-            periodSeconds: 1
-            failureThreshold: 60
+            {{- with .Values.coordinator.startupProbe }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           livenessProbe:
             httpGet:
               path: /healthz
               port: http
-            periodSeconds: 10
-            timeoutSeconds: 3
-            failureThreshold: 3
+            {{- with .Values.coordinator.livenessProbe }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           readinessProbe:
             httpGet:
               path: /readyz
               port: http
-            periodSeconds: 5
-            timeoutSeconds: 3
-            failureThreshold: 2
+            {{- with .Values.coordinator.readinessProbe }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           resources:
             {{- toYaml .Values.coordinator.resources | nindent 12 }}
           securityContext:
@@ -165,6 +189,9 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/neap
+            {{- with .Values.coordinator.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
             {{- if (.Values.coordinator.tls).secretName }}
             - name: tls
               mountPath: /var/run/neap-tls
@@ -175,8 +202,11 @@ spec:
               mountPath: /var/run/neap-ca
               readOnly: true
             {{- end }}
-      {{- if or (not .Values.coordinator.persistence.enabled) (.Values.coordinator.tls).secretName (.Values.coordinator.extraCaBundle).configMapName }}
+      {{- if or .Values.coordinator.extraVolumes (not .Values.coordinator.persistence.enabled) (.Values.coordinator.tls).secretName (.Values.coordinator.extraCaBundle).configMapName }}
       volumes:
+        {{- with .Values.coordinator.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- if not .Values.coordinator.persistence.enabled }}
         - name: data
           emptyDir:
@@ -205,7 +235,17 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- range $field := list "dnsConfig" "hostAliases" }}
+      {{- with get $.Values.coordinator $field }}
+      {{ $field }}:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- end }}
       affinity:
+        {{- with .Values.coordinator.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (.Values.coordinator.affinity).podAntiAffinity }}
         podAntiAffinity:
           {{- if eq .Values.coordinator.podAntiAffinity "required" }}
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -222,13 +262,18 @@ spec:
                   matchLabels:
                     {{- include "neap.coordinator.selector" . | nindent 20 }}
           {{- end }}
+        {{- end }}
       topologySpreadConstraints:
+        {{- with .Values.coordinator.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
               {{- include "neap.coordinator.selector" . | nindent 14 }}
+        {{- end }}
   {{- if .Values.coordinator.persistence.enabled }}
   # Claims of removed replicas are kept until the StatefulSet is deleted.
   persistentVolumeClaimRetentionPolicy:

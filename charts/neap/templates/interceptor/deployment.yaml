@@ -86,6 +86,9 @@ spec:
             - name: NEAP_UPSTREAM_CA_FILE
               value: /var/run/upstream-ca/{{ .Values.interceptor.upstreamCaBundle.key | default "ca.crt" }}
             {{- end }}
+            {{- if .Values.otlp.endpoint }}
+            {{- include "neap.otlpEnv" .Values.otlp | nindent 12 }}
+            {{- end }}
             {{- with .Values.interceptor.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

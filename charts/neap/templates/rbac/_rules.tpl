@@ -28,6 +28,12 @@
   resources: [nodes]
   verbs: [patch]
 {{- end }}
+{{- if .Values.webhook.enabled }}
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [neap-admission]
+  verbs: [get, patch]
+{{- end }}
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
   verbs: [get]
@@ -97,6 +103,25 @@
   verbs: [create, patch]
 {{- if eq .Values.rbac.secrets "cluster" }}
 {{ include "neap.rules.secrets" . }}
+{{- end }}
+{{- if .Values.scaledJobs.enabled }}
+- apiGroups: [keda.sh]
+  resources: [scaledjobs/status]
+  verbs: [patch]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [get, list, create, patch, delete]
+- apiGroups: [autoscaling.x-k8s.io]
+  resources: [provisioningrequests]
+  verbs: [get, create, patch, delete]
+- apiGroups: [""]
+  resources: [podtemplates]
+  verbs: [create, patch]
+{{- end }}
+{{- if .Values.interceptor.bypass }}
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [create, patch]
 {{- end }}
 {{- if .Values.interceptor.enabled }}
 - apiGroups: [http.keda.sh]

@@ -8,27 +8,7 @@
 {{- $_ := set $allowed "nodes" (dict "labels" (list "neap.dev/protected") "annotations" $annotations) }}
 {{- end }}
 {{- range $resource, $maps := $allowed }}
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: neap-coordinator-{{ $resource }}
-  labels:
-    app.kubernetes.io/name: neap-coordinator
-    app.kubernetes.io/instance: {{ $.Release.Name }}
-    {{- include "neap.labels" $ | nindent 4 }}
-  {{- include "neap.annotations" $ }}
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups: [""]
-        apiVersions: [v1]
-        operations: [UPDATE]
-        resources: [{{ $resource }}]
-  matchConditions:
-    - name: by-a-coordinator
-      expression: request.userInfo.username == "system:serviceaccount:{{ $.Release.Namespace }}:{{ $.Values.coordinator.serviceAccount.name }}"
+{{- include "neap.admissionPolicy" (dict "root" $ "group" "" "resource" $resource "operations" "UPDATE") }}
     {{- if eq $resource "pods" }}
     # The Role neap-coordinator allows these patches in any case.
     - name: not-of-a-coordinator
@@ -46,17 +26,19 @@ spec:
         object.metadata.?{{ $map }}[?key] == oldObject.metadata.?{{ $map }}[?key]))
       message: Neap may not change {{ $map }} of {{ $resource }}{{ with $keys }}, except {{ join " and " . }}{{ end }}
     {{- end }}
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: neap-coordinator-{{ $resource }}
-  labels:
-    app.kubernetes.io/name: neap-coordinator
-    app.kubernetes.io/instance: {{ $.Release.Name }}
-    {{- include "neap.labels" $ | nindent 4 }}
-  {{- include "neap.annotations" $ }}
-spec:
-  policyName: neap-coordinator-{{ $resource }}
-  validationActions: [Deny]
+{{- end }}
+{{- if .Values.scaledJobs.enabled }}
+{{- include "neap.admissionPolicy" (dict "root" $ "group" "batch" "resource" "jobs" "operations" "CREATE, UPDATE") }}
+  validations:
+    # A Job can use every ServiceAccount of its namespace: here those of the agents and of Kubernetes' controllers.
+    - expression: '!(request.namespace in ["kube-system", "{{ .Release.Namespace }}"])'
+      message: Neap runs no ScaledJobs in kube-system and in its own namespace
+{{- end }}
+{{- if .Values.interceptor.bypass }}
+{{- include "neap.admissionPolicy" (dict "root" $ "group" "discovery.k8s.io" "resource" "endpointslices" "operations" "CREATE, UPDATE") }}
+  validations:
+    - expression: >-
+        object.metadata.name.endsWith("-bypass-neap") &&
+        object.metadata.name == object.metadata.labels["kubernetes.io/service-name"] + "-neap"
+      message: Neap may only write the endpoints of Services whose names end in -bypass
 {{- end }}

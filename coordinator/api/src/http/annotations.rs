@@ -13,6 +13,8 @@ pub struct RouteAnnotations {
     pub max_requests_per_pod: Option<NonZeroU32>,
     /// [`keys::PROBE_PODS`].
     pub probes_pods: bool,
+    /// [`keys::BYPASS_WHEN_WARM`].
+    pub bypasses_when_warm: bool,
     /// [`keys::SHARE_HOSTS_WITH`].
     shares_hosts_with: Vec<String>,
 }
@@ -33,10 +35,18 @@ impl RouteAnnotations {
             "it must be true or false",
             errors,
         );
+        let bypasses = read(
+            annotations,
+            keys::BYPASS_WHEN_WARM,
+            keys::parse_bool,
+            "it must be true or false",
+            errors,
+        );
         let shared = annotations.get(keys::SHARE_HOSTS_WITH).into_iter();
         Self {
             max_requests_per_pod: max,
             probes_pods: probes.unwrap_or(true),
+            bypasses_when_warm: bypasses.unwrap_or(false),
             shares_hosts_with: shared
                 .flat_map(|list| list.split(','))
                 .map(|name| name.trim().to_owned())

@@ -10,10 +10,10 @@ use crate::scaled_object::ScaledObjectSpec;
 
 const FIELD: &str = "spec.advanced.scalingModifiers";
 
-pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
+pub(super) fn check(spec: &ScaledObjectSpec, allows_resources: bool, refusals: &mut Vec<Refusal>) {
     let modifiers = spec.scaling_modifiers();
     if let Some(modifiers) = modifiers
-        && let Err(refusal) = check_modifiers(spec, modifiers)
+        && let Err(refusal) = check_modifiers(spec, modifiers, allows_resources)
     {
         refusals.push(*refusal);
     }
@@ -31,6 +31,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
 fn check_modifiers(
     spec: &ScaledObjectSpec,
     modifiers: &ScalingModifiers,
+    allows_resources: bool,
 ) -> Result<(), Box<Refusal>> {
     let refusal = |message: String, field: &str, value: &str, allowed: &str| {
         Box::new(Refusal::new(
@@ -58,7 +59,10 @@ fn check_modifiers(
             "a number above 0",
         ));
     };
-    let usable = spec.triggers.iter().filter(|t| !t.is_cpu_or_memory());
+    let usable = spec
+        .triggers
+        .iter()
+        .filter(|t| allows_resources || !t.is_cpu_or_memory());
     let names: BTreeSet<&str> = usable.filter_map(|t| t.name()).collect();
     let names: Vec<&str> = names.into_iter().collect();
     let checked = Formula::parse(text).and_then(|formula| formula.check(&names));

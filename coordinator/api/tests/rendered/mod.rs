@@ -80,6 +80,12 @@ pub(crate) const MATRIX: &[&[&str]] = &[
     &["interceptor.enabled=true"],
     &[
         "interceptor.enabled=true",
+        "interceptor.bypass=true",
+        "scaledJobs.enabled=false",
+        "webhook.enabled=false",
+    ],
+    &[
+        "interceptor.enabled=true",
         "interceptor.replicas=1",
         "interceptor.tls.secretNames={a,b}",
         "interceptor.upstreamCaBundle.configMapName=corporate",

@@ -34,6 +34,28 @@ impl ClusterCache {
         self.state.lock().cluster_authentications.get(name).cloned()
     }
 
+    /// Returns all TriggerAuthentications that are not too large.
+    pub fn trigger_authentications(&self) -> Vec<Arc<TriggerAuthentication>> {
+        self.state
+            .lock()
+            .authentications
+            .values()
+            .flatten()
+            .cloned()
+            .collect()
+    }
+
+    /// Returns all ClusterTriggerAuthentications that are not too large.
+    pub fn cluster_trigger_authentications(&self) -> Vec<Arc<ClusterTriggerAuthentication>> {
+        self.state
+            .lock()
+            .cluster_authentications
+            .values()
+            .flatten()
+            .cloned()
+            .collect()
+    }
+
     /// Adds or replaces a TriggerAuthentication.
     pub fn apply_authentication(&self, object: TriggerAuthentication) {
         let Some(key) = super::key_of(&object) else {

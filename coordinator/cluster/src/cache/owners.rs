@@ -4,6 +4,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use kube_core::ResourceExt;
+use neap_api::ScaledObject;
+use neap_api::validate::{HpaSummary, Surroundings};
 use neap_units::ObjectKey;
 use tokio::sync::watch;
 
@@ -27,6 +29,45 @@ impl ClusterCache {
                 Owner::Paused { reason }
             }
             _ => owner,
+        }
+    }
+
+    /// Returns the HPAs and ScaledObjects with which a new or changed ScaledObject may conflict.
+    pub fn surroundings(&self, object: &ScaledObject) -> Surroundings {
+        let target = super::scaled_objects::target_of(object);
+        let state = self.state.lock();
+        let hpas = state
+            .hpas_by_target
+            .get(&TargetId::from(&target))
+            .into_iter()
+            .flatten();
+        let hpas = hpas
+            .filter_map(|key| state.hpas.get(key))
+            .map(|hpa| HpaSummary {
+                name: hpa.name.to_string(),
+                target_kind: object.spec.scale_target_ref.group_version_kind(),
+                target_name: object.spec.scale_target_ref.name.clone(),
+                owners: hpa
+                    .scaled_object
+                    .iter()
+                    .map(|(name, _)| name.to_string())
+                    .collect(),
+                exempt: hpa.ownership_ignored,
+            });
+        let hpas = hpas.collect();
+        let neighbours = state
+            .scaled_objects
+            .iter()
+            .filter(|(key, _)| key.namespace == target.namespace);
+        let neighbours: Vec<_> = neighbours.map(|(_, entry)| entry.object.clone()).collect();
+        drop(state);
+        Surroundings {
+            hpas,
+            scaled_objects: neighbours
+                .iter()
+                .map(|other| other.as_ref().into())
+                .collect(),
+            ..Surroundings::default()
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube_core::{Resource, ResourceExt};
 use neap_api::http::{
     HttpScaledObject, InterceptorRoute, InvalidRoute, RequestMetric, Route, RouteId, RouteKind,
@@ -37,6 +38,14 @@ impl RouteObject {
             Self::InterceptorRoute(object) => object.creation_timestamp(),
         };
         created.map_or(0, |created| created.0.as_second())
+    }
+
+    /// Returns a reference to the object.
+    pub fn owner_reference(&self) -> Option<OwnerReference> {
+        match self {
+            Self::HttpScaledObject(object) => object.owner_ref(&()),
+            Self::InterceptorRoute(object) => object.owner_ref(&()),
+        }
     }
 
     /// Returns `status.ownedHosts`.
@@ -151,6 +160,11 @@ impl ClusterCache {
             None => Err("does not exist".to_owned()),
         };
         result.map_err(|reason| format!("Service {:?} {reason}", service.name))
+    }
+
+    /// Returns a Service.
+    pub fn service(&self, key: &ObjectKey) -> Option<ServiceInfo> {
+        self.state.lock().routes.services.get(key).cloned()
     }
 
     /// Returns the pods of a Service that a route refers to.

@@ -68,13 +68,7 @@ impl ClusterCache {
             // What remains is enough to show the error in the status, or to complete the deletion.
             object.spec.triggers.clear();
         }
-        let kind = object.spec.scale_target_ref.group_version_kind();
-        let target = TargetRef::new(
-            &key.namespace,
-            &kind.api_version(),
-            &kind.kind,
-            &object.spec.scale_target_ref.name,
-        );
+        let target = target_of(&object);
         let id = TargetId::from(&target);
         let entry = ScaledObjectEntry {
             object: Arc::new(object),
@@ -182,4 +176,14 @@ fn differs_beyond_status(a: &ScaledObject, b: &ScaledObject) -> bool {
         || a.metadata.deletion_timestamp != b.metadata.deletion_timestamp
         || a.metadata.finalizers != b.metadata.finalizers
         || a.metadata.generation != b.metadata.generation
+}
+
+pub(super) fn target_of(object: &ScaledObject) -> TargetRef {
+    let kind = object.spec.scale_target_ref.group_version_kind();
+    TargetRef::new(
+        object.metadata.namespace.as_deref().unwrap_or_default(),
+        &kind.api_version(),
+        &kind.kind,
+        &object.spec.scale_target_ref.name,
+    )
 }

@@ -21,4 +21,5 @@ pub use objects::{
 };
 pub use pod::PodConverter;
 pub use service::service_info;
+pub use template::pod_template;
 pub use workload::{scale_info, template_of, workload_info, workload_info_from_json};

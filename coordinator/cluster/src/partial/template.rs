@@ -34,7 +34,7 @@ struct Container {
 }
 
 /// Converts a pod template. Returns `None` for other values: custom resources may use `spec.template` for anything.
-pub(super) fn pod_template(value: &Value) -> Option<PodTemplate> {
+pub fn pod_template(value: &Value) -> Option<PodTemplate> {
     let spec = Template::deserialize(value).ok()?.spec?;
     let containers: Vec<_> = spec
         .containers

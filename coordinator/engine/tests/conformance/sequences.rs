@@ -97,6 +97,7 @@ struct ExpectedMetric {
 impl Controller {
     pub(crate) fn settings(&self) -> Settings {
         Settings {
+            gradual_deactivation: false,
             tolerance: self.tolerance,
             downscale_stabilization: period(self.downscale_stabilization_ms),
             cpu_initialization_period: period(self.cpu_initialization_period_ms),

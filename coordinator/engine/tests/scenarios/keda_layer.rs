@@ -472,3 +472,18 @@ fn an_explanation_is_formatted_as_lines() {
          next possible change in 280 s: a recommendation leaves the stabilization window"
     );
 }
+
+#[test]
+fn a_gradual_deactivation_follows_the_policies() {
+    let mut target = Target::new(spec(vec![external("queue", 5)]), 5);
+    let mut behavior = Behavior::default();
+    behavior.scale_down.policies = vec![neap_engine::ScalingPolicy {
+        kind: neap_engine::PolicyKind::Pods,
+        value: 2,
+        period: Duration::from_secs(60),
+    }];
+    target.spec.behavior = Some(behavior);
+    target.spec.settings.gradual_deactivation = true;
+    let replicas = [1, 30, 62, 90, 123].map(|second| target.step_values(&[0], at(second)).desired);
+    assert_eq!(replicas, [3, 3, 1, 1, 0]);
+}

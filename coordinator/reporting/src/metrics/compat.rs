@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
+use neap_triggers::BuiltTrigger;
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
@@ -13,6 +15,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::writer::MetricWriter;
+use crate::compat_series::scaler_name;
 
 /// Values of the series of one trigger.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,7 +35,7 @@ pub(crate) struct TriggerSeries {
 }
 
 /// Values of the series of one target. The HPA fields are those of the HPA that KEDA would have created.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct TargetSeries {
     /// `metadata.name` of the HPA.
     pub(crate) hpa_name: String,
@@ -46,6 +49,8 @@ pub(crate) struct TargetSeries {
     pub(crate) desired: i32,
     /// Whether the ScaledObject is paused.
     pub(crate) paused: bool,
+    /// What mainly determines the replicas.
+    pub(crate) reason: String,
     pub(crate) triggers: Vec<TriggerSeries>,
 }
 
@@ -64,12 +69,28 @@ struct Target {
     errors: u64,
     /// Failed readings by metric name.
     failed_readings: BTreeMap<Arc<str>, u64>,
+    /// Duration of the last poll, by the index of the trigger.
+    poll_durations: BTreeMap<u32, Duration>,
+    /// By how much the last evaluation was later than planned.
+    delay: Duration,
+}
+
+/// The last poll of one trigger of a ScaledJob.
+#[derive(Debug)]
+pub struct JobPoll<'a> {
+    /// The trigger.
+    pub trigger: &'a BuiltTrigger,
+    /// Its value and whether it is active. `None` if the poll failed.
+    pub reading: Option<(f64, bool)>,
+    /// Duration of the poll.
+    pub duration: Duration,
 }
 
 /// The latest values of all targets. Labels and sums are computed during a scrape, which is far rarer than an evaluation.
 #[derive(Debug, Clone, Default)]
 pub struct CompatMetrics {
     targets: Arc<Mutex<HashMap<ObjectKey, Target>>>,
+    scaled_jobs: Arc<Mutex<HashMap<ObjectKey, Target>>>,
 }
 
 impl CompatMetrics {
@@ -98,6 +119,75 @@ impl CompatMetrics {
         }
     }
 
+    /// Records how long the last poll of a target's trigger took.
+    pub fn record_poll_duration(&self, key: &ObjectKey, trigger: u32, duration: Duration) {
+        self.targets
+            .lock()
+            .entry(key.clone())
+            .or_default()
+            .poll_durations
+            .insert(trigger, duration);
+    }
+
+    /// Records by how much an evaluation was later than planned.
+    pub fn record_delay(&self, key: &ObjectKey, delay: Duration) {
+        if let Some(target) = self.targets.lock().get_mut(key) {
+            target.delay = delay;
+        }
+    }
+
+    /// Replaces the series of a ScaledJob. Its polls started `delay` later than planned.
+    pub fn publish_scaled_job<'a>(
+        &self,
+        key: &ObjectKey,
+        polls: impl Iterator<Item = JobPoll<'a>>,
+        delay: Duration,
+    ) {
+        let mut scaled_jobs = self.scaled_jobs.lock();
+        let target = scaled_jobs.entry(key.clone()).or_default();
+        let mut series = TargetSeries::default();
+        for JobPoll {
+            trigger,
+            reading,
+            duration,
+        } in polls
+        {
+            let metric = trigger.metrics[0].name.clone();
+            if reading.is_none() {
+                target.errors += 1;
+                *target
+                    .failed_readings
+                    .entry(metric.as_str().into())
+                    .or_default() += 1;
+            }
+            target.poll_durations.insert(trigger.index, duration);
+            let (value, active) = reading.unzip();
+            let scaler = trigger
+                .name
+                .clone()
+                .unwrap_or_else(|| scaler_name(trigger.trigger_type));
+            let (kind, index) = (trigger.trigger_type.to_owned(), trigger.index);
+            series.triggers.push(TriggerSeries {
+                metric,
+                scaler,
+                kind,
+                index,
+                value,
+                active,
+            });
+        }
+        target
+            .failed_readings
+            .retain(|metric, _| series.has_metric(metric));
+        target.series = Some(Arc::new(series));
+        target.delay = delay;
+    }
+
+    /// Removes all series of a ScaledJob.
+    pub fn forget_scaled_job(&self, key: &ObjectKey) {
+        self.scaled_jobs.lock().remove(key);
+    }
+
     /// Removes all series of a deleted target.
     pub(crate) fn forget(&self, key: &ObjectKey) {
         self.targets.lock().remove(key);
@@ -107,7 +197,10 @@ impl CompatMetrics {
 impl Collector for CompatMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         // A copy, so that the decider does not wait for a scrape.
-        let scrape = Scrape(self.targets.lock().clone());
+        let scrape = Scrape {
+            objects: self.targets.lock().clone(),
+            jobs: self.scaled_jobs.lock().clone(),
+        };
         let mut writer = MetricWriter(encoder);
         writer.family(
             "keda_build_info",
@@ -122,41 +215,65 @@ impl Collector for CompatMetrics {
 }
 
 /// All targets at the start of a scrape.
-struct Scrape(HashMap<ObjectKey, Target>);
+struct Scrape {
+    objects: HashMap<ObjectKey, Target>,
+    jobs: HashMap<ObjectKey, Target>,
+}
 
 impl Scrape {
+    /// Returns the ScaledObjects that were evaluated.
     fn evaluated(&self) -> impl Iterator<Item = (&ObjectKey, &TargetSeries)> {
-        let targets = self.0.iter();
+        let targets = self.objects.iter();
         targets.filter_map(|(key, target)| Some((key, target.series.as_deref()?)))
     }
 
-    fn triggers(&self) -> impl Iterator<Item = (&ObjectKey, &TriggerSeries)> {
-        self.evaluated()
-            .flat_map(|(key, series)| series.triggers.iter().map(move |trigger| (key, trigger)))
+    /// Returns ScaledObjects and ScaledJobs, each with its label `type`.
+    fn all(&self) -> impl Iterator<Item = (&'static str, &ObjectKey, &Target)> {
+        let kinds = [("scaledobject", &self.objects), ("scaledjob", &self.jobs)].into_iter();
+        kinds.flat_map(|(kind, targets)| {
+            targets.iter().map(move |(key, target)| (kind, key, target))
+        })
+    }
+
+    /// Returns the labels and the value of each trigger that has one.
+    fn triggers<'a, T>(
+        &'a self,
+        value: fn(&'a Target, &'a TriggerSeries) -> Option<T>,
+    ) -> impl Iterator<Item = (impl EncodeLabelSet, T)> {
+        self.all().flat_map(move |(kind, key, target)| {
+            let triggers = target.series.iter().flat_map(|series| &series.triggers);
+            triggers.filter_map(move |trigger| {
+                Some((scaler_labels(kind, key, trigger), value(target, trigger)?))
+            })
+        })
     }
 
     fn write_scalers(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
         writer.family(
             "keda_scaler_active",
             "1 while the scaler is active",
-            self.triggers().filter_map(|(key, trigger)| {
-                Some((scaler_labels(key, trigger), gauge(trigger.active?)))
-            }),
+            self.triggers(|_, trigger| trigger.active.map(gauge)),
         )?;
         writer.family(
             "keda_scaler_metrics_value",
             "Latest value of the scaler's metric",
-            self.triggers().filter_map(|(key, trigger)| {
-                Some((scaler_labels(key, trigger), ConstGauge::new(trigger.value?)))
+            self.triggers(|_, trigger| trigger.value.map(ConstGauge::new)),
+        )?;
+        writer.family(
+            "keda_scaler_metrics_latency_seconds",
+            "Duration of the scaler's last poll",
+            self.triggers(|target, trigger| {
+                Some(ConstGauge::new(
+                    target.poll_durations.get(&trigger.index)?.as_secs_f64(),
+                ))
             }),
         )?;
         writer.family(
             "keda_scaler_detail_errors",
             "Number of failed readings of the scaler",
-            self.triggers().map(|(key, trigger)| {
-                let failed = self.0[key].failed_readings.get(trigger.metric.as_str());
-                let failed = failed.copied().unwrap_or(0);
-                (scaler_labels(key, trigger), ConstCounter::new(failed))
+            self.triggers(|target, trigger| {
+                let failed = target.failed_readings.get(trigger.metric.as_str());
+                Some(ConstCounter::new(failed.copied().unwrap_or(0)))
             }),
         )
     }
@@ -166,31 +283,68 @@ impl Scrape {
             "keda_scaled_object_paused",
             "Whether the ScaledObject is paused",
             self.evaluated()
-                .map(|(key, series)| (object_labels(key), gauge(series.paused))),
+                .map(|(key, series)| (object_labels("scaledObject", key), gauge(series.paused))),
         )?;
-        let with_errors = self.0.iter().filter(|(_, target)| target.errors > 0);
         writer.family(
-            "keda_scaled_object_errors",
-            "Number of errors of the ScaledObject",
-            with_errors.map(|(key, target)| (object_labels(key), ConstCounter::new(target.errors))),
+            "neap_target_reason",
+            "1, with the reason of the condition that mainly determines the replicas",
+            self.evaluated().map(|(key, series)| {
+                let labels = [
+                    ("namespace", &*key.namespace),
+                    ("scaledObject", &*key.name),
+                    ("reason", &*series.reason),
+                ];
+                (labels, gauge(1))
+            }),
+        )?;
+        for (name, help, label, targets) in [
+            (
+                "keda_scaled_object_errors",
+                "Number of errors of the ScaledObject",
+                "scaledObject",
+                &self.objects,
+            ),
+            (
+                "keda_scaled_job_errors",
+                "Number of errors of the ScaledJob",
+                "scaledJob",
+                &self.jobs,
+            ),
+        ] {
+            let counters = targets
+                .iter()
+                .map(|(key, target)| (object_labels(label, key), ConstCounter::new(target.errors)));
+            writer.family(name, help, counters)?;
+        }
+        writer.family(
+            "keda_internal_scale_loop_latency_seconds",
+            "Time by which the last evaluation was later than planned",
+            self.all().map(|(kind, key, target)| {
+                let labels = [
+                    ("namespace", &*key.namespace),
+                    ("type", kind),
+                    ("resource", &*key.name),
+                ];
+                (labels, ConstGauge::new(target.delay.as_secs_f64()))
+            }),
         )
     }
 
     fn write_totals(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
-        let kinds = count(self.triggers().map(|(_, trigger)| trigger.kind.as_str()));
+        let kinds = self.triggers(|_, trigger| Some(trigger.kind.as_str()));
         writer.family(
             "keda_trigger_registered_total",
             "Number of triggers, by type",
-            kinds.map(|(kind, count)| ([("type", kind)], gauge(count))),
+            count(kinds.map(|(_, kind)| kind))
+                .map(|(kind, count)| ([("type", kind)], gauge(count))),
         )?;
-        let namespaces = count(self.evaluated().map(|(key, _)| &*key.namespace));
+        let objects = self.evaluated().map(|(key, _)| ("scaled_object", key));
+        let resources = objects.chain(self.jobs.keys().map(|key| ("scaled_job", key)));
+        let labels = resources.map(|(kind, key)| [("type", kind), ("namespace", &*key.namespace)]);
         writer.family(
             "keda_resource_registered_total",
             "Number of custom resources, by kind and namespace",
-            namespaces.map(|(namespace, count)| {
-                let labels = [("type", "scaled_object"), ("namespace", namespace)];
-                (labels, gauge(count))
-            }),
+            count(labels).map(|(labels, count)| (labels, gauge(count))),
         )
     }
 
@@ -236,7 +390,7 @@ fn gauge(value: impl Into<i64>) -> ConstGauge {
 }
 
 /// Returns how often each name occurs.
-fn count<'a>(names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (&'a str, i64)> {
+fn count<T: Ord>(names: impl Iterator<Item = T>) -> impl Iterator<Item = (T, i64)> {
     let mut counts = BTreeMap::new();
     for name in names {
         *counts.entry(name).or_default() += 1;
@@ -244,18 +398,18 @@ fn count<'a>(names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (&'a 
     counts.into_iter()
 }
 
-fn object_labels(key: &ObjectKey) -> impl EncodeLabelSet {
-    [("namespace", &*key.namespace), ("scaledObject", &*key.name)]
+fn object_labels(label: &'static str, key: &ObjectKey) -> impl EncodeLabelSet {
+    [("namespace", &*key.namespace), (label, &*key.name)]
 }
 
-fn scaler_labels(key: &ObjectKey, trigger: &TriggerSeries) -> impl EncodeLabelSet {
+fn scaler_labels(kind: &str, key: &ObjectKey, trigger: &TriggerSeries) -> impl EncodeLabelSet {
     [
         ("namespace", key.namespace.to_string()),
         ("metric", trigger.metric.clone()),
         ("scaledObject", key.name.to_string()),
         ("scaler", trigger.scaler.clone()),
         ("triggerIndex", trigger.index.to_string()),
-        ("type", "scaledobject".to_owned()),
+        ("type", kind.to_owned()),
     ]
 }
 
@@ -266,6 +420,7 @@ mod tests {
 
     fn series(metric: &str) -> TargetSeries {
         TargetSeries {
+            reason: "ReadyForNewScale".into(),
             hpa_name: "keda-hpa-web".into(),
             min: 1,
             max: 10,

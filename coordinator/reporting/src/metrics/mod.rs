@@ -26,7 +26,7 @@ use prometheus_client::registry::Registry;
 pub use capacity::CapacityCollector;
 pub use certificates::CertificateCollector;
 pub use cluster::ClusterCollector;
-pub use compat::CompatMetrics;
+pub use compat::{CompatMetrics, JobPoll};
 pub(crate) use compat::{TargetSeries, TriggerSeries};
 pub use raft::RaftCollector;
 

@@ -38,6 +38,9 @@ pub(super) fn pod_directives(requests: &[SamplingRequest]) -> Vec<PodDirective> 
                 directive.host_network = network.is_host;
                 directive.pod_ips = network.ips.iter().map(ToString::to_string).collect();
             }
+            SamplingKind::Connections { port } => {
+                directive.count_connections.push(u32::from(*port))
+            }
             SamplingKind::PassiveOpens => directive.passive_opens = true,
             SamplingKind::Listener { port } => directive.watch_listen.push(u32::from(*port)),
         }

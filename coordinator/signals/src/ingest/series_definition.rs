@@ -68,6 +68,8 @@ pub(super) fn series_key(
         Kind::PressureIoFull => pod(Signal::Pressure(PressureResource::Io, PressureKind::Full)),
         Kind::AcceptBacklog => pod(Signal::AcceptBacklog(fields.port()?)),
         Kind::AcceptLimit => pod(Signal::AcceptLimit(fields.port()?)),
+        Kind::BusyConnections => pod(Signal::BusyConnections(fields.port()?)),
+        Kind::ActiveConnections => pod(Signal::ActiveConnections(fields.port()?)),
         Kind::PassiveOpens => pod(Signal::PassiveOpens),
         Kind::SpoolFiles => node_series(Signal::SpoolFiles(fields.spool()?.into())),
         Kind::NodeCpuUsage => node_series(Signal::NodeCpuUsage),

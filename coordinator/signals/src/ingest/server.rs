@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryStreamExt;
 use futures::stream::BoxStream;
 use neap_cluster::ClusterCache;
 use neap_consensus::LeaderView;
@@ -134,6 +135,7 @@ impl NodeService for NodeServer {
             sender,
         };
         tokio::spawn(connection.run(request.into_inner()));
-        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+        let messages = ReceiverStream::new(receiver).map_ok(|message| *message);
+        Ok(Response::new(Box::pin(messages)))
     }
 }

@@ -88,6 +88,8 @@ pub(super) struct ScaledRoute {
     pub(super) held_since: Option<BootTime>,
     pub(super) activation: Option<Box<PendingActivation>>,
     arrivals: Option<Arrivals>,
+    /// Requests in flight as the pods' connections show them. They include those that bypass the interceptors.
+    at_pods: u64,
 }
 
 impl RequestStore {
@@ -169,7 +171,8 @@ impl RequestStore {
             ..RequestReading::default()
         };
         if let Some(route) = state.routes.get_mut(route) {
-            reading.last_request = if in_flight > 0 {
+            reading.in_flight = reading.in_flight.max(route.at_pods);
+            reading.last_request = if reading.in_flight > 0 {
                 Some(now)
             } else {
                 route.last_request
@@ -180,6 +183,24 @@ impl RequestStore {
             }
         }
         reading
+    }
+
+    /// Sets how many requests the pods of a route have in flight, including those that bypass the interceptors.
+    pub fn set_requests_at_pods(&self, route: &RouteId, in_flight: u64, now: BootTime) {
+        let mut state = self.state.lock();
+        let scaled = state.routes.get_mut(route);
+        if scaled
+            .is_some_and(|scaled| std::mem::replace(&mut scaled.at_pods, in_flight) != in_flight)
+        {
+            self.record_requests(&mut state, route, 0, now);
+        }
+    }
+
+    /// Returns how many requests of a route the interceptors have received, and whether some of them wait for a pod.
+    pub fn intercepted(&self, route: &RouteId) -> (u64, bool) {
+        let state = self.state.lock();
+        let received = state.reports(route).map(|report| report.received);
+        (received.fold(0, u64::saturating_add), state.has_held(route))
     }
 
     /// Updates which interceptors exist. `pods` is `None` if their namespace is not watched. Removes those without a pod:

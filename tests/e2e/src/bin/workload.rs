@@ -25,6 +25,9 @@ enum Mode {
     },
     /// Serves HTTP requests concurrently. Drops those in flight on SIGTERM.
     Http {
+        /// TCP port to listen on.
+        #[arg(long, default_value_t = 8080)]
+        port: u16,
         /// Time that each request takes, in milliseconds.
         #[arg(long, default_value_t = 0)]
         service_ms: u64,
@@ -78,13 +81,13 @@ async fn main() -> Result<()> {
             });
             term.recv().await;
         }
-        Mode::Http {
+        Mode::Http { port,
             service_ms,
             start_ms,
         } => {
             tokio::time::sleep(Duration::from_millis(start_ms)).await;
             tokio::select! {
-                result = serve_http(Duration::from_millis(service_ms)) => result?,
+                result = serve_http(port, Duration::from_millis(service_ms)) => result?,
                 _ = term.recv() => {}
             }
         }

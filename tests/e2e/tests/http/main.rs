@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // in tests, a panic reports the error
 
 mod app;
+mod bypass;
 mod cold;
 mod faults;
 mod ingress;

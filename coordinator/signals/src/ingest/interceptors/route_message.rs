@@ -117,7 +117,8 @@ impl RouteSources<'_> {
         let probes = if pod.is_ready {
             &[]
         } else {
-            pod.spec
+            pod.pod
+                .spec
                 .probes
                 .as_deref()
                 .filter(|_| self.route.annotations.probes_pods)?

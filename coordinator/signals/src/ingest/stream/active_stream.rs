@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use neap_cluster::ClusterCache;
 use neap_proto::node::agent_message::Message as FromAgent;
-use neap_proto::node::{self, Ack, PodDirective, Replay, ReplaySeries, Samples, SeriesDefinition};
+use neap_proto::node::{self, Ack, Replay, ReplaySeries, Samples, SeriesDefinition};
 use neap_units::PodUid;
 use neap_units::clock::BootTime;
 use tonic::Status;
@@ -19,7 +19,10 @@ use crate::ingest::pod_bindings::{
 use crate::ingest::series_definition::series_key;
 use crate::ingest::spool_messages::{parse_problem, parse_spool};
 use crate::ingest::stats::IngestStats;
-use crate::{Batch, NodeTime, ReplayPoint, SeriesKey, SignalError, SignalStore, StreamWriter};
+use crate::{
+    Batch, NodeTime, ReplayPoint, SamplingRequest, SeriesKey, SignalError, SignalStore, Spool,
+    StreamWriter, Subject,
+};
 
 /// Minimum time between two acknowledgements. Each costs about as much as receiving a message, and agents wait 10 s.
 pub(super) const ACK_INTERVAL: Duration = Duration::from_secs(3);
@@ -35,7 +38,7 @@ pub(super) struct ActiveStream {
     /// Term of the leadership for which directives were sent.
     pub(super) term: u64,
     /// Pods and spools of the last directives.
-    pub(super) last_directives: Option<(Vec<PodDirective>, Vec<node::Spool>)>,
+    pub(super) last_directives: Option<(Arc<[SamplingRequest]>, Vec<Spool>)>,
     pub(super) last_message_at: BootTime,
     last_ack_at: Option<BootTime>,
 }
@@ -160,7 +163,7 @@ impl ActiveStream {
                 .entry(&definition.pod_uid)
                 .or_insert_with(|| self.bindings.binding_of(&self.cache, pod));
             decisions.push(match binding {
-                PodBinding::ThisNode => Decision::Store(key),
+                PodBinding::ThisNode => Decision::Store(with_cached_ids(&self.cache, key)),
                 PodBinding::OtherNode => Decision::Ignore(IgnoreReason::OtherNode),
                 PodBinding::Unknown => Decision::Wait(pod.clone(), key),
             });
@@ -270,7 +273,10 @@ impl ActiveStream {
 
     /// Writes the last points of series whose pods have become known.
     pub(super) fn write_resolved(&mut self, now: BootTime) -> Result<(), Status> {
-        let resolved = self.bindings.take_resolved(&self.cache, now);
+        let mut resolved = self.bindings.take_resolved(&self.cache, now);
+        for series in &mut resolved {
+            series.key = with_cached_ids(&self.cache, series.key.clone());
+        }
         if resolved.is_empty() {
             return Ok(());
         }
@@ -290,6 +296,29 @@ impl ActiveStream {
         }
         Ok(())
     }
+}
+
+/// Replaces the ids in `key` by the equal ones of the cached pod. They then take memory once.
+fn with_cached_ids(cache: &ClusterCache, mut key: SeriesKey) -> SeriesKey {
+    let Some(pod) = key
+        .subject
+        .pod()
+        .and_then(|uid| cache.pod_by_cgroup_uid(uid))
+    else {
+        return key;
+    };
+    let uid = pod.cgroup_uid.clone();
+    key.subject = match key.subject {
+        Subject::Container(_, id) => {
+            let started = pod
+                .started_containers
+                .iter()
+                .find(|started| started.id == id);
+            Subject::Container(uid, started.map_or(id, |started| started.id.clone()))
+        }
+        _ => Subject::Pod(uid),
+    };
+    key
 }
 
 /// Carries out the decisions of [`ActiveStream::decide`].

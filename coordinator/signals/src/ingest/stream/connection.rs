@@ -18,15 +18,15 @@ use crate::ingest::token_watch::StreamToken;
 pub(in crate::ingest) struct Connection {
     pub(in crate::ingest) parts: Arc<IngestParts>,
     pub(in crate::ingest) token: StreamToken,
-    /// Sends messages to the agent. An error ends the stream.
-    pub(in crate::ingest) sender: mpsc::Sender<Result<CoordinatorMessage, Status>>,
+    /// Sends messages to the agent. An error ends the stream. Boxed, because a channel reserves room for 32.
+    pub(in crate::ingest) sender: mpsc::Sender<Result<Box<CoordinatorMessage>, Status>>,
 }
 
 impl Connection {
     /// Serves the stream until it ends.
     pub(in crate::ingest) async fn run(self, mut inbound: Streaming<AgentMessage>) {
         let (sender, timeout) = (self.sender.clone(), self.parts.limits.send_timeout);
-        let result = match self.receive_hello(&mut inbound).await {
+        let result = match Box::pin(self.receive_hello(&mut inbound)).await {
             Ok(mut session) => session.run(&mut inbound).await,
             Err(status) => Err(status),
         };
@@ -111,7 +111,7 @@ impl Connection {
         };
         let timeout = self.parts.limits.send_timeout;
         self.sender
-            .send_timeout(Ok(message), timeout)
+            .send_timeout(Ok(Box::new(message)), timeout)
             .await
             .map_err(|_| {
                 let seconds = timeout.as_secs();

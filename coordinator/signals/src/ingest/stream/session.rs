@@ -182,9 +182,8 @@ impl Session {
         let Some(active) = &mut self.active else {
             return Ok(());
         };
-        let pods = pod_directives(&self.node_plan.requests());
         let spools = select_spools(&self.spools.borrow_and_update(), &self.agent.spool_roots);
-        let current = (pods, spools.iter().map(spool_directive).collect());
+        let current = (self.node_plan.requests(), spools.clone());
         if active.last_directives.as_ref() == Some(&current) {
             return Ok(());
         }
@@ -195,13 +194,13 @@ impl Session {
             .set_requested_spools(spools);
         active.last_directives = Some(current.clone());
         self.generation += 1;
-        let (pods, spools) = current;
+        let (requests, spools) = current;
         let directives = Directives {
             generation: self.generation,
             // Unset fields stand for the defaults of the protocol.
             node: Some(NodeSettings::default()),
-            pods,
-            spools,
+            pods: pod_directives(&requests),
+            spools: spools.iter().map(spool_directive).collect(),
         };
         self.connection.send(ToAgent::Directives(directives)).await
     }

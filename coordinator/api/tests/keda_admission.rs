@@ -1,11 +1,11 @@
 //! Compares validation with recorded admission decisions of KEDA (Apache-2.0, kedacore/keda at commit 8b4f083ca8c8).
 //!
-//! The recordings are the files `keda_scaledobjects*.jsonl[.gz]` in the directory NEAP_KEDA_VECTORS, or in a default
+//! The recordings are the files `keda_scaledobjects*.jsonl[.gz]` in the directory NEAP_VECTORS, or in a default
 //! directory next to the checkout. Without them the test is skipped.
 #![allow(clippy::unwrap_used, clippy::expect_used)] // in tests, a panic reports the error
 
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
@@ -50,22 +50,32 @@ struct Denial {
 #[test]
 fn objects_are_admitted_as_in_keda() {
     let Some(directory) = directory() else {
-        println!("skipped: no recorded decisions of KEDA; set NEAP_KEDA_VECTORS");
+        println!("skipped: no recorded decisions of KEDA; set NEAP_VECTORS");
         return;
     };
-    let mut cases = 0;
+    let mut by_kind = std::collections::BTreeMap::<String, (usize, usize)>::new();
     let mut failures = Vec::new();
     for text in files(&directory) {
         for line in text.lines().filter(|l| !l.trim().is_empty()) {
             let case: Case = serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"));
-            cases += 1;
-            if let Err(failure) = run(&case) {
-                failures.push(format!("{}: {failure}", case.id));
+            let kind = case.object["kind"].as_str().unwrap_or_default();
+            let (passed, all) = by_kind.entry(kind.into()).or_default();
+            *all += 1;
+            match run(&case) {
+                Ok(()) => *passed += 1,
+                Err(failure) => failures.push(format!("{}: {failure}", case.id)),
             }
         }
     }
-    println!("{} of {cases} cases agree", cases - failures.len());
-    assert!(cases > 0, "no case found in {}", directory.display());
+    for (kind, (passed, all)) in &by_kind {
+        // Unlike `println!`, this is also shown if the test passes.
+        writeln!(std::io::stdout(), "{kind}: passed {passed} of {all}").unwrap();
+    }
+    assert!(
+        !by_kind.is_empty(),
+        "no case found in {}",
+        directory.display()
+    );
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
@@ -264,7 +274,7 @@ fn surroundings(so: &ScaledObject, existing: &[Value]) -> Result<Surroundings, S
 }
 
 fn directory() -> Option<PathBuf> {
-    if let Some(path) = std::env::var_os("NEAP_KEDA_VECTORS") {
+    if let Some(path) = std::env::var_os("NEAP_VECTORS") {
         return Some(PathBuf::from(path));
     }
     let default = PathBuf::from("../../../shared/vectors");

@@ -1,0 +1,38 @@
+{{- if .Values.webhook.enabled }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: neap-admission
+  labels:
+    {{- include "neap.coordinator.selector" . | nindent 4 }}
+    {{- include "neap.labels" . | nindent 4 }}
+  {{- include "neap.annotations" . }}
+webhooks:
+  - name: validate.neap.dev
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    # The coordinators apply the same rules before they scale.
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    # The coordinators set caBundle.
+    clientConfig:
+      service:
+        name: {{ include "neap.coordinator" . }}
+        namespace: {{ .Release.Namespace }}
+        path: /validate
+    rules:
+      - apiGroups: [keda.sh]
+        apiVersions: [v1alpha1]
+        operations: [CREATE, UPDATE]
+        resources: [scaledobjects, scaledjobs, triggerauthentications, clustertriggerauthentications]
+    matchConditions:
+      - name: not-by-a-coordinator
+        expression: request.userInfo.username != "system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.coordinator.serviceAccount.name }}"
+    {{- with .Values.watchNamespaces }}
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: In
+          values: {{ toJson . }}
+    {{- end }}
+{{- end }}

@@ -1,0 +1,98 @@
+//! Settings of a ScaledObject for which KEDA's schema has no fields. They are annotations.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use kube_core::ResourceExt;
+use serde::Deserialize;
+
+use crate::validate::{Reason, Refusal};
+use crate::{ScaledObject, keys};
+
+/// Maximum number of entries of a schedule.
+const MAX_PERIODS: usize = 16;
+
+/// The settings in Neap's annotations.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Extensions {
+    /// [`keys::POLLING_INTERVAL_AT_ZERO`].
+    pub polling_interval_at_zero: Option<Duration>,
+    /// [`keys::RESOURCES_IN_FORMULA`].
+    pub resources_in_formula: bool,
+    /// [`keys::REPLICA_SCHEDULE`]. The first period that has started and not ended applies.
+    pub replica_schedule: Vec<ReplicaPeriod>,
+    /// [`keys::GRADUAL_SCALE_TO_ZERO`].
+    pub gradual_scale_to_zero: bool,
+}
+
+/// A recurring period with its own limits.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ReplicaPeriod {
+    /// As in a `cron` trigger.
+    pub start: String,
+    /// As in a `cron` trigger.
+    pub end: String,
+    /// As in a `cron` trigger.
+    pub timezone: String,
+    /// Replaces `spec.minReplicaCount`.
+    pub min_replica_count: Option<i32>,
+    /// Replaces `spec.maxReplicaCount`.
+    pub max_replica_count: Option<i32>,
+}
+
+impl Extensions {
+    /// Reads the annotations of `object`. Invalid ones are added to `refusals`.
+    pub fn read(object: &ScaledObject, refusals: &mut Vec<Refusal>) -> Self {
+        let flag = |text: &str| keys::parse_bool(text).ok_or_else(|| "true or false".to_owned());
+        let seconds = |text: &str| match text.parse::<NonZeroU32>() {
+            Ok(seconds) => Ok(Some(Duration::from_secs(seconds.get().into()))),
+            Err(_) => Err("a whole number of seconds, 1 or more".to_owned()),
+        };
+        Self {
+            polling_interval_at_zero: read(
+                object,
+                keys::POLLING_INTERVAL_AT_ZERO,
+                seconds,
+                refusals,
+            ),
+            resources_in_formula: read(object, keys::RESOURCES_IN_FORMULA, flag, refusals),
+            replica_schedule: read(object, keys::REPLICA_SCHEDULE, schedule, refusals),
+            gradual_scale_to_zero: read(object, keys::GRADUAL_SCALE_TO_ZERO, flag, refusals),
+        }
+    }
+}
+
+/// Reads one annotation. The error of `parse` is what is allowed.
+fn read<T: Default>(
+    object: &ScaledObject,
+    key: &str,
+    parse: fn(&str) -> Result<T, String>,
+    refusals: &mut Vec<Refusal>,
+) -> T {
+    let Some(text) = object.annotations().get(key) else {
+        return T::default();
+    };
+    parse(text).unwrap_or_else(|allowed| {
+        let field = format!("metadata.annotations[{key}]");
+        refusals.push(Refusal::new(
+            Reason::Unlabelled,
+            "an annotation is invalid",
+            field,
+            text,
+            allowed,
+        ));
+        T::default()
+    })
+}
+
+fn schedule(text: &str) -> Result<Vec<ReplicaPeriod>, String> {
+    match serde_json::from_str::<Vec<_>>(text) {
+        Ok(periods) if periods.len() <= MAX_PERIODS => Ok(periods),
+        Ok(_) => Err(format!("at most {MAX_PERIODS} periods")),
+        Err(error) => Err(format!(
+            "a JSON list of objects with start, end, timezone, minReplicaCount and maxReplicaCount ({error:.200})",
+            error = error.to_string()
+        )),
+    }
+}

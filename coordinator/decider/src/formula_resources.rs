@@ -1,0 +1,64 @@
+//! cpu and memory as variables of a formula. KEDA cannot offer that, because only the HPA reads them there.
+
+use neap_cluster::{PodInfo, Readiness};
+use neap_engine::{MetricSpec, Sample, TriggerSpec, ValueTarget};
+use neap_signals::pod_sample::measured_containers;
+use neap_triggers::{ResourceKind, ResourceSource, ResourceTarget, Target};
+use neap_units::MilliValue;
+
+use super::pods::PodView;
+
+/// Turns the cpu and memory triggers that have a name into triggers with one value for the whole target.
+pub(super) fn make_variables(triggers: &mut [TriggerSpec]) {
+    for trigger in triggers {
+        if trigger.name.is_some() && matches!(trigger.metric, MetricSpec::Resource { .. }) {
+            trigger.metric = MetricSpec::External {
+                selector: None,
+                // Only the target value of the formula counts.
+                target: ValueTarget::Value(MilliValue::from_units(1)),
+                activation: MilliValue::ZERO,
+            };
+        }
+    }
+}
+
+/// Returns the average over the ready pods with a sample: in percent of their requests, or in cores or bytes. Returns
+/// `None` if there is no such pod, or one lacks the request.
+pub(super) fn average(
+    source: &ResourceSource,
+    target: &Target,
+    pods: &[PodView],
+    samples: &[Option<Sample>],
+) -> Option<MilliValue> {
+    let is_percent = matches!(
+        target,
+        Target::Resource {
+            target: ResourceTarget::Utilization(_),
+            ..
+        }
+    );
+    let (mut usage, mut divisor) = (0.0, 0.0);
+    for (pod, sample) in pods.iter().map(|view| &view.facts).zip(samples) {
+        if let Some(sample) = sample
+            && pod.is_active()
+            && pod.ready == Readiness::True
+        {
+            usage += sample.value.as_f64();
+            divisor += if is_percent {
+                request(pod, source)? / 100.0
+            } else {
+                1.0
+            };
+        }
+    }
+    (divisor > 0.0).then(|| MilliValue::from_metric_f64(usage / divisor))
+}
+
+/// Returns the request of the measured containers, in cores or bytes.
+fn request(pod: &PodInfo, source: &ResourceSource) -> Option<f64> {
+    let requests = measured_containers(pod, source).map(|container| match source.resource {
+        ResourceKind::Cpu => container.requests.cpu.map(MilliValue::as_f64),
+        ResourceKind::Memory => container.requests.memory.map(|bytes| bytes.get() as f64),
+    });
+    requests.sum()
+}

@@ -1,0 +1,52 @@
+//! Triggers that cannot be built. Each counts as a trigger that always fails, so that the others still scale the target up.
+
+use neap_api::ScaleTrigger;
+use neap_api::condition::reason;
+use neap_engine::{ConditionStatus, ConditionType, Evaluation};
+use neap_triggers::{Activation, BuiltTrigger, ExternalKind, MetricSpec, Source, Target};
+use neap_units::MilliValue;
+
+use super::compiled_spec::InvalidSpec;
+
+/// Returns what stands in for the trigger at `index`.
+pub(super) fn stand_in(trigger: &ScaleTrigger, index: usize, error: &str) -> BuiltTrigger {
+    let error = InvalidSpec::from_error(format!("spec.triggers[{index}]: {error}"));
+    BuiltTrigger {
+        trigger_type: "invalid",
+        name: trigger.name().map(str::to_owned),
+        index: u32::try_from(index).unwrap_or(u32::MAX),
+        metrics: vec![MetricSpec {
+            name: format!("s{index}-invalid"),
+            target: Target::External {
+                kind: ExternalKind::AverageValue,
+                value: MilliValue::from_units(1),
+            },
+        }],
+        activation: Activation::Reported,
+        source: Source::Invalid(error.to_string().into()),
+        settings: Default::default(),
+        warnings: Vec::new(),
+    }
+}
+
+/// Returns the errors of those that stand in for invalid triggers, if there are any.
+pub(super) fn errors(triggers: &[BuiltTrigger]) -> Option<InvalidSpec> {
+    let errors = triggers.iter().filter_map(|trigger| match &trigger.source {
+        Source::Invalid(error) => Some(error.to_string()),
+        _ => None,
+    });
+    Some(InvalidSpec {
+        errors: errors.collect(),
+    })
+    .filter(|invalid| !invalid.errors.is_empty())
+}
+
+/// Shows the errors in the condition Ready.
+pub(super) fn report(invalid: &InvalidSpec, evaluation: &mut Evaluation) {
+    let mut conditions = evaluation.conditions.iter_mut();
+    if let Some(ready) = conditions.find(|condition| condition.kind == ConditionType::Ready) {
+        ready.status = ConditionStatus::Unknown;
+        ready.reason = reason::PARTIAL_TRIGGER_ERROR.into();
+        ready.message = format!("The other triggers can only scale up: {invalid}").into();
+    }
+}

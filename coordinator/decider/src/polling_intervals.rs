@@ -1,0 +1,151 @@
+//! How often the event sources of a ScaledObject are polled.
+
+use std::time::Duration;
+
+use neap_triggers::BuiltTrigger;
+
+use super::compiled_spec::CompiledSpec;
+use super::target::{SpecState, Target};
+
+/// Triggers whose APIs charge for requests, or allow only few.
+const METERED: [&str; 5] = [
+    "aws-cloudwatch",
+    "azure-monitor",
+    "datadog",
+    "github-runner",
+    "new-relic",
+];
+
+/// Intervals for objects without `pollingInterval`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PollingDefaults {
+    /// While a target that can be deactivated has replicas.
+    pub active: Duration,
+    /// For a target that always has replicas.
+    pub always_running: Duration,
+    /// At zero or at the idle count, and for ScaledJobs.
+    pub at_zero: Duration,
+    /// For metered and rate-limited APIs.
+    pub metered: Duration,
+}
+
+impl Default for PollingDefaults {
+    /// As often as KEDA's operator (30 s) and the HPA (15 s) ask together.
+    fn default() -> Self {
+        Self {
+            active: Duration::from_secs(10),
+            always_running: Duration::from_secs(15),
+            at_zero: Duration::from_secs(30),
+            metered: Duration::from_secs(30),
+        }
+    }
+}
+
+impl PollingDefaults {
+    /// Returns the interval of a trigger while its target has `replicas`.
+    pub fn interval(
+        &self,
+        compiled: &CompiledSpec,
+        trigger: &BuiltTrigger,
+        replicas: i32,
+    ) -> Duration {
+        match own_interval(compiled, replicas) {
+            Some(interval) => interval,
+            None if METERED.contains(&trigger.trigger_type) => self.metered,
+            None => self.by_state(compiled, replicas),
+        }
+    }
+
+    fn by_state(&self, compiled: &CompiledSpec, replicas: i32) -> Duration {
+        if is_at_zero(compiled, replicas) {
+            self.at_zero
+        } else if compiled.spec.min_replicas == 0 || compiled.spec.idle_replicas.is_some() {
+            self.active
+        } else {
+            self.always_running
+        }
+    }
+}
+
+impl Target {
+    /// Sets the intervals that apply with the current replicas. Returns whether one has changed.
+    pub(super) fn update_polling_intervals(&mut self, defaults: &PollingDefaults) -> bool {
+        let SpecState::Ready(compiled) = &self.spec else {
+            return false;
+        };
+        let replicas = self.scale.as_ref().map_or(0, |scale| scale.replicas);
+        let mut has_changed = false;
+        for poll in &mut self.polls {
+            let interval = defaults.interval(compiled, &compiled.triggers[poll.trigger], replicas);
+            has_changed |= std::mem::replace(&mut poll.interval, interval) != interval;
+        }
+        has_changed
+    }
+}
+
+/// Returns how often a trigger that keeps failing counts towards `fallback.failureThreshold`. It does not depend on the
+/// settings, so that a fallback begins after the same time as in KEDA.
+pub(super) fn failure_interval(compiled: &CompiledSpec, replicas: i32) -> Duration {
+    compiled
+        .polling_interval
+        .unwrap_or_else(|| PollingDefaults::default().by_state(compiled, replicas))
+}
+
+fn own_interval(compiled: &CompiledSpec, replicas: i32) -> Option<Duration> {
+    let at_zero = compiled
+        .polling_interval_at_zero
+        .filter(|_| is_at_zero(compiled, replicas));
+    at_zero.or(compiled.polling_interval)
+}
+
+fn is_at_zero(compiled: &CompiledSpec, replicas: i32) -> bool {
+    replicas <= compiled.spec.idle_replicas.unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{CompileInput, References, compile};
+
+    /// Returns the seconds between polls at zero and with one replica, and between failures with one replica.
+    fn seconds(trigger_type: &'static str, mut spec: Value, annotations: Value) -> [u64; 3] {
+        spec["scaleTargetRef"] = json!({"name": "web"});
+        spec["triggers"] = json!([{"type": "kubernetes-workload", "metadata": {"podSelector": "a=b", "value": "1"}}]);
+        let object = json!({"metadata": {"name": "web", "namespace": "shop", "annotations": annotations}, "spec": spec});
+        let object = serde_json::from_value(object).unwrap();
+        let input = CompileInput {
+            object: &object,
+            target: None,
+            pods: &[],
+            references: &References::without_lookup(&object, None).unwrap(),
+            request_metrics: &[],
+            context: &Default::default(),
+            created_at: Default::default(),
+            settings: Default::default(),
+        };
+        let mut compiled = compile(&input).unwrap();
+        compiled.triggers[0].trigger_type = trigger_type;
+        let interval = |replicas| {
+            PollingDefaults::default().interval(&compiled, &compiled.triggers[0], replicas)
+        };
+        [interval(0), interval(1), failure_interval(&compiled, 1)]
+            .map(|interval| interval.as_secs())
+    }
+
+    #[test]
+    fn the_interval_follows_the_replicas_unless_the_object_sets_one() {
+        assert_eq!(seconds("kafka", json!({}), json!({})), [30, 10, 10]);
+        assert_eq!(
+            seconds("kafka", json!({"minReplicaCount": 1}), json!({})),
+            [30, 15, 15]
+        );
+        assert_eq!(seconds("datadog", json!({}), json!({})), [30, 30, 10]);
+        let at_zero = json!({"neap.dev/polling-interval-at-zero": "2"});
+        assert_eq!(
+            seconds("datadog", json!({"pollingInterval": 60}), at_zero),
+            [2, 60, 60]
+        );
+    }
+}
