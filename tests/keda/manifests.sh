@@ -1,0 +1,65 @@
+# Manifests of real users, applied without changes. They are in ../shared/manifests, or in NEAP_MANIFESTS.
+# shellcheck shell=bash
+
+manifests=${NEAP_MANIFESTS:-$neap_root/../shared/manifests}
+USERS_OBJECTS=/apis/keda.sh/v1alpha1/namespaces/users/scaledobjects
+gets_replicas() { eventually "/apis/apps/v1/namespaces/users/deployments/$1" ".spec.replicas == $2"; }
+apply_manifest() { check "$1 is accepted" k -n users apply -f "$manifests/$1"; }
+
+# add_worker NAME: creates a Deployment with the credentials of both clouds.
+add_worker() {
+  apply "/apis/apps/v1/namespaces/users/deployments/$1" <<YAML
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: $1}, spec: {replicas: 0, selector: {matchLabels: {app: $1}},
+  template: {metadata: {labels: {app: $1}}, spec: {containers: [{name: main, image: "localhost/pause:1", env: [
+    {name: AWS_KEY, value: secret},
+    {name: CONNECTION_STRING,
+      value: "Endpoint=sb://$(host_address):8900;SharedAccessKeyName=a;SharedAccessKey=b;UseDevelopmentEmulator=true"}]}]}}}}
+YAML
+}
+
+cloud_manifests() {
+  local add='"op": "add", "path": "/spec/triggers/0/metadata'
+  echo 1000 >"$BED/messages"
+  in_background nsenter --net="$NETNS" python3 "$neap_root/tests/keda/fake_cloud.py" "$BED/messages" 2>/dev/null
+  add_worker keda-servicebus
+  add_worker worker
+  apply_manifest servicebus.yaml
+  apply_manifest cloudwatch-sqs.yaml
+  # KEDA cannot use this manifest either.
+  check "its status names the missing credentials" eventually "$USERS_OBJECTS/cloudwatch-queue" \
+    'any(.status.conditions[]; .message // "" | contains("awsAccessKeyID"))'
+  k -n users patch so cloudwatch-queue --type json --patch "[{$add/awsAccessKeyID\", \"value\": \"id\"},
+    {$add/awsSecretAccessKeyFromEnv\", \"value\": \"AWS_KEY\"}, {$add/awsEndpoint\", \"value\": \"http://$(host_address):8900\"}]" >/dev/null
+  check "with credentials, a fake CloudWatch scales to the maximum" gets_replicas worker 5
+  check "1,000 messages in a fake Service Bus scale to the maximum" gets_replicas keda-servicebus 5
+  check "kubectl get so has KEDA's columns" prints 'SCALETARGETKIND +SCALETARGETNAME +MIN +MAX +READY +ACTIVE' k -n users get so
+  echo 0 >"$BED/messages"
+}
+
+http_manifest() {
+  local proxy=keda-add-ons-http-interceptor-proxy address
+  apply_manifest http-podinfo.yaml
+  check "without requests, podinfo goes to zero" gets_replicas podinfo 0
+  # A bed cannot pull images.
+  k -n users patch deployment podinfo --patch 'spec: {template: {spec: {containers: [{name: podinfo,
+    image: "localhost/neap-workload:test", imagePullPolicy: Never, args: [http, --port=9898]}]}}}' >/dev/null
+  check "the Service of its Ingress leads to the interceptors" holds "/api/v1/namespaces/users/services/$proxy" \
+    '.spec.externalName | contains(".neap-system.svc")'
+  address=$(api "/api/v1/namespaces/neap-system/services/$proxy" | jq -r .spec.clusterIP)
+  check "a request wakes it" prints '^x-keda-http-cold-start: true' \
+    nsenter --net="$NETNS" curl -fsSi --max-time 120 -H 'Host: example.com' "http://$address:8080"
+}
+
+part_manifests() {
+  [ -d "$manifests" ] || { echo "skipped: $manifests does not exist (NEAP_MANIFESTS sets the folder)"; return; }
+  need_packages mariadbd:mariadb-server
+  build_programs --test workloads
+  cloud_manifests
+  http_manifest
+  # It needs metrics-server to scale, because Neap does not serve metrics.k8s.io.
+  apply_manifest native-hpa.yaml
+  check "3 and 8 rows in MySQL give 1 and 2 replicas, and cpu works beside cron" \
+    cargo_in_bed --test workloads -- --ignored manifests::
+  check "the empty queue scales to zero after the default cooldown" \
+    k -n users wait --for 'jsonpath={.spec.replicas}=0' --timeout 420s deployment/keda-servicebus
+}

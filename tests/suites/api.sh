@@ -1,0 +1,68 @@
+# Functions for suites that talk to the API server of their bed from the shell. Sourced after lib.sh.
+# shellcheck shell=bash
+
+k() { "$bed_tools/kubectl" "$bed_name" "$@"; }
+# api PATH [CURL ARGUMENT]...: sends a request. kubectl needs too much CPU for polling.
+api() {
+  nsenter --net="$NETNS" curl -fsSN -A "$bed_name" --cacert "$BED/certs/ca.crt" --cert "$BED/certs/admin.crt" \
+    --key "$BED/certs/admin.key" "$API_SERVER$1" "${@:2}"
+}
+# merge PATH PATCH
+merge() { api "$1" -X PATCH -H 'Content-Type: application/merge-patch+json' -d "$2" >/dev/null; }
+# apply PATH: creates or changes an object from the YAML on standard input.
+apply() {
+  api "$1?fieldManager=test&force=true" -X PATCH -H 'Content-Type: application/apply-patch+yaml' --data-binary @- >/dev/null
+}
+
+# holds PATH FILTER: succeeds if a jq filter is true for an object.
+holds() { [ "$(api "$1" | jq "$2")" = true ]; }
+# eventually PATH FILTER: waits for that. Prints the object if it does not happen.
+eventually() {
+  local deadline=$((SECONDS + 180))
+  until holds "$@" 2>/dev/null; do
+    if [ $SECONDS -ge $deadline ]; then
+      api "$1" | jq -c 'del(.. | .managedFields?)' | cut -c 1-3000
+      return 1
+    fi
+    sleep 1
+  done
+}
+# gets_condition PATH TYPE REASON
+gets_condition() { eventually "$1" "any(.status.conditions[]; .type == \"$2\" and .reason == \"$3\")"; }
+
+background=()
+# in_background COMMAND...: runs a command in a process group of its own, until the end of the part.
+in_background() {
+  set -m
+  "$@" &
+  background+=($!)
+  set +m
+}
+stop_background() {
+  local pid
+  for pid in "${background[@]}"; do
+    kill -- "-$pid"
+    wait "$pid"
+  done 2>/dev/null
+  background=()
+}
+
+# prints PATTERN COMMAND...: succeeds if the output of the command matches, whether it fails or not.
+prints() {
+  local out
+  out=$("${@:2}" 2>&1)
+  grep -qE -- "$1" <<<"$out" || { echo "$out"; return 1; }
+}
+
+# host_address: prints the address at which pods reach servers that run in the bed's network.
+host_address() {
+  local host=${API_SERVER#https://}
+  echo "${host%%:*}"
+}
+
+# start_redis: starts a server with the password "secret". "redis" sends it a command.
+start_redis() {
+  in_background nsenter --net="$NETNS" redis-server --save '' --requirepass secret >/dev/null
+  until redis ping &>/dev/null; do sleep 0.1; done
+}
+redis() { REDISCLI_AUTH=secret nsenter --net="$NETNS" redis-cli "$@"; }
