@@ -3,7 +3,12 @@
 use std::error::Error;
 
 /// The contracts, relative to this package.
-const PROTOS: &[&str] = &["proto/http.proto", "proto/node.proto", "proto/peer.proto"];
+const PROTOS: &[&str] = &[
+    "proto/externalscaler.proto",
+    "proto/http.proto",
+    "proto/node.proto",
+    "proto/peer.proto",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");

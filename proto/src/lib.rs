@@ -26,9 +26,17 @@ pub mod peer {
     pub use crate::generated::peer::v1::*;
 }
 
+/// KEDA's contract for external scalers (`externalscaler.proto`).
+pub mod external_scaler {
+    pub use crate::generated::externalscaler::*;
+}
+
 /// Nested like the packages, because the code of one package refers to others by relative paths.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 mod generated {
+    pub mod externalscaler {
+        tonic::include_proto!("externalscaler");
+    }
     pub mod http {
         pub mod v1 {
             tonic::include_proto!("neap.http.v1");
