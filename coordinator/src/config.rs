@@ -8,6 +8,8 @@ use std::time::Duration;
 use clap::Parser;
 use neap_process::LogFormat;
 
+use crate::event_sources::EventSourceFlags;
+
 /// Maximum number of members that form a new cluster. Further ones join it.
 const MAX_FOUNDERS: usize = 9;
 
@@ -96,10 +98,8 @@ pub struct Config {
     /// coordinators create their own certificates.
     #[arg(long, env = "NEAP_TLS_DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// Allows triggers to use event sources with loopback and link-local addresses, and metadata services of cloud
-    /// providers.
-    #[arg(long, env = "NEAP_ALLOW_LOCAL_ADDRESSES")]
-    pub allow_local_addresses: bool,
+    #[command(flatten)]
+    pub(crate) event_sources: EventSourceFlags,
     /// Tolerance of the ratio of current to desired metric value, as in the HPA.
     #[arg(long, env = "NEAP_TOLERANCE", default_value_t = 0.1, value_parser = tolerance)]
     pub tolerance: f64,

@@ -1,4 +1,4 @@
-//! Triggers with a protocol of their own, which the cargo feature `drivers` includes.
+//! The triggers of the driver crates, which the cargo feature `drivers` includes.
 
 use neap_triggers::TriggerContext;
 
@@ -6,9 +6,7 @@ use neap_triggers::TriggerContext;
 #[must_use]
 pub fn trigger_context() -> TriggerContext {
     #[cfg(feature = "drivers")]
-    let drivers = neap_driver_sql::triggers()
-        .into_iter()
-        .chain(neap_driver_redis::triggers());
+    let drivers = neap_drivers::all();
     #[cfg(not(feature = "drivers"))]
     let drivers = [];
     TriggerContext::new(drivers)

@@ -333,7 +333,7 @@ fn service_config(config: &Config, pods: &BootstrapPods, identity: &Identity) ->
         },
         signals: SignalLimits::default(),
         polls: PollLimits::default(),
-        allow_local_addresses: config.allow_local_addresses,
+        event_sources: config.event_sources.settings(),
         cluster_object_namespace: match config.cluster_object_namespace.as_str() {
             "" => config.namespace.as_str().into(),
             namespace => namespace.into(),

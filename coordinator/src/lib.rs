@@ -11,10 +11,12 @@ pub mod process;
 mod agent_server;
 mod capacity;
 mod drivers;
+mod event_sources;
 mod http_server;
 mod membership;
 mod service;
 mod startup_health;
 
 pub use drivers::trigger_context;
+pub use event_sources::EventSourceSettings;
 pub use service::{Ports, Service, ServiceConfig, ServiceError};

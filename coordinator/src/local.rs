@@ -99,13 +99,15 @@ impl LocalCoordinator {
         .await?;
         let (identity, credentials) = Identity::local(NODE, clock.clone())?;
         let state_dir = &cluster.state_dir;
+        let mut event_sources = crate::EventSourceSettings::local();
+        event_sources.network.environment = neap_connect::Environment::of_process();
         let mut service = Service::start(
             ServiceConfig {
                 consensus: neap_consensus::Config::single(state_dir.join("raft"), FORMAT),
                 decide: config.decide,
                 signals: SignalLimits::default(),
                 polls: PollLimits::default(),
-                allow_local_addresses: true,
+                event_sources,
                 cluster_object_namespace: NAMESPACE.into(),
                 history: Some(state_dir.join("history")),
             },

@@ -44,6 +44,6 @@ pub fn run(clock: Arc<dyn Clock>) -> Result<(), ProcessError> {
             pod = config.pod_name,
             "starting the coordinator"
         );
-        Ok(kubernetes::run(config, clock, shutdown).await?)
+        Ok(Box::pin(kubernetes::run(config, clock, shutdown)).await?)
     })
 }

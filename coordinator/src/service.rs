@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_cluster::{ClusterCache, ConfigReader, ObjectSource, Scaler, StatusWriter};
+use neap_connect::Network;
 use neap_consensus::{
     Consensus, HandOverError, LeaderView, OpenError, leader_view_channel, publish_leader_view,
 };
@@ -18,6 +19,7 @@ use neap_reporting::{
     DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica, ReportReplicator,
     StatusReporter, router,
 };
+use neap_secret_stores::SecretStores;
 use neap_signals::{SamplingPlan, SignalLimits, SignalStore};
 use neap_triggers::TriggerContext;
 use neap_units::clock::{BootClock, Clock, SystemClock};
@@ -27,6 +29,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::drivers::trigger_context;
+use crate::event_sources::EventSourceSettings;
 use crate::http_server;
 
 /// The implementations of the coordinator's ports.
@@ -55,8 +58,8 @@ pub struct ServiceConfig {
     pub signals: SignalLimits,
     /// Limits of polling.
     pub polls: PollLimits,
-    /// Whether event sources may have local addresses.
-    pub allow_local_addresses: bool,
+    /// How event sources and secret stores are reached.
+    pub event_sources: EventSourceSettings,
     /// Namespace of the Secrets and ConfigMaps of ClusterTriggerAuthentications.
     pub cluster_object_namespace: Arc<str>,
     /// Directory of the history of replica changes. Without it, the history is kept in memory only.
@@ -179,9 +182,12 @@ impl Service {
         let history = Arc::new(History::default());
         let history_store = HistoryStore::open(config.history, &history).await;
         let decision_log = Arc::new(DecisionLog::new(clock.clone(), history.clone()));
+        let network = Network::new(config.event_sources.network);
+        let stores = SecretStores::new(network.clone(), config.event_sources.stores);
         let auth = AuthContext {
             cache: cache.clone(),
             secrets: ports.secrets.clone(),
+            stores: Arc::new(stores),
             cluster_namespaces: [config.cluster_object_namespace, KEDA_NAMESPACE.into()].into(),
         };
         let stop = CancellationToken::new();
@@ -207,7 +213,7 @@ impl Service {
                 log_opened,
                 settings: config.decide,
             },
-            triggers.with_local_addresses(config.allow_local_addresses),
+            triggers.with_network(network),
             stop.clone(),
         );
         let leader_view = leader_view_channel(&consensus);

@@ -11,6 +11,7 @@ mod hashicorp_vault;
 mod oauth2;
 mod pod_identity;
 mod target_ref;
+mod unknown_fields;
 
 pub use aws_secret_manager::{
     AwsSecretManager, AwsSecretManagerCredentials, AwsSecretManagerSecret, AwsSecretManagerValue,
@@ -83,7 +84,8 @@ use serde::{Deserialize, Serialize};
         priority = 1
     )
 )]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", remote = "Self")]
+#[schemars(!remote)]
 pub struct TriggerAuthenticationSpec {
     /// The identity of the workload or of the coordinator at a cloud provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -119,6 +121,16 @@ pub struct TriggerAuthenticationSpec {
     /// A token endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth2: Option<OAuth2>,
+    /// Paths of the fields that the object has and these types do not.
+    #[serde(skip)]
+    pub unknown_fields: Vec<String>,
+}
+
+impl TriggerAuthenticationSpec {
+    /// Returns `filePath`, unless it is empty.
+    pub fn file_path(&self) -> Option<&str> {
+        self.file_path.as_deref().filter(|path| !path.is_empty())
+    }
 }
 
 /// Objects that use the credentials.

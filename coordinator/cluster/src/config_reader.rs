@@ -1,6 +1,7 @@
-//! The interface that reads Secrets, ConfigMaps and LimitRanges.
+//! The interface that reads Secrets, ConfigMaps, ServiceAccounts and LimitRanges.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_api::validate::NamespaceDefaults;
@@ -46,6 +47,39 @@ pub trait ConfigReader: Send + Sync {
         self.config_map(namespace, name)
     }
 
+    /// Reads the annotations of a ServiceAccount. Returns `None` if it does not exist, as the default implementation does.
+    ///
+    /// # Errors
+    /// Returns [`ReadError`] if it is not known whether the ServiceAccount exists.
+    fn service_account_annotations<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
+        let _ = (namespace, name);
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Creates a token of the ServiceAccount `namespace/name`.
+    ///
+    /// # Errors
+    /// Returns [`ReadError`] if none is created. The default implementation creates none.
+    fn create_token<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        audience: &'a str,
+        lifetime: Duration,
+    ) -> BoxFuture<'a, Result<String, ReadError>> {
+        let _ = (audience, lifetime);
+        Box::pin(std::future::ready(Err(ReadError::Forbidden {
+            kind: "ServiceAccount",
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            reason: "tokens need an API server".to_owned(),
+        })))
+    }
+
     /// Reads the default requests and limits that the LimitRanges of `namespace` define for containers.
     ///
     /// The default implementation returns none, for clusters without LimitRanges.
@@ -68,7 +102,7 @@ pub enum ReadError {
     /// rights change.
     #[error("not allowed to read {kind} {namespace}/{name}: {reason}")]
     Forbidden {
-        /// Kind of the object: `Secret`, `ConfigMap` or `LimitRange`.
+        /// Kind of the object, such as `Secret`.
         kind: &'static str,
         /// Namespace of the object.
         namespace: String,
@@ -80,7 +114,7 @@ pub enum ReadError {
     /// The API server did not answer, or answered with another error. A retry may succeed.
     #[error("cannot read {kind} {namespace}/{name}: {reason}")]
     Unreachable {
-        /// Kind of the object: `Secret`, `ConfigMap` or `LimitRange`.
+        /// Kind of the object, such as `Secret`.
         kind: &'static str,
         /// Namespace of the object.
         namespace: String,

@@ -28,6 +28,8 @@ pub struct PodTemplate {
     pub containers: Vec<TemplateContainer>,
     /// Init containers with `restartPolicy: Always`.
     pub sidecars: Vec<TemplateContainer>,
+    /// `serviceAccountName`, if it is set.
+    pub service_account: Option<Arc<str>>,
     /// What decides on which nodes the pods fit. `None` if it is too large to be kept.
     pub shape: Option<Arc<PodShape>>,
 }

@@ -73,6 +73,7 @@ impl TestDecider {
         let auth = AuthContext {
             cache: cache.clone(),
             secrets: objects.clone(),
+            stores: Arc::default(),
             cluster_namespaces: ["neap".into()].into(),
         };
         let parts = DeciderParts {

@@ -5,6 +5,8 @@
 
 mod agent_signals;
 mod alerts;
+#[cfg(feature = "drivers")]
+mod external_scaler;
 mod fakes;
 mod http_access;
 mod http_api;

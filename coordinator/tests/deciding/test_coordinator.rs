@@ -93,7 +93,7 @@ impl TestCoordinator {
             decide: DeciderSettings::default(),
             signals: SignalLimits::default(),
             polls: PollLimits::default(),
-            allow_local_addresses: true,
+            event_sources: neap_coordinator::EventSourceSettings::local(),
             cluster_object_namespace: "neap".into(),
             history: Some(data.path().join("history")),
         };

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use neap_api::Selector;
 use neap_api::http::{RequestMetric, RouteId};
+use neap_connect::{FieldError, PollError};
 use neap_units::MilliValue;
 
-use crate::config::TriggerConfig;
+use crate::config::{ScalableObject, TriggerConfig};
 use crate::cron::CronTrigger;
-use crate::error::{FieldError, PollError};
 use crate::settings::Settings;
 
 /// A trigger whose configuration is valid.
@@ -337,6 +337,47 @@ pub trait PolledTrigger: Send + Sync + fmt::Debug {
     ///
     /// A trigger whose configuration cannot work therefore needs another key than one that works.
     fn query_key(&self) -> QueryKey;
+
+    /// Returns what reports changes between polls, if the event source can.
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        None
+    }
+
+    /// Returns whether the event source has defined other metrics than the trigger was built with. Then the result of
+    /// the last poll means nothing. The trigger has to be built again while this one is alive.
+    fn needs_rebuild(&self) -> bool {
+        false
+    }
+
+    /// Returns the labels under which the HTTP requests of polls are counted.
+    fn labels(&self) -> Option<Arc<TriggerLabels>> {
+        None
+    }
+}
+
+/// Asks for a poll ahead of time.
+pub type OnChange<'a> = &'a (dyn Fn() + Sync);
+
+/// An event source that reports changes. Values still come from polls, so a broken stream only costs time.
+pub trait PushSource: Send + Sync {
+    /// Calls `on_change` whenever a poll would have news, until the stream ends. The caller then opens it again.
+    fn watch<'a>(
+        &'a self,
+        on_change: OnChange<'a>,
+    ) -> Pin<Box<dyn Future<Output = Result<(), PollError>> + Send + 'a>>;
+}
+
+/// Names a trigger in metrics.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TriggerLabels {
+    /// `spec.triggers[].type`.
+    pub trigger_type: &'static str,
+    /// `spec.triggers[].name`; empty if it has none.
+    pub trigger_name: String,
+    /// Name of its metric.
+    pub metric_name: String,
+    /// The object that it belongs to.
+    pub object: ScalableObject,
 }
 
 /// Identity of a query. It is a digest, because queries may contain credentials.

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::http::RequestMetric;
-use neap_api::keys::ALLOWED_HOSTS;
+use neap_connect::identity::PodIdentity;
+use neap_connect::{AllowedHosts, Digest, FieldError, Http, Network, TlsOptions};
 
-use crate::allowed_hosts::AllowedHosts;
 use crate::context::TriggerContext;
-use crate::error::FieldError;
-use crate::http::{HttpClient, TlsOptions};
+use crate::name::metric_name;
 
 /// One trigger of a `ScaledObject`, with all references resolved.
 #[derive(Clone, Debug)]
@@ -47,7 +46,7 @@ pub struct TriggerConfig {
 }
 
 impl TriggerConfig {
-    /// Creates a configuration with KEDA's defaults: no metadata or authentication, index 0, 3 s HTTP timeout.
+    /// Creates a configuration with index 0, and without metadata or authentication.
     #[must_use]
     pub fn new(trigger_type: impl Into<String>, context: TriggerContext) -> Self {
         Self {
@@ -63,32 +62,66 @@ impl TriggerConfig {
             object: ScalableObject::default(),
             as_metric_source: false,
             request_metrics: None,
-            http_timeout: Duration::from_secs(3),
+            http_timeout: context.network.settings().http_timeout,
             context,
         }
     }
 
-    /// Returns the HTTP client for `tls`.
-    pub(crate) fn http_client(&self, tls: &TlsOptions) -> Result<Arc<HttpClient>, FieldError> {
-        self.context.http.client(&self.object.namespace, tls)
+    /// Returns the name of the trigger's metric: `s<index>-<base>`, with KEDA's replacements.
+    #[must_use]
+    pub fn metric_name(&self, base: &str) -> String {
+        metric_name(self.index, base)
     }
 
-    /// Checks whether the credentials may be sent to a host, which `field` names. Every trigger type that sends
-    /// credentials calls this before it builds a trigger.
+    /// The network, with the share of the trigger's namespace.
+    #[must_use]
+    pub fn network(&self) -> Network {
+        self.context.network.for_namespace(&self.object.namespace)
+    }
+
+    /// Returns a client that reaches only the hosts which the `TriggerAuthentication` allows.
+    ///
+    /// # Errors
+    /// As [`Network::http`].
+    pub fn http(&self, source_name: &'static str, tls: &TlsOptions) -> Result<Http, FieldError> {
+        let http = self.network().http(source_name, tls)?;
+        Ok(http
+            .with_timeout(self.http_timeout)
+            .with_allowed_hosts(self.allowed_hosts.clone()))
+    }
+
+    /// Digest of the type, of all credentials, and of the metadata whose key `matters`, with the variables that it names.
+    pub fn digest(&self, matters: impl Fn(&str) -> bool) -> Digest {
+        let identity = Some(&self.pod_identity).filter(|identity| identity.is_enabled());
+        let context = format!(
+            "{:?}",
+            (
+                &self.trigger_type,
+                identity,
+                &self.allowed_hosts,
+                self.http_timeout
+            )
+        );
+        let mut parts = vec![context.as_str()];
+        for (key, value) in self.metadata.iter().filter(|(key, _)| matters(key)) {
+            let variable = self.resolved_env.get(value.trim());
+            parts.extend(["metadata", key, value, variable.unwrap_or_default()]);
+        }
+        for (name, value) in &self.auth_params.0 {
+            parts.extend(["parameter", name, value]);
+        }
+        Digest::of(parts)
+    }
+
+    /// Checks whether the credentials may be sent to a host, which `field` names. Trigger types that do not use
+    /// [`http`](Self::http) must call this.
     ///
     /// # Errors
     /// If the `TriggerAuthentication` does not allow the host.
     pub fn check_host(&self, field: &str, host: &str, port: u16) -> Result<(), FieldError> {
-        match &self.allowed_hosts {
-            Some(allowed) if !allowed.contains(host, port) => Err(FieldError::invalid(
-                field,
-                format!("{host}:{port}"),
-                format!(
-                    "the annotation {ALLOWED_HOSTS} of the TriggerAuthentication allows its credentials only for {allowed}"
-                ),
-            )),
-            _ => Ok(()),
-        }
+        self.allowed_hosts
+            .as_ref()
+            .map_or(Ok(()), |allowed| allowed.check(field, host, port))
     }
 
     /// Checks the host of a URL like [`check_host`](Self::check_host). An invalid URL passes, because no request is
@@ -151,32 +184,5 @@ impl fmt::Debug for AuthParams {
         f.debug_map()
             .entries(self.0.keys().map(|key| (key, format_args!("<redacted>"))))
             .finish()
-    }
-}
-
-/// `podIdentity` of a `TriggerAuthentication`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PodIdentity {
-    /// `provider`; empty if not set.
-    pub provider: String,
-    /// `identityId`.
-    pub identity_id: String,
-    /// `identityTenantId`.
-    pub identity_tenant_id: String,
-    /// `identityAuthorityHost`.
-    pub identity_authority_host: String,
-    /// `roleArn`.
-    pub role_arn: String,
-    /// `identityOwner`.
-    pub identity_owner: String,
-    /// `externalID`.
-    pub external_id: String,
-}
-
-impl PodIdentity {
-    /// Returns whether a provider other than `none` is set.
-    #[must_use]
-    pub fn is_enabled(&self) -> bool {
-        !matches!(self.provider.as_str(), "" | "none")
     }
 }

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::addresses::AddressFilter;
-use crate::http::HttpClients;
+use neap_connect::{Network, NetworkConfig};
+
 use crate::registry::{Registry, TriggerType};
 
 /// The available trigger types and the clients shared by all triggers. Cheap to clone.
@@ -12,7 +12,7 @@ use crate::registry::{Registry, TriggerType};
 /// Clients are closed when the last trigger that uses them is dropped.
 #[derive(Clone)]
 pub struct TriggerContext {
-    pub(crate) http: Arc<HttpClients>,
+    pub(crate) network: Network,
     pub(crate) registry: Arc<Registry>,
 }
 
@@ -20,25 +20,22 @@ impl TriggerContext {
     /// Creates a context with these trigger types.
     pub(crate) fn with_types(types: impl IntoIterator<Item = TriggerType>) -> Self {
         Self {
-            http: Arc::new(HttpClients::new(AddressFilter::default())),
+            network: Network::default(),
             registry: Arc::new(Registry::new(types)),
         }
     }
 
-    /// Sets whether event sources may have local addresses. By default, they are refused.
+    /// Sets the network through which triggers reach their event sources.
     #[must_use]
-    pub fn with_local_addresses(self, allowed: bool) -> Self {
-        let addresses = AddressFilter::new(allowed);
-        Self {
-            http: Arc::new(HttpClients::new(addresses)),
-            ..self
-        }
+    pub fn with_network(self, network: Network) -> Self {
+        Self { network, ..self }
     }
 
-    /// The addresses that event sources may have.
+    /// Replaces the network with a default one, in which event sources may have local addresses or not.
     #[must_use]
-    pub fn addresses(&self) -> AddressFilter {
-        self.http.addresses()
+    pub fn with_local_addresses(self, allowed: bool) -> Self {
+        let config = allowed.then(NetworkConfig::local);
+        self.with_network(Network::new(config.unwrap_or_default()))
     }
 
     /// Names of the available trigger types, in alphabetical order.

@@ -7,22 +7,19 @@
 //! This crate does not use the Kubernetes API. Triggers on pods and nodes describe in [`Source`] what the caller has to
 //! measure.
 
-mod addresses;
-mod allowed_hosts;
+mod builder;
 mod built;
+mod cloud_identity;
 mod config;
-mod connections;
 mod context;
-mod digest;
 mod error;
-mod failure;
+mod external_metric;
 mod gjson;
 mod go_text;
-mod http;
-mod json;
+mod http_auth;
+mod query;
 mod registry;
 mod settings;
-mod shared;
 
 pub mod cron;
 pub mod driver;
@@ -35,19 +32,23 @@ pub mod testing;
 
 mod triggers;
 
-pub use addresses::{AddressError, AddressFilter};
-pub use allowed_hosts::AllowedHosts;
 pub use built::{
     AcceptQueue, AcceptQueueMetric, Activation, BuiltTrigger, ExternalKind, MetricSpec, NodeLocal,
-    PollCall, PollFuture, PolledTrigger, Pressure, PressureKind, PressureResource, QueryKey,
-    Reading, Requests, ResourceKind, ResourceSource, ResourceTarget, Source, Spool, Target,
-    Workload,
+    OnChange, PollCall, PollFuture, PolledTrigger, Pressure, PressureKind, PressureResource,
+    PushSource, QueryKey, Reading, Requests, ResourceKind, ResourceSource, ResourceTarget, Source,
+    Spool, Target, TriggerLabels, Workload,
 };
-pub use config::{AuthParams, PodIdentity, ScalableObject, TriggerConfig};
+pub use config::{AuthParams, ScalableObject, TriggerConfig};
 pub use context::TriggerContext;
 pub use cron::{CronTrigger, TimedReading};
-pub use error::{ConfigError, FieldError, PollError};
+pub use error::ConfigError;
 pub use neap_api::Selector as LabelSelector;
 pub use neap_api::http::{RequestMetric, RouteId, RouteKind};
+pub use neap_connect::identity::PodIdentity;
+pub use neap_connect::{AllowedHosts, FieldError, PollError, Step};
 pub use registry::{KEDA_TYPES, build};
 pub use triggers::resource::RESOURCE_WINDOW;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/writing-a-trigger.md")]
+struct WritingATrigger;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use neap_connect::FieldError;
+
 use crate::built::BuiltTrigger;
 use crate::config::TriggerConfig;
-use crate::error::{ConfigError, FieldError};
+use crate::error::ConfigError;
 
 /// A built trigger, or every error in its configuration.
 pub type BuildResult = Result<BuiltTrigger, Vec<FieldError>>;
@@ -37,9 +39,17 @@ impl fmt::Debug for TriggerType {
     }
 }
 
-/// The trigger types that need a database client. They are implemented in crates of their own, which a program may
-/// leave out (`--features drivers` includes them).
+/// The trigger types of the driver crates, which a program may leave out (`--features drivers` includes them).
 const DRIVER_TYPES: &[&str] = &[
+    "apache-kafka",
+    "aws-cloudwatch",
+    "aws-sqs-queue",
+    "azure-queue",
+    "azure-servicebus",
+    "datadog",
+    "external",
+    "github-runner",
+    "kafka",
     "mysql",
     "postgresql",
     "redis",
@@ -136,6 +146,7 @@ pub const KEDA_TYPES: &[&str] = &[
 pub(crate) struct Registry(BTreeMap<&'static str, TriggerType>);
 
 impl Registry {
+    /// A later type replaces an earlier one of the same name.
     pub(crate) fn new(types: impl IntoIterator<Item = TriggerType>) -> Self {
         let types = types.into_iter();
         Self(types.map(|kind| (kind.name, kind)).collect())

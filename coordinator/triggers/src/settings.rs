@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use neap_connect::{FieldError, TlsOptions};
 use serde_json::json;
-
-use crate::error::FieldError;
 
 /// Value of a field.
 #[derive(Clone, PartialEq)]
@@ -77,6 +76,46 @@ impl Settings {
         error
     }
 
+    /// Creates the error for the value of a field. A secret is redacted.
+    #[must_use]
+    pub fn invalid(&self, name: &str, allowed: &str) -> FieldError {
+        let value = match self.get(name) {
+            Some(Value::Text(text)) => text.clone(),
+            Some(Value::List(list)) => list.join(","),
+            Some(value) => format!("{value:?}"),
+            None => String::new(),
+        };
+        self.redact_error(FieldError::invalid(name, value, allowed))
+    }
+
+    /// Returns whether a field has another value than a missing one.
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|value| match value {
+            Value::Text(text) => !text.is_empty(),
+            Value::Integer(number) => *number != 0,
+            Value::Float(number) => *number != 0.0,
+            Value::Bool(flag) => *flag,
+            Value::Duration(duration) => !duration.is_zero(),
+            Value::List(list) => !list.is_empty(),
+            Value::Integers(list) => !list.is_empty(),
+            Value::Map(map) => !map.is_empty(),
+            Value::Query(query) => !query.is_empty(),
+        })
+    }
+
+    /// Returns the fields `unsafeSsl`, `ca`, `cert`, `key` and `keyPassword`.
+    #[must_use]
+    pub fn tls_options(&self) -> TlsOptions {
+        TlsOptions {
+            insecure: self.boolean("unsafeSsl"),
+            ca: self.text("ca").to_owned(),
+            cert: self.text("cert").to_owned(),
+            key: self.text("key").to_owned(),
+            key_password: self.text("keyPassword").to_owned(),
+        }
+    }
+
     /// Returns a text field.
     #[must_use]
     pub fn text(&self, name: &str) -> &str {
@@ -98,9 +137,16 @@ impl Settings {
     /// Returns a field that holds a number.
     #[must_use]
     pub fn float(&self, name: &str) -> f64 {
+        self.optional_float(name).unwrap_or_default()
+    }
+
+    /// Returns a number that was declared [`without_zero_value`](crate::metadata::Field::without_zero_value).
+    #[must_use]
+    pub fn optional_float(&self, name: &str) -> Option<f64> {
         match self.get(name) {
-            Some(Value::Float(number)) => *number,
-            _ => 0.0,
+            Some(Value::Float(number)) => Some(*number),
+            Some(Value::Integer(number)) => Some(*number as f64),
+            _ => None,
         }
     }
 

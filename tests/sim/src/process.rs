@@ -158,7 +158,7 @@ fn config(host: Host) -> ServiceConfig {
             timeout: POLL_TIMEOUT,
             ..PollLimits::default()
         },
-        allow_local_addresses: false,
+        event_sources: neap_coordinator::EventSourceSettings::default(),
         cluster_object_namespace: "neap".into(),
         history: None,
     }

@@ -149,6 +149,7 @@ impl QueueTrigger {
             Ok(answer) => answer.unwrap_or_else(|_| Err(unreachable("connection closed"))),
             Err(_) => Err(PollError::Timeout {
                 source_name: TRIGGER_TYPE,
+                step: neap_triggers::Step::Query,
                 waited: timeout,
             }),
         }

@@ -20,6 +20,7 @@ struct Template {
 #[serde(rename_all = "camelCase")]
 struct Spec {
     containers: Option<Vec<Container>>,
+    service_account_name: Option<String>,
     init_containers: Option<Vec<Container>>,
 }
 
@@ -55,6 +56,10 @@ pub(super) fn pod_template(value: &Value) -> Option<PodTemplate> {
             .filter(is_sidecar)
             .filter_map(container)
             .collect(),
+        service_account: spec
+            .service_account_name
+            .filter(|name| !name.is_empty())
+            .map(Arc::from),
         shape: pod_shape(value).map(Arc::new),
     })
 }

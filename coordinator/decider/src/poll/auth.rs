@@ -9,10 +9,14 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use neap_api::keys::ALLOWED_HOSTS;
-use neap_api::trigger_authentication::{AuthPodIdentity, AuthTargetRef};
+use neap_api::trigger_authentication::OAuth2;
 use neap_api::{AuthenticationKind, AuthenticationRef, ScaleTrigger, TriggerAuthenticationSpec};
 use neap_cluster::{ClusterCache, ConfigData, ConfigReader, PodTemplate, ReadError};
-use neap_triggers::{AllowedHosts, AuthParams, PodIdentity};
+use neap_connect::encoding::form;
+use neap_secret_stores::{
+    Lease, Scope, SecretStores, SourceError, StoreError, secret_refs, uses_workload_role,
+};
+use neap_triggers::{AllowedHosts, AuthParams, FieldError, PodIdentity};
 
 use super::config_digests::{ConfigDigests, RecordingReader};
 use super::container_env::{ContainerEnv, text};
@@ -24,6 +28,8 @@ pub struct AuthContext {
     pub cache: Arc<ClusterCache>,
     /// Secrets and ConfigMaps.
     pub secrets: Arc<dyn ConfigReader>,
+    /// Vault, secret managers, tokens and files.
+    pub stores: Arc<SecretStores>,
     /// The namespaces of the Secrets and ConfigMaps of ClusterTriggerAuthentications. The first one that has the object is
     /// used.
     pub cluster_namespaces: Arc<[Arc<str>]>,
@@ -40,7 +46,7 @@ pub struct Resolved {
     pub allowed_hosts: Option<AllowedHosts>,
     /// Environment variables that the trigger's metadata names.
     pub env: AuthParams,
-    /// The Secrets and ConfigMaps that were read.
+    /// The objects and secret stores that were read.
     pub digests: ConfigDigests,
 }
 
@@ -57,27 +63,27 @@ pub enum AuthError {
         /// TriggerAuthentication or ClusterTriggerAuthentication.
         kind: String,
     },
-    /// The TriggerAuthentication is too large.
+    /// The TriggerAuthentication is too large, or has unknown fields.
     #[error("{kind} {name:?} is refused: {reason}")]
     Refused {
         /// TriggerAuthentication or ClusterTriggerAuthentication.
         kind: String,
         /// Its name.
         name: String,
-        /// Its size and what is allowed.
+        /// What is wrong and what is allowed.
         reason: Arc<str>,
     },
-    /// The TriggerAuthentication has a source of parameters that Neap does not support.
-    #[error(
-        "{field} of {kind} {name:?} is not allowed: parameters must come from secretTargetRef, configMapTargetRef, env or podIdentity"
-    )]
-    UnsupportedSource {
-        /// The field.
+    /// A source of the TriggerAuthentication is invalid or has failed.
+    #[error("{field} of {kind} {name:?}: {error}")]
+    Source {
+        /// The field of the source.
         field: &'static str,
         /// TriggerAuthentication or ClusterTriggerAuthentication.
         kind: String,
         /// Its name.
         name: String,
+        /// What failed.
+        error: Box<StoreError>,
     },
     /// A Secret or ConfigMap could not be read.
     #[error(transparent)]
@@ -87,12 +93,18 @@ pub enum AuthError {
 impl AuthError {
     /// Whether a retry can succeed although no object has changed.
     pub fn is_temporary(&self) -> bool {
-        matches!(self, Self::Read(ReadError::Unreachable { .. }))
+        match self {
+            Self::Source { error, .. } => error.is_temporary(),
+            other => matches!(other, Self::Read(ReadError::Unreachable { .. })),
+        }
     }
 }
 
 /// Metadata keys with this suffix have the name of an environment variable as their value.
 const FROM_ENV: &str = "FromEnv";
+
+/// The annotation of a ServiceAccount with its role at AWS.
+const AWS_ROLE: &str = "eks.amazonaws.com/role-arn";
 
 /// Whether the trigger refers to other objects or to environment variables.
 pub fn has_references(trigger: &ScaleTrigger) -> bool {
@@ -133,52 +145,177 @@ pub async fn resolve(
             }
         }
     }
-    let Some(reference) = &trigger.authentication_ref else {
-        resolved.digests = reader.into_digests();
-        return Ok(resolved);
-    };
-
-    let (spec, allowed_hosts) = authentication(&context.cache, namespace, reference)?;
-    resolved.allowed_hosts = allowed_hosts;
-    refuse_unsupported(&spec, reference)?;
-    for entry in &spec.env {
-        let container = entry.container_name.as_deref().or(container);
-        let value = match template.and_then(|template| template.container(container)) {
-            Some(container) => env.variable(container, &entry.name).await?,
-            None => None,
+    if let Some(reference) = &trigger.authentication_ref {
+        let (spec, allowed_hosts) = authentication(&context.cache, namespace, reference)?;
+        resolved.allowed_hosts = allowed_hosts;
+        let authentication = Authentication {
+            context,
+            reference,
+            spec: &spec,
+            env,
+            template,
+            container,
         };
-        let value = value.unwrap_or_default();
-        resolved.params.insert(entry.parameter.clone(), value);
+        Box::pin(authentication.read(&mut resolved)).await?;
     }
-    let own_namespace = [Arc::from(namespace)];
-    let data_namespaces = if reference.kind() == AuthenticationKind::ClusterTriggerAuthentication {
-        &context.cluster_namespaces[..]
-    } else {
-        &own_namespace[..]
-    };
-    let mut config_maps = BTreeMap::new();
-    for entry in &spec.config_map_target_ref {
-        if !config_maps.contains_key(&entry.name) {
-            let read = |namespace| reader.config_map(namespace, &entry.name);
-            config_maps.insert(&entry.name, first_found(data_namespaces, read).await?);
-        }
-        let value = value_of(&config_maps, entry);
-        resolved.params.insert(entry.parameter.clone(), value);
-    }
-    let mut secrets = BTreeMap::new();
-    for entry in &spec.secret_target_ref {
-        if !secrets.contains_key(&entry.name) {
-            let read = |namespace| reader.secret(namespace, &entry.name);
-            secrets.insert(&entry.name, first_found(data_namespaces, read).await?);
-        }
-        let value = value_of(&secrets, entry);
-        resolved.params.insert(entry.parameter.clone(), value);
-    }
-    if let Some(identity) = &spec.pod_identity {
-        resolved.identity = pod_identity(identity);
-    }
-    resolved.digests = reader.into_digests();
+    resolved.digests.objects = reader.into_digests();
     Ok(resolved)
+}
+
+/// An authentication, and the workload for which it is read.
+struct Authentication<'a> {
+    context: &'a AuthContext,
+    reference: &'a AuthenticationRef,
+    spec: &'a TriggerAuthenticationSpec,
+    env: ContainerEnv<'a>,
+    template: Option<&'a PodTemplate>,
+    container: Option<&'a str>,
+}
+
+impl<'a> Authentication<'a> {
+    /// Reads all sources. Later ones replace the parameters of earlier ones, and a file replaces all others.
+    async fn read(&self, resolved: &mut Resolved) -> Result<(), AuthError> {
+        let (spec, params) = (self.spec, &mut resolved.params);
+        let has_file = spec.file_path().is_some();
+        let is_cluster_wide =
+            self.reference.kind() == AuthenticationKind::ClusterTriggerAuthentication;
+        let mut scope = Scope {
+            namespace: self.env.namespace,
+            cluster_namespaces: is_cluster_wide.then_some(&self.context.cluster_namespaces),
+            secrets: Vec::new(),
+            workload_role: self.workload_role().await?,
+            api: self.context.secrets.clone(),
+        };
+        if !has_file {
+            self.read_variables(params).await?;
+            self.read_objects(params, &mut scope).await?;
+        }
+        let leases = self.context.stores.read(spec, &scope).await;
+        resolved.digests.leases =
+            leases.map_err(|SourceError { field, error }| self.failed(field, error))?;
+        for (name, value) in resolved.digests.leases.iter().flat_map(Lease::parameters) {
+            params.insert(name, value);
+        }
+        if let Some(oauth) = spec.oauth2.as_ref().filter(|_| !has_file) {
+            add_oauth(oauth, &scope, params).map_err(|error| self.failed("oauth2", error))?;
+        }
+        if let Some(identity) = &spec.pod_identity {
+            resolved.identity = scope
+                .pod_identity(identity)
+                .map_err(|error| self.failed("podIdentity", error))?;
+        }
+        Ok(())
+    }
+
+    async fn read_variables(&self, params: &mut AuthParams) -> Result<(), ReadError> {
+        for entry in &self.spec.env {
+            let container = entry.container_name.as_deref().or(self.container);
+            let value = match self
+                .template
+                .and_then(|template| template.container(container))
+            {
+                Some(container) => self.env.variable(container, &entry.name).await?,
+                None => None,
+            };
+            params.insert(&entry.parameter, value.unwrap_or_default());
+        }
+        Ok(())
+    }
+
+    /// Reads each ConfigMap and Secret once: for parameters, and for the logins of the other sources.
+    async fn read_objects(
+        &self,
+        params: &mut AuthParams,
+        scope: &mut Scope<'a>,
+    ) -> Result<(), ReadError> {
+        let (spec, reader) = (self.spec, self.env.secrets);
+        let own_namespace = [Arc::from(scope.namespace)];
+        let namespaces = scope.cluster_namespaces.unwrap_or(&own_namespace);
+        let mut config_maps = Objects::new();
+        for entry in &spec.config_map_target_ref {
+            if !config_maps.contains_key(&entry.name) {
+                let read = |namespace| reader.config_map(namespace, &entry.name);
+                config_maps.insert(&entry.name, first_found(namespaces, read).await?);
+            }
+            params.insert(
+                &entry.parameter,
+                value_of(&config_maps, &entry.name, &entry.key),
+            );
+        }
+        let logins = secret_refs(spec);
+        let mut secrets: Objects<'_> = logins.iter().map(|login| (&login.name, None)).collect();
+        secrets.extend(
+            spec.secret_target_ref
+                .iter()
+                .map(|entry| (&entry.name, None)),
+        );
+        for (name, data) in &mut secrets {
+            *data = first_found(namespaces, |namespace| reader.secret(namespace, name)).await?;
+        }
+        for entry in &spec.secret_target_ref {
+            params.insert(
+                &entry.parameter,
+                value_of(&secrets, &entry.name, &entry.key),
+            );
+        }
+        for login in logins {
+            scope
+                .secrets
+                .push((login, value_of(&secrets, &login.name, &login.key)));
+        }
+        Ok(())
+    }
+
+    async fn workload_role(&self) -> Result<Option<String>, ReadError> {
+        let Some(template) = self.template.filter(|_| uses_workload_role(self.spec)) else {
+            return Ok(None);
+        };
+        let account = template.service_account.as_deref().unwrap_or("default");
+        let annotations = self
+            .env
+            .secrets
+            .service_account_annotations(self.env.namespace, account)
+            .await?;
+        Ok(annotations
+            .unwrap_or_default()
+            .get(AWS_ROLE)
+            .map(|role| text(role)))
+    }
+
+    fn failed(&self, field: &'static str, error: impl Into<StoreError>) -> AuthError {
+        AuthError::Source {
+            field,
+            kind: self.reference.kind().as_str().to_owned(),
+            name: self.reference.name.clone(),
+            error: Box::new(error.into()),
+        }
+    }
+}
+
+/// Adds the parameters with which triggers request their tokens.
+fn add_oauth(oauth: &OAuth2, scope: &Scope<'_>, params: &mut AuthParams) -> Result<(), FieldError> {
+    if !oauth.type_.is_known() {
+        return Err(FieldError::invalid(
+            "type",
+            oauth.type_.as_str(),
+            "it must be clientCredentials",
+        ));
+    }
+    params.insert("oauthTokenURI", &oauth.token_url);
+    params.insert("clientID", &oauth.client_id);
+    if let Some(secret) = &oauth.client_secret {
+        params.insert("clientSecret", scope.secret(&secret.value_from)?);
+    }
+    if !oauth.scopes.is_empty() {
+        params.insert("scopes", oauth.scopes.join(","));
+    }
+    if !oauth.token_url_params.is_empty() {
+        params.insert(
+            "endpointParams",
+            form(&Vec::from_iter(&oauth.token_url_params)),
+        );
+    }
+    Ok(())
 }
 
 /// Reads an object from the first of `namespaces` that has it. It is missing in namespaces other than the first if they may
@@ -223,59 +360,27 @@ fn authentication(
         let object = object.map_err(refused)?;
         object.map(|object| (object.spec.clone(), allowed_hosts(&object.metadata)))
     };
+    if let Some((spec, _)) = &found
+        && !spec.unknown_fields.is_empty()
+    {
+        let fields = spec.unknown_fields.join(", ");
+        return Err(refused(
+            format!("this version of Neap does not know {fields}").into(),
+        ));
+    }
     found.ok_or_else(|| AuthError::NoSuchAuthentication {
         name: name.clone(),
         kind: kind.clone(),
     })
 }
 
-fn refuse_unsupported(
-    spec: &TriggerAuthenticationSpec,
-    reference: &AuthenticationRef,
-) -> Result<(), AuthError> {
-    let present = [
-        ("filePath", spec.file_path.is_some()),
-        ("hashiCorpVault", spec.hashi_corp_vault.is_some()),
-        ("azureKeyVault", spec.azure_key_vault.is_some()),
-        ("gcpSecretManager", spec.gcp_secret_manager.is_some()),
-        ("awsSecretManager", spec.aws_secret_manager.is_some()),
-        (
-            "boundServiceAccountToken",
-            !spec.bound_service_account_token.is_empty(),
-        ),
-        ("oauth2", spec.oauth2.is_some()),
-    ];
-    match present.into_iter().find(|(_, present)| *present) {
-        None => Ok(()),
-        Some((field, _)) => Err(AuthError::UnsupportedSource {
-            field,
-            kind: reference.kind().as_str().to_owned(),
-            name: reference.name.clone(),
-        }),
-    }
-}
+/// Secrets or ConfigMaps by name.
+type Objects<'a> = BTreeMap<&'a String, Option<ConfigData>>;
 
-/// Returns the value that `entry` refers to, or an empty text if it does not exist.
-fn value_of(data: &BTreeMap<&String, Option<ConfigData>>, entry: &AuthTargetRef) -> String {
-    let data = data.get(&entry.name).and_then(Option::as_ref);
-    let value = data.and_then(|data| data.get(&entry.key));
+/// Returns a value of an object, or an empty text if it does not exist.
+fn value_of(objects: &Objects<'_>, name: &String, key: &str) -> String {
+    let value = objects.get(name).and_then(|data| data.as_ref()?.get(key));
     value.map_or_else(String::new, |value| text(value))
-}
-
-fn pod_identity(identity: &AuthPodIdentity) -> PodIdentity {
-    let text = |field: &Option<String>| field.clone().unwrap_or_default();
-    PodIdentity {
-        provider: identity.provider.as_str().to_owned(),
-        identity_id: text(&identity.identity_id),
-        identity_tenant_id: text(&identity.identity_tenant_id),
-        identity_authority_host: text(&identity.identity_authority_host),
-        role_arn: text(&identity.role_arn),
-        identity_owner: identity
-            .identity_owner
-            .as_ref()
-            .map_or_else(String::new, |owner| owner.as_str().to_owned()),
-        external_id: text(&identity.external_id),
-    }
 }
 
 #[cfg(test)]

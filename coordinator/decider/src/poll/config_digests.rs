@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_cluster::{ConfigData, ConfigReader, ReadError};
+use neap_secret_stores::Lease;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
 
 /// Digests of objects that have not been read for this time are removed.
 const KEEP_DIGESTS: Duration = Duration::from_secs(600);
 
-/// Names a Secret or ConfigMap.
+/// Names a Secret, ConfigMap or ServiceAccount.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigKey {
     kind: ConfigKind,
@@ -29,15 +30,31 @@ pub struct ConfigKey {
 enum ConfigKind {
     Secret,
     ConfigMap,
+    ServiceAccount,
 }
 
-/// Digests of the objects that a trigger refers to. Objects that do not exist have one too.
-pub type ConfigDigests = BTreeMap<ConfigKey, u64>;
+/// Digests of objects. Those that do not exist have one too.
+type ObjectDigests = BTreeMap<ConfigKey, u64>;
+
+/// What a trigger was built with, to detect changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConfigDigests {
+    pub(super) objects: ObjectDigests,
+    /// Parameters from secret stores.
+    pub(super) leases: Vec<Lease>,
+}
+
+impl ConfigDigests {
+    /// Whether nothing was read.
+    pub fn is_empty(&self) -> bool {
+        self.objects.is_empty() && self.leases.is_empty()
+    }
+}
 
 /// Records the digest of each object that is read through it.
 pub(super) struct RecordingReader<'a> {
     reader: &'a dyn ConfigReader,
-    digests: Mutex<ConfigDigests>,
+    digests: Mutex<ObjectDigests>,
 }
 
 impl<'a> RecordingReader<'a> {
@@ -48,7 +65,7 @@ impl<'a> RecordingReader<'a> {
         }
     }
 
-    pub(super) fn into_digests(self) -> ConfigDigests {
+    pub(super) fn into_digests(self) -> ObjectDigests {
         self.digests.into_inner()
     }
 
@@ -85,11 +102,24 @@ impl ConfigReader for RecordingReader<'_> {
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
         Box::pin(self.read(ConfigKind::ConfigMap, namespace, name))
     }
+
+    fn service_account_annotations<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
+        Box::pin(self.read(ConfigKind::ServiceAccount, namespace, name))
+    }
 }
 
 async fn read(reader: &dyn ConfigReader, key: &ConfigKey) -> Result<Option<ConfigData>, ReadError> {
     match key.kind {
         ConfigKind::Secret => reader.secret(&key.namespace, &key.name).await,
+        ConfigKind::ServiceAccount => {
+            reader
+                .service_account_annotations(&key.namespace, &key.name)
+                .await
+        }
         ConfigKind::ConfigMap => reader.config_map(&key.namespace, &key.name).await,
     }
 }
@@ -124,7 +154,7 @@ impl LatestDigests {
     }
 
     /// Stores the digests of objects that have just been read.
-    pub(super) fn store(&self, digests: &ConfigDigests) {
+    pub(super) fn store(&self, digests: &ObjectDigests) {
         let now = self.clock.boottime();
         let mut latest = self.latest.lock();
         let digests = digests.iter();
@@ -158,13 +188,13 @@ impl LatestDigests {
         match read(reader, key).await {
             Ok(data) => {
                 let digest = digest(data.as_ref());
-                self.store(&ConfigDigests::from([(key.clone(), digest)]));
+                self.store(&ObjectDigests::from([(key.clone(), digest)]));
                 digest != used
             }
             Err(ReadError::Unreachable { .. }) => {
                 // Not every trigger has to find out.
                 let digest = latest.map_or(used, |(digest, _)| digest);
-                self.store(&ConfigDigests::from([(key.clone(), digest)]));
+                self.store(&ObjectDigests::from([(key.clone(), digest)]));
                 false
             }
             // Compiling the spec again reports the missing right.

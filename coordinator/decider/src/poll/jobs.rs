@@ -7,15 +7,19 @@ use std::time::Duration;
 use neap_triggers::{PollError, PolledTrigger, QueryKey};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
+use tokio_util::sync::DropGuard;
 
 use super::config_digests::ConfigDigests;
 use super::poller::{PollEvent, PollResult, PollSpec};
+use super::push::{Stream, StreamSlots};
 use crate::fair_queue::FairQueue;
 
 /// A query whose last poll took this long is slow.
 const SLOW_POLL: Duration = Duration::from_secs(1);
 /// A query that keeps timing out is polled at least this often, or at its interval if that is longer.
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
+/// Minimum time between the end of a poll and one that its event source asks for.
+const MIN_PAUSE: Duration = Duration::from_millis(500);
 
 /// A query and its polling interval.
 pub(super) type JobKey = (QueryKey, Duration);
@@ -47,6 +51,12 @@ struct Job {
     timeouts: u32,
     /// Number of intervals until the next poll. In the meantime, the last error counts again.
     skipped_intervals: u32,
+    /// Ends the stream on which the event source reports changes.
+    stream: Option<DropGuard>,
+    /// Whether it has reported one that the poll in progress may have missed.
+    has_news: bool,
+    /// When the last poll ended.
+    polled_at: BootTime,
 }
 
 /// A poll that has a slot.
@@ -74,6 +84,7 @@ pub(super) struct PollJobs {
     /// Incremented when polling starts or stops. Results of polls from an earlier epoch are dropped.
     epoch: u64,
     last_job_id: u64,
+    streams: StreamSlots,
 }
 
 impl PollJobs {
@@ -88,6 +99,7 @@ impl PollJobs {
             is_polling: false,
             epoch: 0,
             last_job_id: 0,
+            streams: StreamSlots::new(),
         }
     }
 
@@ -144,6 +156,9 @@ impl PollJobs {
                 is_slow: false,
                 timeouts: 0,
                 skipped_intervals: 0,
+                stream: None,
+                has_news: false,
+                polled_at: now,
             };
             self.jobs.insert(job_key, job);
             self.schedule.insert((now, job_key));
@@ -180,6 +195,7 @@ impl PollJobs {
         self.epoch += 1;
         for job in self.jobs.values_mut() {
             job.last_result = None;
+            job.stream = None;
             job.skipped_intervals = 0;
         }
         if !polling {
@@ -307,8 +323,50 @@ impl PollJobs {
             // Counted from the due time, so that the duration of polls does not extend the interval.
             job.due = (job.due + interval).max(now);
         }
-        let due = job.due;
+        job.polled_at = now;
+        let (due, has_news) = (job.due, std::mem::take(&mut job.has_news));
         self.schedule.insert((due, key));
+        if has_news {
+            self.poll_soon(key, now);
+        }
+    }
+
+    /// Returns the stream to open for a poll, if its event source has one that is not open yet.
+    pub(super) fn open_stream(&mut self, poll: &StartedPoll) -> Option<Stream> {
+        let job = self.jobs.get_mut(&poll.key)?;
+        if job.stream.is_some() || poll.epoch != self.epoch {
+            return None;
+        }
+        let (stream, guard) =
+            self.streams
+                .take(&poll.group.namespace, job.id, job.source.push_source()?)?;
+        job.stream = Some(guard);
+        Some(stream)
+    }
+
+    /// Moves the next poll forward, because the event source has reported a change.
+    pub(super) fn poll_soon(&mut self, key: JobKey, now: BootTime) {
+        let Some(job) = self.jobs.get_mut(&key) else {
+            return;
+        };
+        if !job.is_scheduled {
+            job.has_news = true;
+            return;
+        }
+        self.schedule.remove(&(job.due, key));
+        job.due = job.due.min(now.max(job.polled_at + MIN_PAUSE));
+        job.skipped_intervals = 0;
+        self.schedule.insert((job.due, key));
+    }
+
+    /// Returns the targets of a job.
+    pub(super) fn targets(&self, key: &JobKey) -> BTreeSet<ObjectKey> {
+        let subscribers = self
+            .jobs
+            .get(key)
+            .into_iter()
+            .flat_map(|job| job.subscribers.keys());
+        subscribers.map(|(target, _)| target.clone()).collect()
     }
 
     fn job_of(&mut self, poll: &StartedPoll) -> Option<&mut Job> {

@@ -51,6 +51,7 @@ fn timeout(at: BootTime) -> PollResult {
     PollResult {
         reading: Err(PollError::Timeout {
             source_name: "test",
+            step: neap_triggers::Step::Query,
             waited,
         }),
         at,
@@ -142,4 +143,23 @@ fn a_query_that_keeps_timing_out_is_polled_less_often_and_fails_in_each_interval
     // A new leader polls at once.
     jobs.set_polling(true, now);
     assert_eq!(jobs.start_due(now).len(), 1);
+}
+
+#[test]
+fn a_reported_change_is_polled_after_a_pause_even_if_it_arrives_during_a_poll() {
+    let mut jobs = started_polling();
+    jobs.set_target(&ObjectKey::new("ns", "a"), vec![spec(0)], START);
+    let poll = jobs.start_due(START).remove(0);
+    jobs.poll_soon(poll.key, START);
+    assert_eq!(jobs.next_due(), None, "polls do not overlap");
+    jobs.finish(&poll, START);
+    let soon = START + MIN_PAUSE;
+    assert_eq!(jobs.next_due(), Some(soon));
+
+    let poll = jobs.start_due(soon).remove(0);
+    jobs.finish(&poll, soon);
+    assert_eq!(jobs.next_due(), Some(soon + INTERVAL));
+    let later = soon + Duration::from_secs(3);
+    jobs.poll_soon(poll.key, later);
+    assert_eq!(jobs.next_due(), Some(later));
 }

@@ -8,6 +8,7 @@ mod leadership;
 mod poller;
 #[cfg(test)]
 mod poller_test;
+mod push;
 
 pub use auth::{AuthContext, AuthError, Resolved, has_references, resolve};
 pub use config_digests::{ConfigDigests, ConfigKey};

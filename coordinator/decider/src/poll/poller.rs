@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::ConfigReader;
+use neap_connect::{traffic, within};
 use neap_reporting::metrics::Metrics;
 use neap_triggers::{PollCall, PollError, PolledTrigger, QueryKey, Reading};
 use neap_units::ObjectKey;
@@ -15,6 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use super::config_digests::{ConfigDigests, LatestDigests};
 use super::jobs::{JobKey, PollJobs, StartedPoll};
+use super::push::Stream;
 
 /// One polled trigger of a target.
 #[derive(Debug, Clone)]
@@ -58,7 +60,8 @@ pub enum PollEvent {
         /// The result. It may be older than the last one that was sent.
         result: PollResult,
     },
-    /// The Secrets or ConfigMaps of a target's triggers changed. Its spec has to be compiled again.
+    /// The credentials of a target's triggers changed, or the metrics that an event source defines. Its spec has to be
+    /// compiled again, before the former one is dropped.
     ReferencesChanged {
         /// The target.
         key: ObjectKey,
@@ -158,8 +161,12 @@ impl Poller {
     /// Replaces the polled triggers of a target. New queries are polled at once.
     pub fn set(&self, key: &ObjectKey, specs: Vec<PollSpec>) {
         for spec in &specs {
-            self.config_digests.store(&spec.digests);
+            self.config_digests.store(&spec.digests.objects);
         }
+        let labels = specs
+            .iter()
+            .filter_map(|spec| Some((spec.trigger, spec.source.labels()?)));
+        self.metrics.scaler_traffic.set_triggers(key, labels);
         let queries = {
             let mut jobs = self.jobs.lock();
             jobs.set_target(key, specs, self.clock.boottime());
@@ -210,14 +217,20 @@ impl Poller {
                 }
             }
             for poll in started {
+                let stream = self.jobs.lock().open_stream(&poll);
+                if let Some(stream) = stream {
+                    let following = self.clone().follow(poll.key, stream);
+                    tasks.spawn(stop.clone().run_until_cancelled_owned(following));
+                }
                 let (poller, config, stop) = (self.clone(), config.clone(), stop.clone());
                 tasks.spawn(async move {
                     let key = poll.key;
                     let poll_and_check = async {
-                        let max_age = poller.clone().poll(poll).await;
+                        let error = poller.clone().poll(poll).await;
                         poller
-                            .report_changed_references(&key, config.as_ref(), max_age)
+                            .report_changed_references(&key, config.as_ref(), error.as_ref())
                             .await;
+                        poller.report_changed_leases(&key, error.as_ref()).await;
                     };
                     tokio::select! {
                         () = stop.cancelled() => {}
@@ -235,28 +248,40 @@ impl Poller {
         tasks.wait().await;
     }
 
-    /// Polls one query and sends the result to all its subscribers. Returns the age at which their Secrets and
-    /// ConfigMaps have to be read again.
-    async fn poll(self: Arc<Self>, poll: StartedPoll) -> Duration {
+    /// Polls a query whenever its event source reports a change.
+    async fn follow(self: Arc<Self>, key: JobKey, stream: Stream) {
+        let on_change = || {
+            self.jobs.lock().poll_soon(key, self.clock.boottime());
+            self.jobs_changed.notify_one();
+        };
+        stream.follow(self.clock.as_ref(), &on_change).await;
+    }
+
+    /// Polls one query and sends the result to all its subscribers. Returns the error, if there is one.
+    async fn poll(self: Arc<Self>, poll: StartedPoll) -> Option<PollError> {
         let slot = Slot { poller: self, poll };
         let (poller, poll) = (&slot.poller, &slot.poll);
         let started = poller.clock.boottime();
-        let reading = poller.query(poll.source.as_ref()).await;
+        let (reading, traffic) = traffic::record(poller.query(poll.source.as_ref())).await;
+        if poll.source.needs_rebuild() {
+            let targets = poller.jobs.lock().targets(&poll.key);
+            for target in targets {
+                poller.report_change(target).await;
+            }
+            return None;
+        }
         let at = poller.clock.boottime();
         let duration = at.since(started);
         poller.metrics.record_poll(duration, reading.is_ok());
-        let config_max_age = match reading {
-            Err(PollError::Refused { .. }) => CONFIG_MAX_AGE_AFTER_REFUSAL,
-            _ => CONFIG_MAX_AGE,
-        };
         let result = PollResult { reading, at };
         let receivers = poller.jobs.lock().store_result(poll, &result, duration);
+        poller.metrics.scaler_traffic.record(&receivers, &traffic);
         for receiver in receivers {
             let event = PollEvent::polled(receiver, poll.key.0, result.clone());
             // Fails only while the decider is stopping.
             let _ = poller.events.send(event).await;
         }
-        config_max_age
+        result.reading.err()
     }
 
     async fn query(&self, source: &dyn PolledTrigger) -> Result<Reading, PollError> {
@@ -267,38 +292,55 @@ impl Poller {
         };
         // Triggers apply the timeout themselves. This one is for triggers that do not.
         let hard_timeout = timeout + Duration::from_secs(1);
-        match tokio::time::timeout(hard_timeout, source.poll(call)).await {
-            Ok(result) => result,
-            Err(_) => Err(PollError::Timeout {
-                source_name: "event source",
-                waited: hard_timeout,
-            }),
-        }
+        within("event source", hard_timeout, source.poll(call)).await
     }
 
     /// Reports the targets of a query whose Secrets or ConfigMaps have changed, for example because a password was
-    /// rotated. Reads those that were last read `max_age` ago or earlier.
+    /// rotated. `error` is that of the last poll.
     async fn report_changed_references(
         &self,
         key: &JobKey,
         config: &dyn ConfigReader,
-        max_age: Duration,
+        error: Option<&PollError>,
     ) {
+        let max_age = match error {
+            Some(PollError::Login { .. } | PollError::Refused { .. } | PollError::Tls { .. }) => {
+                CONFIG_MAX_AGE_AFTER_REFUSAL
+            }
+            _ => CONFIG_MAX_AGE,
+        };
         let Ok(_permit) = self.config_checks.try_acquire() else {
             return;
         };
         let references = self.jobs.lock().references(key);
         for (target, used) in references {
-            for (object, digest) in used.iter() {
+            for (object, digest) in &used.objects {
                 let digests = &self.config_digests;
                 if digests.has_changed(config, object, *digest, max_age).await {
-                    let event = PollEvent::ReferencesChanged { key: target };
-                    // Fails only while the decider is stopping.
-                    let _ = self.events.send(event).await;
+                    self.report_change(target).await;
                     break;
                 }
             }
         }
+    }
+
+    /// The same for secret stores. It takes no permit, because a tenant's slow Vault could hold all of them.
+    async fn report_changed_leases(&self, key: &JobKey, error: Option<&PollError>) {
+        let were_refused = error.is_some_and(PollError::suggests_rotation);
+        let references = self.jobs.lock().references(key);
+        let checks = references.into_iter().map(|(target, used)| async move {
+            for lease in &used.leases {
+                if lease.has_changed(were_refused).await {
+                    return self.report_change(target).await;
+                }
+            }
+        });
+        futures::future::join_all(checks).await;
+    }
+
+    async fn report_change(&self, key: ObjectKey) {
+        // Fails only while the decider is stopping.
+        let _ = self.events.send(PollEvent::ReferencesChanged { key }).await;
     }
 }
 

@@ -8,13 +8,16 @@ use neap_api::{
     AuthenticationKind, AuthenticationRef, ClusterTriggerAuthentication, ScaleTrigger,
     TriggerAuthentication,
 };
-use neap_cluster::{ClusterCache, ConfigData, ConfigReader, ReadError};
+use neap_cluster::{ClusterCache, ConfigData, ConfigReader, PodTemplate, ReadError};
 use neap_reporting::metrics::Metrics;
+use neap_secret_stores::{SecretStores, StoreSettings};
 use neap_triggers::{
-    AllowedHosts, PollCall, PollError, PollFuture, PolledTrigger, QueryKey, Reading,
+    AllowedHosts, OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey,
+    Reading,
 };
 use neap_units::clock::{BootTime, Clock, ManualClock};
 use neap_units::{MilliValue, ObjectKey};
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -62,6 +65,16 @@ struct OneSecret {
 }
 
 impl ConfigReader for OneSecret {
+    fn service_account_annotations<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
+        let role = format!("role of {namespace}/{name}").into_bytes();
+        let annotations = ConfigData::from([("eks.amazonaws.com/role-arn".to_owned(), role)]);
+        Box::pin(async move { Ok((name != "default").then_some(annotations)) })
+    }
+
     fn secret<'a>(
         &'a self,
         _: &'a str,
@@ -112,6 +125,7 @@ impl TestPoller {
         let auth = AuthContext {
             cache,
             secrets: secret.clone(),
+            stores: Arc::default(),
             cluster_namespaces: ["neap".into()].into(),
         };
         let stop = CancellationToken::new();
@@ -401,4 +415,177 @@ async fn the_error_names_what_cannot_be_read() {
         "{error}"
     );
     test.stop.cancel();
+}
+
+/// Resolves a ClusterTriggerAuthentication for a workload with this ServiceAccount.
+async fn resolve_spec(
+    test: &TestPoller,
+    spec: serde_json::Value,
+    account: Option<&str>,
+) -> Result<Resolved, String> {
+    let object = ClusterTriggerAuthentication::new("shared", serde_json::from_value(spec).unwrap());
+    test.auth.cache.apply_cluster_authentication(object);
+    let template = PodTemplate {
+        service_account: account.map(Arc::from),
+        ..PodTemplate::default()
+    };
+    let trigger = trigger_with_shared_credentials();
+    resolve(&test.auth, "ns", &trigger, Some(&template), None)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn fields_of_a_later_keda_are_refused_by_name() {
+    let spec = json!({
+        "azureServicePrincipal": {"clientId": "a"},
+        "env": [],
+        "secretTargetRef": [{"parameter": "a", "name": "b", "key": "c", "optional": false}],
+    });
+    let error = resolve_spec(&TestPoller::start(), spec, None)
+        .await
+        .unwrap_err();
+    assert!(
+        error.ends_with(
+            "does not know spec.azureServicePrincipal, spec.secretTargetRef[0].optional"
+        ),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn the_identity_of_a_workload_is_the_role_of_its_service_account() {
+    let test = TestPoller::start();
+    let spec = json!({"podIdentity": {"provider": "aws", "identityOwner": "workload"}});
+    let resolved = resolve_spec(&test, spec.clone(), Some("worker"))
+        .await
+        .unwrap();
+    assert_eq!(resolved.identity.role_arn, "role of ns/worker");
+    let error = resolve_spec(&test, spec, None).await.unwrap_err();
+    assert!(error.contains("must have the annotation"), "{error}");
+}
+
+#[tokio::test]
+async fn oauth2_becomes_the_parameters_that_triggers_read() {
+    let test = TestPoller::start();
+    *test.secret.value.lock().unwrap() = "s3cret".to_owned();
+    let spec = json!({"oauth2": {
+        "clientId": "me", "tokenUrl": "https://login", "scopes": ["a", "b"], "tokenUrlParams": {"x": "1&2"},
+        "clientSecret": {"valueFrom": {"secretKeyRef": {"name": "secret", "key": "key"}}},
+    }});
+    let params = resolve_spec(&test, spec, None).await.unwrap().params;
+    let names = [
+        "oauthTokenURI",
+        "clientID",
+        "clientSecret",
+        "scopes",
+        "endpointParams",
+    ];
+    assert_eq!(
+        names.map(|name| params.get(name).unwrap()),
+        ["https://login", "me", "s3cret", "a,b", "x=1%262"]
+    );
+}
+
+#[tokio::test]
+async fn a_change_in_a_secret_store_is_reported_after_the_next_poll() {
+    let (mut test, root) = (TestPoller::start(), tempfile::tempdir().unwrap());
+    let settings = StoreSettings {
+        file_root: Some(root.path().into()),
+        ..StoreSettings::default()
+    };
+    test.auth.stores = Arc::new(SecretStores::new(
+        neap_connect::Network::default(),
+        settings,
+    ));
+    let write = |password| {
+        std::fs::write(
+            root.path().join("db"),
+            json!({"password": password}).to_string(),
+        )
+        .unwrap()
+    };
+    write("old");
+    let resolved = resolve_spec(&test, json!({"filePath": "db"}), None)
+        .await
+        .unwrap();
+    assert_eq!(resolved.params.get("password"), Some("old"));
+
+    write("new");
+    tokio::time::pause();
+    tokio::time::advance(INTERVAL).await;
+    tokio::time::resume();
+    test.poller.set_polling(true);
+    test.poller.set(
+        &key("a"),
+        vec![PollSpec {
+            digests: Arc::new(resolved.digests),
+            ..plain(&source(0))
+        }],
+    );
+    assert_eq!([test.value().await.1, test.value().await.1], [1, -1]);
+}
+
+/// An event source that hands the test a sender for each stream. A message on it reports a change.
+#[derive(Debug, Clone)]
+struct PushingSource {
+    counting: Arc<CountingSource>,
+    streams: mpsc::Sender<mpsc::Sender<()>>,
+}
+
+impl PolledTrigger for PushingSource {
+    fn poll(&self, call: PollCall) -> PollFuture<'_> {
+        self.counting.poll(call)
+    }
+
+    fn query_key(&self) -> QueryKey {
+        self.counting.query_key()
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn needs_rebuild(&self) -> bool {
+        self.counting.polls.load(Ordering::SeqCst) == 3
+    }
+}
+
+impl PushSource for PushingSource {
+    fn watch<'a>(&'a self, on_change: OnChange<'a>) -> BoxFuture<'a, Result<(), PollError>> {
+        Box::pin(async move {
+            let (sender, mut changes) = mpsc::channel(1);
+            self.streams.send(sender).await.unwrap();
+            while changes.recv().await.is_some() {
+                on_change();
+            }
+            Ok(())
+        })
+    }
+}
+
+#[tokio::test]
+async fn a_source_that_pushes_is_polled_early_and_only_the_leader_has_its_stream() {
+    let mut test = TestPoller::start();
+    let (counting, (streams, mut opened)) = (source(0), mpsc::channel(1));
+    let mut spec = plain(&counting);
+    spec.source = Arc::new(PushingSource { counting, streams });
+    test.poller.set(&key("a"), vec![spec]);
+    test.poller.set_polling(true);
+    assert_eq!(test.value().await.1, 1);
+    let stream = tokio::time::timeout(INTERVAL, opened.recv())
+        .await
+        .unwrap()
+        .unwrap();
+    // The third poll finds other metrics, and has no value.
+    for expected in [2, -1] {
+        test.clock.advance(Duration::from_secs(1));
+        stream.send(()).await.unwrap();
+        assert_eq!(test.value().await.1, expected);
+    }
+    test.poller.set_polling(false);
+    tokio::time::timeout(INTERVAL, stream.closed())
+        .await
+        .expect("the stream ends");
+    assert!(opened.is_empty(), "one stream served all polls");
 }

@@ -1,17 +1,18 @@
-//! Reads Secrets, ConfigMaps and LimitRanges on demand.
+//! Reads Secrets, ConfigMaps, ServiceAccounts and LimitRanges on demand.
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use k8s_openapi::api::core::v1::{ConfigMap, LimitRange, Secret};
-use kube::api::{Api, ListParams};
+use k8s_openapi::api::core::v1::{ConfigMap, LimitRange, Secret, ServiceAccount};
+use kube::api::{Api, ListParams, PostParams};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Resource, ResourceExt};
 use neap_api::keys::RESPONSE_BODY;
 use neap_api::validate::NamespaceDefaults;
 use neap_cluster::{ConfigData, ConfigReader, ReadError};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 /// Timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -135,6 +136,51 @@ impl ConfigReader for KubeReader {
         })
     }
 
+    fn service_account_annotations<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
+        Box::pin(async move {
+            let account: Option<ServiceAccount> =
+                self.get("ServiceAccount", namespace, name).await?;
+            Ok(account.map(|account| {
+                let annotations = account.metadata.annotations.into_iter().flatten();
+                annotations
+                    .map(|(key, value)| (key, value.into_bytes()))
+                    .collect()
+            }))
+        })
+    }
+
+    fn create_token<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        audience: &'a str,
+        lifetime: Duration,
+    ) -> BoxFuture<'a, Result<String, ReadError>> {
+        Box::pin(async move {
+            let kind = "a token of ServiceAccount";
+            let request = json!({
+                "apiVersion": "authentication.k8s.io/v1",
+                "kind": "TokenRequest",
+                "spec": {"audiences": [audience], "expirationSeconds": lifetime.as_secs()},
+            });
+            let api: Api<ServiceAccount> = Api::namespaced(self.client.clone(), namespace);
+            let params = PostParams::default();
+            let creating = api.create_subresource("token", name, &params, &request);
+            let created: Value = tokio::time::timeout(TIMEOUT, creating)
+                .await
+                .map_err(|_| timeout_error(kind, namespace, name))?
+                .map_err(|error| read_error(kind, namespace, name, &error))?;
+            Ok(created["status"]["token"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned())
+        })
+    }
+
     fn response_bodies<'a>(
         &'a self,
         namespace: &'a str,
@@ -164,7 +210,6 @@ fn data_of(config_map: ConfigMap) -> ConfigData {
 mod tests {
     use http::Method;
     use neap_fakes::{ApiServer, status};
-    use serde_json::json;
 
     use super::*;
 
@@ -208,6 +253,25 @@ mod tests {
         assert_eq!(
             error.to_string(),
             "not allowed to read Secret db/mysql: secrets \"mysql\" is forbidden"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_token_is_requested_for_one_audience() {
+        let (api, client) = ApiServer::new();
+        let path = "/api/v1/namespaces/shop/serviceaccounts/reader/token";
+        api.post(path, json!({"status": {"token": "t"}}));
+        let (reader, lifetime) = (KubeReader::new(client), Duration::from_secs(600));
+        assert_eq!(
+            reader
+                .create_token("shop", "reader", "vault", lifetime)
+                .await
+                .unwrap(),
+            "t"
+        );
+        assert_eq!(
+            api.last(path).body["spec"],
+            json!({"audiences": ["vault"], "expirationSeconds": 600})
         );
     }
 

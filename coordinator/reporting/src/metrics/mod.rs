@@ -8,6 +8,7 @@ mod certificates;
 mod cluster;
 mod compat;
 mod raft;
+mod scaler_traffic;
 mod writer;
 
 use std::fmt;
@@ -29,6 +30,7 @@ pub use cluster::ClusterCollector;
 pub use compat::CompatMetrics;
 pub(crate) use compat::{TargetSeries, TriggerSeries};
 pub use raft::RaftCollector;
+pub use scaler_traffic::ScalerTraffic;
 
 /// Label `result`.
 #[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -84,6 +86,8 @@ pub struct Metrics {
     pub targets_without_signal: Gauge,
     /// Metrics with the names that KEDA and kube-state-metrics use.
     pub compat: CompatMetrics,
+    /// KEDA's series about the HTTP requests of triggers.
+    pub scaler_traffic: ScalerTraffic,
 }
 
 impl Default for Metrics {
@@ -239,6 +243,8 @@ impl Metrics {
         let mut workload_registry = Registry::default();
         let compat = CompatMetrics::default();
         workload_registry.register_collector(Box::new(compat.clone()));
+        let scaler_traffic = ScalerTraffic::default();
+        workload_registry.register_collector(Box::new(scaler_traffic.clone()));
         Self {
             registry: Mutex::new(registry),
             workload_registry: Mutex::new(workload_registry),
@@ -262,6 +268,7 @@ impl Metrics {
             targets_scale_down_held,
             targets_without_signal,
             compat,
+            scaler_traffic,
         }
     }
 

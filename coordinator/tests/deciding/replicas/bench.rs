@@ -308,7 +308,7 @@ impl Replica {
             decide: DeciderSettings::default(),
             signals: SignalLimits::default(),
             polls: PollLimits::default(),
-            allow_local_addresses: true,
+            event_sources: neap_coordinator::EventSourceSettings::local(),
             cluster_object_namespace: "neap".into(),
         };
         let service = Service::start(config, ports, cache.clone()).await.unwrap();

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use neap_connect::FieldError;
+
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
 use crate::go_text::{self, parse_bool, parse_duration, parse_query};
 use crate::settings::Value;
 
@@ -69,6 +70,7 @@ pub struct Field {
     range: Option<char>,
     removed: Option<&'static str>,
     secret: bool,
+    pub(super) has_zero_value: bool,
 }
 
 impl Field {
@@ -88,6 +90,7 @@ impl Field {
             range: None,
             removed: None,
             secret: false,
+            has_zero_value: true,
         }
     }
 
@@ -101,6 +104,12 @@ impl Field {
     #[must_use]
     pub const fn integer(name: &'static str) -> Self {
         Self::new(name, Kind::Integer(i64::MIN, i64::MAX))
+    }
+
+    /// Creates a field for a whole number of at least `low`.
+    #[must_use]
+    pub const fn at_least(name: &'static str, low: i64) -> Self {
+        Self::new(name, Kind::Integer(low, i64::MAX))
     }
 
     /// Creates a field for a number.
@@ -145,6 +154,13 @@ impl Field {
     #[must_use]
     pub const fn required(mut self) -> Self {
         self.required = true;
+        self
+    }
+
+    /// Leaves the field out of the settings if it is missing, for fields in which 0 means something else.
+    #[must_use]
+    pub const fn without_zero_value(mut self) -> Self {
+        self.has_zero_value = false;
         self
     }
 
@@ -361,6 +377,7 @@ impl Field {
         match self.kind {
             Kind::Text => "it must not be blank".to_owned(),
             Kind::Integer(i64::MIN, i64::MAX) => "it must be a whole number such as 5".to_owned(),
+            Kind::Integer(low, i64::MAX) => format!("it must be a whole number of at least {low}"),
             Kind::Integer(low, high) => format!("it must be a whole number from {low} to {high}"),
             Kind::Float => "it must be a number such as 5 or 0.5".to_owned(),
             Kind::Bool => "it must be true or false".to_owned(),

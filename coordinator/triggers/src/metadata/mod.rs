@@ -6,8 +6,9 @@
 
 mod field;
 
+use neap_connect::FieldError;
+
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
 
 pub use crate::go_text::{parse_bool, parse_duration, parse_go_duration, parse_query, unescape};
 pub(crate) use crate::go_text::{parse_float, query_escape};
@@ -24,6 +25,7 @@ pub fn read(tables: &[&[Field]], config: &TriggerConfig) -> (Settings, Vec<Field
     for field in tables.iter().copied().flatten() {
         match field.read(config) {
             Ok(Some((value, secret))) => settings.set(field.name(), value, secret),
+            Ok(None) if !field.has_zero_value => {}
             Ok(None) => settings.set(field.name(), field.empty(), field.is_secret()),
             Err(error) => {
                 settings.set(field.name(), field.empty(), field.is_secret());

@@ -21,6 +21,11 @@ pub struct Authority {
 impl Authority {
     /// Generates new keys and certificates.
     pub fn generate() -> Self {
+        Self::with_names(&[])
+    }
+
+    /// Like [`Authority::generate`], with further names for the server.
+    pub fn with_names(names: &[&str]) -> Self {
         let mut params = CertificateParams::new(Vec::new()).expect("no names");
         params.distinguished_name = distinguished_name("neap test authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -37,7 +42,8 @@ impl Authority {
                 key: key.serialize_pem(),
             }
         };
-        let hosts = vec!["127.0.0.1".to_owned(), super::host().to_string()];
+        let mut hosts = vec!["127.0.0.1".to_owned(), super::host().to_string()];
+        hosts.extend(names.iter().map(ToString::to_string));
         let server = signed(hosts, ExtendedKeyUsagePurpose::ServerAuth);
         let client = signed(vec!["neap".to_owned()], ExtendedKeyUsagePurpose::ClientAuth);
         Self { ca, server, client }

@@ -1,4 +1,4 @@
-//! Helpers and conformance tests that this crate shares with the driver crates.
+//! Helpers that the tests of this crate share with those of the driver crates.
 #![allow(
     missing_docs,
     clippy::expect_used,
@@ -8,8 +8,6 @@
 
 mod certificates;
 mod hostile;
-mod keda_vectors;
-mod random_metadata;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -20,8 +18,6 @@ use std::time::Duration;
 
 pub use certificates::Authority;
 pub use hostile::{HostileServer, Script, damaged, serve_recorded};
-pub use keda_vectors::assert_matches_keda;
-pub use random_metadata::assert_handles_any_metadata;
 
 use crate::{
     BuiltTrigger, PollCall, PollError, PolledTrigger, Reading, Source, TriggerConfig,

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use neap_connect::FieldError;
 use neap_units::MilliValue;
 
-use super::polled::{external_kind, external_metric};
 use crate::built::{Activation, BuiltTrigger, Source};
 use crate::config::TriggerConfig;
 use crate::cron::{CronTrigger, Schedule, time_zone};
-use crate::error::FieldError;
+use crate::external_metric::{external_kind, external_metric};
 use crate::metadata::{self, Field};
 use crate::registry::BuildResult;
 

@@ -1,14 +1,14 @@
 //! The `external-push` trigger of KEDA's HTTP add-on: the requests of an HTTPScaledObject or InterceptorRoute.
 //!
-//! Neap's interceptors report them, so no external scaler is called. Other external scalers are not supported.
+//! Neap's interceptors report them, so no external scaler is called. Other scalers are the subject of a driver crate.
 
 use neap_api::http::{RequestMetric, RouteId, RouteKind};
+use neap_connect::FieldError;
 use neap_units::MilliValue;
 
-use super::polled::external_kind;
 use crate::built::{Activation, BuiltTrigger, MetricSpec, Requests, Source, Target};
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
+use crate::external_metric::external_kind;
 use crate::metadata::{self, Field};
 use crate::name::metric_name;
 use crate::registry::BuildResult;
@@ -20,16 +20,26 @@ const FIELDS: &[Field] = &[
 ];
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    http_requests_trigger(config).unwrap_or_else(|| {
+        let allowed = "name an httpScaledObject or interceptorRoute; other external scalers need a program that is built with cargo's --features drivers";
+        Err(vec![FieldError::missing("httpScaledObject", allowed)])
+    })
+}
+
+/// Builds an `external-push` trigger if it names an HTTPScaledObject or InterceptorRoute.
+#[must_use]
+pub fn http_requests_trigger(config: &TriggerConfig) -> Option<BuildResult> {
+    let route = RouteId::of_trigger(
+        &config.trigger_type,
+        &config.metadata,
+        config.object.namespace.as_str(),
+    )?;
+    Some(build_for_route(config, route))
+}
+
+fn build_for_route(config: &TriggerConfig, route: RouteId) -> BuildResult {
     let (settings, mut errors) = metadata::read(&[FIELDS], config);
     let kind = external_kind(config, &mut errors);
-    let namespace = config.object.namespace.as_str();
-    let Some(route) = RouteId::of_trigger(&config.trigger_type, &config.metadata, namespace) else {
-        errors.push(FieldError::missing(
-            "httpScaledObject",
-            "the metadata must name an httpScaledObject or interceptorRoute; other external scalers are not supported yet",
-        ));
-        return Err(errors);
-    };
     let Some(metrics) = &config.request_metrics else {
         errors.push(FieldError::invalid(
             route.kind.metadata_field(),

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use neap_connect::json::{MAX_VALUES, parse_json};
 use neap_units::Quantity;
 use serde_json::Value;
 
 use crate::gjson::{Path, Selection, TooManySteps};
-use crate::json::{MAX_VALUES, parse_json};
 
 /// Format of a response, with the syntax of `valueLocation`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! The `kubernetes-workload` trigger: the number of pods in the namespace that match a selector.
 
 use neap_api::Selector;
+use neap_connect::FieldError;
 use neap_units::MilliValue;
 
-use super::polled::{external_kind, external_metric};
 use crate::built::{Activation, BuiltTrigger, Source, Workload};
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
+use crate::external_metric::{external_kind, external_metric};
 use crate::metadata::{self, Field};
 use crate::registry::BuildResult;
 

@@ -1,28 +1,17 @@
 //! The `metrics-api` trigger: a number in the response of an HTTP service.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use neap_units::MilliValue;
+use neap_connect::{FieldError, Http, PollError, TlsOptions, header_name, secret_header};
 use reqwest::Url;
 
-use super::http_auth::{AUTH_FIELDS, HttpAuth, header_name, secret_value};
 use super::http_value::{Format, check_location, value_at};
-use super::polled::{external_kind, external_metric, reading};
-use crate::built::{
-    Activation, BuiltTrigger, PollCall, PollFuture, PolledTrigger, QueryKey, Reading, Source,
-};
+use crate::builder::{Metric, TriggerBuilder};
 use crate::config::TriggerConfig;
-use crate::digest::Digest;
-use crate::error::{FieldError, PollError};
-use crate::http::{FetchLimits, HttpClient, TlsOptions};
-use crate::metadata::{self, Field, Settings};
+use crate::http_auth::{AUTH_FIELDS, HttpAuth};
+use crate::metadata::{Field, Settings};
+use crate::query::{Measured, Query};
 use crate::registry::BuildResult;
 
 const NAME: &str = "metrics-api";
-
-/// Maximum size of a response in bytes.
-const MAX_BODY: usize = 4 << 20;
 
 const FIELDS: &[Field] = &[
     Field::float("targetValue"),
@@ -40,158 +29,82 @@ const FIELDS: &[Field] = &[
     Field::duration("timeout"),
 ];
 
-/// Query of a `metrics-api` trigger.
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, AUTH_FIELDS]);
+    let auth = HttpAuth::check(&mut trigger);
+    if !config.as_metric_source {
+        trigger.require(&["targetValue"], "it must be a number other than 0");
+    }
+    trigger.check_result(&config.check_url("url", trigger.settings.text("url")));
+    let metric = Metric {
+        name: config.metric_name(&format!(
+            "metric-api-{}",
+            trigger.settings.text("valueLocation")
+        )),
+        target: "targetValue",
+        activation: Some("activationTargetValue"),
+    };
+    trigger.polled(metric, |settings| MetricsApi::new(config, settings, &auth))
+}
+
 struct MetricsApi {
-    /// URL and client, or why the configuration cannot work.
-    endpoint: Result<(Url, Arc<HttpClient>), FieldError>,
-    auth: HttpAuth,
+    http: Http,
+    url: Url,
     format: Format,
     /// `valueLocation`: where the value is in the response.
     location: String,
-    timeout: Duration,
-    /// `activationTargetValue`.
-    activation: f64,
-    key: Digest,
-}
-
-pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
-    let (mut settings, mut errors) = metadata::read(&[FIELDS, AUTH_FIELDS], config);
-    let kind = external_kind(config, &mut errors);
-    let mut auth = HttpAuth::from_settings(&mut settings, &mut errors);
-    let target_value = settings.float("targetValue");
-    if target_value == 0.0
-        && !config.as_metric_source
-        && !errors.iter().any(|error| error.field == "targetValue")
-    {
-        errors.push(FieldError::missing(
-            "targetValue",
-            "it must be a number other than 0",
-        ));
-    }
-    errors.extend(config.check_url("url", settings.text("url")).err());
-    if !errors.is_empty() {
-        return Err(errors);
-    }
-    if !auth.uses("tls") {
-        auth.tls = TlsOptions::default();
-    }
-    auth.tls.insecure = settings.boolean("unsafeSsl");
-    let trigger = MetricsApi::new(&settings, auth, config);
-    let location = settings.text("valueLocation");
-    let metrics = external_metric(
-        config,
-        kind,
-        &format!("metric-api-{location}"),
-        MilliValue::from_metric_f64(target_value),
-    );
-    let activation = Activation::Above(trigger.activation);
-    let mut warnings: Vec<FieldError> = trigger
-        .endpoint
-        .as_ref()
-        .err()
-        .cloned()
-        .into_iter()
-        .collect();
-    if trigger.auth.uses("oauth") {
-        warnings.push(FieldError::invalid(
-            "authModes",
-            "oauth",
-            "the metrics-api trigger ignores it, as in KEDA",
-        ));
-    }
-    let mut built = BuiltTrigger::new(
-        NAME,
-        config,
-        metrics,
-        activation,
-        Source::Polled(Arc::new(trigger)),
-        settings,
-    );
-    built.warnings = warnings;
-    Ok(built)
 }
 
 impl MetricsApi {
-    fn new(settings: &Settings, auth: HttpAuth, config: &TriggerConfig) -> Self {
+    fn new(
+        config: &TriggerConfig,
+        settings: &Settings,
+        auth: &HttpAuth,
+    ) -> Result<Self, FieldError> {
         let format = match settings.text("format") {
             "prometheus" => Format::Prometheus,
             "yaml" => Format::Yaml,
             "xml" => Format::Xml,
             _ => Format::Json,
         };
-        let timeout = Some(settings.duration("timeout"))
-            .filter(|timeout| !timeout.is_zero())
-            .unwrap_or(config.http_timeout);
-        let activation = settings.float("activationTargetValue");
-        let location = settings.text("valueLocation").to_owned();
-        let endpoint = check_supported(settings, format).and_then(|()| {
-            let mut url = Url::parse(settings.text("url")).map_err(|_| {
-                FieldError::invalid(
-                    "url",
-                    "<redacted>",
-                    "it must be a URL such as http://host:port/path",
-                )
-            })?;
-            if auth.uses("apiKey") && auth.api_key_in_query {
-                set_parameter(
-                    &mut url,
-                    non_empty_or(&auth.api_key_name, "api_key"),
-                    &auth.api_key,
-                );
+        check_supported(settings, format)?;
+        let mut url = Url::parse(settings.text("url")).map_err(|_| {
+            FieldError::redacted("url", "it must be a URL such as http://host:port/path")
+        })?;
+        let tls = if auth.uses("tls") {
+            settings.tls_options()
+        } else {
+            TlsOptions::insecure_if(settings.boolean("unsafeSsl"))
+        };
+        let mut http = config
+            .http(NAME, &tls)?
+            .with_timeout(settings.duration("timeout"));
+        if auth.uses("apiKey") {
+            let (name, key) = (settings.text("keyParamName"), settings.text("apiKey"));
+            if settings.text("method") == "query" {
+                set_parameter(&mut url, non_empty_or(name, "api_key"), key);
+            } else {
+                let name = header_name("keyParamName", non_empty_or(name, "X-API-KEY"))?;
+                http = http.with_header(name, secret_header("apiKey", key)?);
             }
-            Ok((url, config.http_client(&auth.tls)?))
-        });
-        // The error is part of the key: a trigger that cannot work must not share its polls with one that does.
-        let error = endpoint.as_ref().err().map(ToString::to_string);
-        let key = Digest::of([
-            NAME,
-            settings.text("url"),
-            &location,
-            &format!("{format:?}{timeout:?}{activation}{:x}", auth.digest().0),
-            &error.unwrap_or_default(),
-        ]);
-        Self {
-            endpoint,
-            auth,
+        }
+        let location = settings.text("valueLocation").to_owned();
+        Ok(Self {
+            http: auth.apply(http, config, settings)?,
+            url,
             format,
             location,
-            timeout,
-            activation,
-            key,
-        }
+        })
     }
+}
 
-    async fn fetch_reading(&self, call: PollCall) -> Result<Reading, PollError> {
-        let (url, client) = self
-            .endpoint
-            .as_ref()
-            .map_err(|error| PollError::Config(error.clone()))?;
-        let mut request = client.get(url.clone());
-        if self.auth.uses("apiKey") && !self.auth.api_key_in_query {
-            let name = header_name(
-                "keyParamName",
-                non_empty_or(&self.auth.api_key_name, "X-API-KEY"),
-            )
-            .map_err(PollError::Config)?;
-            request = request.header(
-                name,
-                secret_value("apiKey", &self.auth.api_key).map_err(PollError::Config)?,
-            );
-        }
-        let request = self.auth.apply(request).map_err(PollError::Config)?;
-        let limits = FetchLimits {
-            timeout: self.timeout.min(call.timeout),
-            body: MAX_BODY,
-        };
-        let body = client.fetch(NAME, request, limits).await?;
-        let value = value_at(self.format, &body, &self.location);
-        Ok(reading(
-            value.map_err(|reason| PollError::InvalidResponse {
-                source_name: NAME,
-                reason,
-            })?,
-            self.activation,
-        ))
+impl Query for MetricsApi {
+    async fn read(&self, _: jiff::Timestamp) -> Result<Measured, PollError> {
+        let response = self.http.fetch(self.url.as_str()).await?;
+        let value = value_at(self.format, response.success()?, &self.location);
+        value
+            .map(Measured::value)
+            .map_err(|reason| response.invalid(reason))
     }
 }
 
@@ -229,23 +142,4 @@ fn set_parameter(url: &mut Url, name: &str, value: &str) {
         .clear()
         .extend_pairs(others)
         .append_pair(name, value);
-}
-
-impl PolledTrigger for MetricsApi {
-    fn poll(&self, call: PollCall) -> PollFuture<'_> {
-        Box::pin(self.fetch_reading(call))
-    }
-
-    fn query_key(&self) -> QueryKey {
-        QueryKey(self.key.0)
-    }
-}
-
-impl std::fmt::Debug for MetricsApi {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MetricsApi")
-            .field("format", &self.format)
-            .field("location", &self.location)
-            .finish_non_exhaustive()
-    }
 }

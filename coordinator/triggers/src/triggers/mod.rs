@@ -2,23 +2,21 @@
 
 pub(crate) mod cron;
 pub(crate) mod external_push;
-mod http_auth;
 pub(crate) mod http_value;
 pub(crate) mod kubernetes_workload;
 pub(crate) mod metrics_api;
 pub(crate) mod node_accept_queue;
 pub(crate) mod node_pressure;
 pub(crate) mod node_spool;
-mod oauth;
-pub(crate) mod polled;
 pub(crate) mod prometheus;
 pub(crate) mod rabbitmq;
 pub(crate) mod resource;
 mod window;
 
+use neap_connect::FieldError;
+
 use crate::config::TriggerConfig;
 use crate::context::TriggerContext;
-use crate::error::FieldError;
 use crate::registry::TriggerType;
 
 /// The trigger types of this crate.
@@ -34,7 +32,7 @@ fn built_in() -> [TriggerType; 11] {
         TriggerType::new("node-pressure", node_pressure::build),
         TriggerType::new("node-spool", node_spool::build),
         TriggerType::new("prometheus", prometheus::build),
-        TriggerType::new("rabbitmq", rabbitmq::build),
+        rabbitmq::trigger_type(),
     ]
 }
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use neap_connect::FieldError;
 use neap_units::MilliValue;
 
 use super::window::{self, WINDOW};
@@ -10,7 +11,6 @@ use crate::built::{
     AcceptQueue, AcceptQueueMetric, Activation, BuiltTrigger, MetricSpec, NodeLocal, Source, Target,
 };
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
 use crate::metadata::{self, Field, Kind, parse_duration};
 use crate::name::metric_name;
 use crate::registry::BuildResult;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use neap_connect::FieldError;
 use neap_units::MilliValue;
 
 use super::window::{self, WINDOW};
@@ -11,7 +12,6 @@ use crate::built::{
     Source, Target,
 };
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
 use crate::metadata::{self, Field};
 use crate::name::metric_name;
 use crate::registry::BuildResult;

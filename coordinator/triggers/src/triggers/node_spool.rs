@@ -6,12 +6,12 @@ use std::path::{Component, Path};
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_connect::FieldError;
 use neap_units::MilliValue;
 
-use super::polled::{external_kind, external_metric};
 use crate::built::{Activation, BuiltTrigger, Source, Spool};
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
+use crate::external_metric::{external_kind, external_metric};
 use crate::metadata::{self, Field};
 use crate::registry::BuildResult;
 

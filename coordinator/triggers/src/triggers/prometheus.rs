@@ -1,22 +1,17 @@
 //! The `prometheus` trigger: an instant query of Prometheus or a service with its HTTP API.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use neap_units::MilliValue;
+use neap_connect::identity::aws::{AwsService, AwsSigner};
+use neap_connect::identity::azure::Cloud;
+use neap_connect::identity::google::GoogleApi;
+use neap_connect::json::parse_json;
+use neap_connect::{FieldError, Http, PollError, TlsOptions, header_name, secret_header};
 use serde_json::Value;
 
-use super::http_auth::{AUTH_FIELDS, HttpAuth, header_name, secret_value};
-use super::polled::{external_kind, external_metric, reading};
-use crate::built::{
-    Activation, BuiltTrigger, PollCall, PollFuture, PolledTrigger, QueryKey, Reading, Source,
-};
+use crate::builder::{Metric, TriggerBuilder};
 use crate::config::TriggerConfig;
-use crate::digest::Digest;
-use crate::error::{FieldError, PollError};
-use crate::http::{FetchLimits, HttpClient, TlsOptions};
-use crate::json::parse_json;
-use crate::metadata::{self, Field, Kind, Origin, Settings, query_escape};
+use crate::http_auth::{AUTH_FIELDS, HttpAuth};
+use crate::metadata::{Field, Kind, Origin, Settings, query_escape};
+use crate::query::{Measured, Query};
 use crate::registry::BuildResult;
 
 const NAME: &str = "prometheus";
@@ -39,99 +34,102 @@ const FIELDS: &[Field] = &[
     Field::text("identityOwner"),
 ];
 
-/// Query of a `prometheus` trigger.
-struct Prometheus {
-    /// URL without the `time` parameter.
-    url: String,
-    headers: Vec<(String, String)>,
-    auth: HttpAuth,
-    /// The client, or why the configuration cannot work.
-    client: Result<Arc<HttpClient>, FieldError>,
-    timeout: Duration,
-    /// `activationThreshold`.
-    activation: f64,
-    /// `ignoreNullValues`: whether a missing result is 0.
-    ignore_null: bool,
-}
+const AT_AWS: AwsService = AwsService {
+    name: "aps",
+    host_prefixes: &["aps-workspaces"],
+};
+const AT_GOOGLE: GoogleApi = GoogleApi {
+    host: "monitoring.googleapis.com",
+    scope: "https://www.googleapis.com/auth/monitoring.read",
+};
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
-    let (mut settings, mut errors) = metadata::read(&[AUTH_FIELDS, FIELDS], config);
-    let kind = external_kind(config, &mut errors);
-    let mut auth = HttpAuth::from_settings(&mut settings, &mut errors);
-    if !auth.is_disabled() && config.pod_identity.is_enabled() {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[AUTH_FIELDS, FIELDS]);
+    let auth = HttpAuth::check(&mut trigger);
+    if auth.is_enabled() && config.pod_identity.is_enabled() {
         let provider = &config.pod_identity.provider;
-        errors.push(FieldError::invalid(
+        trigger.errors.push(FieldError::invalid(
             "podIdentity.provider",
             provider,
             "it cannot be set together with authModes",
         ));
     }
-    let url = url(&settings);
-    errors.extend(config.check_url("serverAddress", &url).err());
-    if !errors.is_empty() {
-        return Err(errors);
+    if auth.uses("apiKey") {
+        let allowed = "the prometheus trigger ignores it; use basic, bearer, custom, oauth or tls";
+        trigger
+            .warnings
+            .push(FieldError::invalid("authModes", "apiKey", allowed));
     }
-    // As in KEDA, certificates are used only with an authentication mode, and `unsafeSsl` is ignored if certificates
-    // are given.
-    let uses_certificates = !auth.is_disabled() && (auth.uses("tls") || !auth.tls.ca.is_empty());
-    if !uses_certificates {
-        auth.tls = TlsOptions {
-            insecure: settings.boolean("unsafeSsl"),
-            ..TlsOptions::default()
-        };
-    }
-    let mut warnings = Vec::new();
-    for mode in ["oauth", "apiKey"].iter().filter(|mode| auth.uses(mode)) {
-        warnings.push(FieldError::invalid(
-            "authModes",
-            *mode,
-            "the prometheus trigger ignores it; use basic, bearer, custom or tls",
-        ));
-    }
-    let client = if config.pod_identity.is_enabled() {
-        let allowed =
-            "Neap cannot yet authenticate to Prometheus with a pod identity; use authModes";
-        Err(FieldError::invalid(
-            "podIdentity.provider",
-            &config.pod_identity.provider,
-            allowed,
-        ))
+    let url = url(&trigger.settings);
+    trigger.check_result(&config.check_url("serverAddress", &url));
+    let metric = Metric {
+        name: config.metric_name(NAME),
+        target: "threshold",
+        activation: Some("activationThreshold"),
+    };
+    trigger.polled(metric, |settings| {
+        let if_null = settings.boolean("ignoreNullValues").then_some(0.0);
+        Ok(Prometheus {
+            http: client(config, settings, &auth)?,
+            url,
+            if_null,
+        })
+    })
+}
+
+fn client(
+    config: &TriggerConfig,
+    settings: &Settings,
+    auth: &HttpAuth,
+) -> Result<Http, FieldError> {
+    // As in KEDA, certificates are used only with an authentication mode, and then `unsafeSsl` is ignored.
+    let tls = if auth.uses("tls") || (auth.is_enabled() && settings.has("ca")) {
+        TlsOptions {
+            insecure: false,
+            ..settings.tls_options()
+        }
     } else {
-        config.http_client(&auth.tls)
+        TlsOptions::insecure_if(settings.boolean("unsafeSsl"))
     };
-    warnings.extend(client.as_ref().err().cloned());
-    let timeout = Some(settings.duration("timeout"))
-        .filter(|timeout| !timeout.is_zero())
-        .unwrap_or(config.http_timeout);
-    let trigger = Prometheus {
-        url,
-        headers: settings
-            .map("customHeaders")
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect(),
-        auth,
-        client,
-        timeout,
-        activation: settings.float("activationThreshold"),
-        ignore_null: settings.boolean("ignoreNullValues"),
-    };
-    let metrics = external_metric(
-        config,
-        kind,
-        NAME,
-        MilliValue::from_metric_f64(settings.float("threshold")),
-    );
-    let activation = Activation::Above(trigger.activation);
-    let mut built = BuiltTrigger::new(
-        NAME,
-        config,
-        metrics,
-        activation,
-        Source::Polled(Arc::new(trigger)),
-        settings,
-    );
-    built.warnings = warnings;
-    Ok(built)
+    let mut http = config
+        .http(NAME, &tls)?
+        .with_timeout(settings.duration("timeout"))
+        .with_max_body(MAX_BODY);
+    for (name, value) in settings.map("customHeaders") {
+        http = http.with_header(
+            header_name("customHeaders", name)?,
+            secret_header("customHeaders", value)?,
+        );
+    }
+    if auth.is_enabled() {
+        auth.apply(http, config, settings)
+    } else {
+        with_cloud_identity(http, config, settings)
+    }
+}
+
+/// Adds the credentials for the managed Prometheus of a cloud provider, if the trigger has any.
+fn with_cloud_identity(
+    http: Http,
+    config: &TriggerConfig,
+    settings: &Settings,
+) -> Result<Http, FieldError> {
+    let network = config.network();
+    if let Ok(identity) = config.aws_identity() {
+        let signer = AwsSigner::new(&network, identity, &AT_AWS, settings.text("awsRegion"))?;
+        return Ok(http.with_authorizer(signer));
+    }
+    if let Some(identity) = config.google_identity()? {
+        return Ok(http.with_authorizer(identity.tokens(&network, &AT_GOOGLE)?));
+    }
+    if config.uses_azure_identity() == Ok(true) {
+        let resource = config.azure_property("azureManagedPrometheusResourceURL", |cloud| {
+            format!("https://{}", cloud.prometheus)
+        })?;
+        let hosts = Cloud::hosts_below(|cloud| cloud.prometheus.to_owned());
+        return Ok(http.with_authorizer(config.azure_tokens(&resource, &hosts)?));
+    }
+    Ok(http)
 }
 
 /// Returns the URL of the query. Each poll appends the `time` parameter.
@@ -153,55 +151,28 @@ fn url(settings: &Settings) -> String {
     url
 }
 
-impl Prometheus {
-    async fn fetch_reading(&self, call: PollCall) -> Result<Reading, PollError> {
-        let client = self
-            .client
-            .as_ref()
-            .map_err(|error| PollError::Config(error.clone()))?;
-        let url = format!(
-            "{}&time={}",
-            self.url,
-            call.wall.strftime("%Y-%m-%dT%H:%M:%SZ")
-        );
-        let mut request = client.get(url);
-        for (name, value) in &self.headers {
-            let (name, value) = (
-                header_name("customHeaders", name),
-                secret_value("customHeaders", value),
-            );
-            request = request.header(
-                name.map_err(PollError::Config)?,
-                value.map_err(PollError::Config)?,
-            );
-        }
-        let request = self.auth.apply(request).map_err(PollError::Config)?;
-        let limits = FetchLimits {
-            timeout: self.timeout.min(call.timeout),
-            body: MAX_BODY,
-        };
-        let body = client.fetch(NAME, request, limits).await?;
-        let invalid = |reason| PollError::InvalidResponse {
-            source_name: NAME,
-            reason,
-        };
-        let result = parse_response(&body).map_err(invalid)?;
-        let value = self.replace_null(result).map_err(invalid)?;
-        Ok(Reading {
-            no_data: result.is_none(),
-            ..reading(value, self.activation)
-        })
-    }
+struct Prometheus {
+    http: Http,
+    /// URL without the `time` parameter.
+    url: String,
+    /// Replaces a missing, infinite or NaN result.
+    if_null: Option<f64>,
+}
 
-    /// Replaces a missing, infinite or NaN result with 0, or returns an error if `ignoreNullValues` is false.
-    fn replace_null(&self, value: Option<f64>) -> Result<f64, String> {
-        match value {
-            Some(value) if value.is_finite() => Ok(value),
-            _ if self.ignore_null => Ok(0.0),
-            Some(value) => Err(format!(
-                "its value is {value}, and ignoreNullValues is false"
-            )),
-            None => Err("its result is empty, and ignoreNullValues is false".to_owned()),
+impl Query for Prometheus {
+    async fn read(&self, now: jiff::Timestamp) -> Result<Measured, PollError> {
+        let url = format!("{}&time={}", self.url, now.strftime("%Y-%m-%dT%H:%M:%SZ"));
+        let response = self.http.fetch(&url).await?;
+        let result =
+            parse_response(response.success()?).map_err(|reason| response.invalid(reason))?;
+        let because = "ignoreNullValues is false";
+        match (result, self.if_null) {
+            (None, replacement) => Measured::empty(NAME, replacement, because),
+            (Some(value), _) if value.is_finite() => Ok(Measured::value(value)),
+            (Some(_), Some(replacement)) => Ok(Measured::value(replacement)),
+            (Some(value), None) => {
+                Err(response.invalid(format!("its value is {value}, and {because}")))
+            }
         }
     }
 }
@@ -240,38 +211,5 @@ pub(crate) fn parse_response(body: &[u8]) -> Result<Option<f64>, String> {
                 .map_err(|_| "its value is not a number".to_owned()),
         },
         _ => Err("its sample is not a time and a value".to_owned()),
-    }
-}
-
-impl PolledTrigger for Prometheus {
-    fn poll(&self, call: PollCall) -> PollFuture<'_> {
-        Box::pin(self.fetch_reading(call))
-    }
-
-    fn query_key(&self) -> QueryKey {
-        let numbers = format!("{:?}{}{}", self.timeout, self.activation, self.ignore_null);
-        // The error is part of the key: a trigger that cannot work must not share its polls with one that does.
-        let error = self.client.as_ref().err().map(ToString::to_string);
-        let mut parts = vec![
-            NAME.to_owned(),
-            self.url.clone(),
-            numbers,
-            format!("{:x}", self.auth.digest().0),
-            error.unwrap_or_default(),
-        ];
-        parts.extend(
-            self.headers
-                .iter()
-                .map(|(name, value)| format!("{name}={value}")),
-        );
-        QueryKey(Digest::of(parts).0)
-    }
-}
-
-impl std::fmt::Debug for Prometheus {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Prometheus")
-            .field("timeout", &self.timeout)
-            .finish_non_exhaustive()
     }
 }

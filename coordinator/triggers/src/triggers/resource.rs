@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neap_connect::FieldError;
 use neap_units::Quantity;
 
 use super::window::{self, WINDOW};
@@ -10,7 +11,6 @@ use crate::built::{
     Target,
 };
 use crate::config::TriggerConfig;
-use crate::error::FieldError;
 use crate::metadata::{self, Field};
 use crate::registry::BuildResult;
 

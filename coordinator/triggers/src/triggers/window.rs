@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::error::FieldError;
+use neap_connect::FieldError;
+
 use crate::metadata::{Field, Settings, Value};
 
 /// Declaration of the field.

@@ -1,11 +1,10 @@
-//! Triggers against recorded behavior of KEDA and against servers.
+//! Triggers against recorded schedules and against servers.
 
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
 #[path = "../fake_http/mod.rs"]
 mod fake_http;
 
-mod all_types;
 mod cron_robfig;
 mod hosts;
 mod metrics_api_http;

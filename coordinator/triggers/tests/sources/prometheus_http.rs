@@ -135,7 +135,7 @@ async fn ignore_null_values_decides_about_missing_values() {
     let error = poll(&lenient).await.expect_err("503");
     assert_eq!(
         error.to_string(),
-        "prometheus refused the request: status 503 Service Unavailable"
+        "query: prometheus refused the request: status 503 Service Unavailable; check what is queried, and the log of the server"
     );
 }
 
@@ -192,22 +192,16 @@ async fn a_poll_ends_with_its_timeout_and_errors_have_a_reason() {
     ];
     let slow = trigger(&context, "prometheus", &metadata, &[]);
     let error = poll(&slow).await.expect_err("slow");
-    assert_eq!(
-        error,
-        PollError::Timeout {
-            source_name: "prometheus",
-            waited: Duration::from_millis(150)
-        }
+    assert!(
+        matches!(error, PollError::Timeout { waited, .. } if waited == Duration::from_millis(150)),
+        "{error}"
     );
     let error = poll_within(&slow, Duration::from_millis(50))
         .await
         .expect_err("slow");
-    assert_eq!(
-        error,
-        PollError::Timeout {
-            source_name: "prometheus",
-            waited: Duration::from_millis(50)
-        }
+    assert!(
+        matches!(error, PollError::Timeout { waited, .. } if waited == Duration::from_millis(50)),
+        "{error}"
     );
     let closed = format!("http://user:hunter2@{}:{}", host(), free_port());
     let metadata = [
@@ -264,7 +258,7 @@ fn a_trigger_that_cannot_work_shares_no_polls_with_one_that_does() {
         polled(&build(&config).expect("KEDA accepts it")).query_key()
     };
     assert_eq!(key(""), key("none"));
-    assert_ne!(key(""), key("aws"), "pod identities are not supported");
+    assert_ne!(key(""), key("aws"), "awsRegion is missing");
 }
 
 #[test]

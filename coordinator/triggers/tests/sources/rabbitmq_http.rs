@@ -192,7 +192,7 @@ async fn a_token_is_cached_until_it_is_refused() {
         .expect_err("no token")
         .to_string();
     assert!(
-        error.starts_with("the OAuth token endpoint refused the request: status 401"),
+        error.starts_with("login: the OAuth token endpoint refused the login: status 401"),
         "the error names the server that refused: {error}"
     );
 }
@@ -203,9 +203,9 @@ fn triggers_with_different_errors_share_no_polls() {
     let key = |host: &str, more: &[(&str, &str)]| {
         polled(&build_trigger(&context, host, more, &[])).query_key()
     };
-    let unsupported_protocol = key("amqp://host", &[]);
+    let wrong_scheme = key("http://host", &[("protocol", "amqp")]);
     let unknown_operation = key("http://host", &[("useRegex", "true"), ("operation", "min")]);
-    assert_ne!(unsupported_protocol, unknown_operation);
+    assert_ne!(wrong_scheme, unknown_operation);
 }
 
 #[test]
@@ -218,9 +218,9 @@ fn a_configuration_that_cannot_work_is_a_warning() {
             .map(ToString::to_string)
             .collect::<String>()
     };
-    let amqp = warning("amqp://u:s3cret@host/v", &[]);
+    let amqp = warning("http://u:s3cret@host/v", &[("protocol", "amqp")]);
     assert!(
-        amqp.contains("management API") && !amqp.contains("s3cret"),
+        amqp.contains("amqp or amqps") && !amqp.contains("s3cret"),
         "{amqp}"
     );
     assert!(warning("amqp://u:s3cret@host/v", &[("protocol", "http")]).contains("http or https"));

@@ -82,7 +82,7 @@ async fn the_server_certificate_is_verified_with_the_given_authority() {
     let error = poll(&prometheus(&context, &address, &[], &[]))
         .await
         .expect_err("unknown certificate authority");
-    assert!(matches!(&error, PollError::Unreachable { .. }), "{error}");
+    assert!(matches!(&error, PollError::Tls { .. }), "{error}");
     assert!(
         error.to_string().to_lowercase().contains("certificate"),
         "the error has the reason: {error}"

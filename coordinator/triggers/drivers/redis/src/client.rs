@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_connect::{ServerStream, within};
 use neap_triggers::PollError;
-use neap_triggers::driver::ServerStream;
 
 use crate::settings::{Deployment, RedisSettings, parse_address};
 
@@ -91,11 +91,7 @@ impl RedisClient {
             let connected = if settings.deployment == Deployment::Single {
                 connecting.await
             } else {
-                let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-                connected.unwrap_or(Err(PollError::Timeout {
-                    source_name: SOURCE_NAME,
-                    waited: CONNECT_TIMEOUT,
-                }))
+                within(SOURCE_NAME, CONNECT_TIMEOUT, connecting).await
             };
             match connected {
                 Ok(Some(node)) => {
@@ -167,7 +163,7 @@ impl Node {
     /// Connects to a server and logs in.
     async fn connect(settings: &RedisSettings, address: &Address) -> Result<Self, PollError> {
         let (host, port) = address;
-        let mut stream = ServerStream::connect(SOURCE_NAME, settings.filter, host, *port).await?;
+        let mut stream = ServerStream::connect(SOURCE_NAME, settings.network, host, *port).await?;
         if let Some(tls) = &settings.tls {
             stream = stream.start_tls(host, tls, true).await?;
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use neap_triggers::driver::{Digest, TlsOptions};
+use neap_connect::{Digest, TlsOptions};
 use neap_triggers::metadata::{Field, Origin, Settings, Value, parse_bool};
 use neap_triggers::{FieldError, TriggerConfig};
 
@@ -130,7 +130,7 @@ pub(crate) fn find_link(
     links: &RedisLinks,
 ) -> (Result<Arc<RedisLink>, FieldError>, u128) {
     let found = redis_settings(settings, deployment).and_then(|redis| {
-        let redis = redis.with_filter(config.context.addresses());
+        let redis = redis.with_network(config.network().settings());
         links.link(&config.object.namespace, redis)
     });
     match found {
@@ -147,18 +147,9 @@ fn redis_settings(
     deployment: Deployment,
 ) -> Result<RedisSettings, FieldError> {
     let enabled = settings.boolean("enableTLS");
-    if enabled && !settings.text("keyPassword").is_empty() {
-        return Err(FieldError::invalid(
-            "keyPassword",
-            "<redacted>",
-            "encrypted keys are not supported; give the key unencrypted",
-        ));
-    }
     let tls = enabled.then(|| TlsOptions {
-        insecure: settings.boolean("unsafeSsl"),
-        ca: settings.text("ca").to_owned(),
         cert: settings.text("Cert").to_owned(),
-        key: settings.text("key").to_owned(),
+        ..settings.tls_options()
     });
     let redis = RedisSettings::new(deployment, settings.list("address"))
         .map_err(|error| settings.redact_error(error))?

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use neap_triggers::driver::{BuildResult, Digest, external_kind, external_metric};
+use neap_connect::Digest;
+use neap_triggers::driver::{BuildResult, external_kind, external_metric};
 use neap_triggers::metadata::{self, Field};
 use neap_triggers::{
     Activation, BuiltTrigger, FieldError, PollCall, PollError, PollFuture, PolledTrigger, QueryKey,

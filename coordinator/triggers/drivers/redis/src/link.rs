@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_triggers::driver::{ConnectionPool, Connector, Digest, SharedTable};
+use neap_connect::{ConnectionPool, Connector, Digest, SharedTable, within};
 use neap_triggers::{FieldError, PollError};
 
 use crate::client::{RedisClient, SOURCE_NAME};
@@ -66,11 +66,7 @@ impl RedisLink {
     ) -> Result<i64, PollError> {
         let settings = &self.settings;
         let poll = Poll { settings, query };
-        let counted = tokio::time::timeout(timeout, self.pool.run_query(&poll)).await;
-        counted.unwrap_or(Err(PollError::Timeout {
-            source_name: SOURCE_NAME,
-            waited: timeout,
-        }))
+        within(SOURCE_NAME, timeout, self.pool.run_query(&poll)).await
     }
 }
 

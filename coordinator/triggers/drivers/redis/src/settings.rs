@@ -1,7 +1,7 @@
 //! Connection settings of Redis.
 
-use neap_triggers::driver::{Digest, TlsOptions};
-use neap_triggers::{AddressFilter, FieldError};
+use neap_connect::{Digest, NetworkSettings, TlsOptions};
+use neap_triggers::FieldError;
 
 /// Maximum number of addresses.
 const MAX_ADDRESSES: usize = 100;
@@ -32,7 +32,7 @@ pub(crate) struct RedisSettings {
     pub(crate) sentinel_master: String,
     pub(crate) tls: Option<TlsOptions>,
     /// The addresses that the servers may have.
-    pub(crate) filter: AddressFilter,
+    pub(crate) network: NetworkSettings,
 }
 
 impl RedisSettings {
@@ -66,7 +66,7 @@ impl RedisSettings {
             sentinel_password: String::new(),
             sentinel_master: String::new(),
             tls: None,
-            filter: AddressFilter::default(),
+            network: NetworkSettings::default(),
         })
     }
 
@@ -104,12 +104,12 @@ impl RedisSettings {
         self
     }
 
-    pub(crate) fn with_filter(mut self, filter: AddressFilter) -> Self {
-        self.filter = filter;
+    pub(crate) fn with_network(mut self, network: NetworkSettings) -> Self {
+        self.network = network;
         self
     }
 
-    /// Digest of a namespace and all settings. The filter is the same for all triggers.
+    /// Digest of a namespace and all settings. The network is the same for all triggers.
     pub(crate) fn digest(&self, namespace: &str) -> Digest {
         let tls = self.tls.as_ref().map(|tls| tls.digest().0);
         let public = format!(

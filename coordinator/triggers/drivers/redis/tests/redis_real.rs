@@ -95,7 +95,7 @@ async fn elements_of_every_type_of_key_are_counted() {
     let error = poll(&trigger(&context, "redis", &metadata, &[]))
         .await
         .expect_err("wrong password");
-    assert!(matches!(&error, PollError::Refused { .. }), "{error}");
+    assert!(matches!(&error, PollError::Login { .. }), "{error}");
     assert!(!error.to_string().contains("wr0ng"), "{error}");
 
     let counting = list(&context, &server, "l");
@@ -314,12 +314,9 @@ async fn a_poll_of_an_unresponsive_server_ends_with_its_timeout() {
     )
     .await
     .expect_err("silence");
-    assert_eq!(
-        error,
-        PollError::Timeout {
-            source_name: "redis",
-            waited: Duration::from_millis(200)
-        }
+    assert!(
+        matches!(error, PollError::Timeout { waited, .. } if waited.as_millis() == 200),
+        "{error}"
     );
 }
 
@@ -366,8 +363,8 @@ fn triggers_with_different_errors_share_no_polls() {
         polled(&trigger(&context, "redis", &metadata, auth)).query_key()
     };
     let no_port = key("redis", &[]);
-    let encrypted_key = key("redis:1", &[("tls", "enable"), ("keyPassword", "p")]);
-    assert_ne!(no_port, encrypted_key);
+    let invalid_port = key("redis:x", &[]);
+    assert_ne!(no_port, invalid_port);
 }
 
 #[test]
@@ -388,15 +385,6 @@ fn a_configuration_that_cannot_work_is_a_warning() {
             &[]
         )
         .contains("sentinelMaster")
-    );
-    let shown = warning(
-        "redis",
-        &[("address", "redis:1"), ("listName", "l")],
-        &[("tls", "enable"), ("keyPassword", "hunter2")],
-    );
-    assert!(
-        shown.contains("encrypted") && !shown.contains("hunter2"),
-        "{shown}"
     );
 }
 
@@ -480,5 +468,5 @@ async fn tls_uses_the_given_certificates() {
     let error = poll(&trigger(&context, "redis", &metadata, &auth[..2]))
         .await
         .expect_err("unknown certificate authority");
-    assert!(matches!(&error, PollError::Unreachable { .. }), "{error}");
+    assert!(matches!(&error, PollError::Tls { .. }), "{error}");
 }

@@ -1,7 +1,7 @@
 //! Encryption of connections to databases.
 
+use neap_connect::{ServerStream, TlsOptions};
 use neap_triggers::PollError;
-use neap_triggers::driver::{ServerStream, TlsOptions};
 
 /// Whether a connection uses TLS, and which certificates it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

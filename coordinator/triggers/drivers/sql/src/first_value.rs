@@ -1,7 +1,7 @@
 //! The first value of a query's result.
 
+use neap_connect::ServerStream;
 use neap_triggers::PollError;
-use neap_triggers::driver::ServerStream;
 
 /// The first column of the first row.
 #[derive(Clone, Debug, PartialEq, Eq)]

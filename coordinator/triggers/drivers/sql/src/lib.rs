@@ -8,8 +8,11 @@ mod mysql_dsn;
 mod mysql_login;
 mod postgres_client;
 mod postgres_dsn;
+mod postgres_login;
 mod postgresql;
 mod query;
+#[cfg(feature = "testing")]
+pub mod testing;
 
 use neap_triggers::driver::TriggerType;
 

@@ -1,6 +1,7 @@
 //! The `mysql` trigger: a query of MySQL or MariaDB that returns one number.
 
-use neap_triggers::driver::{BuildResult, Connector, external_kind};
+use neap_connect::Connector;
+use neap_triggers::driver::{BuildResult, external_kind};
 use neap_triggers::metadata::{self, Field, Origin, Settings, Value};
 use neap_triggers::name::metric_name;
 use neap_triggers::{FieldError, PollError, TriggerConfig};
@@ -86,7 +87,7 @@ impl Connector for Server<MysqlDsn> {
     type Value = f64;
 
     async fn connect(&self) -> Result<MysqlClient, PollError> {
-        let connecting = MysqlClient::connect(NAME, &self.dsn, self.filter);
+        let connecting = MysqlClient::connect(NAME, &self.dsn, self.network);
         let mut client = connect_within(NAME, self.dsn.timeout, connecting).await?;
         for (name, value) in &self.dsn.variables {
             client.execute(&format!("SET {name} = {value}")).await?;

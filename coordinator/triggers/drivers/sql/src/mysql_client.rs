@@ -2,8 +2,8 @@
 //!
 //! General clients reserve the memory that a server asks for, such as for 2^60 columns.
 
-use neap_triggers::driver::ServerStream;
-use neap_triggers::{AddressFilter, PollError};
+use neap_connect::{NetworkSettings, ServerStream};
+use neap_triggers::PollError;
 
 use crate::encryption::Encryption;
 use crate::first_value::{FirstValue, describe_error};
@@ -47,11 +47,11 @@ impl MysqlClient {
     pub(crate) async fn connect(
         source_name: &'static str,
         dsn: &MysqlDsn,
-        filter: AddressFilter,
+        network: NetworkSettings,
     ) -> Result<Self, PollError> {
         let (host, port) = dsn.host_and_port();
         let mut client = Self {
-            stream: ServerStream::connect(source_name, filter, host, port).await?,
+            stream: ServerStream::connect(source_name, network, host, port).await?,
             sequence: 0,
             is_encrypted: false,
         };

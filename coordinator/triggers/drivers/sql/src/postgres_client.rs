@@ -2,8 +2,8 @@
 //!
 //! General clients reserve the memory that a server asks for, up to 4 GiB for each message.
 
-use neap_triggers::driver::ServerStream;
-use neap_triggers::{AddressFilter, PollError};
+use neap_connect::{NetworkSettings, ServerStream};
+use neap_triggers::PollError;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
 use postgres_protocol::message::frontend;
@@ -41,7 +41,7 @@ impl PostgresClient {
         dsn: &PostgresDsn,
         host: &str,
         port: u16,
-        filter: AddressFilter,
+        network: NetworkSettings,
     ) -> Result<Self, PollError> {
         let socket = format!("{host}/.s.PGSQL.{port}");
         let (path, encryption) = if host.starts_with('/') {
@@ -50,7 +50,7 @@ impl PostgresClient {
         } else {
             (host, dsn.encryption)
         };
-        let mut stream = ServerStream::connect(source_name, filter, path, port).await?;
+        let mut stream = ServerStream::connect(source_name, network, path, port).await?;
         if encryption != Encryption::Off {
             stream = start_tls(stream, host, encryption).await?;
         }

@@ -1,12 +1,14 @@
 //! The `postgresql` trigger: a query of PostgreSQL that returns one number.
 
-use neap_triggers::driver::{BuildResult, Connector, external_kind};
+use neap_connect::Connector;
+use neap_triggers::driver::{BuildResult, external_kind};
 use neap_triggers::metadata::{self, Field, Origin, Settings, Value};
 use neap_triggers::{FieldError, PollError, TriggerConfig};
 
 use crate::first_value::parse_number;
 use crate::postgres_client::PostgresClient;
 use crate::postgres_dsn::{PostgresDsn, Role};
+use crate::postgres_login::PostgresLogin;
 use crate::query::{PoolTable, Server, SqlQuery, connect_within};
 
 const NAME: &str = "postgresql";
@@ -60,40 +62,42 @@ pub(crate) fn build(config: &TriggerConfig, pools: &PoolTable<PostgresClient>) -
     if !errors.is_empty() {
         return Err(errors);
     }
-    let unsupported = match config.pod_identity.provider.as_str() {
-        "" | "none" => {
-            if settings.text("connection").is_empty() {
-                let text = format!(
-                    "{} password={}",
-                    connection_string(&settings),
-                    quote(settings.text("password"))
-                );
-                settings.replace("connection", Value::Text(text));
-            }
-            None
-        }
-        provider => {
-            // KEDA replaces the placeholder with an access token. Here it only makes the field equal to KEDA's.
-            if provider == "azure-workload" {
-                let text = format!("{} %PASSWORD%", connection_string(&settings));
-                settings.replace("connection", Value::Text(text));
-            }
-            let allowed = "pod identities are not supported yet; use a password";
-            Some(FieldError::invalid(
-                "podIdentity.provider",
-                provider,
-                allowed,
-            ))
-        }
-    };
-    let dsn = unsupported.map_or_else(|| PostgresDsn::parse(settings.text("connection")), Err);
-    for (host, port) in dsn.iter().flat_map(|dsn| &dsn.servers) {
+    let login = login(config, &mut settings);
+    for (host, port) in login.iter().flat_map(|login| &login.base.servers) {
         let allowed = config.check_host("connection", host, *port);
         allowed.map_err(|error| vec![settings.redact_error(error)])?;
     }
     let activation = settings.float("activationTargetQueryValue");
-    let query = SqlQuery::new(NAME, config, settings.text("query"), activation, dsn, pools);
+    let query = SqlQuery::new(
+        NAME,
+        config,
+        settings.text("query"),
+        activation,
+        login,
+        pools,
+    );
     Ok(query.into_trigger(config, kind, NAME, target_value, settings))
+}
+
+/// Returns the settings of connections, and stores their connection string in the field `connection`.
+fn login(config: &TriggerConfig, settings: &mut Settings) -> Result<PostgresLogin, FieldError> {
+    let from_fields = connection_string(settings);
+    if config.uses_azure_identity()? {
+        // The field shows KEDA's placeholder for the token.
+        settings.replace(
+            "connection",
+            Value::Text(format!("{from_fields} %PASSWORD%")),
+        );
+        return PostgresLogin::with_workload_identity(PostgresDsn::parse(&from_fields)?, config);
+    }
+    if !settings.has("connection") {
+        let password = quote(settings.text("password"));
+        settings.replace(
+            "connection",
+            Value::Text(format!("{from_fields} password={password}")),
+        );
+    }
+    PostgresDsn::parse(settings.text("connection")).map(PostgresLogin::with_password)
 }
 
 /// Returns a connection string without password from the separate fields.
@@ -111,7 +115,7 @@ fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 
-impl Connector for Server<PostgresDsn> {
+impl Connector for Server<PostgresLogin> {
     type Connection = PostgresClient;
     type Value = f64;
 
@@ -121,7 +125,7 @@ impl Connector for Server<PostgresDsn> {
             source_name: NAME,
             reason: "the connection string has no server".to_owned(),
         };
-        for (host, port) in &self.dsn.servers {
+        for (host, port) in &self.dsn.base.servers {
             match self.connect_to(host, *port).await {
                 Ok(client) => return Ok(client),
                 Err(error) => last_error = error,
@@ -140,16 +144,17 @@ impl Connector for Server<PostgresDsn> {
     }
 }
 
-impl Server<PostgresDsn> {
+impl Server<PostgresLogin> {
     async fn connect_to(&self, host: &str, port: u16) -> Result<PostgresClient, PollError> {
-        let connecting = PostgresClient::connect(NAME, &self.dsn, host, port, self.filter);
-        let mut client = connect_within(NAME, self.dsn.timeout, connecting).await?;
-        for (name, value) in &self.dsn.variables {
+        let dsn = self.dsn.for_server(host, port).await?;
+        let connecting = PostgresClient::connect(NAME, &dsn, host, port, self.network);
+        let mut client = connect_within(NAME, dsn.timeout, connecting).await?;
+        for (name, value) in &dsn.variables {
             let (name, value) = (literal(name), literal(value));
             let set = format!("SELECT set_config({name}, {value}, false)");
             client.first_value(&set).await?;
         }
-        let role_query = match self.dsn.role {
+        let role_query = match dsn.role {
             Role::Any => return Ok(client),
             Role::ReadWrite => "SELECT current_setting('transaction_read_only') = 'off'",
             Role::ReadOnly => "SELECT current_setting('transaction_read_only') = 'on'",

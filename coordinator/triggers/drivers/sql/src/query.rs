@@ -4,13 +4,12 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_triggers::driver::{
-    ConnectionPool, Connector, Digest, SharedTable, external_metric, reading,
-};
+use neap_connect::{ConnectionPool, Connector, Digest, NetworkSettings, SharedTable, within};
+use neap_triggers::driver::{external_metric, reading};
 use neap_triggers::metadata::Settings;
 use neap_triggers::{
-    Activation, AddressFilter, BuiltTrigger, ExternalKind, FieldError, PollCall, PollError,
-    PollFuture, PolledTrigger, QueryKey, Reading, Source, TriggerConfig,
+    Activation, BuiltTrigger, ExternalKind, FieldError, PollCall, PollError, PollFuture,
+    PolledTrigger, QueryKey, Reading, Source, TriggerConfig,
 };
 use neap_units::MilliValue;
 
@@ -37,7 +36,7 @@ pub(crate) trait Dsn {
 pub(crate) struct Server<D> {
     pub(crate) dsn: D,
     pub(crate) query: String,
-    pub(crate) filter: AddressFilter,
+    pub(crate) network: NetworkSettings,
 }
 
 /// A query and its connection pool.
@@ -85,7 +84,7 @@ where
             let server = Server {
                 dsn,
                 query: query.to_owned(),
-                filter: config.context.addresses(),
+                network: config.network().settings(),
             };
             Ok((server, pool))
         });
@@ -129,12 +128,7 @@ where
             .database
             .as_ref()
             .map_err(|error| PollError::Config(error.clone()))?;
-        let value = tokio::time::timeout(call.timeout, pool.run_query(server))
-            .await
-            .map_err(|_| PollError::Timeout {
-                source_name: self.source_name,
-                waited: call.timeout,
-            })?;
+        let value = within(self.source_name, call.timeout, pool.run_query(server)).await;
         Ok(reading(value?, self.activation))
     }
 }

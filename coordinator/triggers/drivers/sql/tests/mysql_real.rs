@@ -1,14 +1,13 @@
 //! Tests of the `mysql` trigger with a real MariaDB server, if it is installed.
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
-mod support;
-
 use std::time::Duration;
 
+use neap_driver_sql::testing;
+use neap_driver_sql::testing::mariadb::MariaDb;
 use neap_triggers::testing::{host, poll, poll_within, polled, trigger};
 use neap_triggers::{BuiltTrigger, PollError, TriggerContext};
 use neap_units::MilliValue;
-use support::mariadb::MariaDb;
 
 const QUERY: &str = "SELECT COUNT(*) FROM test;";
 
@@ -64,7 +63,7 @@ async fn polls_of_a_real_server_return_its_numbers() {
              CREATE TABLE test_db.test (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO test_db.test () VALUES (), (), ();",
         )
         .await;
-    let context = support::context();
+    let context = testing::context();
     rows_are_counted(&context, &database).await;
     all_numeric_types_are_supported(&context, &database).await;
     connections_use_tls_if_asked(&context, &database).await;
@@ -85,7 +84,7 @@ async fn all_logins_of_mysql_are_supported() {
              CREATE USER open IDENTIFIED BY ''; GRANT ALL ON test_db.* TO neap, old, open;",
         )
         .await;
-    let context = support::context();
+    let context = testing::context();
     let poll_as = async |login: &str, mode: &str| {
         let (host, port) = (host(), database.port);
         let text = format!("{login}@tcp({host}:{port})/test_db?tls={mode}");
@@ -116,13 +115,13 @@ async fn all_logins_of_mysql_are_supported() {
         let error = poll_as("neap:wr0ng", mode)
             .await
             .expect_err("wrong password");
-        assert!(matches!(error, PollError::Refused { .. }), "{error}");
+        assert!(matches!(error, PollError::Login { .. }), "{error}");
     }
 }
 
 #[test]
 fn triggers_with_different_errors_share_no_polls() {
-    let context = support::context();
+    let context = testing::context();
     let key = |host: &str| {
         let metadata = [("query", QUERY), ("queryValue", "1"), ("host", host)];
         polled(&trigger(&context, "mysql", &metadata, &[])).query_key()
@@ -133,7 +132,7 @@ fn triggers_with_different_errors_share_no_polls() {
 
 #[test]
 fn metric_names_contain_no_credentials() {
-    let context = support::context();
+    let context = testing::context();
     for (text, name) in [
         ("neap:s3cret@tcp(db:3306)/orders", "s0-mysql-orders"),
         ("neap:s3cret@tcp(db:3306)", "s0-mysql-"),
@@ -255,7 +254,7 @@ async fn errors_name_the_reason(context: &TriggerContext, database: &MariaDb) {
         .await
         .expect_err("wrong password");
     assert!(
-        matches!(&error, PollError::Refused { reason, .. } if reason == "error 1045, SQLSTATE 28000"),
+        matches!(&error, PollError::Login { reason, .. } if reason == "error 1045, SQLSTATE 28000"),
         "{error}"
     );
     assert!(!error.to_string().contains("wr0ng"), "{error}");

@@ -1,14 +1,13 @@
 //! Tests of the `postgresql` trigger with a real server, if it is installed.
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
-mod support;
-
 use std::time::Duration;
 
+use neap_driver_sql::testing;
+use neap_driver_sql::testing::postgres::{PASSWORD, Postgres};
 use neap_triggers::testing::{free_port, host, poll, poll_within, polled, trigger};
 use neap_triggers::{BuiltTrigger, PollError, TriggerContext};
 use neap_units::MilliValue;
-use support::postgres::{PASSWORD, Postgres};
 
 fn trigger_from_fields(
     context: &TriggerContext,
@@ -45,7 +44,7 @@ async fn polls_of_a_real_server_return_its_numbers() {
         return;
     };
     server.run("CREATE TABLE task (id serial, state text); INSERT INTO task (state) VALUES ('new'), ('new'), ('new'), ('done')").await;
-    let context = support::context();
+    let context = testing::context();
     let waiting = trigger_from_fields(
         &context,
         &server,
@@ -201,7 +200,7 @@ async fn errors_name_the_reason(context: &TriggerContext, server: &Postgres) {
         .await
         .expect_err("wrong password");
     assert!(
-        matches!(&error, PollError::Refused { reason, .. } if reason == "error, SQLSTATE 28P01"),
+        matches!(&error, PollError::Login { reason, .. } if reason == "error, SQLSTATE 28P01"),
         "{error}"
     );
     assert!(!error.to_string().contains("wr0ng"), "{error}");

@@ -1,7 +1,8 @@
 //! Fields of the `rabbitmq` trigger and their valid combinations.
 
+use neap_connect::FieldError;
+
 use super::mode::Mode;
-use crate::error::FieldError;
 use crate::metadata::{Field, Kind, Origin, Settings, Value};
 
 const AUTH: &[Origin] = &[Origin::Auth];

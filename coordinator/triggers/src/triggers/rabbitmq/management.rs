@@ -1,23 +1,14 @@
 //! Client of RabbitMQ's management API.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use reqwest::header::AUTHORIZATION;
+use neap_connect::{FieldError, Http, PollError};
 use serde_json::Value;
 
-use super::NAME;
-use super::mode::QueueStats;
+use super::mode::{Mode, QueueStats};
+use super::{NAME, tls_options};
 use crate::config::TriggerConfig;
-use crate::digest::Digest;
-use crate::error::{FieldError, PollError};
-use crate::http::{FetchLimits, HttpClient, TlsOptions};
-use crate::json::parse_json;
+use crate::http_auth::{oauth_tokens, with_password};
 use crate::metadata::{Settings, query_escape};
-use crate::triggers::oauth::ClientCredentials;
-
-/// Maximum size of a response in bytes. A page with hundreds of queues has a few hundred KiB.
-const MAX_BODY: usize = 4 << 20;
+use crate::query::{Measured, Query};
 
 /// Aggregation of several queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,94 +20,38 @@ enum Operation {
 
 /// A query for one queue, or for all queues that match a pattern.
 pub(super) struct Management {
-    client: Arc<HttpClient>,
+    http: Http,
     url: String,
-    /// User name and password.
-    login: Option<(String, String)>,
-    oauth: Option<ClientCredentials>,
+    mode: Mode,
+    /// `activationValue`.
+    activation: f64,
     /// How to combine the queues, if the queue name is a pattern. `None` for a single queue.
     operation: Option<Operation>,
     /// Count only messages that are ready for delivery, not those that were delivered and not acknowledged.
     only_ready: bool,
-    timeout: Duration,
-    /// Digest of the TLS settings.
-    tls: Digest,
 }
 
 impl Management {
-    pub(super) fn new(settings: &Settings, config: &TriggerConfig) -> Result<Self, FieldError> {
-        let url = query_url(settings)?;
-        let operation = if settings.boolean("useRegex") {
-            Some(parse_operation(settings.text("operation"))?)
-        } else {
-            None
-        };
-        let text = |name: &str| settings.text(name).to_owned();
-        let insecure = settings.boolean("unsafeSsl");
-        let tls = match settings.text("tls") {
-            "enable" => TlsOptions {
-                insecure,
-                ca: text("ca"),
-                cert: text("cert"),
-                key: text("key"),
-            },
-            _ => TlsOptions {
-                insecure,
-                ..TlsOptions::default()
-            },
-        };
+    pub(super) fn new(
+        settings: &Settings,
+        config: &TriggerConfig,
+        mode: Mode,
+    ) -> Result<Self, FieldError> {
+        let operation = settings
+            .boolean("useRegex")
+            .then(|| parse_operation(settings.text("operation")));
         Ok(Self {
-            client: config.http_client(&tls)?,
-            url,
-            login: has_login(settings).then(|| (text("username"), text("password"))),
-            oauth: uses_oauth(settings).then(|| ClientCredentials::from_settings(settings)),
-            operation,
+            url: query_url(settings)?,
+            operation: operation.transpose()?,
+            http: client(settings, config)?,
+            mode,
+            activation: settings.float("activationValue"),
             only_ready: settings.boolean("excludeUnacknowledged"),
-            timeout: Some(settings.duration("timeout"))
-                .filter(|timeout| !timeout.is_zero())
-                .unwrap_or(config.http_timeout),
-            tls: tls.digest(),
         })
     }
 
-    /// Fetches the statistics of the queue, or the aggregated statistics of all matching queues.
-    pub(super) async fn queue_stats(&self, timeout: Duration) -> Result<QueueStats, PollError> {
-        let timeout = self.timeout.min(timeout);
-        let request = async {
-            let mut request = self.client.get(&self.url);
-            if let Some(oauth) = &self.oauth {
-                let token = oauth.bearer(&self.client, timeout).await?;
-                request = request.header(AUTHORIZATION, token);
-            } else if let Some((user, password)) = &self.login {
-                request = request.basic_auth(user, Some(password));
-            }
-            let limits = FetchLimits {
-                timeout,
-                body: MAX_BODY,
-            };
-            let body = self.client.fetch(NAME, request, limits).await;
-            if let (Err(PollError::Refused { .. }), Some(oauth)) = (&body, &self.oauth) {
-                oauth.discard_token().await;
-            }
-            body
-        };
-        // The timeout includes the request of the token.
-        let body =
-            tokio::time::timeout(timeout, request)
-                .await
-                .unwrap_or(Err(PollError::Timeout {
-                    source_name: NAME,
-                    waited: timeout,
-                }))?;
-        self.parse_response(&body)
-            .map_err(|reason| PollError::InvalidResponse {
-                source_name: NAME,
-                reason,
-            })
-    }
-
-    fn parse_response(&self, body: &[u8]) -> Result<QueueStats, String> {
-        let response = parse_json(body)?;
+    /// Returns the statistics of the queue, or the aggregated statistics of all matching queues.
+    fn queue_stats(&self, response: Value) -> Result<QueueStats, String> {
         let Some(operation) = self.operation else {
             return parse_queue(&response, self.only_ready);
         };
@@ -135,22 +70,34 @@ impl Management {
             .collect::<Result<_, _>>()?;
         Ok(aggregate(&queues, operation))
     }
+}
 
-    /// Digest of all settings.
-    pub(super) fn digest(&self) -> Digest {
-        let plain = format!(
-            "{:?}{}{:?}{:x}",
-            self.operation, self.only_ready, self.timeout, self.tls.0
-        );
-        let (user, password) = self
-            .login
-            .as_ref()
-            .map_or(("", ""), |(user, password)| (user, password));
-        let oauth = self
-            .oauth
-            .as_ref()
-            .map_or_else(String::new, |oauth| format!("{:x}", oauth.digest().0));
-        Digest::of([&self.url, &plain, user, password, &oauth])
+impl Query for Management {
+    async fn read(&self, _: jiff::Timestamp) -> Result<Measured, PollError> {
+        let response = self.http.fetch(&self.url).await?;
+        let queue = self
+            .queue_stats(response.json()?)
+            .map_err(|reason| response.invalid(reason))?;
+        let (value, active) = self.mode.measure(&queue, self.activation);
+        Ok(Measured::value(value).active_if(active))
+    }
+}
+
+/// As in KEDA, credentials in fields replace those in `host`.
+fn client(settings: &Settings, config: &TriggerConfig) -> Result<Http, FieldError> {
+    let tls = tls_options(settings);
+    let http = config
+        .http(NAME, &tls)?
+        .with_timeout(settings.duration("timeout"));
+    if settings.has("workloadIdentityResource") {
+        let resource = settings.text("workloadIdentityResource");
+        Ok(http.with_authorizer(config.azure_tokens(resource, "")?))
+    } else if settings.has("clientID") {
+        Ok(http.with_authorizer(oauth_tokens(config, settings, &tls)?))
+    } else if settings.has("username") {
+        with_password(http, settings)
+    } else {
+        Ok(http)
     }
 }
 
@@ -165,15 +112,6 @@ fn parse_operation(text: &str) -> Result<Operation, FieldError> {
             "it must be one of sum, avg, max",
         )),
     }
-}
-
-/// Returns whether user name and password are set. As in KEDA, they then replace those in `host`.
-fn has_login(settings: &Settings) -> bool {
-    !settings.text("username").is_empty() && !settings.text("password").is_empty()
-}
-
-fn uses_oauth(settings: &Settings) -> bool {
-    !settings.text("clientID").is_empty()
 }
 
 /// Reads the statistics of one queue. RabbitMQ reports no counts for the first seconds of a queue. That is an error,
@@ -224,15 +162,6 @@ fn aggregate(queues: &[QueueStats], operation: Operation) -> QueueStats {
     }
 }
 
-/// Checks whether the credentials may be sent to the host. An invalid URL passes, because no request is sent to it.
-pub(super) fn check_host(settings: &Settings, config: &TriggerConfig) -> Result<(), FieldError> {
-    let Ok(url) = query_url(settings) else {
-        return Ok(());
-    };
-    let allowed = config.check_url("host", &url);
-    allowed.map_err(|error| settings.redact_error(error))
-}
-
 /// Returns the URL of the query. The last path component of `host` is the virtual host, unless `vhostName` is set. The
 /// path before it is a prefix of the API.
 fn query_url(settings: &Settings) -> Result<String, FieldError> {
@@ -250,10 +179,6 @@ fn query_url(settings: &Settings) -> Result<String, FieldError> {
     }
     let rest = rest.split(['?', '#']).next().unwrap_or_default();
     let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let server = match server.rsplit_once('@') {
-        Some((_, without_login)) if has_login(settings) || uses_oauth(settings) => without_login,
-        _ => server,
-    };
     let (prefix, vhost) = path.rsplit_once('/').unwrap_or(("", path));
     let prefix: String = prefix
         .split('/')

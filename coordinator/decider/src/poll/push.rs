@@ -1,0 +1,80 @@
+//! Streams of event sources that report changes between polls.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_connect::{Digest, SharedTable};
+use neap_triggers::{OnChange, PushSource};
+use neap_units::clock::Clock;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// Maximum number of streams. One namespace can use half of them. Further queries are only polled.
+const MAX_STREAMS: usize = 2_000;
+/// Time until a stream that has ended is opened again. It doubles with each failure in a row.
+const MIN_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// Shares the streams between namespaces.
+pub(super) struct StreamSlots(SharedTable<()>);
+
+impl StreamSlots {
+    pub(super) fn new() -> Self {
+        Self(SharedTable::new(MAX_STREAMS, "stream"))
+    }
+
+    /// Returns a stream with the guard that ends it, or `None` if the namespace has used its share.
+    pub(super) fn take(
+        &self,
+        namespace: &str,
+        job_id: u64,
+        source: Arc<dyn PushSource>,
+    ) -> Option<(Stream, DropGuard)> {
+        let slot = self
+            .0
+            .get_or_create(namespace, Digest(job_id.into()), || Ok(()))
+            .ok()?;
+        let end = CancellationToken::new();
+        Some((
+            Stream {
+                source,
+                end: end.clone(),
+                _slot: slot,
+            },
+            end.drop_guard(),
+        ))
+    }
+}
+
+impl fmt::Debug for StreamSlots {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StreamSlots")
+    }
+}
+
+pub(super) struct Stream {
+    source: Arc<dyn PushSource>,
+    end: CancellationToken,
+    _slot: Arc<()>,
+}
+
+impl Stream {
+    /// Keeps the stream open until its guard is dropped.
+    pub(super) async fn follow(self, clock: &dyn Clock, on_change: OnChange<'_>) {
+        let reopening = async {
+            let mut backoff = MIN_BACKOFF;
+            loop {
+                let opened = clock.boottime();
+                let result = self.source.watch(on_change).await;
+                let now = clock.boottime();
+                if result.is_ok() || now.since(opened) >= MAX_BACKOFF {
+                    backoff = MIN_BACKOFF;
+                }
+                tracing::debug!(?result, ?backoff, "the stream of an event source has ended");
+                clock.sleep_until(now + backoff).await;
+                backoff = (backoff * 2).min(MAX_BACKOFF);
+            }
+        };
+        self.end.run_until_cancelled(reopening).await;
+    }
+}

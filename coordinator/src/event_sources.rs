@@ -1,0 +1,106 @@
+//! Settings for event sources and their credentials.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use neap_connect::{
+    AddressFilter, AllowedHosts, Environment, NetworkConfig, NetworkSettings, TlsVersion,
+};
+use neap_secret_stores::{StoreSettings, TokenAudience};
+
+/// How event sources and secret stores are reached.
+#[derive(Debug, Clone, Default)]
+pub struct EventSourceSettings {
+    /// Connections and cloud identities.
+    pub network: NetworkConfig,
+    /// Files and tokens for TriggerAuthentications.
+    pub stores: StoreSettings,
+}
+
+impl EventSourceSettings {
+    /// Returns the defaults, but allows local addresses.
+    #[must_use]
+    pub fn local() -> Self {
+        Self {
+            network: NetworkConfig::local(),
+            ..Self::default()
+        }
+    }
+}
+
+// The flags for `EventSourceSettings`. A doc comment would replace the description of the program.
+#[derive(Debug, Clone, PartialEq, clap::Args)]
+pub(crate) struct EventSourceFlags {
+    /// Allows triggers to use event sources with loopback and link-local addresses, and metadata services of cloud
+    /// providers.
+    #[arg(long, env = "NEAP_ALLOW_LOCAL_ADDRESSES")]
+    allow_local_addresses: bool,
+    /// Timeout of HTTP requests to event sources in milliseconds, for triggers that set none.
+    #[arg(long, env = "NEAP_HTTP_DEFAULT_TIMEOUT", default_value_t = 3_000, value_parser = clap::value_parser!(u64).range(1..))]
+    http_default_timeout: u64,
+    /// Oldest version of TLS for event sources: TLS12 or TLS13.
+    #[arg(long, env = "NEAP_HTTP_MIN_TLS_VERSION", default_value = "TLS12")]
+    http_min_tls_version: TlsVersion,
+    /// Opens a new connection for each HTTP request to an event source.
+    #[arg(long, env = "NEAP_HTTP_DISABLE_KEEP_ALIVE")]
+    http_disable_keep_alive: bool,
+    /// Hosts that may receive the coordinator's own identity, besides the APIs of cloud providers. Separated by commas.
+    #[arg(long, env = "NEAP_IDENTITY_HOSTS", default_value = "")]
+    identity_hosts: String,
+    /// ServiceAccounts whose tokens TriggerAuthentications may use, separated by commas: `NAMESPACE/NAME=AUDIENCE`.
+    #[arg(long, env = "NEAP_BOUND_TOKENS", value_delimiter = ',')]
+    bound_tokens: Vec<TokenAudience>,
+    /// Directory in which the `filePath` of a ClusterTriggerAuthentication names a file.
+    #[arg(long, env = "NEAP_AUTH_FILE_ROOT")]
+    auth_file_root: Option<PathBuf>,
+}
+
+impl EventSourceFlags {
+    pub(crate) fn settings(&self) -> EventSourceSettings {
+        EventSourceSettings {
+            network: NetworkConfig {
+                settings: NetworkSettings {
+                    addresses: AddressFilter::new(self.allow_local_addresses),
+                    min_tls_version: self.http_min_tls_version,
+                    http_timeout: Duration::from_millis(self.http_default_timeout),
+                    http_keep_alive: !self.http_disable_keep_alive,
+                },
+                identity_hosts: AllowedHosts::parse(&self.identity_hosts),
+                environment: Environment::of_process(),
+            },
+            stores: StoreSettings {
+                file_root: self.auth_file_root.clone(),
+                token_audiences: self.bound_tokens.clone(),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::config::Config;
+
+    fn parse(flags: &str) -> Result<EventSourceSettings, clap::Error> {
+        let line = format!("coordinator --namespace neap --pod-name neap-0 {flags}");
+        Ok(Config::try_parse_from(line.split_whitespace())?
+            .event_sources
+            .settings())
+    }
+
+    #[test]
+    fn flags_replace_the_defaults() {
+        assert_eq!(
+            parse("").unwrap().network.settings,
+            NetworkSettings::default()
+        );
+        let changed =
+            parse("--http-min-tls-version TLS13 --bound-tokens a/b=vault,c/d=https://e").unwrap();
+        assert_eq!(changed.network.settings.min_tls_version, TlsVersion::Tls13);
+        assert_eq!(changed.stores.token_audiences.len(), 2);
+        let error = parse("--bound-tokens a/b").unwrap_err().to_string();
+        assert!(error.contains("NAMESPACE/NAME=AUDIENCE"), "{error}");
+    }
+}

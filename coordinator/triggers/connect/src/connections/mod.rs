@@ -1,0 +1,12 @@
+//! Connections to event sources with a protocol of their own, such as databases.
+//!
+//! Whoever may write a ScaledObject chooses the server, which may be hostile. So these connections reserve no memory
+//! that a server asks for before they have compared it with a limit.
+
+mod decoder;
+mod pool;
+mod stream;
+
+pub use decoder::Decoder;
+pub use pool::{ConnectionPool, Connector};
+pub use stream::{Duplex, MAX_RESPONSE, ServerStream};

@@ -1,0 +1,250 @@
+//! A connection that accepts a limited number of bytes.
+
+use std::error::Error;
+use std::io;
+
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::{TcpStream, UnixStream};
+use tokio_rustls::TlsConnector;
+
+use crate::addresses::{AddressError, without_brackets};
+use crate::failure::connection_error;
+use crate::poll_error::PollError;
+use crate::settings::NetworkSettings;
+use crate::step::Step;
+use crate::tls::{Handshake, TlsOptions, TlsVersion, client_config};
+
+/// Maximum number of bytes in a response, and in the greeting and login before the first one.
+pub const MAX_RESPONSE: usize = 256 * 1024;
+/// Size of the buffer of a connection. It is small, because thousands of connections may be idle.
+const BUFFER: usize = 2048;
+
+/// A stream of bytes in both directions.
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
+/// A connection to a server, with or without TLS. It accepts at most [`MAX_RESPONSE`] bytes per response.
+pub struct ServerStream {
+    source_name: &'static str,
+    io: BufReader<Box<dyn Duplex>>,
+    min_tls_version: TlsVersion,
+    max_response: usize,
+    /// Number of bytes of the response that were read.
+    received: usize,
+    /// Whether a response is expected that was not read to its end.
+    is_busy: bool,
+}
+
+impl ServerStream {
+    /// Connects to the first allowed address of `host` that is available, or to a socket in the file system if `host`
+    /// begins with a slash. Errors name the event source `source_name`.
+    ///
+    /// # Errors
+    /// If the host has no allowed address or none of them is available.
+    pub async fn connect(
+        source_name: &'static str,
+        network: NetworkSettings,
+        host: &str,
+        port: u16,
+    ) -> Result<Self, PollError> {
+        let failed = |error: &(dyn Error + 'static)| connection_error(source_name, error);
+        let io: Box<dyn Duplex> = if host.starts_with('/') {
+            if !network.addresses.allows_local() {
+                return Err(failed(&AddressError::Local));
+            }
+            let socket = UnixStream::connect(host).await;
+            Box::new(socket.map_err(|error| failed(&error))?)
+        } else {
+            Step::Dns.begin();
+            let addresses = network.addresses.resolve(host, port).await;
+            let addresses = addresses.map_err(|error| failed(&error))?;
+            Step::Connect.begin();
+            let socket = TcpStream::connect(addresses.as_slice()).await;
+            let socket = socket.map_err(|error| failed(&error))?;
+            socket.set_nodelay(true).map_err(|error| failed(&error))?;
+            Box::new(socket)
+        };
+        Step::Login.begin();
+        Ok(Self {
+            source_name,
+            min_tls_version: network.min_tls_version,
+            max_response: MAX_RESPONSE,
+            io: BufReader::with_capacity(BUFFER, io),
+            received: 0,
+            is_busy: true,
+        })
+    }
+
+    /// Starts TLS. With `checks_name`, the server's certificate must be for `host`.
+    ///
+    /// # Errors
+    /// If `tls` has invalid certificates or the handshake fails.
+    pub async fn start_tls(
+        self,
+        host: &str,
+        tls: &TlsOptions,
+        checks_name: bool,
+    ) -> Result<Self, PollError> {
+        let handshake = Handshake {
+            min_version: self.min_tls_version,
+            checks_name,
+            offers_http2: false,
+        };
+        self.shake_hands(host, tls, handshake).await
+    }
+
+    /// Hands the connection over to a client of HTTP/2, which has to limit responses itself.
+    ///
+    /// # Errors
+    /// As [`ServerStream::start_tls`].
+    pub async fn into_http2(
+        mut self,
+        host: &str,
+        tls: Option<&TlsOptions>,
+    ) -> Result<Box<dyn Duplex>, PollError> {
+        if let Some(tls) = tls {
+            let handshake = Handshake {
+                min_version: self.min_tls_version,
+                checks_name: true,
+                offers_http2: true,
+            };
+            self = self.shake_hands(host, tls, handshake).await?;
+        }
+        Ok(self.io.into_inner())
+    }
+
+    async fn shake_hands(
+        self,
+        host: &str,
+        tls: &TlsOptions,
+        handshake: Handshake,
+    ) -> Result<Self, PollError> {
+        Step::Tls.begin();
+        // What arrived before the handshake can be from anybody.
+        if !self.io.buffer().is_empty() {
+            return Err(self.invalid("it begins before the TLS handshake"));
+        }
+        let config = client_config(tls, handshake)?;
+        let name = ServerName::try_from(without_brackets(host).to_owned());
+        let name = name.map_err(|error| connection_error(self.source_name, &error))?;
+        let connector = TlsConnector::from(config);
+        let io = connector.connect(name, self.io.into_inner()).await;
+        let io = io.map_err(|error| connection_error(self.source_name, &error))?;
+        Step::Login.begin();
+        Ok(Self {
+            io: BufReader::with_capacity(BUFFER, Box::new(io)),
+            ..self
+        })
+    }
+
+    /// Replaces the limit [`MAX_RESPONSE`].
+    pub fn set_max_response(&mut self, bytes: usize) {
+        self.max_response = bytes;
+    }
+
+    /// Marks the beginning of a request, whose response may have [`MAX_RESPONSE`] bytes.
+    pub fn begin_response(&mut self) {
+        self.received = 0;
+        self.is_busy = true;
+    }
+
+    /// Marks the end of the response.
+    pub fn end_response(&mut self) {
+        self.is_busy = false;
+    }
+
+    /// Whether the connection can be used for another request: the last response was read to its end.
+    #[must_use]
+    pub fn is_reusable(&self) -> bool {
+        !self.is_busy
+    }
+
+    /// Sends bytes.
+    ///
+    /// # Errors
+    /// If the connection is closed.
+    pub async fn send(&mut self, bytes: &[u8]) -> Result<(), PollError> {
+        let sent = async {
+            self.io.write_all(bytes).await?;
+            self.io.flush().await
+        };
+        let sent: io::Result<()> = sent.await;
+        sent.map_err(|error| connection_error(self.source_name, &error))
+    }
+
+    /// Reads `length` bytes, a number that the server may have chosen.
+    ///
+    /// # Errors
+    /// If the response becomes longer than [`MAX_RESPONSE`] or the connection is closed.
+    pub async fn read(&mut self, length: usize) -> Result<Vec<u8>, PollError> {
+        self.count(length)?;
+        let mut bytes = vec![0; length];
+        let read = self.io.read_exact(&mut bytes).await;
+        read.map_err(|error| connection_error(self.source_name, &error))?;
+        Ok(bytes)
+    }
+
+    /// Reads `N` bytes.
+    ///
+    /// # Errors
+    /// As [`ServerStream::read`].
+    pub async fn read_array<const N: usize>(&mut self) -> Result<[u8; N], PollError> {
+        self.count(N)?;
+        let mut bytes = [0; N];
+        let read = self.io.read_exact(&mut bytes).await;
+        read.map_err(|error| connection_error(self.source_name, &error))?;
+        Ok(bytes)
+    }
+
+    /// Reads a line and returns it without its end, `\r\n`.
+    ///
+    /// # Errors
+    /// As [`ServerStream::read`].
+    pub async fn read_line(&mut self) -> Result<Vec<u8>, PollError> {
+        // One byte more than is allowed, to distinguish a line that is too long from the end of the connection.
+        let allowed = self.max_response.saturating_sub(self.received) + 1;
+        let mut line = Vec::new();
+        let mut limited = (&mut self.io).take(allowed as u64);
+        let read = limited.read_until(b'\n', &mut line).await;
+        read.map_err(|error| connection_error(self.source_name, &error))?;
+        self.count(line.len())?;
+        let Some(length) = line.strip_suffix(b"\r\n").map(<[u8]>::len) else {
+            let error = io::Error::from(io::ErrorKind::UnexpectedEof);
+            return Err(connection_error(self.source_name, &error));
+        };
+        line.truncate(length);
+        Ok(line)
+    }
+
+    /// Counts bytes of the response before they are read.
+    fn count(&mut self, length: usize) -> Result<(), PollError> {
+        self.received = self.received.saturating_add(length);
+        if self.received > self.max_response {
+            let (received, limit) = (self.received, self.max_response);
+            return Err(self.invalid(format!(
+                "it has at least {received} bytes, and at most {limit} are allowed"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Creates the error for an unusable response.
+    #[must_use]
+    pub fn invalid(&self, reason: impl Into<String>) -> PollError {
+        PollError::InvalidResponse {
+            source_name: self.source_name,
+            reason: reason.into(),
+        }
+    }
+
+    /// Creates the error for a refused request or login.
+    #[must_use]
+    pub fn refused(&self, reason: impl Into<String>) -> PollError {
+        PollError::Refused {
+            source_name: self.source_name,
+            reason: reason.into(),
+        }
+    }
+}

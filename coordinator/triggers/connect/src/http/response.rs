@@ -1,0 +1,103 @@
+//! Complete responses.
+
+use std::str::FromStr;
+
+use reqwest::StatusCode;
+use reqwest::header::HeaderMap;
+use serde::de::DeserializeOwned;
+
+use crate::failure::connection_error;
+use crate::json::parse_json;
+use crate::poll_error::PollError;
+use crate::xml::{self, Element};
+
+/// A response with any status.
+pub struct Response {
+    source_name: &'static str,
+    status: StatusCode,
+    headers: HeaderMap,
+    pub(crate) body: Vec<u8>,
+}
+
+impl Response {
+    /// Reads a body of at most `limit` bytes.
+    pub(super) async fn read(
+        source_name: &'static str,
+        mut response: reqwest::Response,
+        limit: usize,
+    ) -> Result<Self, PollError> {
+        let too_large =
+            || PollError::invalid(source_name, format!("it is longer than {limit} bytes"));
+        if response.content_length() > Some(limit as u64) {
+            return Err(too_large());
+        }
+        let broken = |error: reqwest::Error| connection_error(source_name, &error);
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(broken)? {
+            if chunk.len() > limit - body.len() {
+                return Err(too_large());
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(Self {
+            source_name,
+            status: response.status(),
+            headers: std::mem::take(response.headers_mut()),
+            body,
+        })
+    }
+
+    /// The status.
+    #[must_use]
+    pub fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    /// Returns a header, or `None` if it is missing or not a `T`.
+    #[must_use]
+    pub fn header<T: FromStr>(&self, name: &str) -> Option<T> {
+        self.headers.get(name)?.to_str().ok()?.parse().ok()
+    }
+
+    /// Returns the body.
+    ///
+    /// # Errors
+    /// If the status is not 2xx.
+    pub fn success(&self) -> Result<&[u8], PollError> {
+        let Self {
+            source_name,
+            status,
+            ..
+        } = *self;
+        match status.as_u16() {
+            200..300 => Ok(&self.body),
+            401 | 403 | 407 => Err(PollError::login(source_name, format!("status {status}"))),
+            429 => Err(PollError::RateLimited { source_name }),
+            _ => Err(PollError::refused(source_name, format!("status {status}"))),
+        }
+    }
+
+    /// Parses the body as JSON.
+    ///
+    /// # Errors
+    /// If the status is not 2xx, or the body is not a `T`.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, PollError> {
+        let value = parse_json(self.success()?).map_err(|reason| self.invalid(reason))?;
+        // The errors of serde quote values.
+        T::deserialize(value).map_err(|_| self.invalid("it does not have the expected fields"))
+    }
+
+    /// Parses the body as XML. The first element is the root.
+    ///
+    /// # Errors
+    /// If the status is not 2xx, or the body is not XML.
+    pub fn xml(&self) -> Result<Vec<Element<'_>>, PollError> {
+        xml::parse(self.success()?)
+            .ok_or_else(|| self.invalid("it is not XML, or has too many elements"))
+    }
+
+    /// Creates the error for a response without the requested value.
+    pub fn invalid(&self, reason: impl Into<String>) -> PollError {
+        PollError::invalid(self.source_name, reason)
+    }
+}

@@ -1,0 +1,14 @@
+//! Signed requests to AWS.
+
+mod api;
+mod region;
+mod roles;
+mod signature;
+mod signer;
+
+pub use api::AwsApi;
+pub use region::Region;
+pub use roles::Role;
+pub use signer::{AwsIdentity, AwsService, AwsSigner};
+
+pub use crate::credentials::AwsKeys;

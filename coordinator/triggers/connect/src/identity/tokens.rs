@@ -1,0 +1,81 @@
+//! Bearer tokens.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use reqwest::Request;
+use reqwest::header::AUTHORIZATION;
+
+use crate::credentials::{Expiring, signing_time};
+use crate::http::{Authorizer, secret_header};
+use crate::poll_error::PollError;
+use crate::recipients::Recipients;
+
+/// A new token with its lifetime.
+pub type Issued = Result<(String, Duration), PollError>;
+
+/// Requests tokens.
+pub trait TokenIssuer: Send + Sync {
+    /// Requests a new token.
+    fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued>;
+}
+
+/// The tokens of one identity. Each is cached, and replaced before it expires.
+pub struct Tokens {
+    pub(super) issuer: Box<dyn TokenIssuer>,
+    pub(super) cache: Arc<Expiring<String>>,
+    /// Set if the identity is the coordinator's.
+    pub(super) recipients: Option<Recipients>,
+}
+
+impl Tokens {
+    /// Creates the tokens for credentials of a tenant.
+    pub fn new(issuer: impl TokenIssuer + 'static) -> Self {
+        Self {
+            issuer: Box::new(issuer),
+            cache: Arc::default(),
+            recipients: None,
+        }
+    }
+
+    /// Returns a token for a server that does not use HTTP. The arguments are those of [`Recipients::check`].
+    ///
+    /// # Errors
+    /// If the server must not receive the token, or none is issued.
+    pub async fn token_for(
+        &self,
+        host: &str,
+        port: u16,
+        is_verified: bool,
+    ) -> Result<String, PollError> {
+        if let Some(recipients) = &self.recipients {
+            recipients.check(host, port, is_verified)?;
+        }
+        self.cache.get(self.issuer.issue(signing_time())).await
+    }
+}
+
+impl Authorizer for Tokens {
+    fn authorize<'a>(
+        &'a self,
+        request: &'a mut Request,
+        now: Timestamp,
+    ) -> BoxFuture<'a, Result<(), PollError>> {
+        Box::pin(async move {
+            let token = self.cache.get(self.issuer.issue(now)).await?;
+            let value = secret_header("access token", &format!("Bearer {token}"))?;
+            request.headers_mut().insert(AUTHORIZATION, value);
+            Ok(())
+        })
+    }
+
+    fn recipients(&self) -> Option<&Recipients> {
+        self.recipients.as_ref()
+    }
+
+    fn discard(&self) {
+        self.cache.discard();
+    }
+}

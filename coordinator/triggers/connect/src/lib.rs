@@ -1,0 +1,46 @@
+//! Connections to servers that tenants choose: event sources and secret stores.
+//!
+//! Such a server may be hostile, or an internal service that the tenant must not read. So addresses are checked, time
+//! and size are limited, and errors never quote a response. [`Http`] and [`ServerStream`] do that for their users.
+//! [`identity`] has the logins of cloud providers.
+
+mod addresses;
+mod allowed_hosts;
+mod connections;
+mod credentials;
+mod digest;
+mod environment;
+mod failure;
+mod field_error;
+mod http;
+mod network;
+mod poll_error;
+mod recipients;
+mod settings;
+mod shared;
+mod step;
+mod timeout;
+mod tls;
+
+pub mod encoding;
+pub mod identity;
+pub mod json;
+pub mod traffic;
+pub mod xml;
+
+pub use addresses::{AddressError, AddressFilter, split_host_port};
+pub use allowed_hosts::AllowedHosts;
+pub use connections::{ConnectionPool, Connector, Decoder, Duplex, MAX_RESPONSE, ServerStream};
+pub use digest::Digest;
+pub use environment::Environment;
+pub use failure::connection_error;
+pub use field_error::FieldError;
+pub use http::{Authorizer, Http, Response, header_name, secret_header};
+pub use network::{Network, NetworkConfig};
+pub use poll_error::PollError;
+pub use recipients::Recipients;
+pub use settings::NetworkSettings;
+pub use shared::SharedTable;
+pub use step::Step;
+pub use timeout::within;
+pub use tls::{TlsOptions, TlsVersion};

@@ -1,0 +1,177 @@
+//! The clients and credentials that all triggers of a process share.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::addresses::AddressFilter;
+use crate::allowed_hosts::AllowedHosts;
+use crate::credentials::{AwsKeys, Expiring};
+use crate::digest::Digest;
+use crate::environment::Environment;
+use crate::field_error::FieldError;
+use crate::http::{Http, HttpClient};
+use crate::recipients::Recipients;
+use crate::settings::NetworkSettings;
+use crate::shared::SharedTable;
+use crate::tls::TlsOptions;
+
+/// Maximum number of HTTP clients, one per TLS configuration.
+const MAX_CLIENTS: usize = 1_000;
+/// Maximum number of cached credentials of each kind.
+const MAX_IDENTITIES: usize = 10_000;
+/// Minimum timeout of a request for credentials. Their issuers are often slower than event sources.
+const MIN_ISSUER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum size in bytes of a response with credentials.
+const MAX_ISSUER_BODY: usize = 128 << 10;
+
+/// What the administrator has configured.
+#[derive(Clone, Debug, Default)]
+pub struct NetworkConfig {
+    /// Settings for all connections.
+    pub settings: NetworkSettings,
+    /// Hosts that may receive the coordinator's own credentials, besides the APIs of the cloud providers.
+    pub identity_hosts: AllowedHosts,
+    /// Proxies and cloud identities.
+    pub environment: Environment,
+}
+
+impl NetworkConfig {
+    /// Returns the defaults for a machine whose user owns everything: local addresses are allowed.
+    #[must_use]
+    pub fn local() -> Self {
+        let mut config = Self::default();
+        config.settings.addresses = AddressFilter::new(true);
+        config
+    }
+}
+
+/// Creates HTTP clients. Cheap to clone. A client is closed when its last user is dropped.
+#[derive(Clone)]
+pub struct Network {
+    shared: Arc<Shared>,
+    /// The namespace for whose share clients and credentials count.
+    namespace: Arc<str>,
+}
+
+struct Shared {
+    config: NetworkConfig,
+    clients: SharedTable<HttpClient>,
+    tokens: SharedTable<Expiring<String>>,
+    aws_keys: SharedTable<Expiring<AwsKeys>>,
+}
+
+impl Network {
+    /// Creates a network without clients.
+    #[must_use]
+    pub fn new(config: NetworkConfig) -> Self {
+        let shared = Shared {
+            config,
+            clients: SharedTable::new(MAX_CLIENTS, "HTTP client"),
+            tokens: SharedTable::new(MAX_IDENTITIES, "cloud identity"),
+            aws_keys: SharedTable::new(MAX_IDENTITIES, "AWS role"),
+        };
+        Self {
+            shared: Arc::new(shared),
+            namespace: Arc::default(),
+        }
+    }
+
+    /// Returns the same network, with the share of `namespace`.
+    #[must_use]
+    pub fn for_namespace(&self, namespace: &str) -> Self {
+        Self {
+            shared: self.shared.clone(),
+            namespace: namespace.into(),
+        }
+    }
+
+    /// Settings for all connections.
+    #[must_use]
+    pub fn settings(&self) -> NetworkSettings {
+        self.shared.config.settings
+    }
+
+    /// The environment variables of the coordinator.
+    #[must_use]
+    pub fn environment(&self) -> &Environment {
+        &self.shared.config.environment
+    }
+
+    /// Returns who may receive a credential of the coordinator's own. `provider_hosts` has the syntax of
+    /// [`AllowedHosts`], and must match no host at which a customer of the provider can receive requests.
+    #[must_use]
+    pub fn recipients(&self, provider_hosts: &str) -> Recipients {
+        Recipients {
+            provider: AllowedHosts::parse(provider_hosts),
+            listed: self.shared.config.identity_hosts.clone(),
+        }
+    }
+
+    /// Returns a client whose errors name the server `source_name`.
+    ///
+    /// # Errors
+    /// If `tls` is invalid, or the namespace has too many different ones.
+    pub fn http(&self, source_name: &'static str, tls: &TlsOptions) -> Result<Http, FieldError> {
+        let create = || HttpClient::new(tls, self.settings(), self.environment());
+        let client = self
+            .shared
+            .clients
+            .get_or_create(&self.namespace, tls.digest(), create)?;
+        Ok(Http::new(source_name, client, self.settings().http_timeout))
+    }
+
+    /// Returns a client for a server that issues or stores credentials.
+    ///
+    /// # Errors
+    /// As [`Network::http`].
+    pub fn issuer(&self, source_name: &'static str, tls: &TlsOptions) -> Result<Http, FieldError> {
+        let timeout = self.settings().http_timeout.max(MIN_ISSUER_TIMEOUT);
+        let http = self.http(source_name, tls)?;
+        Ok(http.with_timeout(timeout).with_max_body(MAX_ISSUER_BODY))
+    }
+
+    /// Returns a client without proxy that reaches local addresses. No tenant may have a say in its URLs.
+    pub(crate) fn metadata_service(&self, source_name: &'static str) -> Result<Http, FieldError> {
+        let local = NetworkConfig::local();
+        let client = HttpClient::new(&TlsOptions::default(), local.settings, &local.environment)?;
+        Ok(Http::new(source_name, Arc::new(client), MIN_ISSUER_TIMEOUT))
+    }
+
+    /// Returns the namespace's cache for the tokens of `identity`.
+    pub(crate) fn token_cache(
+        &self,
+        identity: &[&str],
+    ) -> Result<Arc<Expiring<String>>, FieldError> {
+        self.cache(&self.shared.tokens, identity)
+    }
+
+    /// Returns the namespace's cache for the keys of `role`.
+    pub(crate) fn aws_key_cache(
+        &self,
+        role: &[&str],
+    ) -> Result<Arc<Expiring<AwsKeys>>, FieldError> {
+        self.cache(&self.shared.aws_keys, role)
+    }
+
+    fn cache<T: Default>(
+        &self,
+        table: &SharedTable<T>,
+        identity: &[&str],
+    ) -> Result<Arc<T>, FieldError> {
+        let key = Digest::of([&*self.namespace].iter().chain(identity));
+        table.get_or_create(&self.namespace, key, || Ok(T::default()))
+    }
+}
+
+impl Default for Network {
+    fn default() -> Self {
+        Self::new(NetworkConfig::default())
+    }
+}
+
+impl fmt::Debug for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.shared.config.fmt(f)
+    }
+}

@@ -1,0 +1,84 @@
+//! What triggers and administrators can choose.
+
+use std::str::FromStr;
+
+use super::encrypted_key::{MAX_ROUNDS, decrypt};
+use crate::digest::Digest;
+use crate::field_error::FieldError;
+
+/// TLS settings of a trigger. Certificates and keys are PEM; empty means not given.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct TlsOptions {
+    /// Accept any server certificate.
+    pub insecure: bool,
+    /// Certificate authorities. HTTP clients trust those of the system as well.
+    pub ca: String,
+    /// Client certificate chain.
+    pub cert: String,
+    /// Key of the client certificate.
+    pub key: String,
+    /// Password of an encrypted `key`.
+    pub key_password: String,
+}
+
+impl TlsOptions {
+    /// Returns settings without certificates.
+    #[must_use]
+    pub fn insecure_if(insecure: bool) -> Self {
+        Self {
+            insecure,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the trigger has no say in which servers are trusted.
+    #[must_use]
+    pub fn trusts_only_system(&self) -> bool {
+        !self.insecure && self.ca.is_empty()
+    }
+
+    /// Digest of all settings.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        let insecure = if self.insecure { "1" } else { "0" };
+        Digest::of([
+            insecure,
+            &self.ca,
+            &self.cert,
+            &self.key,
+            &self.key_password,
+        ])
+    }
+
+    /// Returns the key without encryption.
+    pub(crate) fn plain_key(&self) -> Result<String, FieldError> {
+        if !self.key.contains("ENCRYPTED") {
+            return Ok(self.key.clone());
+        }
+        decrypt(&self.key, &self.key_password).ok_or_else(|| {
+            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES-CBC and at most {MAX_ROUNDS} rounds of PBKDF2");
+            FieldError::redacted("keyPassword", allowed)
+        })
+    }
+}
+
+/// A version of TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TlsVersion {
+    /// TLS 1.2.
+    Tls12,
+    /// TLS 1.3.
+    Tls13,
+}
+
+impl FromStr for TlsVersion {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "TLS12" => Ok(Self::Tls12),
+            "TLS13" => Ok(Self::Tls13),
+            _ => Err("it must be TLS12 or TLS13"),
+        }
+    }
+}

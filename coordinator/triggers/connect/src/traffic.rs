@@ -1,0 +1,59 @@
+//! Records the HTTP requests of a poll, for metrics. Triggers need not pass anything along for that.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use reqwest::StatusCode;
+
+/// Maximum number of recorded requests of one poll. Further ones are not counted.
+const MAX_REQUESTS: usize = 10_000;
+
+tokio::task_local! {
+    static TRAFFIC: RefCell<Traffic>;
+}
+
+/// What one poll sent and received.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// Its HTTP requests.
+    pub requests: Vec<SentRequest>,
+    /// Set if the query had no result. True if the trigger replaced it with a value.
+    pub empty_result_ignored: Option<bool>,
+}
+
+/// One HTTP request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SentRequest {
+    /// `None` without a response. A code that no standard defines is rounded down to hundreds, to limit label values.
+    pub status: Option<u16>,
+    /// Time until the response was complete, or the request failed.
+    pub duration: Duration,
+}
+
+/// Runs `poll`, and returns its result with its traffic.
+pub async fn record<T>(poll: impl Future<Output = T>) -> (T, Traffic) {
+    let recorded = async { (poll.await, TRAFFIC.with(RefCell::take)) };
+    TRAFFIC.scope(RefCell::default(), recorded).await
+}
+
+/// Records that the query had no result.
+pub fn record_empty_result(is_ignored: bool) {
+    update(|traffic| traffic.empty_result_ignored = Some(is_ignored));
+}
+
+pub(crate) fn record_request(status: Option<StatusCode>, duration: Duration) {
+    let status = status.map(|status| match status.canonical_reason() {
+        Some(_) => status.as_u16(),
+        None => status.as_u16() / 100 * 100,
+    });
+    update(|traffic| {
+        if traffic.requests.len() < MAX_REQUESTS {
+            traffic.requests.push(SentRequest { status, duration });
+        }
+    });
+}
+
+fn update(change: impl FnOnce(&mut Traffic)) {
+    // Fails if nobody records.
+    let _ = TRAFFIC.try_with(|traffic| change(&mut traffic.borrow_mut()));
+}

@@ -1,0 +1,78 @@
+//! XML from the APIs of cloud providers, as a flat list, so that nothing recurses on it.
+
+use xmlparser::{ElementEnd, Token, Tokenizer};
+
+use crate::json::MAX_VALUES;
+
+/// An element. Names have no prefix.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Element<'a> {
+    /// Name of the enclosing element; empty for the root.
+    pub parent: &'a str,
+    /// Name.
+    pub name: &'a str,
+    /// Trimmed text. References to entities are not replaced.
+    pub text: &'a str,
+}
+
+/// Returns the text of the first element called `name`.
+#[must_use]
+pub fn text_of<'a>(elements: &[Element<'a>], name: &str) -> Option<&'a str> {
+    Some(elements.iter().find(|element| element.name == name)?.text)
+}
+
+/// Returns the elements in the order of the document, or `None` if it is malformed, incomplete or too large.
+pub(crate) fn parse(body: &[u8]) -> Option<Vec<Element<'_>>> {
+    let mut elements: Vec<Element<'_>> = Vec::new();
+    let mut open: Vec<usize> = Vec::new();
+    for token in Tokenizer::from(std::str::from_utf8(body).ok()?) {
+        match token.ok()? {
+            Token::ElementStart { .. } if elements.len() == MAX_VALUES => return None,
+            Token::ElementStart { local, .. } => {
+                let parent = open.last().map_or("", |index| elements[*index].name);
+                open.push(elements.len());
+                elements.push(Element {
+                    parent,
+                    name: local.as_str(),
+                    text: "",
+                });
+            }
+            Token::ElementEnd {
+                end: ElementEnd::Close(..) | ElementEnd::Empty,
+                ..
+            } => {
+                open.pop()?;
+            }
+            Token::Text { text } => elements[*open.last()?].text = text.as_str().trim(),
+            _ => {}
+        }
+    }
+    (open.is_empty() && !elements.is_empty()).then_some(elements)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn elements_have_local_names_and_parents() {
+        let elements = parse("\u{feff}<a><b/><x:c k='v'> 7 </x:c></a>".as_bytes()).unwrap();
+        assert_eq!(
+            elements[2],
+            Element {
+                parent: "a",
+                name: "c",
+                text: "7"
+            }
+        );
+    }
+
+    #[test]
+    fn incomplete_and_huge_documents_are_refused() {
+        let nested = |depth| "<a>".repeat(depth) + &"</a>".repeat(depth);
+        assert!(parse(nested(MAX_VALUES).as_bytes()).is_some());
+        for body in ["", "7", "<a><b>7</b>", &nested(MAX_VALUES + 1)] {
+            assert!(parse(body.as_bytes()).is_none());
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! What all triggers of AWS have in common.
+
+pub(crate) mod cloudwatch;
+pub(crate) mod sqs_queue;
+
+use neap_connect::identity::aws::{AwsApi, AwsService, AwsSigner};
+use neap_connect::{FieldError, TlsOptions};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::TriggerBuilder;
+use neap_triggers::metadata::{Field, Origin, Settings};
+
+const COMMON_FIELDS: &[Field] = &[
+    Field::text("awsRegion")
+        .from(&[Origin::Metadata, Origin::Auth])
+        .required(),
+    Field::text("awsEndpoint"),
+    Field::text("identityOwner"),
+];
+
+/// Reads `fields` and the common ones, and checks that the trigger has an identity.
+fn builder<'a>(
+    name: &'static str,
+    config: &'a TriggerConfig,
+    fields: &[Field],
+) -> TriggerBuilder<'a> {
+    let mut trigger = TriggerBuilder::new(name, config, &[fields, COMMON_FIELDS]);
+    trigger.check_result(&config.aws_identity());
+    trigger
+}
+
+fn api(
+    name: &'static str,
+    service: &AwsService,
+    config: &TriggerConfig,
+    settings: &Settings,
+) -> Result<AwsApi, FieldError> {
+    let region = settings.text("awsRegion");
+    let signer = AwsSigner::new(&config.network(), config.aws_identity()?, service, region)?;
+    let http = config.http(name, &TlsOptions::default())?;
+    Ok(AwsApi::new(http, signer, settings.text("awsEndpoint")))
+}

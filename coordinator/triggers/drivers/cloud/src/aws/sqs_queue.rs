@@ -1,0 +1,95 @@
+//! The `aws-sqs-queue` trigger: the number of messages in a queue.
+
+use neap_connect::PollError;
+use neap_connect::identity::aws::{AwsApi, AwsService};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query};
+use neap_triggers::metadata::{Field, Origin};
+use reqwest::Url;
+use serde_json::json;
+
+pub(crate) const NAME: &str = "aws-sqs-queue";
+const SERVICE: AwsService = AwsService {
+    name: "sqs",
+    host_prefixes: &["sqs"],
+};
+
+const FIELDS: &[Field] = &[
+    Field::text("queueURL")
+        .from(&[Origin::Metadata, Origin::Env])
+        .required(),
+    Field::integer("queueLength").or_default("5"),
+    Field::integer("activationQueueLength"),
+    Field::boolean("scaleOnInFlight").or_default("true"),
+    Field::boolean("scaleOnDelayed"),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = super::builder(NAME, config, FIELDS);
+    let queue = queue_name(trigger.settings.text("queueURL"));
+    trigger.check(
+        "queueURL",
+        queue.is_some(),
+        "it must be a name, or a URL with the path /ACCOUNT/NAME",
+    );
+    let metric = Metric {
+        name: config.metric_name(&format!("aws-sqs-{}", queue.unwrap_or_default())),
+        target: "queueLength",
+        activation: Some("activationQueueLength"),
+    };
+    trigger.polled(metric, |settings| {
+        let mut attributes = vec!["ApproximateNumberOfMessages"];
+        if settings.boolean("scaleOnInFlight") {
+            attributes.push("ApproximateNumberOfMessagesNotVisible");
+        }
+        if settings.boolean("scaleOnDelayed") {
+            attributes.push("ApproximateNumberOfMessagesDelayed");
+        }
+        let api = super::api(NAME, &SERVICE, config, settings)?;
+        Ok(Queue {
+            api,
+            url: settings.text("queueURL").to_owned(),
+            attributes,
+        })
+    })
+}
+
+fn queue_name(name_or_url: &str) -> Option<String> {
+    let url = Url::parse(name_or_url);
+    let path = match &url {
+        Ok(url) => url.path(),
+        Err(_) if name_or_url.starts_with('/') => name_or_url,
+        Err(_) => return Some(name_or_url.to_owned()),
+    };
+    match path.split('/').collect::<Vec<_>>()[..] {
+        ["", _account, name] if !name.is_empty() => Some(name.to_owned()),
+        _ => None,
+    }
+}
+
+struct Queue {
+    api: AwsApi,
+    url: String,
+    /// The counts to add up.
+    attributes: Vec<&'static str>,
+}
+
+impl Query for Queue {
+    async fn read(&self, _: jiff::Timestamp) -> Result<Measured, PollError> {
+        let input = json!({"QueueUrl": self.url, "AttributeNames": self.attributes});
+        let output = self
+            .api
+            .call_json("1.0", "AmazonSQS.GetQueueAttributes", &input)
+            .await?;
+        let mut messages: u64 = 0;
+        for name in &self.attributes {
+            let count = output["Attributes"][name]
+                .as_str()
+                .and_then(|text| text.parse().ok());
+            let count =
+                count.ok_or_else(|| PollError::invalid(NAME, format!("it has no {name}")))?;
+            messages = messages.saturating_add(count);
+        }
+        Ok(Measured::count(messages))
+    }
+}

@@ -1,0 +1,30 @@
+//! What all triggers of Azure have in common.
+
+mod connection_string;
+pub(crate) mod queue;
+pub(crate) mod servicebus;
+mod servicebus_namespace;
+mod storage_account;
+
+use neap_connect::Http;
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::TriggerBuilder;
+
+/// A service, with a client that has the credentials for it.
+struct Endpoint {
+    http: Http,
+    /// Without a slash at the end.
+    url: String,
+}
+
+/// Requires a connection string, or the workload identity and the name of the resource in `name_field`.
+fn check_login(trigger: &mut TriggerBuilder<'_>, config: &TriggerConfig, name_field: &str) {
+    match config.uses_azure_identity() {
+        Ok(true) => trigger.require(&[name_field], "the podIdentity azure-workload requires it"),
+        Ok(false) => {
+            let allowed = "give it in the TriggerAuthentication or by connectionFromEnv, or use the podIdentity azure-workload";
+            trigger.require(&["connection"], allowed);
+        }
+        Err(error) => trigger.errors.push(error),
+    }
+}

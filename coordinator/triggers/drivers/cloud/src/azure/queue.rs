@@ -1,0 +1,95 @@
+//! The `azure-queue` trigger: the number of messages in a queue of Azure Storage.
+
+use neap_connect::encoding::escape;
+use neap_connect::xml::text_of;
+use neap_connect::{Http, PollError, TlsOptions};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin, Value};
+
+use super::{Endpoint, check_login, storage_account};
+
+pub(crate) const NAME: &str = "azure-queue";
+
+/// The most messages that the service shows without handing them out.
+const MAX_PEEK: u64 = 32;
+
+const FIELDS: &[Field] = &[
+    Field::text("queueName").required(),
+    Field::integer("queueLength").or_default("5"),
+    Field::integer("activationQueueLength"),
+    Field::text("queueLengthStrategy")
+        .one_of(&["all", "visibleonly"])
+        .or_default("all"),
+    Field::text("connection")
+        .from(&[Origin::Auth, Origin::Metadata, Origin::Env])
+        .secret(),
+    Field::text("accountName"),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    check_login(&mut trigger, config, "accountName");
+    match config.azure_property("endpointSuffix", |cloud| format!("queue.{}", cloud.storage)) {
+        Ok(suffix) => trigger
+            .settings
+            .replace("endpointSuffix", Value::Text(suffix)),
+        Err(error) => trigger.errors.push(error),
+    }
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{}", trigger.settings.text("queueName"))),
+        target: "queueLength",
+        activation: Some("activationQueueLength"),
+    };
+    trigger.polled(metric, |settings| {
+        let http = config.http(NAME, &TlsOptions::default())?;
+        let Endpoint { http, url } = storage_account::endpoint(http, "queue", config, settings)?;
+        Ok(Queue {
+            http,
+            url: format!("{url}/{}", escape(settings.text("queueName"))),
+            only_visible: settings.text("queueLengthStrategy") == "visibleonly",
+        })
+    })
+}
+
+struct Queue {
+    http: Http,
+    url: String,
+    only_visible: bool,
+}
+
+impl Queue {
+    async fn peek(&self) -> Result<u64, PollError> {
+        let url = format!(
+            "{}/messages?peekonly=true&numofmessages={MAX_PEEK}",
+            self.url
+        );
+        let response = self.http.fetch(&url).await?;
+        let elements = response.xml()?;
+        text_of(&elements, "QueueMessagesList")
+            .ok_or_else(|| response.invalid("it is not a list of messages"))?;
+        Ok(elements
+            .iter()
+            .filter(|element| element.name == "QueueMessage")
+            .count() as u64)
+    }
+}
+
+impl Query for Queue {
+    async fn read(&self, _: jiff::Timestamp) -> Result<Measured, PollError> {
+        if self.only_visible
+            && let visible @ ..MAX_PEEK = self.peek().await?
+        {
+            return Ok(Measured::count(visible));
+        }
+        let response = self
+            .http
+            .fetch(&format!("{}?comp=metadata", self.url))
+            .await?;
+        response.success()?;
+        let count = response.header("x-ms-approximate-messages-count");
+        count
+            .map(Measured::count)
+            .ok_or_else(|| response.invalid("it has no count of messages"))
+    }
+}

@@ -1,0 +1,180 @@
+//! The `azure-servicebus` trigger: the active messages of queues, or of the subscriptions of a topic.
+
+use neap_connect::encoding::escape_path;
+use neap_connect::{FieldError, Http, PollError, Response, TlsOptions};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin, Settings};
+use regex_lite::{Regex, RegexBuilder};
+
+use super::{Endpoint, check_login, servicebus_namespace};
+
+pub(crate) const NAME: &str = "azure-servicebus";
+
+const PAGE_SIZE: usize = 100;
+/// The limit of Service Bus for one namespace.
+const MAX_ENTITIES: usize = 16_000;
+/// The limit of Service Bus for the name of an entity.
+const MAX_NAME: usize = 260;
+/// Maximum size of a compiled pattern in bytes. It limits the time of a match.
+const MAX_PATTERN: usize = 16 << 10;
+
+const FIELDS: &[Field] = &[
+    Field::text("queueName"),
+    Field::text("topicName"),
+    Field::text("subscriptionName"),
+    Field::integer("messageCount").or_default("5"),
+    Field::integer("activationMessageCount"),
+    Field::boolean("useRegex"),
+    Field::text("operation")
+        .one_of(&["sum", "max", "avg"])
+        .or_default("sum"),
+    Field::text("connection")
+        .from(&[Origin::Auth, Origin::Env])
+        .secret(),
+    Field::text("namespace"),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    check_login(&mut trigger, config, "namespace");
+    if config.uses_azure_identity() == Ok(true) {
+        trigger.check_result(&servicebus_namespace::domain(config));
+    }
+    let topic_fields = ["topicName", "subscriptionName"];
+    let (kind, name_field, pattern_field) = if trigger.has("queueName") {
+        trigger.forbid(&topic_fields, "it cannot be set together with queueName");
+        ("queue", "queueName", "queueName")
+    } else {
+        trigger.require(
+            &topic_fields,
+            "give queueName, or topicName and subscriptionName",
+        );
+        ("topic", "topicName", "subscriptionName")
+    };
+    let (name, pattern) = if trigger.has("useRegex") {
+        (
+            format!("{kind}-regex"),
+            whole_names(&trigger.settings, pattern_field).map(Some),
+        )
+    } else {
+        (trigger.settings.text(name_field).to_owned(), Ok(None))
+    };
+    trigger.check_result(&pattern);
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{name}")),
+        target: "messageCount",
+        activation: Some("activationMessageCount"),
+    };
+    trigger.polled(metric, |settings| {
+        let http = config.http(NAME, &TlsOptions::default())?;
+        let Endpoint { http, url } = servicebus_namespace::endpoint(http, config, settings)?;
+        Ok(Entities {
+            http,
+            url: format!("{url}/{}?api-version=2021-05", path(settings)?),
+            pattern: pattern?,
+            operation: settings.text("operation").to_owned(),
+        })
+    })
+}
+
+/// Compiles the pattern in `field` so that it matches only whole names.
+fn whole_names(settings: &Settings, field: &str) -> Result<Regex, FieldError> {
+    let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_PATTERN).build();
+    let pattern = settings.text(field);
+    // The parentheses would make `a)(b` valid.
+    compile(pattern)
+        .and_then(|_| compile(&format!("^(?:{pattern})$")))
+        .map_err(|_| settings.invalid(field, "with useRegex it must be a short regular expression"))
+}
+
+fn path(settings: &Settings) -> Result<String, FieldError> {
+    let name = |field| escape_path(field, settings.text(field));
+    Ok(
+        match (settings.has("queueName"), settings.boolean("useRegex")) {
+            (true, false) => name("queueName")?,
+            (true, true) => "$Resources/queues".to_owned(),
+            (false, false) => format!(
+                "{}/subscriptions/{}",
+                name("topicName")?,
+                name("subscriptionName")?
+            ),
+            (false, true) => format!("{}/subscriptions", name("topicName")?),
+        },
+    )
+}
+
+struct Entities {
+    http: Http,
+    /// URL of one entity, or of a list if there is a pattern.
+    url: String,
+    pattern: Option<Regex>,
+    operation: String,
+}
+
+impl Entities {
+    async fn matching_counts(&self, pattern: &Regex) -> Result<Vec<u64>, PollError> {
+        let mut counts = Vec::new();
+        for skipped in (0..=MAX_ENTITIES).step_by(PAGE_SIZE) {
+            let response = self
+                .http
+                .fetch(&format!("{}&$skip={skipped}&$top={PAGE_SIZE}", self.url))
+                .await?;
+            let page = active_messages(&response)?;
+            let matching = page.iter().filter(|(name, _)| pattern.is_match(name));
+            counts.extend(matching.map(|(_, count)| count));
+            if page.len() < PAGE_SIZE {
+                return Ok(counts);
+            }
+        }
+        Err(PollError::invalid(
+            NAME,
+            format!("it lists more than {MAX_ENTITIES} entities"),
+        ))
+    }
+}
+
+impl Query for Entities {
+    async fn read(&self, _: jiff::Timestamp) -> Result<Measured, PollError> {
+        let Some(pattern) = &self.pattern else {
+            let response = self.http.fetch(&self.url).await?;
+            let (_, count) = active_messages(&response)?
+                .pop()
+                .ok_or_else(no_such_entity)?;
+            return Ok(Measured::count(count));
+        };
+        let counts = self.matching_counts(pattern).await?;
+        let sum = counts.iter().copied().fold(0, u64::saturating_add);
+        Ok(Measured::count(match self.operation.as_str() {
+            "max" => counts.into_iter().max().unwrap_or(0),
+            "avg" => sum.checked_div(counts.len() as u64).unwrap_or(0),
+            _ => sum,
+        }))
+    }
+}
+
+/// Returns name and count of each entity in an Atom feed or entry.
+fn active_messages(response: &Response) -> Result<Vec<(&str, u64)>, PollError> {
+    let (mut names, mut counts) = (Vec::new(), Vec::new());
+    for element in response.xml()? {
+        match (element.parent, element.name) {
+            ("", "feed" | "entry") => {}
+            ("", _) => return Err(response.invalid("it is not an Atom feed")),
+            // This is how Service Bus answers for a path that it does not know.
+            ("feed", "title") if element.text == "Publicly Listed Services" => {
+                return Err(no_such_entity());
+            }
+            ("entry", "title") if element.text.len() <= MAX_NAME => names.push(element.text),
+            ("CountDetails", "ActiveMessageCount") => counts.extend(element.text.parse::<u64>()),
+            _ => {}
+        }
+    }
+    if names.len() != counts.len() || names.len() > PAGE_SIZE {
+        return Err(response.invalid("it lacks counts of messages, which need the right Manage"));
+    }
+    Ok(names.into_iter().zip(counts).collect())
+}
+
+fn no_such_entity() -> PollError {
+    PollError::refused(NAME, "there is no such queue, topic or subscription")
+}

@@ -1,0 +1,127 @@
+//! Access to a storage account: with its key, a shared access signature, or the workload identity.
+
+use std::collections::BTreeMap;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use neap_connect::encoding::hmac_sha256;
+use neap_connect::identity::azure::Cloud;
+use neap_connect::{Authorizer, FieldError, Http, PollError, Recipients, secret_header};
+use neap_triggers::TriggerConfig;
+use neap_triggers::metadata::Settings;
+use reqwest::Request;
+use reqwest::header::{AUTHORIZATION, HeaderValue};
+
+use super::Endpoint;
+use super::connection_string::ConnectionString;
+
+const API_VERSION: &str = "2021-12-02";
+
+/// Returns the endpoint of a service such as `queue`, from `connection`, or from `accountName` and `endpointSuffix`.
+pub(super) fn endpoint(
+    http: Http,
+    service: &str,
+    config: &TriggerConfig,
+    settings: &Settings,
+) -> Result<Endpoint, FieldError> {
+    let http = http.with_header("x-ms-version", HeaderValue::from_static(API_VERSION));
+    if config.uses_azure_identity()? {
+        let hosts = Cloud::hosts_below(|cloud| format!("{service}.{}", cloud.storage));
+        return Ok(Endpoint {
+            http: http.with_authorizer(config.azure_tokens("https://storage.azure.com", &hosts)?),
+            url: format!(
+                "https://{}.{}",
+                settings.text("accountName"),
+                settings.text("endpointSuffix")
+            ),
+        });
+    }
+    let connection = ConnectionString(settings.text("connection"));
+    let url = match connection.get(&format!("{service}Endpoint")) {
+        Some(url) => url.trim_end_matches('/').to_owned(),
+        None => format!(
+            "{}://{}.{service}.{}",
+            connection
+                .get("DefaultEndpointsProtocol")
+                .unwrap_or("https"),
+            connection.require("AccountName")?,
+            connection
+                .get("EndpointSuffix")
+                .unwrap_or("core.windows.net"),
+        ),
+    };
+    let secret = match connection.get("SharedAccessSignature") {
+        Some(query) => Secret::Signature(query.trim_start_matches('?').to_owned()),
+        None => Secret::Key {
+            account: connection.require("AccountName")?.to_owned(),
+            key: BASE64_STANDARD
+                .decode(connection.require("AccountKey")?)
+                .map_err(|_| FieldError::redacted("connection", "its AccountKey must be Base64"))?,
+        },
+    };
+    Ok(Endpoint {
+        http: http.with_authorizer(secret),
+        url,
+    })
+}
+
+enum Secret {
+    Key {
+        account: String,
+        key: Vec<u8>,
+    },
+    /// The query of a shared access signature.
+    Signature(String),
+}
+
+impl Authorizer for Secret {
+    fn authorize<'a>(
+        &'a self,
+        request: &'a mut Request,
+        now: Timestamp,
+    ) -> BoxFuture<'a, Result<(), PollError>> {
+        Box::pin(async move {
+            match self {
+                Self::Key { account, key } => sign(request, account, key, now)?,
+                Self::Signature(signature) => {
+                    let query =
+                        format!("{signature}&{}", request.url().query().unwrap_or_default());
+                    request.url_mut().set_query(Some(&query));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn recipients(&self) -> Option<&Recipients> {
+        None
+    }
+}
+
+/// Signs a request without a body with the scheme Shared Key.
+fn sign(
+    request: &mut Request,
+    account: &str,
+    key: &[u8],
+    now: Timestamp,
+) -> Result<(), FieldError> {
+    let date = now.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
+    let mut lines = vec![request.method().to_string()];
+    // Standard headers about content and conditions, which these requests do not have.
+    lines.extend(vec![String::new(); 11]);
+    lines.push(format!("x-ms-date:{date}"));
+    lines.push(format!("x-ms-version:{API_VERSION}"));
+    lines.push(format!("/{account}{}", request.url().path()));
+    let query: BTreeMap<_, _> = request.url().query_pairs().collect();
+    lines.extend(query.iter().map(|(name, value)| format!("{name}:{value}")));
+
+    let signature = BASE64_STANDARD.encode(hmac_sha256(key, &lines.join("\n")));
+    let headers = request.headers_mut();
+    headers.insert("x-ms-date", secret_header("date", &date)?);
+    headers.insert(
+        AUTHORIZATION,
+        secret_header("connection", &format!("SharedKey {account}:{signature}"))?,
+    );
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! Lists of GitHub's REST API: pages, ETags and the rate limit.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use neap_connect::{Digest, Http, PollError, Response};
+use parking_lot::Mutex;
+use reqwest::StatusCode;
+use reqwest::header::IF_NONE_MATCH;
+use serde::de::DeserializeOwned;
+
+use super::runner::NAME;
+
+const PAGE_SIZE: usize = 100;
+/// GitHub itself ends a list of workflow runs after 1,000.
+const MAX_PAGES: usize = 20;
+/// Maximum length of a name or ID, which is GitHub's for repositories.
+const MAX_NAME: usize = 100;
+/// Maximum number of bytes that one poll adds to the cache. Further pages are requested without an ETag.
+const MAX_CACHED: usize = 256 << 10;
+
+/// The name or ID of each entry of a page, or `None` for an entry that is of no interest.
+pub(super) type Page = Vec<Option<String>>;
+
+pub(super) struct Lists {
+    http: Http,
+    /// `None` if ETags are not used.
+    cache: Option<Mutex<Cache>>,
+}
+
+/// Pages with their ETags, by URL.
+#[derive(Default)]
+struct Cache {
+    current: HashMap<Digest, (String, Page)>,
+    current_bytes: usize,
+    previous: HashMap<Digest, (String, Page)>,
+}
+
+impl Lists {
+    pub(super) fn new(http: Http, uses_etags: bool) -> Self {
+        Self {
+            http,
+            cache: uses_etags.then(Mutex::default),
+        }
+    }
+
+    /// Returns what `select` keeps of all pages, or `None` if there is no such list. `url` ends with `?` or `&`.
+    pub(super) async fn read<T: DeserializeOwned>(
+        &self,
+        url: &str,
+        now: Timestamp,
+        select: impl Fn(T) -> Page,
+    ) -> Result<Option<Vec<String>>, PollError> {
+        let mut selected = Vec::new();
+        for number in 1..=MAX_PAGES {
+            let url = format!("{url}per_page={PAGE_SIZE}&page={number}");
+            let Some(page) = self.page(&url, now, &select).await? else {
+                return Ok(None);
+            };
+            let is_last = page.len() < PAGE_SIZE;
+            selected.extend(page.into_iter().flatten());
+            if is_last {
+                return Ok(Some(selected));
+            }
+        }
+        Err(PollError::invalid(
+            NAME,
+            format!("a list has more than {MAX_PAGES} pages"),
+        ))
+    }
+
+    /// Forgets the pages that were not read since the last call, such as those of finished runs.
+    pub(super) fn forget_unused(&self) {
+        if let Some(mut cache) = self.cache.as_ref().map(Mutex::lock) {
+            cache.previous = std::mem::take(&mut *cache).current;
+        }
+    }
+
+    async fn page<T: DeserializeOwned>(
+        &self,
+        url: &str,
+        now: Timestamp,
+        select: impl Fn(T) -> Page,
+    ) -> Result<Option<Page>, PollError> {
+        let key = Digest::of([url]);
+        let cached = self.cache.as_ref().and_then(|cache| cache.lock().get(key));
+        let mut request = self.http.get(url);
+        if let Some((etag, _)) = &cached {
+            request = request.header(IF_NONE_MATCH, etag);
+        }
+        let response = self.http.send(request).await?;
+        self.obey_rate_limit(&response, now)?;
+        let (etag, page) = match (response.status(), cached) {
+            (StatusCode::NOT_FOUND, _) => return Ok(None),
+            (StatusCode::NOT_MODIFIED, Some((etag, page))) => (Some(etag), page),
+            _ => (response.header("etag"), select(response.json()?)),
+        };
+        if page.len() > PAGE_SIZE || page.iter().flatten().any(|name| name.len() > MAX_NAME) {
+            return Err(response.invalid("a page or a name is too long"));
+        }
+        if let (Some(cache), Some(etag)) = (&self.cache, etag) {
+            cache.lock().insert(key, etag, &page);
+        }
+        Ok(Some(page))
+    }
+
+    fn obey_rate_limit(&self, response: &Response, now: Timestamp) -> Result<(), PollError> {
+        if !response.status().is_client_error()
+            || response.header("x-ratelimit-remaining") != Some(0)
+        {
+            return Ok(());
+        }
+        let reset: u64 = response.header("x-ratelimit-reset").unwrap_or_default();
+        self.http.pause(Duration::from_secs(
+            reset.saturating_sub_signed(now.as_second()),
+        ));
+        Err(PollError::RateLimited { source_name: NAME })
+    }
+}
+
+impl Cache {
+    fn get(&self, key: Digest) -> Option<(String, Page)> {
+        self.current.get(&key).or(self.previous.get(&key)).cloned()
+    }
+
+    fn insert(&mut self, key: Digest, etag: String, page: &Page) {
+        let names: usize = page.iter().flatten().map(String::len).sum();
+        let bytes =
+            size_of::<(Digest, String, Page)>() + etag.len() + size_of_val(&page[..]) + names;
+        if self.current_bytes + bytes <= MAX_CACHED {
+            self.current_bytes += bytes;
+            self.current.insert(key, (etag, page.clone()));
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! GitHub Actions.
+
+mod app;
+mod lists;
+pub(crate) mod runner;

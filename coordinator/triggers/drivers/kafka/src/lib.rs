@@ -1,0 +1,37 @@
+//! The `kafka` and `apache-kafka` triggers: the lag of a consumer group.
+//!
+//! The client asks only about the topics of a trigger and keeps no metadata between polls. So its memory does not grow
+//! with the size of the Kafka cluster.
+
+mod broker;
+mod client;
+mod cluster;
+mod fields;
+mod lag;
+mod messages;
+mod sasl;
+mod scram;
+mod trigger;
+mod wire;
+
+use std::sync::Arc;
+
+use neap_triggers::driver::TriggerType;
+
+/// Name of the event source in errors.
+const SOURCE_NAME: &str = "kafka";
+
+/// The trigger types of this driver. Triggers of a namespace that use the same cluster share its connections.
+#[must_use]
+pub fn triggers() -> [TriggerType; 2] {
+    let clusters = Arc::new(cluster::Clusters::default());
+    let same_clusters = clusters.clone();
+    [
+        TriggerType::new("kafka", move |config| {
+            trigger::build(fields::kafka(config), config, &clusters)
+        }),
+        TriggerType::new("apache-kafka", move |config| {
+            trigger::build(fields::apache_kafka(config), config, &same_clusters)
+        }),
+    ]
+}

@@ -1,0 +1,145 @@
+//! Logins to brokers.
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use neap_connect::identity::aws::{AwsService, AwsSigner};
+use neap_connect::identity::{ClientCredentials, Tokens};
+use neap_connect::{Authorizer, FieldError, PollError, TlsOptions};
+use neap_triggers::TriggerConfig;
+use neap_triggers::metadata::Settings;
+
+use crate::SOURCE_NAME;
+use crate::broker::Broker;
+use crate::fields::uses_msk_iam;
+use crate::scram::Scram;
+
+const MSK: AwsService = AwsService {
+    name: "kafka-cluster",
+    host_prefixes: &["*.kafka", "*.kafka-serverless"],
+};
+
+pub(crate) enum Sasl {
+    None,
+    Plain {
+        user: String,
+        password: String,
+    },
+    Scram {
+        scram: Scram,
+        user: String,
+        password: String,
+    },
+    OAuth {
+        tokens: Tokens,
+        extensions: Vec<String>,
+    },
+    MskIam(AwsSigner),
+}
+
+impl Sasl {
+    pub(crate) fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+        let network = config.network();
+        if uses_msk_iam(settings) {
+            let region = settings.text("awsRegion");
+            return AwsSigner::new(&network, config.aws_identity()?, &MSK, region)
+                .map(Self::MskIam);
+        }
+        let [user, password] =
+            ["username", "password"].map(|field| settings.text(field).to_owned());
+        let list = |field| {
+            settings
+                .text(field)
+                .split_terminator(',')
+                .map(|item| item.trim().to_owned())
+                .collect()
+        };
+        Ok(match settings.text("sasl") {
+            "" | "none" => Self::None,
+            "plaintext" => Self::Plain { user, password },
+            "scram_sha256" => Self::Scram {
+                scram: Scram::Sha256,
+                user,
+                password,
+            },
+            "scram_sha512" => Self::Scram {
+                scram: Scram::Sha512,
+                user,
+                password,
+            },
+            "oauthbearer" => Self::OAuth {
+                tokens: Tokens::new(ClientCredentials {
+                    http: network.issuer(ClientCredentials::SOURCE_NAME, &TlsOptions::default())?,
+                    url: settings.text("oauthTokenEndpointUri").to_owned(),
+                    id: user,
+                    secret: password,
+                    scopes: list("scopes"),
+                    parameters: Vec::new(),
+                }),
+                extensions: list("oauthExtensions"),
+            },
+            _ => {
+                return Err(settings.invalid(
+                    "sasl",
+                    "it must be one mechanism other than gssapi; Kerberos is not supported",
+                ));
+            }
+        })
+    }
+
+    /// `is_verified` is whether the broker has proved its name with a certificate that the system trusts.
+    pub(crate) async fn log_in(
+        &self,
+        broker: &mut Broker,
+        is_verified: bool,
+    ) -> Result<(), PollError> {
+        let (host, port) = &broker.address;
+        match self {
+            Self::None => Ok(()),
+            Self::Plain { user, password } => {
+                broker.begin_sasl("PLAIN").await?;
+                broker
+                    .authenticate(&format!("\0{user}\0{password}"))
+                    .await
+                    .map(drop)
+            }
+            Self::Scram {
+                scram,
+                user,
+                password,
+            } => scram.log_in(broker, user, password).await,
+            Self::OAuth { tokens, extensions } => {
+                let token = tokens.token_for(host, *port, is_verified).await?;
+                send_token(broker, &token, extensions)
+                    .await
+                    .inspect_err(|_| tokens.discard())
+            }
+            Self::MskIam(signer) => {
+                if let Some(recipients) = signer.recipients() {
+                    recipients.check(host, *port, is_verified)?;
+                }
+                let url = signer.presign("kafka", "kafka-cluster:Connect").await?;
+                let token = BASE64_URL_SAFE_NO_PAD.encode(format!("{url}&User-Agent=neap"));
+                send_token(broker, &token, &[]).await
+            }
+        }
+    }
+}
+
+/// Logs in with OAUTHBEARER (RFC 7628).
+async fn send_token(
+    broker: &mut Broker,
+    token: &str,
+    extensions: &[String],
+) -> Result<(), PollError> {
+    broker.begin_sasl("OAUTHBEARER").await?;
+    let extensions: String = extensions
+        .iter()
+        .map(|pair| format!("{pair}\x01"))
+        .collect();
+    let answer = broker
+        .authenticate(&format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01"))
+        .await?;
+    if !answer.is_empty() {
+        return Err(PollError::login(SOURCE_NAME, "the token is invalid"));
+    }
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! The types of Kafka's protocol, in the versions without tagged fields.
+
+use neap_connect::{Decoder, PollError};
+
+use crate::SOURCE_NAME;
+
+/// Maximum length in bytes of the name of a topic, group or host.
+pub(crate) const MAX_NAME: usize = 255;
+
+/// A request, without its length.
+pub(crate) struct Request(pub(crate) Vec<u8>);
+
+impl Request {
+    /// Writes the header. All requests have the same correlation ID, because only one is under way at a time.
+    pub(crate) fn new(api_key: i16, version: i16) -> Self {
+        Self([api_key.to_be_bytes(), version.to_be_bytes()].concat())
+            .i32(0)
+            .name("neap")
+    }
+
+    pub(crate) fn raw(mut self, bytes: &[u8]) -> Self {
+        self.0.extend_from_slice(bytes);
+        self
+    }
+
+    pub(crate) fn i32(self, number: i32) -> Self {
+        self.raw(&number.to_be_bytes())
+    }
+
+    /// Writes a text of at most [`MAX_NAME`] bytes.
+    pub(crate) fn name(self, name: &str) -> Self {
+        self.raw(&(name.len() as i16).to_be_bytes())
+            .raw(name.as_bytes())
+    }
+
+    pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
+        self.i32(bytes.len() as i32).raw(bytes)
+    }
+
+    pub(crate) fn array<T>(self, items: &[T], write: impl FnMut(Self, &T) -> Self) -> Self {
+        items.iter().fold(self.i32(items.len() as i32), write)
+    }
+}
+
+pub(crate) fn name<'a>(fields: &mut Decoder<'a>) -> Result<&'a str, PollError> {
+    let name = std::str::from_utf8(text(fields)?).ok();
+    name.filter(|name| name.len() <= MAX_NAME)
+        .ok_or_else(|| fields.malformed())
+}
+
+/// Reads a text. Null is empty.
+pub(crate) fn text<'a>(fields: &mut Decoder<'a>) -> Result<&'a [u8], PollError> {
+    let length = fields.i16()?;
+    fields.bytes(length.max(0))
+}
+
+/// Reads an error code, and fails unless it is 0.
+pub(crate) fn no_error(fields: &mut Decoder<'_>) -> Result<(), PollError> {
+    let login = |name| Err(PollError::login(SOURCE_NAME, name));
+    let refused = |name: &str| Err(PollError::refused(SOURCE_NAME, name));
+    match fields.i16()? {
+        0 => Ok(()),
+        3 => refused("UNKNOWN_TOPIC_OR_PARTITION"),
+        5 => refused("LEADER_NOT_AVAILABLE"),
+        6 => refused("NOT_LEADER_OR_FOLLOWER"),
+        14 => refused("COORDINATOR_LOAD_IN_PROGRESS"),
+        15 => refused("COORDINATOR_NOT_AVAILABLE"),
+        16 => refused("NOT_COORDINATOR"),
+        17 => refused("INVALID_TOPIC_EXCEPTION"),
+        29 => login("TOPIC_AUTHORIZATION_FAILED"),
+        30 => login("GROUP_AUTHORIZATION_FAILED"),
+        33 => login("UNSUPPORTED_SASL_MECHANISM"),
+        34 => login("ILLEGAL_SASL_STATE"),
+        58 => login("SASL_AUTHENTICATION_FAILED"),
+        code => refused(&format!("error code {code}")),
+    }
+}

@@ -1,0 +1,13 @@
+//! The list of driver crates. A program includes all of them or none.
+
+use neap_triggers::driver::TriggerType;
+
+/// The trigger types of all drivers.
+pub fn all() -> impl Iterator<Item = TriggerType> {
+    neap_driver_cloud::triggers()
+        .into_iter()
+        .chain(neap_driver_external::triggers())
+        .chain(neap_driver_kafka::triggers())
+        .chain(neap_driver_redis::triggers())
+        .chain(neap_driver_sql::triggers())
+}

@@ -1,0 +1,163 @@
+//! Builds a polled trigger from a table of fields and a query.
+
+use std::sync::Arc;
+
+use neap_connect::{Digest, FieldError};
+use neap_units::MilliValue;
+
+use crate::built::{
+    Activation, BuiltTrigger, ExternalKind, MetricSpec, QueryKey, Source, Target, TriggerLabels,
+};
+use crate::config::TriggerConfig;
+use crate::external_metric::external_kind;
+use crate::metadata::{self, Field, Settings};
+use crate::query::{PolledQuery, Query};
+use crate::registry::BuildResult;
+
+/// The metric of a trigger.
+pub struct Metric {
+    /// Its name, usually from [`TriggerConfig::metric_name`].
+    pub name: String,
+    /// The field with the target value.
+    pub target: &'static str,
+    /// The field with the value above which the trigger is active. `None` if the query has its own rule.
+    pub activation: Option<&'static str>,
+}
+
+/// Collects all errors in the fields of a trigger, and builds it if there are none.
+pub struct TriggerBuilder<'a> {
+    /// The parsed fields.
+    pub settings: Settings,
+    /// Reasons to refuse the trigger.
+    pub errors: Vec<FieldError>,
+    /// Fields that have no effect.
+    pub warnings: Vec<FieldError>,
+    trigger_type: &'static str,
+    config: &'a TriggerConfig,
+    kind: ExternalKind,
+}
+
+impl<'a> TriggerBuilder<'a> {
+    /// Reads the fields in `tables`.
+    #[must_use]
+    pub fn new(trigger_type: &'static str, config: &'a TriggerConfig, tables: &[&[Field]]) -> Self {
+        let (settings, mut errors) = metadata::read(tables, config);
+        let kind = external_kind(config, &mut errors);
+        Self {
+            settings,
+            errors,
+            warnings: Vec::new(),
+            trigger_type,
+            config,
+            kind,
+        }
+    }
+
+    /// See [`Settings::has`].
+    #[must_use]
+    pub fn has(&self, field: &str) -> bool {
+        self.settings.has(field)
+    }
+
+    /// Refuses the trigger for each of `fields` that is not set.
+    pub fn require(&mut self, fields: &[&str], allowed: &str) {
+        for field in fields {
+            if !self.has(field) {
+                self.refuse(FieldError::missing(*field, allowed));
+            }
+        }
+    }
+
+    /// Refuses the trigger for each of `fields` that is set.
+    pub fn forbid(&mut self, fields: &[&str], allowed: &str) {
+        for field in fields {
+            self.check(field, !self.has(field), allowed);
+        }
+    }
+
+    /// Refuses the value of `field` unless it `is_valid`.
+    pub fn check(&mut self, field: &str, is_valid: bool, allowed: &str) {
+        if !is_valid {
+            self.refuse(self.settings.invalid(field, allowed));
+        }
+    }
+
+    /// Refuses the trigger if `result` is an error.
+    pub fn check_result<T>(&mut self, result: &Result<T, FieldError>) {
+        if let Err(error) = result {
+            self.refuse(error.clone());
+        }
+    }
+
+    /// A field that could not be parsed is empty, so further errors about it would mislead.
+    fn refuse(&mut self, error: FieldError) {
+        if !self.errors.iter().any(|known| known.field == error.field) {
+            self.errors.push(self.settings.redact_error(error));
+        }
+    }
+
+    /// Builds the trigger. `query` is called only if all fields are valid, and must not connect to anything. Its error
+    /// is one that KEDA would accept: it becomes a warning, and the reason of each poll.
+    ///
+    /// # Errors
+    /// All that were collected.
+    pub fn polled<Q: Query>(
+        mut self,
+        metric: Metric,
+        query: impl FnOnce(&Settings) -> Result<Q, FieldError>,
+    ) -> BuildResult {
+        if !self.errors.is_empty() {
+            return Err(self.errors);
+        }
+        let (config, settings) = (self.config, self.settings);
+        let query = query(&settings).map_err(|error| settings.redact_error(error));
+        self.warnings.extend(query.as_ref().err().cloned());
+        let activation = metric.activation.map(|field| settings.float(field));
+        let source = Source::Polled(Arc::new(PolledQuery {
+            key: query_key(config, metric.target, &query),
+            query,
+            activation: activation.unwrap_or_default(),
+            labels: Arc::new(TriggerLabels {
+                trigger_type: self.trigger_type,
+                trigger_name: config.name.clone().unwrap_or_default(),
+                metric_name: metric.name.clone(),
+                object: config.object.clone(),
+            }),
+        }));
+        let value = MilliValue::from_metric_f64(settings.float(metric.target));
+        let metrics = vec![MetricSpec {
+            name: metric.name,
+            target: Target::External {
+                kind: self.kind,
+                value,
+            },
+        }];
+        let activation = activation.map_or(Activation::Reported, Activation::Above);
+        Ok(BuiltTrigger {
+            warnings: self.warnings,
+            ..BuiltTrigger::new(
+                self.trigger_type,
+                config,
+                metrics,
+                activation,
+                source,
+                settings,
+            )
+        })
+    }
+}
+
+/// Derives the key from the whole configuration, so that no type can forget a credential in it.
+fn query_key<Q: Query>(
+    config: &TriggerConfig,
+    target_field: &str,
+    query: &Result<Q, FieldError>,
+) -> QueryKey {
+    let inputs = config.digest(|key| Q::USES_TARGET || key != target_field);
+    let (namespace, error) = match query {
+        Ok(query) if query.has_pool() => (config.object.namespace.clone(), String::new()),
+        Ok(_) => (String::new(), String::new()),
+        Err(error) => (String::new(), error.to_string()),
+    };
+    QueryKey(Digest::of([inputs.0.to_string(), namespace, error]).0)
+}

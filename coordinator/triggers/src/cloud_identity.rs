@@ -1,0 +1,152 @@
+//! Finds the identity of a trigger at a cloud provider, in the places where KEDA does.
+
+use neap_connect::FieldError;
+use neap_connect::identity::Tokens;
+use neap_connect::identity::aws::{AwsIdentity, AwsKeys, Role};
+use neap_connect::identity::azure::{self, Cloud};
+use neap_connect::identity::google::GoogleIdentity;
+
+use crate::config::TriggerConfig;
+
+impl TriggerConfig {
+    /// Returns who calls AWS.
+    ///
+    /// # Errors
+    /// If the trigger has neither a pod identity nor both keys.
+    pub fn aws_identity(&self) -> Result<AwsIdentity, FieldError> {
+        let pod = &self.pod_identity;
+        let role = Role::new(&pod.role_arn, &pod.external_id)
+            .filter(|_| pod.is_enabled())
+            .or_else(|| Role::new(self.parameter("awsRoleArn")?, ""));
+        if pod.provider == "aws" {
+            return Ok(AwsIdentity::Coordinator(role));
+        }
+        if self
+            .metadata_value("identityOwner")
+            .is_some_and(|owner| owner != "pod")
+        {
+            return Ok(AwsIdentity::Coordinator(None));
+        }
+        if role.is_some() {
+            return Ok(AwsIdentity::Coordinator(role));
+        }
+        self.aws_keys().map(AwsIdentity::Keys)
+    }
+
+    fn aws_keys(&self) -> Result<AwsKeys, FieldError> {
+        let [id, secret, token] = match self
+            .parameter("awsAccessKeyID")
+            .or(self.parameter("awsAccessKeyId"))
+        {
+            Some(id) => [
+                Some(id),
+                self.parameter("awsSecretAccessKey"),
+                self.parameter("awsSessionToken"),
+            ],
+            None => [
+                self.metadata_value("awsAccessKeyID")
+                    .or(self.variable("awsAccessKeyIDFromEnv")),
+                self.variable("awsSecretAccessKeyFromEnv"),
+                self.variable("awsSessionTokenFromEnv"),
+            ],
+        };
+        let missing = |field| {
+            let allowed = format!(
+                "give it in the TriggerAuthentication or by {field}FromEnv, or use the podIdentity aws"
+            );
+            FieldError::missing(field, allowed)
+        };
+        Ok(AwsKeys {
+            id: id.ok_or_else(|| missing("awsAccessKeyID"))?.to_owned(),
+            secret: secret
+                .ok_or_else(|| missing("awsSecretAccessKey"))?
+                .to_owned(),
+            session_token: token.unwrap_or_default().to_owned(),
+        })
+    }
+
+    /// Returns whether a trigger of Azure uses the workload identity.
+    ///
+    /// # Errors
+    /// If it has the pod identity of another provider.
+    pub fn uses_azure_identity(&self) -> Result<bool, FieldError> {
+        match self.pod_identity.provider.as_str() {
+            "" | "none" => Ok(false),
+            "azure-workload" => Ok(true),
+            other => Err(FieldError::invalid(
+                "podIdentity.provider",
+                other,
+                "for this trigger it must be azure-workload or none",
+            )),
+        }
+    }
+
+    /// Returns tokens of the workload identity.
+    ///
+    /// # Errors
+    /// As [`azure::workload_tokens`].
+    pub fn azure_tokens(&self, resource: &str, provider_hosts: &str) -> Result<Tokens, FieldError> {
+        if !self.uses_azure_identity()? {
+            return Err(FieldError::missing(
+                "podIdentity.provider",
+                "for a workload identity it must be azure-workload",
+            ));
+        }
+        azure::workload_tokens(
+            &self.network(),
+            &self.pod_identity,
+            resource,
+            provider_hosts,
+        )
+    }
+
+    /// Returns a property of the cloud that the field `cloud` names. A private cloud has it in `field`.
+    ///
+    /// # Errors
+    /// If the cloud is unknown, or a private one lacks the field.
+    pub fn azure_property(
+        &self,
+        field: &str,
+        property: impl FnOnce(&Cloud) -> String,
+    ) -> Result<String, FieldError> {
+        Cloud::named(self.metadata_value("cloud").unwrap_or_default())?
+            .map(property)
+            .or_else(|| self.metadata_value(field).map(str::to_owned))
+            .ok_or_else(|| FieldError::missing(field, "the cloud Private requires it"))
+    }
+
+    /// Returns who calls Google Cloud, if the trigger names anybody.
+    ///
+    /// # Errors
+    /// If the key is invalid, or in a file.
+    pub fn google_identity(&self) -> Result<Option<GoogleIdentity>, FieldError> {
+        if self.pod_identity.provider == "gcp" {
+            return Ok(Some(GoogleIdentity::Coordinator));
+        }
+        let key = self
+            .parameter("GoogleApplicationCredentials")
+            .or(self.variable("credentialsFromEnv"));
+        if let (None, Some(file)) = (key, self.metadata_value("credentialsFromEnvFile")) {
+            let allowed = "triggers may not read files of the coordinator; use credentialsFromEnv";
+            return Err(FieldError::invalid("credentialsFromEnvFile", file, allowed));
+        }
+        key.map(GoogleIdentity::from_key).transpose()
+    }
+
+    fn parameter(&self, name: &str) -> Option<&str> {
+        not_blank(self.auth_params.get(name)?)
+    }
+
+    fn metadata_value(&self, key: &str) -> Option<&str> {
+        not_blank(self.metadata.get(key)?)
+    }
+
+    /// Returns the environment variable that a key of the metadata names.
+    fn variable(&self, key: &str) -> Option<&str> {
+        not_blank(self.resolved_env.get(self.metadata_value(key)?)?)
+    }
+}
+
+fn not_blank(text: &str) -> Option<&str> {
+    Some(text.trim()).filter(|text| !text.is_empty())
+}

@@ -1,0 +1,151 @@
+//! Opens the sources of authentications.
+
+use std::sync::Arc;
+
+use neap_api::TriggerAuthenticationSpec;
+use neap_connect::{Digest, FieldError, Network, SharedTable};
+
+use crate::bound_token::BoundTokens;
+use crate::file::File;
+use crate::lease::{CachedStore, Lease};
+use crate::scope::Scope;
+use crate::settings::StoreSettings;
+use crate::store::{Store, StoreError};
+use crate::vault::Vault;
+use crate::{aws, azure, google};
+
+/// Maximum number of cached sources.
+const MAX_SOURCES: usize = 2_000;
+/// Maximum number of parameters of one source. Each may cost a request.
+const MAX_PARAMETERS: usize = 32;
+
+/// A source that failed.
+#[derive(Clone, Debug)]
+pub struct SourceError {
+    /// Its field in the spec, such as `hashiCorpVault`.
+    pub field: &'static str,
+    /// What failed.
+    pub error: StoreError,
+}
+
+/// The sources in use. The triggers of a namespace share equal ones.
+pub struct SecretStores {
+    network: Network,
+    settings: StoreSettings,
+    sources: SharedTable<CachedStore>,
+}
+
+impl SecretStores {
+    /// Creates an empty cache.
+    #[must_use]
+    pub fn new(network: Network, settings: StoreSettings) -> Self {
+        Self {
+            network,
+            settings,
+            sources: SharedTable::new(MAX_SOURCES, "secret store"),
+        }
+    }
+
+    /// Reads the sources of `spec`. Parameters of later leases replace those of earlier ones.
+    ///
+    /// # Errors
+    /// If a source fails that was not read before.
+    pub async fn read(
+        &self,
+        spec: &TriggerAuthenticationSpec,
+        scope: &Scope<'_>,
+    ) -> Result<Vec<Lease>, SourceError> {
+        let (network, settings) = (&self.network.for_namespace(scope.namespace), &self.settings);
+        let mut reading = Reading {
+            sources: &self.sources,
+            spec,
+            scope,
+            leases: Vec::new(),
+        };
+        if let Some(path) = spec.file_path() {
+            reading
+                .add("filePath", 1, || File::new(path, scope, settings))
+                .await?;
+            return Ok(reading.leases);
+        }
+        if let Some(spec) = &spec.hashi_corp_vault {
+            let open = || Vault::new(spec, scope, network, settings);
+            reading
+                .add("hashiCorpVault", spec.secrets.len(), open)
+                .await?;
+        }
+        if let Some(spec) = &spec.azure_key_vault {
+            let open = || azure::KeyVault::new(spec, scope, network);
+            reading
+                .add("azureKeyVault", spec.secrets.len(), open)
+                .await?;
+        }
+        if let Some(spec) = &spec.gcp_secret_manager {
+            let open = || google::SecretManager::new(spec, scope, network);
+            reading
+                .add("gcpSecretManager", spec.secrets.len(), open)
+                .await?;
+        }
+        if let Some(spec) = &spec.aws_secret_manager {
+            let open = || aws::SecretsManager::new(spec, scope, network);
+            reading
+                .add("awsSecretManager", spec.secrets.len(), open)
+                .await?;
+        }
+        if let tokens @ [_, ..] = &spec.bound_service_account_token[..] {
+            let open = || BoundTokens::new(tokens, scope, settings);
+            reading
+                .add("boundServiceAccountToken", tokens.len(), open)
+                .await?;
+        }
+        Ok(reading.leases)
+    }
+}
+
+impl Default for SecretStores {
+    fn default() -> Self {
+        Self::new(Network::default(), StoreSettings::default())
+    }
+}
+
+/// One call of [`SecretStores::read`].
+struct Reading<'a> {
+    sources: &'a SharedTable<CachedStore>,
+    spec: &'a TriggerAuthenticationSpec,
+    scope: &'a Scope<'a>,
+    leases: Vec<Lease>,
+}
+
+impl Reading<'_> {
+    async fn add<S: Store + 'static>(
+        &mut self,
+        field: &'static str,
+        parameters: usize,
+        open: impl FnOnce() -> Result<S, FieldError>,
+    ) -> Result<(), SourceError> {
+        let lease = async { self.cached(field, parameters, open)?.lease().await }.await;
+        self.leases
+            .push(lease.map_err(|error| SourceError { field, error })?);
+        Ok(())
+    }
+
+    fn cached<S: Store + 'static>(
+        &self,
+        field: &'static str,
+        parameters: usize,
+        open: impl FnOnce() -> Result<S, FieldError>,
+    ) -> Result<Arc<CachedStore>, FieldError> {
+        if parameters > MAX_PARAMETERS {
+            let allowed = format!("one source may have at most {MAX_PARAMETERS}");
+            return Err(FieldError::invalid(
+                "number of parameters",
+                parameters.to_string(),
+                allowed,
+            ));
+        }
+        let key = Digest::of([format!("{:?}", (field, self.spec, self.scope.digest()))]);
+        self.sources.get_or_create(self.scope.namespace, key, || {
+            Ok(CachedStore::new(field, open()?))
+        })
+    }
+}

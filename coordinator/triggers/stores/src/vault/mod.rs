@@ -1,0 +1,156 @@
+//! `hashiCorpVault`: key-value secrets, dynamic secrets and certificates.
+
+mod client;
+
+use std::time::Duration;
+
+use client::VaultClient;
+use neap_api::trigger_authentication::{HashiCorpVault, VaultSecret, VaultSecretType};
+use neap_connect::{FieldError, Network};
+use neap_units::clock::{Clock, SystemClock};
+use serde_json::Value;
+
+use crate::scope::Scope;
+use crate::settings::StoreSettings;
+use crate::store::{Fetch, Fetched, MAX_AGE, Store};
+
+pub(crate) struct Vault {
+    client: VaultClient,
+    /// Those that one request answers are next to each other.
+    secrets: Vec<VaultSecret>,
+}
+
+impl Vault {
+    pub(crate) fn new(
+        spec: &HashiCorpVault,
+        scope: &Scope<'_>,
+        network: &Network,
+        settings: &StoreSettings,
+    ) -> Result<Self, FieldError> {
+        for secret in &spec.secrets {
+            check(secret, spec.namespace.as_deref().unwrap_or_default())?;
+        }
+        let mut secrets = spec.secrets.clone();
+        secrets.sort_by_cached_key(request_key);
+        Ok(Self {
+            client: VaultClient::new(spec, scope, network, settings)?,
+            secrets,
+        })
+    }
+}
+
+fn check(secret: &VaultSecret, namespace: &str) -> Result<(), FieldError> {
+    if let Some(VaultSecretType::Other(other)) = &secret.type_ {
+        return Err(FieldError::invalid(
+            "type",
+            other,
+            "it must be secret, secretV2 or pki",
+        ));
+    }
+    // These endpoints would turn the token of the login, which may be the coordinator's, into a parameter.
+    let path = format!("{namespace}/{}", secret.path).to_lowercase();
+    let segments: Vec<&str> = path
+        .split('/')
+        .map(str::trim)
+        .filter(|segment| !segment.is_empty())
+        .collect();
+    if segments
+        .windows(3)
+        .any(|part| matches!(part, ["auth", "token", _] | ["identity", "oidc", "token"]))
+    {
+        return Err(FieldError::invalid(
+            "path",
+            &secret.path,
+            "it must be that of a secret, not of Vault's own tokens",
+        ));
+    }
+    Ok(())
+}
+
+impl Store for Vault {
+    fn fetch(&self) -> Fetch<'_> {
+        Box::pin(async {
+            let token = self.client.token().await?;
+            // Vault revokes dynamic secrets together with the token that read them.
+            let mut fetched = Fetched::new(token.lifetime / 2);
+            // A certificate and its key, or a user and its password, must come from the same response.
+            let mut last = (None, Value::Null);
+            for secret in &self.secrets {
+                let key = Some(request_key(secret));
+                if last.0 != key {
+                    last = (
+                        key,
+                        self.client
+                            .call(&secret.path, Some(&token.text), certificate_request(secret))
+                            .await?,
+                    );
+                }
+                let (_, response) = &last;
+                fetched.add(
+                    &secret.parameter,
+                    value(secret, &response["data"]).as_deref(),
+                )?;
+                fetched.max_age = fetched.max_age.min(max_age(secret, response));
+            }
+            Ok(fetched)
+        })
+    }
+}
+
+fn request_key(secret: &VaultSecret) -> (String, Option<String>) {
+    (
+        secret.path.clone(),
+        certificate_request(secret).map(|body| body.to_string()),
+    )
+}
+
+fn certificate_request(secret: &VaultSecret) -> Option<Value> {
+    let data = secret.pki_data.clone().unwrap_or_default();
+    let fields = [
+        ("common_name", data.common_name),
+        ("alt_names", data.alt_names),
+        ("ip_sans", data.ip_sans),
+        ("uri_sans", data.uri_sans),
+        ("other_sans", data.other_sans),
+        ("ttl", data.ttl),
+        ("format", data.format),
+    ];
+    let given = fields
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)));
+    (secret.type_ == Some(VaultSecretType::Pki)).then(|| given.collect())
+}
+
+fn value(secret: &VaultSecret, data: &Value) -> Option<String> {
+    let is_versioned = match secret.type_ {
+        Some(VaultSecretType::SecretV2) => true,
+        Some(VaultSecretType::Secret | VaultSecretType::Pki) => false,
+        _ => data["data"].is_object(),
+    };
+    let data = if is_versioned { &data["data"] } else { data };
+    match &data[&secret.key] {
+        // The `ca_chain` of a certificate.
+        Value::Array(items) => Some(
+            items
+                .iter()
+                .map(Value::as_str)
+                .collect::<Option<Vec<_>>>()?
+                .join("\n"),
+        ),
+        value => value.as_str().map(str::to_owned),
+    }
+}
+
+/// What Vault creates for each request is kept for half of its lifetime.
+fn max_age(secret: &VaultSecret, response: &Value) -> Duration {
+    let seconds = if secret.type_ == Some(VaultSecretType::Pki) {
+        let expiry = response["data"]["expiration"].as_u64();
+        expiry.map(|expiry| expiry.saturating_sub_signed(SystemClock.wall().as_second()))
+    } else {
+        let is_dynamic = response["lease_id"]
+            .as_str()
+            .is_some_and(|id| !id.is_empty());
+        response["lease_duration"].as_u64().filter(|_| is_dynamic)
+    };
+    seconds.map_or(MAX_AGE, |seconds| Duration::from_secs(seconds / 2))
+}

@@ -1,0 +1,30 @@
+//! All trigger types, with those of the drivers, against KEDA's recorded behaviour and against random metadata.
+
+#![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
+
+mod keda_vectors;
+mod random_metadata;
+
+use neap_triggers::TriggerContext;
+
+#[test]
+fn triggers_match_recorded_behaviour_of_keda() {
+    keda_vectors::assert_matches_keda(&TriggerContext::new(neap_drivers::all()));
+}
+
+#[test]
+fn any_metadata_is_built_or_refused_without_showing_secrets() {
+    random_metadata::assert_handles_any_metadata(&TriggerContext::new(neap_drivers::all()));
+}
+
+#[test]
+fn a_build_without_drivers_names_the_feature_for_each_of_their_types() {
+    let without = TriggerContext::default();
+    for name in TriggerContext::new(neap_drivers::all()).trigger_types() {
+        if !without.trigger_types().contains(&name) {
+            let config = neap_triggers::TriggerConfig::new(name, without.clone());
+            let error = neap_triggers::build(&config).expect_err(name).to_string();
+            assert!(error.ends_with("--features drivers"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Comparison with recorded behaviour of KEDA: refused configurations, metric names, target values and parsed metadata.
+//!
+//! The records are lines of JSON in files `keda_triggers*.jsonl` or `.jsonl.gz`, in the directory that
+//! `NEAP_VECTORS` names, or else in `../shared/vectors` beside the checkout. Their inputs come from the unit
+//! tests of kedacore/keda (Apache-2.0). Lines of trigger types that Neap does not have count as not passed,
+//! but do not fail the test.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use neap_triggers::{
+    BuiltTrigger, MetricSpec, PodIdentity, ResourceTarget, ScalableObject, Target, TriggerConfig,
+    TriggerContext, build,
+};
+use neap_units::{MilliValue, Quantity};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Record {
+    id: String,
+    trigger: String,
+    #[serde(default)]
+    metadata: BTreeMap<String, String>,
+    #[serde(default)]
+    auth_params: BTreeMap<String, String>,
+    #[serde(default)]
+    resolved_env: BTreeMap<String, String>,
+    pod_identity: Option<String>,
+    #[serde(default)]
+    pod_identity_detail: BTreeMap<String, String>,
+    metric_type: Option<String>,
+    trigger_index: u32,
+    #[serde(default)]
+    context: Context,
+    expect: Expect,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Context {
+    #[serde(default)]
+    scalable_object_name: String,
+    #[serde(default)]
+    scalable_object_namespace: String,
+    #[serde(default)]
+    scalable_object_type: String,
+    trigger_name: Option<String>,
+    #[serde(default, rename = "globalHTTPTimeoutMs")]
+    global_http_timeout_ms: u64,
+    #[serde(default)]
+    as_metric_source: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Expect {
+    error: bool,
+    message: Option<String>,
+    metric_name: Option<String>,
+    metrics: Option<Vec<Metric>>,
+    parsed: Option<Map<String, Value>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Metric {
+    #[serde(rename = "type")]
+    kind: String,
+    name: Option<String>,
+    resource: Option<String>,
+    container: Option<String>,
+    target_type: String,
+    average_value: Option<String>,
+    value: Option<String>,
+    average_utilization: Option<i32>,
+}
+
+impl Record {
+    fn config(&self, context: &TriggerContext) -> TriggerConfig {
+        let mut config = TriggerConfig::new(&self.trigger, context.clone());
+        config.name = self.context.trigger_name.clone();
+        config.metadata = self.metadata.clone();
+        config.auth_params = self.auth_params.clone().into();
+        config.resolved_env = self.resolved_env.clone().into();
+        let identity = |key: &str| {
+            self.pod_identity_detail
+                .get(key)
+                .cloned()
+                .unwrap_or_default()
+        };
+        config.pod_identity = PodIdentity {
+            provider: self.pod_identity.clone().unwrap_or_default(),
+            identity_id: identity("identityId"),
+            identity_tenant_id: identity("identityTenantId"),
+            identity_authority_host: identity("identityAuthorityHost"),
+            role_arn: identity("roleArn"),
+            identity_owner: identity("identityOwner"),
+            external_id: identity("externalID"),
+        };
+        config.metric_type = self.metric_type.clone();
+        config.index = self.trigger_index;
+        config.object = ScalableObject {
+            namespace: self.context.scalable_object_namespace.clone(),
+            name: self.context.scalable_object_name.clone(),
+            kind: self.context.scalable_object_type.clone(),
+        };
+        config.as_metric_source = self.context.as_metric_source;
+        config.http_timeout = Duration::from_millis(self.context.global_http_timeout_ms);
+        config
+    }
+
+    /// Returns the differences between KEDA and Neap.
+    fn differences(&self, context: &TriggerContext) -> Vec<String> {
+        let built = match build(&self.config(context)) {
+            Ok(_) if self.expect.error => {
+                return vec![format!(
+                    "accepted; KEDA: {}",
+                    self.expect.message.as_deref().unwrap_or("refused")
+                )];
+            }
+            Err(error) if !self.expect.error => return vec![format!("refused: {error}")],
+            Err(error) => {
+                assert!(error.to_string().len() > 20, "{error}");
+                return Vec::new();
+            }
+            Ok(built) => built,
+        };
+        let mut differences = Vec::new();
+        if let Some(expected) = &self.expect.metric_name {
+            let name = built.metrics.first().map(|metric| &metric.name);
+            if name != Some(expected) {
+                differences.push(format!("metric name {name:?}, expected {expected:?}"));
+            }
+        }
+        if let Some(expected) = &self.expect.metrics {
+            if expected.len() != built.metrics.len() {
+                differences.push(format!(
+                    "{} metrics, expected {}",
+                    built.metrics.len(),
+                    expected.len()
+                ));
+            }
+            for (expected, metric) in expected.iter().zip(&built.metrics) {
+                if !expected.equals(metric) {
+                    differences.push(format!("metric {metric:?}"));
+                }
+            }
+        }
+        if let Some(expected) = &self.expect.parsed {
+            differences.extend(parsed_differences(expected, &built));
+        }
+        differences
+    }
+}
+
+impl Metric {
+    fn equals(&self, metric: &MetricSpec) -> bool {
+        match &metric.target {
+            Target::External { kind, value } => {
+                let text = if self.target_type == "AverageValue" {
+                    &self.average_value
+                } else {
+                    &self.value
+                };
+                self.kind == "External"
+                    && self.name.as_deref() == Some(&metric.name)
+                    && self.target_type == kind.as_str()
+                    && text.as_deref().map(milli) == Some(*value)
+            }
+            Target::Resource {
+                resource,
+                container,
+                target,
+            } => {
+                let kind = if container.is_some() {
+                    "ContainerResource"
+                } else {
+                    "Resource"
+                };
+                let same = match target {
+                    ResourceTarget::Utilization(percent) => {
+                        self.target_type == "Utilization"
+                            && self.average_utilization == Some(*percent)
+                    }
+                    ResourceTarget::AverageValue(value) => {
+                        self.target_type == "AverageValue"
+                            && self.average_value.as_deref().map(milli) == Some(*value)
+                    }
+                };
+                same && self.kind == kind
+                    && self.resource.as_deref() == Some(resource.as_str())
+                    && self.container == *container
+            }
+            Target::Pods { .. } => false,
+        }
+    }
+}
+
+fn milli(quantity: &str) -> MilliValue {
+    quantity.parse::<Quantity>().expect(quantity).milli()
+}
+
+fn parsed_differences(expected: &Map<String, Value>, built: &BuiltTrigger) -> Vec<String> {
+    // Field that Neap adds to KEDA's triggers.
+    const NEAP_FIELDS: &[&str] = &["window"];
+    let ours = built.settings.to_json();
+    let missing = expected
+        .iter()
+        .filter(|(name, value)| !ours.get(*name).is_some_and(|ours| same(ours, value)));
+    let unexpected = ours
+        .iter()
+        .filter(|(name, _)| !expected.contains_key(*name) && !NEAP_FIELDS.contains(&name.as_str()));
+    missing
+        .map(|(name, value)| {
+            format!(
+                "{name} is {:?}, expected {value}",
+                ours.get(name).map(ToString::to_string)
+            )
+        })
+        .chain(unexpected.map(|(name, value)| format!("{name} is {value}, expected nothing")))
+        .collect()
+}
+
+fn same(ours: &Value, expected: &Value) -> bool {
+    match (ours.as_f64(), expected.as_f64()) {
+        (Some(ours), Some(expected)) => ours == expected,
+        _ => ours == expected,
+    }
+}
+
+fn records_directory() -> PathBuf {
+    match std::env::var_os("NEAP_VECTORS") {
+        Some(directory) => directory.into(),
+        None => std::env::current_dir()
+            .expect("working directory")
+            .ancestors()
+            .map(|directory| directory.join("shared/vectors"))
+            .find(|vectors| vectors.is_dir())
+            .unwrap_or_default(),
+    }
+}
+
+fn read(path: &Path) -> String {
+    let bytes = std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    let mut text = String::new();
+    if path.extension().is_some_and(|extension| extension == "gz") {
+        flate2::read::GzDecoder::new(&bytes[..])
+            .read_to_string(&mut text)
+            .expect("gzip");
+    } else {
+        text = String::from_utf8(bytes).expect("UTF-8");
+    }
+    text
+}
+
+/// Checks every trigger type of `context` against the recorded behaviour of KEDA.
+pub(crate) fn assert_matches_keda(context: &TriggerContext) {
+    let directory = records_directory();
+    let named = std::env::var_os("NEAP_VECTORS").is_some();
+    let mut files: Vec<PathBuf> = match std::fs::read_dir(&directory) {
+        Ok(entries) => entries.map(|entry| entry.expect("entry").path()).collect(),
+        Err(error) if named => panic!("NEAP_VECTORS={}: {error}", directory.display()),
+        Err(_) => Vec::new(),
+    };
+    files.retain(|path| {
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        name.starts_with("keda_triggers")
+            && (name.ends_with(".jsonl") || name.ends_with(".jsonl.gz"))
+    });
+    files.sort();
+    if files.is_empty() {
+        assert!(
+            !named,
+            "no keda_triggers*.jsonl[.gz] in {}",
+            directory.display()
+        );
+        println!(
+            "skipped: no keda_triggers*.jsonl[.gz] in {}",
+            directory.display()
+        );
+        return;
+    }
+    let implemented = context.trigger_types();
+    let mut results = BTreeMap::<String, Vec<bool>>::new();
+    let mut differences = Vec::new();
+    for text in files.iter().map(|path| read(path)) {
+        for line in text.lines() {
+            let record: Record = serde_json::from_str(line).expect(line);
+            let is_implemented = implemented.contains(&record.trigger.as_str());
+            let found = is_implemented.then(|| record.differences(context));
+            let has_passed = found.as_ref().is_some_and(Vec::is_empty);
+            differences.extend(
+                found
+                    .iter()
+                    .flatten()
+                    .map(|text| format!("{}: {text}", record.id)),
+            );
+            results.entry(record.trigger).or_default().push(has_passed);
+        }
+    }
+    let mut report = String::from("\n");
+    for (name, cases) in &results {
+        let passed = cases.iter().filter(|has_passed| **has_passed).count();
+        let note = if implemented.contains(&name.as_str()) {
+            ""
+        } else {
+            " (not implemented)"
+        };
+        report += &format!("{name}: passed {passed} of {}{note}\n", cases.len());
+    }
+    // The test harness would hide what `print!` writes.
+    std::io::stdout()
+        .write_all(report.as_bytes())
+        .expect("the report is written");
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+    assert!(!results.is_empty(), "the files have no cases");
+}
