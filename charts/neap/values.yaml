@@ -59,6 +59,56 @@ rbac:
   # v1beta1.external.metrics.k8s.io. Set it if KEDA runs without its metrics server, or if another adapter serves that API.
   kedaNamespace: ""
 
+# Connections to event sources and secret stores.
+http:
+  # Timeout of an HTTP request in milliseconds, for triggers that set none.
+  timeout: 3000
+  # Oldest version of TLS, also for databases and brokers: TLS12 or TLS13.
+  minTlsVersion: TLS12
+  keepAlive:
+    enabled: true
+  proxy:
+    # URLs of the proxies for http and https addresses.
+    http: ""
+    https: ""
+    # Hosts, domains and networks that are reached without a proxy, such as .svc and 10.0.0.0/8.
+    exceptions: []
+
+# The coordinator's own identities, which all TriggerAuthentications can use. See docs/authentication.md.
+podIdentity:
+  # Hosts that may receive them, besides the APIs of the cloud providers: NAME or *.DOMAIN, optionally with :PORT. Needed
+  # for Vault, Service Bus, PostgreSQL and RabbitMQ. List only servers that no tenant controls.
+  allowedHosts: []
+  aws:
+    # EKS Pod Identity needs no setting here.
+    irsa:
+      enabled: false
+      roleArn: ""
+      audience: sts.amazonaws.com
+      tokenExpiration: 86400
+  azureWorkload:
+    enabled: false
+    clientId: ""
+    tenantId: ""
+    tokenExpiration: 3600
+  gcp:
+    enabled: false
+    gcpIAMServiceAccount: ""
+  vault:
+    # Audience of the token with which the coordinator logs in to Vault. It must not be that of the API server. If
+    # empty, there is no such token.
+    audience: ""
+
+# Sources of TriggerAuthentications that an administrator has to allow.
+authentication:
+  # ServiceAccounts for boundServiceAccountToken and Vault's serviceAccountName, each with namespace, name and audience.
+  # The coordinator gets the right to create their tokens.
+  boundTokens: []
+  # A volume, without its name, with the files that ClusterTriggerAuthentications name in filePath.
+  fileVolume: {}
+  # Directory of these files. Needed only if something else mounts them.
+  fileRoot: ""
+
 capacity:
   # Namespace of the CapacityBuffers or placeholder pods. It must exist, and nothing else should run in it,
   # because Neap may create Deployments there. If empty, Neap only computes and publishes how much room is needed. See

@@ -15,7 +15,8 @@ metadata:
     app.kubernetes.io/name: neap-{{ $name }}
     app.kubernetes.io/instance: {{ $.Release.Name }}
     {{- include "neap.labels" $ | nindent 4 }}
-  {{- with mustMergeOverwrite (dict) $.Values.commonAnnotations .annotations }}
+  {{- $identities := eq $name "coordinator" | ternary (include "neap.eventSources.identities" $ | fromYaml) dict }}
+  {{- with mustMergeOverwrite (dict) $.Values.commonAnnotations $identities .annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -11,3 +11,9 @@
 {{- if eq .Values.coordinator.serviceAccount.name .Values.agent.serviceAccount.name }}
 {{- fail (printf "agent.serviceAccount.name: %s: must differ from coordinator.serviceAccount.name: agents have no rights, the coordinator has" .Values.agent.serviceAccount.name) }}
 {{- end }}
+{{- $own := list .Values.coordinator.serviceAccount.name .Values.agent.serviceAccount.name .Values.interceptor.serviceAccount.name "neap-viewer" }}
+{{- range .Values.authentication.boundTokens }}
+{{- if and (eq .namespace $.Release.Namespace) (has .name $own) }}
+{{- fail (printf "authentication.boundTokens: %s: must not be a ServiceAccount of Neap, because tenants choose where its tokens are sent" .name) }}
+{{- end }}
+{{- end }}

@@ -387,6 +387,57 @@ fn event_sources_are_trusted_and_reached_as_the_settings_say() {
     );
 }
 
+#[test]
+fn only_the_coordinator_gets_the_identities_for_authentications() {
+    let Some(helm) = helm() else { return };
+    let objects = render(&helm, rendered::AUTHENTICATION);
+    let annotations =
+        |name| &find(&objects, "ServiceAccount", name).unwrap()["metadata"]["annotations"];
+    assert!(annotations("neap-agent").is_null());
+    for (name, value) in [
+        ("eks.amazonaws.com/role-arn", "role"),
+        ("azure.workload.identity/client-id", "client"),
+        ("iam.gke.io/gcp-service-account", "account"),
+    ] {
+        assert_eq!(annotations("neap-coordinator")[name], value);
+    }
+    let coordinator = find(&objects, "StatefulSet", "neap-coordinator").unwrap();
+    assert_eq!(
+        coordinator["spec"]["template"]["metadata"]["labels"]["azure.workload.identity/use"],
+        "true"
+    );
+    let pod = pod(coordinator);
+    let env = |name: &str| {
+        let mut env = pod.containers[0].env.iter().flatten();
+        env.find(|env| env.name == name)
+            .unwrap()
+            .value
+            .clone()
+            .unwrap()
+    };
+    let mount = |name: &str| {
+        assert!(
+            pod.volumes
+                .iter()
+                .flatten()
+                .any(|volume| volume.name == name)
+        );
+        let mut mounts = pod.containers[0].volume_mounts.iter().flatten();
+        mounts
+            .find(|mount| mount.name == name)
+            .unwrap()
+            .mount_path
+            .clone()
+    };
+    assert_eq!(env("NEAP_IDENTITY_HOSTS"), "a,b");
+    assert_eq!(env("NEAP_BOUND_TOKENS"), "shop/reader=metrics");
+    assert_eq!(env("NEAP_AUTH_FILE_ROOT"), mount("auth-files"));
+    assert_eq!(
+        env("NEAP_VAULT_TOKEN_FILE"),
+        mount("vault-token") + "/token"
+    );
+}
+
 /// A change of the pod template would restart all pods, and delete their disks if they have no claims.
 #[test]
 fn scaling_and_recovery_do_not_change_the_pod_template() {

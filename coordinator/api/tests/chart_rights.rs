@@ -159,6 +159,14 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
     let secrets = value("rbac.secrets").unwrap_or("cluster");
     let named_only = match when {
         "always" => false,
+        "authentication.boundTokens" => {
+            let Some(name) = value("authentication.boundTokens[0].name") else {
+                return vec![];
+            };
+            let mut rule = rule.clone();
+            rule.3 = name.to_owned();
+            return vec![rule];
+        }
         "rbac.kedaNamespace empty" if value("rbac.kedaNamespace").is_some() => return vec![],
         "rbac.kedaNamespace empty" => false,
         "rbac.takeOver" if value("rbac.takeOver") == Some("false") => return vec![],
@@ -229,6 +237,7 @@ fn rules(object: &Value) -> Vec<Rule> {
         (("ClusterRole", "neap-coordinator-keda"), "keda"),
         (("Role", "neap-coordinator-keda"), "keda"),
         (("Role", "neap-coordinator-secrets"), "secrets"),
+        (("Role", "neap-coordinator-tokens"), "tokens"),
         (
             ("Role", "neap-coordinator-cluster-objects"),
             "cluster-objects",

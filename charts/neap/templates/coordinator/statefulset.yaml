@@ -29,7 +29,14 @@ spec:
     metadata:
       labels:
         {{- include "neap.podLabels" (list . .Values.coordinator (include "neap.coordinator.selector" .)) | nindent 8 }}
+        {{- if .Values.podIdentity.azureWorkload.enabled }}
+        azure.workload.identity/use: "true"
+        {{- end }}
       annotations:
+        {{- with include "neap.eventSources.identities" . }}
+        # Pods get their cloud identities when they are created, so a change has to replace them.
+        neap.dev/identities: {{ sha256sum . | quote }}
+        {{- end }}
         {{- include "neap.podAnnotations" (list . .Values.coordinator "coordinator" "9702") | nindent 8 }}
     spec:
       serviceAccountName: {{ .Values.coordinator.serviceAccount.name }}
@@ -123,6 +130,7 @@ spec:
             - name: SSL_CERT_DIR
               value: /etc/ssl/certs
             {{- end }}
+            {{- include "neap.eventSources.env" . | trim | nindent 12 }}
             - name: NEAP_LOG_FORMAT
               value: {{ .Values.logFormat }}
             {{- with .Values.coordinator.extraEnv }}
@@ -175,7 +183,10 @@ spec:
               mountPath: /var/run/neap-ca
               readOnly: true
             {{- end }}
-      {{- if or (not .Values.coordinator.persistence.enabled) (.Values.coordinator.tls).secretName (.Values.coordinator.extraCaBundle).configMapName }}
+            {{- with include "neap.eventSources.mounts" . }}
+            {{- . | trim | nindent 12 }}
+            {{- end }}
+      {{- if or (include "neap.eventSources.volumes" .) (not .Values.coordinator.persistence.enabled) (.Values.coordinator.tls).secretName (.Values.coordinator.extraCaBundle).configMapName }}
       volumes:
         {{- if not .Values.coordinator.persistence.enabled }}
         - name: data
@@ -197,6 +208,9 @@ spec:
             items:
               - key: {{ .Values.coordinator.extraCaBundle.key }}
                 path: ca.crt
+        {{- end }}
+        {{- with include "neap.eventSources.volumes" . }}
+        {{- . | trim | nindent 8 }}
         {{- end }}
       {{- end }}
       nodeSelector:

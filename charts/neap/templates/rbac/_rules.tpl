@@ -87,6 +87,9 @@
   verbs: [delete]
 {{- end }}
 - apiGroups: [""]
+  resources: [serviceaccounts]
+  verbs: [get]
+- apiGroups: [""]
   resources: [limitranges]
   verbs: [get, list, watch]
 - apiGroups: [""]
@@ -119,6 +122,14 @@
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get]
+{{- end }}
+
+{{/* Tokens of the ServiceAccounts with these names. */}}
+{{- define "neap.rules.tokens" -}}
+- apiGroups: [""]
+  resources: [serviceaccounts/token]
+  resourceNames: {{ toJson . }}
+  verbs: [create]
 {{- end }}
 
 {{/* The objects of buffers. */}}

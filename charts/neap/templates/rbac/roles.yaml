@@ -11,6 +11,13 @@
 {{- range .Values.rbac.secretNamespaces | uniq | sortAlpha }}
 {{ include "neap.role" (list $ "neap-coordinator-secrets" . (include "neap.rules.secrets" $)) }}
 {{- end }}
+{{- $accounts := dict }}
+{{- range .Values.authentication.boundTokens }}
+{{- $_ := set $accounts .namespace (append (get $accounts .namespace | default list) .name) }}
+{{- end }}
+{{- range $namespace, $names := $accounts }}
+{{ include "neap.role" (list $ "neap-coordinator-tokens" $namespace (include "neap.rules.tokens" $names)) }}
+{{- end }}
 {{- with .Values.rbac.clusterObjectNamespace }}
 {{ include "neap.role" (list $ "neap-coordinator-cluster-objects" . (include "neap.rules.clusterObjects" $)) }}
 {{- end }}

@@ -64,6 +64,20 @@ pub(crate) fn render(helm: &Path, settings: &[&str]) -> Vec<Value> {
         .collect()
 }
 
+/// All identities and sources of authentications.
+pub(crate) const AUTHENTICATION: &[&str] = &[
+    "authentication.boundTokens[0].namespace=shop",
+    "authentication.boundTokens[0].name=reader",
+    "authentication.boundTokens[0].audience=metrics",
+    "authentication.fileVolume.secret.secretName=files",
+    "coordinator.persistence.enabled=true",
+    "podIdentity.allowedHosts={a,b}",
+    "podIdentity.aws.irsa.enabled=true,podIdentity.aws.irsa.roleArn=role",
+    "podIdentity.azureWorkload.enabled=true,podIdentity.azureWorkload.clientId=client",
+    "podIdentity.gcp.enabled=true,podIdentity.gcp.gcpIAMServiceAccount=account",
+    "podIdentity.vault.audience=vault",
+];
+
 /// Settings that together cover every branch of the templates.
 pub(crate) const MATRIX: &[&[&str]] = &[
     &[],
@@ -77,6 +91,7 @@ pub(crate) const MATRIX: &[&[&str]] = &[
         "coordinator.podAntiAffinity=required",
     ],
     &["agent.profile=restricted"],
+    AUTHENTICATION,
     &["interceptor.enabled=true"],
     &[
         "interceptor.enabled=true",
