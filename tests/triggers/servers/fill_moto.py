@@ -1,0 +1,34 @@
+"""Fills moto at the given URL, and prints the ID and the secret of an access key."""
+
+import json
+import sys
+import time
+
+import boto3
+
+session = boto3.Session("any", "any", region_name="eu-west-1")
+sqs, cloudwatch, secrets, iam = (
+    session.client(name, endpoint_url=sys.argv[1]) for name in ["sqs", "cloudwatch", "secretsmanager", "iam"]
+)
+
+queue = sqs.create_queue(QueueName="orders")["QueueUrl"]
+for delay in [0] * 7 + [900]:
+    sqs.send_message(QueueUrl=queue, MessageBody="work", DelaySeconds=delay)
+sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=2, VisibilityTimeout=3600)
+
+dimensions = [{"Name": "Queue", "Value": "new orders"}, {"Name": "Zone", "Value": "a"}]
+now = time.time()
+for age, value in [(1500, 99), (600, 6), (600, 8)]:
+    point = {"MetricName": "Backlog", "Dimensions": dimensions, "Timestamp": now - age, "Value": value}
+    cloudwatch.put_metric_data(Namespace="Shop", MetricData=[point])
+
+secrets.create_secret(Name="db", SecretString="old")
+secrets.put_secret_value(SecretId="db", SecretString='{"password": "new"}')
+
+policy = json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]})
+iam.create_role(RoleName="neap", AssumeRolePolicyDocument=policy)
+iam.put_role_policy(RoleName="neap", PolicyName="all", PolicyDocument=policy)
+iam.create_user(UserName="shop")
+iam.put_user_policy(UserName="shop", PolicyName="all", PolicyDocument=policy)
+key = iam.create_access_key(UserName="shop")["AccessKey"]
+print(key["AccessKeyId"], key["SecretAccessKey"])

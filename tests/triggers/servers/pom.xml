@@ -1,0 +1,15 @@
+<!-- Names the version of Kafka that the suite downloads. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.neap</groupId>
+  <artifactId>kafka</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,137 @@
+//! `azure-servicebus` against a fake, and `azure-queue` against Azurite.
+
+use std::process::Command;
+
+use serde_json::json;
+
+use crate::fakes::SECRET;
+use crate::support::{Front, Relay, Row, Trigger, World, installed, run, start, unused_address};
+
+fn connection(key: &str) -> String {
+    format!(
+        "Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=manage;SharedAccessKey={key}"
+    )
+}
+
+fn service_bus(world: &World) -> Trigger {
+    world.trigger(
+        "azure-servicebus",
+        json!({"queueName": "orders", "connectionFromEnv": "BUS", "$BUS": connection(SECRET)}),
+    )
+}
+
+#[tokio::test]
+async fn row_of_service_bus() {
+    let world = World::start().await.trusting("shop.servicebus.windows.net");
+    let logins = json!({
+        "key": {},
+        "azure-workload": {"$BUS": "", "namespace": "shop", "@provider": "azure-workload"},
+    });
+    Row {
+        peer: "fake",
+        trigger: &service_bus(&world),
+        relay: &world.proxy,
+        value: 7.0,
+        inactive: json!({"activationMessageCount": 7}),
+        logins,
+        wrong_login: json!({"$BUS": connection("wrong")}),
+        tls: json!({}),
+    }
+    .check()
+    .await;
+}
+
+#[tokio::test]
+async fn a_pattern_matches_whole_names_on_all_pages() {
+    let world = World::start().await;
+    let queue = service_bus(&world);
+    let subscription =
+        queue.with(json!({"queueName": "", "topicName": "events", "subscriptionName": "mail"}));
+    assert_eq!(subscription.value().await, 3.0);
+    for (trigger, field) in [(&queue, "queueName"), (&subscription, "subscriptionName")] {
+        for (operation, value) in [("sum", 155.0), ("max", 140.0), ("avg", 51.0)] {
+            trigger
+                .reads(
+                    json!({field: "e1|e140?", "useRegex": true, "operation": operation}),
+                    value,
+                )
+                .await;
+        }
+        trigger
+            .fails(json!({field: "missing"}), "no such queue")
+            .await;
+    }
+    subscription
+        .fails(
+            json!({"topicName": "missing", "useRegex": true}),
+            "no such queue",
+        )
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_azurite() {
+    let (world, address) = (World::start().await, unused_address());
+    let mut command = Command::new(installed("NEAP_AZURITE"));
+    command
+        .env("AZURITE_ACCOUNTS", "shop:a2V5")
+        .current_dir(&world.directory)
+        .args([
+            "--inMemoryPersistence",
+            "--skipApiVersionCheck",
+            "--disableTelemetry",
+        ])
+        .args([
+            "--queueHost",
+            &address.ip().to_string(),
+            "--queuePort",
+            &address.port().to_string(),
+        ]);
+    let _server = start(&mut command, address).await;
+    let account = |server: &str, secret: &str| {
+        format!("QueueEndpoint={server}/shop;AccountName=shop;{secret}")
+    };
+    let key = "AccountKey=a2V5";
+    let signature = run(Command::new(installed("NEAP_PYTHON")).args([
+        "servers/fill_azurite.py",
+        &account(&format!("http://{address}"), key),
+    ]));
+    let (relay, tls) = (
+        Relay::start(Front::Plain, address).await,
+        Relay::start(Front::Tls, address).await,
+    );
+    let plain = format!("http://{}", relay.address);
+    let trigger = world.trigger(
+        "azure-queue",
+        json!({"queueName": "orders", "@connection": account(&plain, key)}),
+    );
+
+    trigger
+        .reads(json!({"queueLengthStrategy": "visibleonly"}), 5.0)
+        .await;
+    trigger
+        .reads(
+            json!({"queueLengthStrategy": "visibleonly", "queueName": "long"}),
+            40.0,
+        )
+        .await;
+    trigger.fails(json!({"queueName": "missing"}), "404").await;
+    let logins = json!({
+        "key": {},
+        "signature": {"@connection": account(&plain, &format!("SharedAccessSignature={signature}"))},
+        "azure-workload (fake)": {"@connection": "", "accountName": "shop", "@provider": "azure-workload"},
+    });
+    Row {
+        peer: "emulator Azurite",
+        trigger: &trigger,
+        relay: &relay,
+        value: 7.0,
+        inactive: json!({"activationQueueLength": 7}),
+        logins,
+        wrong_login: json!({"@connection": account(&plain, "AccountKey=d3Jvbmc=")}),
+        tls: json!({"@connection": account(&format!("https://{}", tls.address), key)}),
+    }
+    .check()
+    .await;
+}

@@ -1,0 +1,25 @@
+//! Triggers and secret stores against their peers: real servers, emulators and fakes.
+//!
+//! The tests with fakes need nothing. `tests/run triggers` installs the servers for the others, and prints the table.
+
+#![allow(
+    clippy::expect_used,
+    clippy::unwrap_used,
+    reason = "helpers of a test fail it by panicking"
+)]
+
+mod fakes;
+mod support;
+
+mod aws;
+mod azure;
+mod datadog;
+mod external;
+mod github;
+mod http;
+mod identities;
+mod kafka;
+mod rabbitmq;
+mod redis;
+mod sql;
+mod stores;

@@ -1,0 +1,146 @@
+//! `rabbitmq` against the real server, with both protocols.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
+
+use neap_triggers::testing::Process;
+use serde_json::{Value, json};
+
+use crate::fakes::SECRET;
+use crate::support::{AUTHORITY, Front, Relay, Row, World, eventually, start, unused_address};
+
+async fn start_rabbitmq(world: &World, [amqp, amqps, http]: [SocketAddr; 3]) -> [Process; 2] {
+    let (ca, cert, key) = (
+        world.path("ca"),
+        world.write("cert", &AUTHORITY.server.cert),
+        world.write("key", &AUTHORITY.server.key),
+    );
+    let (host, port) = (http.ip(), http.port());
+    let config = format!(
+        "listeners.tcp.1 = {amqp}
+        listeners.ssl.1 = {amqps}
+        management.tcp.ip = {host}
+        management.tcp.port = {port}
+        collect_statistics_interval = 500
+        disk_free_limit.absolute = 1
+        default_user = neap
+        default_pass = {SECRET}
+        ssl_options.cacertfile = {ca}
+        ssl_options.certfile = {cert}
+        ssl_options.keyfile = {key}
+        ssl_options.verify = verify_peer
+        ssl_cert_login_from = common_name
+        auth_mechanisms.1 = PLAIN
+        auth_mechanisms.2 = EXTERNAL\n"
+    );
+    // Erlang insists on 127.0.0.1, so these two ports depend on the process. It would leave its own epmd running.
+    let epmd_port = 26_000 + 2 * (std::process::id() % 1_000) as u16;
+    let mut epmd = Command::new("epmd");
+    epmd.args(["-address", "127.0.0.1", "-port", &epmd_port.to_string()]);
+    let epmd = start(&mut epmd, (Ipv4Addr::LOCALHOST, epmd_port).into()).await;
+    let mut command = Command::new("/usr/lib/rabbitmq/bin/rabbitmq-server");
+    command
+        .current_dir(&world.directory)
+        .envs(
+            ["HOME", "RABBITMQ_MNESIA_BASE", "RABBITMQ_LOG_BASE"]
+                .map(|name| (name, world.directory.path())),
+        )
+        // Makes the script replace itself with the server.
+        .env("RUNNING_UNDER_SYSTEMD", "true")
+        .env("ERL_EPMD_PORT", epmd_port.to_string())
+        .env("RABBITMQ_DIST_PORT", (epmd_port + 1).to_string())
+        .env("RABBITMQ_NODENAME", "neap@localhost")
+        .env(
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
+            "-kernel inet_dist_use_interface {127,0,0,1}",
+        )
+        .env(
+            "RABBITMQ_CONFIG_FILE",
+            world.write("rabbitmq.conf", &config),
+        )
+        .env(
+            "RABBITMQ_ENABLED_PLUGINS_FILE",
+            world.write(
+                "plugins",
+                "[rabbitmq_management,rabbitmq_auth_mechanism_ssl].",
+            ),
+        );
+    [start(&mut command, amqps).await, epmd]
+}
+
+async fn fill(world: &World, api: SocketAddr) {
+    let http = world
+        .network()
+        .http("RabbitMQ", &neap_connect::TlsOptions::default())
+        .unwrap();
+    let post = async |path: &str, body: Value| {
+        let request = http
+            .post(format!("http://neap:{SECRET}@{api}/api/{path}"))
+            .json(&body);
+        http.send(request)
+            .await
+            .is_ok_and(|response| response.status().is_success())
+    };
+    let queue = json!({"name": "orders", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {}});
+    eventually("the queue is created", async || {
+        post("definitions", json!({"queues": [queue]})).await
+    })
+    .await;
+    let message = json!({"properties": {}, "routing_key": "orders", "payload": "work", "payload_encoding": "string"});
+    for _ in 0..7 {
+        assert!(post("exchanges/%2F/amq.default/publish", message.clone()).await);
+    }
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn rows_of_rabbitmq() {
+    let world = World::start().await.trusting("rabbit.example.com");
+    let addresses @ [amqp, amqps, http] = [(); 3].map(|()| unused_address());
+    let _server = start_rabbitmq(&world, addresses).await;
+    fill(&world, http).await;
+    let https = Relay::start(Front::Tls, http).await.address;
+    for (scheme, plain, secure) in [("amqp", amqp, amqps), ("http", http, https)] {
+        let relay = Relay::start(Front::Plain, plain).await;
+        let host = format!("{scheme}://neap:{SECRET}@{}/", relay.address);
+        let trigger = world.trigger("rabbitmq", json!({"host": host, "queueName": "orders"}));
+        let is_counted = async || {
+            trigger
+                .poll()
+                .await
+                .is_ok_and(|reading| reading.values[0].as_f64() == 7.0)
+        };
+        eventually("the statistics have all messages", is_counted).await;
+        trigger.fails(json!({"queueName": "missing"}), "404").await;
+        let mut logins = json!({
+            "URL": {},
+            "fields": {"host": format!("{scheme}://other:wrong@{plain}/%2F"), "@username": "neap", "@password": SECRET},
+        });
+        if scheme == "amqp" {
+            trigger
+                .fails(json!({"vhostName": "missing"}), "virtual host")
+                .await;
+            logins["certificate"] = json!({
+                "host": format!("amqps://{secure}"), "@tls": "enable",
+                "@ca": AUTHORITY.ca, "@cert": AUTHORITY.client.cert, "@key": AUTHORITY.client.key,
+            });
+        } else {
+            logins["azure-workload (fake)"] = json!({
+                "host": "https://rabbit.example.com", "@provider": "azure-workload", "@workloadIdentityResource": "api://rabbit",
+            });
+        }
+        let tls = json!({"host": format!("{scheme}s://neap:{SECRET}@{secure}"), "@tls": "enable", "@ca": AUTHORITY.ca});
+        Row {
+            peer: &format!("real, over {scheme}"),
+            trigger: &trigger,
+            relay: &relay,
+            value: 7.0,
+            inactive: json!({"activationValue": 7}),
+            logins,
+            wrong_login: json!({"@username": "neap", "@password": "wrong"}),
+            tls,
+        }
+        .check()
+        .await;
+    }
+}

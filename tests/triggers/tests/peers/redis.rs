@@ -1,0 +1,100 @@
+//! The six triggers of Redis against real servers. The driver's own tests have failovers and several nodes.
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use neap_triggers::testing::{Process, free_port};
+use serde_json::json;
+
+use crate::fakes::SECRET;
+use crate::support::{AUTHORITY, Front, Relay, Row, World, eventually, run, start, unused_address};
+
+async fn start_redis(world: &World, config: &str, arguments: &[&str]) -> (Process, SocketAddr) {
+    let address = unused_address();
+    let (host, port) = (address.ip(), address.port());
+    let config = world.write(
+        &format!("{port}.conf"),
+        &format!("bind {host}\nport {port}\nrequirepass {SECRET}\n{config}"),
+    );
+    let mut command = Command::new("redis-server");
+    (
+        start(
+            command
+                .current_dir(&world.directory)
+                .arg(config)
+                .args(arguments),
+            address,
+        )
+        .await,
+        address,
+    )
+}
+
+fn call(server: SocketAddr, command: &str) -> String {
+    run(Command::new("redis-cli")
+        .args(["-u", &format!("redis://default:{SECRET}@{server}")])
+        .args(command.split(' ')))
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn rows_of_redis() {
+    let world = World::start().await;
+    // A cluster of one node also answers clients that know nothing of clusters.
+    let (_server, server) = start_redis(
+        &world,
+        &format!("cluster-enabled yes\ncluster-port {}", free_port()),
+        &[],
+    )
+    .await;
+    call(server, "CLUSTER ADDSLOTSRANGE 0 16383");
+    eventually("the cluster is up", async || {
+        call(server, "CLUSTER INFO").contains("cluster_state:ok")
+    })
+    .await;
+    call(server, "ACL SETUSER reader on >other ~* +@all");
+    call(server, "-r 7 RPUSH list work");
+    call(server, "-r 7 XADD stream * job work");
+    let relay = Relay::start(Front::Plain, server).await;
+    let server_tls = Relay::start(Front::MutualTls, server).await.address;
+
+    // With a quorum of two, the only sentinel never replaces a master.
+    let masters = [("plain", relay.address), ("secure", server_tls)];
+    let masters =
+        masters.map(|(name, at)| format!("sentinel monitor {name} {} {} 2\n", at.ip(), at.port()));
+    let (_sentinel, sentinel) = start_redis(&world, &masters.concat(), &["--sentinel"]).await;
+    let sentinel_tls = Relay::start(Front::MutualTls, sentinel).await.address;
+
+    for (deployment, plain, secure) in [
+        ("redis", relay.address, server_tls),
+        ("redis-cluster", relay.address, server_tls),
+        ("redis-sentinel", sentinel, sentinel_tls),
+    ] {
+        let fields = json!({
+            "address": plain, "listName": "list", "stream": "stream", "@password": SECRET,
+            "sentinelMaster": "plain", "@sentinelPassword": SECRET,
+        });
+        let tls = json!({
+            "address": secure, "sentinelMaster": "secure", "@tls": "enable",
+            "@ca": AUTHORITY.ca, "@cert": AUTHORITY.client.cert, "@key": AUTHORITY.client.key,
+        });
+        for (suffix, activation) in [
+            ("", "activationListLength"),
+            ("-streams", "activationLagCount"),
+        ] {
+            let logins = json!({"password": {}, "user": {"@username": "reader", "@password": "other"}, "certificate": tls});
+            Row {
+                peer: "real",
+                trigger: &world.trigger(&format!("{deployment}{suffix}"), fields.clone()),
+                relay: &relay,
+                value: 7.0,
+                inactive: json!({activation: 7}),
+                logins,
+                wrong_login: json!({"@password": "wrong"}),
+                tls: tls.clone(),
+            }
+            .check()
+            .await;
+        }
+    }
+}

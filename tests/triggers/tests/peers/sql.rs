@@ -1,0 +1,75 @@
+//! `mysql` and `postgresql` against the servers of the driver's own tests.
+
+use neap_driver_sql::testing::{mariadb, postgres};
+use neap_triggers::testing::host;
+use serde_json::json;
+
+use crate::support::{Front, Relay, Row, World};
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_mariadb() {
+    let (world, server) = (
+        World::start().await,
+        mariadb::MariaDb::start().await.unwrap(),
+    );
+    server.run("CREATE USER neap IDENTIFIED BY 's3cret'").await;
+    let relay = Relay::start(Front::Plain, (host(), server.port).into()).await;
+    let fields = json!({
+        "query": "SELECT 7", "queryValue": 5, "host": host(), "port": relay.address.port(),
+        "dbName": "information_schema", "username": "neap", "@password": "s3cret",
+    });
+    let trigger = world.trigger("mysql", fields);
+    let connection = |tls| json!({"@connectionString": format!("neap:s3cret@tcp({})/?tls={tls}", relay.address)});
+    trigger.fails(connection("true"), "TLS: ").await;
+    Row {
+        peer: "real (MariaDB)",
+        trigger: &trigger,
+        relay: &relay,
+        value: 7.0,
+        inactive: json!({"activationQueryValue": 7}),
+        logins: json!({"fields": {}, "connection string": connection("false")}),
+        wrong_login: json!({"@password": "wrong"}),
+        tls: connection("skip-verify"),
+    }
+    .check()
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_postgresql() {
+    let world = World::start().await.trusting(&host().to_string());
+    let server = postgres::Postgres::start().await.unwrap();
+    server.run("CREATE USER reader PASSWORD 's3cret'").await;
+    // The token that the fake of Entra ID issues.
+    server
+        .run("CREATE USER entra PASSWORD 'https://ossrdbms-aad.database.windows.net/.default'")
+        .await;
+    let relay = Relay::start(Front::Plain, (host(), server.port).into()).await;
+    let fields = json!({
+        "query": "SELECT 7", "targetQueryValue": 5, "host": host(), "port": relay.address.port(),
+        "dbName": "postgres", "sslmode": "disable", "userName": "reader", "@password": "s3cret",
+    });
+    let trigger = world.trigger("postgresql", fields);
+    trigger
+        .fails(json!({"sslmode": "verify-full"}), "TLS: ")
+        .await;
+    let logins = json!({
+        "fields": {},
+        "connection string": {"@connection": format!("postgres://reader:s3cret@{}/postgres", relay.address)},
+        "azure-workload (fake)": {"userName": "entra", "@provider": "azure-workload"},
+    });
+    Row {
+        peer: "real",
+        trigger: &trigger,
+        relay: &relay,
+        value: 7.0,
+        inactive: json!({"activationTargetQueryValue": 7}),
+        logins,
+        wrong_login: json!({"@password": "wrong"}),
+        tls: json!({"sslmode": "require"}),
+    }
+    .check()
+    .await;
+}

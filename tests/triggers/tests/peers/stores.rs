@@ -1,0 +1,272 @@
+//! Secret stores against fakes. That of AWS is tested with its triggers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use neap_cluster::{ConfigData, ConfigReader, ReadError};
+use neap_secret_stores::{Lease, Scope, SecretStores, StoreSettings, secret_refs};
+use serde_json::{Value, json};
+
+use crate::fakes::{SECRET, key_file};
+use crate::support::World;
+
+/// Has no objects. A token states whose it is, and for whom.
+struct FakeApiServer;
+
+type Read<'a, T> = BoxFuture<'a, Result<T, ReadError>>;
+
+impl ConfigReader for FakeApiServer {
+    fn secret<'a>(&'a self, _: &'a str, _: &'a str) -> Read<'a, Option<ConfigData>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn config_map<'a>(&'a self, _: &'a str, _: &'a str) -> Read<'a, Option<ConfigData>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn create_token<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        audience: &'a str,
+        _: Duration,
+    ) -> Read<'a, String> {
+        Box::pin(async move { Ok(format!("{namespace}/{name} for {audience}")) })
+    }
+}
+
+/// Refers to a Secret. Here, the value of a key is its name.
+pub(crate) fn from_secret(value: &str) -> Value {
+    json!({"valueFrom": {"secretKeyRef": {"name": "login", "key": value}}})
+}
+
+/// Reads the only source of an authentication in the namespace `shop`. One with a file is for the whole cluster.
+async fn lease(world: &World, spec: &Value) -> Result<Lease, String> {
+    let settings = StoreSettings {
+        file_root: Some(world.directory.path().into()),
+        token_audiences: ["shop/reader=vault", "bank/teller=vault"]
+            .map(|entry| entry.parse().unwrap())
+            .into(),
+    };
+    let typed = serde_json::from_value(spec.clone()).unwrap();
+    let scope = Scope {
+        namespace: "shop",
+        cluster_namespaces: spec["filePath"].is_string().then_some(&[]),
+        secrets: secret_refs(&typed)
+            .into_iter()
+            .map(|secret| (secret, secret.key.clone()))
+            .collect(),
+        workload_role: None,
+        api: Arc::new(FakeApiServer),
+    };
+    let leases = SecretStores::new(world.network(), settings)
+        .read(&typed, &scope)
+        .await;
+    Ok(leases.map_err(|failed| failed.error.to_string())?.remove(0))
+}
+
+/// Returns the values of the parameters in the order of their names.
+pub(crate) async fn values(world: &World, spec: &Value) -> Vec<String> {
+    let mut parameters = lease(world, spec).await.unwrap().parameters().to_vec();
+    parameters.sort();
+    parameters.into_iter().map(|(_, value)| value).collect()
+}
+
+pub(crate) async fn fails(world: &World, spec: &Value, expected: &str) {
+    let error = lease(world, spec).await.expect_err(expected);
+    assert!(error.contains(expected), "{spec}: {error}");
+}
+
+fn vault(changes: Value) -> Value {
+    let mut vault = json!({
+        "address": "https://vault.example.com", "namespace": "team", "authentication": "kubernetes",
+        "mount": "cluster", "role": "neap", "secrets": password_at("kv/db"),
+    });
+    vault
+        .as_object_mut()
+        .unwrap()
+        .extend(changes.as_object().unwrap().clone());
+    json!({"hashiCorpVault": vault})
+}
+
+fn password_at(path: &str) -> Value {
+    json!([{"parameter": "a", "path": path, "key": "password"}])
+}
+
+#[tokio::test]
+async fn vault_has_secrets_of_both_versions_and_certificates_with_their_keys() {
+    let world = World::start().await.trusting("vault.example.com");
+    let pki = |parameter, key| json!({"parameter": parameter, "path": "pki/issue/client", "key": key, "type": "pki", "pkiData": {"commonName": "neap"}});
+    let secrets = json!([
+        pki("d", "certificate"),
+        {"parameter": "a", "path": "/kv/db", "key": "password"},
+        {"parameter": "b", "path": "secret/data/db", "key": "password"},
+        pki("c", "ca_chain"),
+        pki("e", "private_key"),
+    ]);
+    let values = values(&world, &vault(json!({"secrets": secrets}))).await;
+    assert_eq!(values[..3], ["one", "two", "a\nb"]);
+    assert_eq!(values[3], values[4]);
+    fails(
+        &world,
+        &vault(json!({"secrets": [pki("a", "other")]})),
+        "under the given key",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn any_vault_gets_the_tokens_of_a_tenant_and_none_of_the_coordinator() {
+    let mut world = World::start().await;
+    world.variables.insert("VAULT_TOKEN", SECRET.into());
+    for authentication in ["token", "kubernetes"] {
+        fails(
+            &world,
+            &vault(json!({"authentication": authentication})),
+            "podIdentity.allowedHosts",
+        )
+        .await;
+    }
+    assert_eq!(world.fakes.count(""), 0);
+    let with_token =
+        |token| vault(json!({"authentication": "token", "credential": {"token": token}}));
+    assert_eq!(values(&world, &with_token(SECRET)).await, ["one"]);
+    fails(&world, &with_token("wrong"), "login: Vault").await;
+    assert_eq!(
+        values(
+            &world,
+            &vault(json!({"credential": {"serviceAccountName": "reader"}}))
+        )
+        .await,
+        ["one"]
+    );
+}
+
+#[tokio::test]
+async fn a_trusted_vault_does_not_hand_out_files_or_tokens_of_the_coordinator() {
+    let world = World::start().await.trusting("vault.example.com");
+    for (changes, expected) in [
+        (
+            json!({"credential": {"serviceAccount": "/etc/passwd"}}),
+            "are not read",
+        ),
+        (
+            json!({"secrets": password_at("auth//token/lookup-self")}),
+            "own tokens",
+        ),
+        (
+            json!({"namespace": "auth", "secrets": password_at("token/lookup-self")}),
+            "own tokens",
+        ),
+        (
+            json!({"secrets": password_at("auth/x/../token/lookup-self")}),
+            "segments",
+        ),
+        (
+            json!({"address": "https://vault.example.com/v1/auth/token/lookup-self?"}),
+            "must be a URL",
+        ),
+        (
+            json!({"address": "https://vault.example.com/v1/kv"}),
+            "no path",
+        ),
+    ] {
+        fails(&world, &vault(changes), expected).await;
+    }
+}
+
+#[tokio::test]
+async fn a_dynamic_secret_is_replaced_after_half_of_its_lifetime() {
+    let world = World::start().await.trusting("vault.example.com");
+    let lease = lease(
+        &world,
+        &vault(json!({"secrets": password_at("database/creds/reader")})),
+    )
+    .await
+    .unwrap();
+    for is_due in [false, true] {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(1_800)).await;
+        tokio::time::resume();
+        assert_eq!(lease.has_changed(false).await, is_due);
+    }
+    assert_eq!(
+        [world.fakes.count("login"), world.fakes.count("renew-self")],
+        [1, 1]
+    );
+}
+
+#[tokio::test]
+async fn key_vault_accepts_a_client_secret_or_the_workload_identity() {
+    let world = World::start().await;
+    let spec = |uri, provider, secret| {
+        json!({"azureKeyVault": {
+            "vaultUri": uri,
+            "podIdentity": {"provider": provider},
+            "credentials": {"clientId": "neap", "tenantId": "tenant", "clientSecret": from_secret(secret)},
+            "secrets": [{"parameter": "a", "name": "db"}, {"parameter": "b", "name": "db", "version": "2"}],
+        }})
+    };
+    let uri = "https://shop.vault.azure.net/";
+    for spec in [spec(uri, "none", SECRET), spec(uri, "azure-workload", "")] {
+        assert_eq!(
+            values(&world, &spec).await,
+            ["/secrets/db", "/secrets/db/2"]
+        );
+    }
+    fails(
+        &world,
+        &spec(uri, "none", "wrong"),
+        "login: Microsoft Entra ID",
+    )
+    .await;
+    fails(
+        &world,
+        &spec("https://thief.example.com", "azure-workload", ""),
+        "podIdentity.allowedHosts",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn google_has_the_secrets_in_the_project_of_the_identity() {
+    let world = World::start().await;
+    for (provider, project) in [("none", "shop"), ("gcp", "cluster")] {
+        let spec = json!({"gcpSecretManager": {
+            "podIdentity": {"provider": provider},
+            "credentials": {"clientSecret": from_secret(&key_file())},
+            "secrets": [{"parameter": "a", "id": "db"}],
+        }});
+        assert_eq!(
+            values(&world, &spec).await,
+            [format!(
+                "/v1/projects/{project}/secrets/db/versions/latest:access"
+            )]
+        );
+    }
+}
+
+#[tokio::test]
+async fn tokens_are_only_for_listed_accounts_of_the_own_namespace() {
+    let world = World::start().await;
+    let spec = |name| json!({"boundServiceAccountToken": [{"parameter": "a", "serviceAccountName": name}]});
+    assert_eq!(
+        values(&world, &spec("reader")).await,
+        ["shop/reader for vault"]
+    );
+    for name in ["default", "teller"] {
+        fails(&world, &spec(name), "authentication.boundTokens").await;
+    }
+}
+
+#[tokio::test]
+async fn a_file_must_be_below_the_root() {
+    let world = World::start().await;
+    let absolute = world.write("db", r#"{"password": "one"}"#);
+    assert_eq!(values(&world, &json!({"filePath": "db"})).await, ["one"]);
+    for path in [&absolute, "../db"] {
+        fails(&world, &json!({"filePath": path}), "relative path").await;
+    }
+    fails(&world, &json!({"filePath": "token"}), "JSON object").await;
+}

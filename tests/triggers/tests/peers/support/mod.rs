@@ -1,0 +1,13 @@
+//! What the tests have in common.
+
+mod relay;
+mod row;
+mod servers;
+mod trigger;
+mod world;
+
+pub(crate) use relay::{AUTHORITY, Front, Mode, Relay};
+pub(crate) use row::Row;
+pub(crate) use servers::{DEADLINE, eventually, installed, run, start, unused_address};
+pub(crate) use trigger::Trigger;
+pub(crate) use world::World;

@@ -1,0 +1,150 @@
+//! A relay in front of a server. It adds TLS, and plays the server's faults.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, LazyLock};
+
+use neap_connect::Duplex;
+use neap_triggers::testing::Authority;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+
+use super::unused_address;
+
+/// Its server certificate is also for the hosts that the fakes stand for.
+pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
+    Authority::with_names(&[
+        "*.eu-west-1.amazonaws.com",
+        "*.example.com",
+        "*.googleapis.com",
+        "*.prometheus.monitor.azure.com",
+        "*.queue.core.windows.net",
+        "*.servicebus.windows.net",
+        "*.vault.azure.net",
+        "agent.datadog",
+        "api.datadoghq.com",
+        "api.github.com",
+        "login.microsoftonline.com",
+    ])
+});
+
+/// Valid HTTP, so that HTTP clients get as far as the body. For all other clients it is garbage from the start.
+const GARBAGE: &[u8] =
+    b"HTTP/1.1 200 OK\r\ncontent-length: 10\r\nconnection: close\r\n\r\n<{garbage\xff";
+
+/// What clients have to speak.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Front {
+    Plain,
+    Tls,
+    /// TLS 1.2 with a client certificate. In TLS 1.3, a client finds out only after the handshake that it was refused.
+    MutualTls,
+    /// The CONNECT request for an HTTP proxy, and then TLS.
+    Proxy,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Mode {
+    Forward,
+    Garbage,
+    /// Closes each connection at once, like a load balancer without a server.
+    Away,
+}
+
+pub(crate) struct Relay {
+    pub(crate) address: SocketAddr,
+    state: Arc<Mutex<(Mode, JoinSet<io::Result<()>>)>>,
+}
+
+impl Relay {
+    /// Runs until the test ends.
+    pub(crate) async fn start(front: Front, server: SocketAddr) -> Self {
+        let state = Arc::new(Mutex::new((Mode::Forward, JoinSet::new())));
+        let relay = Self {
+            address: unused_address(),
+            state: state.clone(),
+        };
+        let listener = TcpListener::bind(relay.address).await.unwrap();
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                let (mode, connections) = &mut *state.lock().await;
+                if *mode != Mode::Away {
+                    connections.spawn(serve(client, front, *mode, server));
+                }
+            }
+        });
+        relay
+    }
+
+    /// Closes all connections, and treats new ones according to `mode`.
+    pub(crate) async fn set(&self, mode: Mode) {
+        let (current, connections) = &mut *self.state.lock().await;
+        *current = mode;
+        connections.shutdown().await;
+    }
+}
+
+async fn serve(
+    mut client: TcpStream,
+    front: Front,
+    mode: Mode,
+    server: SocketAddr,
+) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    if front == Front::Proxy {
+        let mut request = Vec::new();
+        while !request.ends_with(b"\r\n\r\n") {
+            request.push(client.read_u8().await?);
+        }
+        client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+    }
+    let mut client: Box<dyn Duplex> = match front {
+        Front::Plain => Box::new(client),
+        _ => match acceptor(front).accept(client).into_fallible().await {
+            Ok(client) => Box::new(client),
+            Err((_, mut client)) => return close(&mut client).await,
+        },
+    };
+    let mut server = TcpStream::connect(server).await?;
+    if mode == Mode::Forward {
+        return tokio::io::copy_bidirectional(&mut client, &mut server)
+            .await
+            .map(drop);
+    }
+    // In some protocols the server speaks first.
+    tokio::select! {
+        _ = client.read_u8() => {}
+        _ = server.read_u8() => {}
+    }
+    client.write_all(GARBAGE).await?;
+    close(&mut client).await
+}
+
+/// Closing a socket with unread data would reset it, and the client might lose what was sent last.
+async fn close(client: &mut impl Duplex) -> io::Result<()> {
+    client.shutdown().await?;
+    client.read_to_end(&mut Vec::new()).await.map(drop)
+}
+
+fn acceptor(front: Front) -> TlsAcceptor {
+    let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+    let builder = if front == Front::MutualTls {
+        let mut roots = RootCertStore::empty();
+        roots.add(certificate(&AUTHORITY.ca)).unwrap();
+        let verifier = WebPkiClientVerifier::builder(roots.into()).build().unwrap();
+        ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS12])
+            .with_client_cert_verifier(verifier)
+    } else {
+        ServerConfig::builder().with_no_client_auth()
+    };
+    let key = PrivateKeyDer::from_pem_slice(AUTHORITY.server.key.as_bytes()).unwrap();
+    let config = builder.with_single_cert(vec![certificate(&AUTHORITY.server.cert)], key);
+    Arc::new(config.unwrap()).into()
+}

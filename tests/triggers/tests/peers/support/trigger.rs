@@ -1,0 +1,107 @@
+//! A trigger that is polled as the coordinator would.
+
+use neap_connect::Network;
+use neap_triggers::testing::polled;
+use neap_triggers::{
+    AllowedHosts, BuiltTrigger, PollCall, PollError, Reading, TriggerConfig, build,
+};
+use neap_units::clock::{Clock, SystemClock};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::DEADLINE;
+
+pub(crate) struct Trigger {
+    config: TriggerConfig,
+    /// A network that does not trust the authority of the tests.
+    distrusting: Network,
+    pub(crate) built: Mutex<BuiltTrigger>,
+}
+
+impl Trigger {
+    pub(super) fn new(mut config: TriggerConfig, distrusting: Network, fields: Value) -> Self {
+        for (name, value) in fields.as_object().unwrap() {
+            let value = value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned);
+            match name.split_at(1) {
+                ("@", "provider") => config.pod_identity.provider = value,
+                ("@", "roleArn") => config.pod_identity.role_arn = value,
+                ("@", "externalID") => config.pod_identity.external_id = value,
+                ("@", "identityAuthorityHost") => {
+                    config.pod_identity.identity_authority_host = value
+                }
+                ("@", "allowedHosts") => config.allowed_hosts = Some(AllowedHosts::parse(&value)),
+                ("@", parameter) => config.auth_params.insert(parameter, value),
+                ("$", variable) => config.resolved_env.insert(variable, value),
+                _ => drop(config.metadata.insert(name.clone(), value)),
+            }
+        }
+        Self {
+            built: build(&config).unwrap().into(),
+            config,
+            distrusting,
+        }
+    }
+
+    /// Returns a trigger with further metadata. Names with `@` belong to the TriggerAuthentication, and those with `$`
+    /// are variables of the workload.
+    pub(crate) fn with(&self, fields: Value) -> Self {
+        Self::new(self.config.clone(), self.distrusting.clone(), fields)
+    }
+
+    /// Returns a trigger that knows only the authorities of the system.
+    pub(crate) fn distrusting(&self) -> Self {
+        let mut config = self.config.clone();
+        config.context = config.context.with_network(self.distrusting.clone());
+        Self::new(
+            config,
+            self.distrusting.clone(),
+            json!({"@ca": "", "@caCert": ""}),
+        )
+    }
+
+    pub(crate) async fn poll(&self) -> Result<Reading, PollError> {
+        loop {
+            let source = polled(&self.built.lock());
+            let result = source
+                .poll(PollCall {
+                    wall: SystemClock.wall(),
+                    timeout: DEADLINE,
+                })
+                .await;
+            if !source.needs_rebuild() {
+                return result;
+            }
+            *self.built.lock() = build(&self.config).unwrap();
+        }
+    }
+
+    pub(crate) async fn value(&self) -> f64 {
+        let reading = self
+            .poll()
+            .await
+            .unwrap_or_else(|error| panic!("{error}: {:?}", self.config));
+        reading.values[0].as_f64()
+    }
+
+    /// Checks the value of the trigger with further fields.
+    pub(crate) async fn reads(&self, fields: Value, expected: f64) {
+        assert_eq!(
+            self.with(fields.clone()).value().await,
+            expected,
+            "{fields}"
+        );
+    }
+
+    /// Checks that the trigger with further fields fails with an error that contains `expected`.
+    pub(crate) async fn fails(&self, fields: Value, expected: &str) {
+        let error = self
+            .with(fields.clone())
+            .poll()
+            .await
+            .expect_err(expected)
+            .to_string();
+        assert!(error.contains(expected), "{fields}: {error}");
+    }
+}
