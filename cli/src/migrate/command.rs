@@ -181,6 +181,21 @@ fn unscaled_objects(backup: &Backup, targets: Result<Vec<TargetSummary>, CliErro
         let objects = of_kind(kind).map(|object| format!("{}: {reason}", full_name(object)));
         problems.extend(objects);
     }
+    // The coordinator does not evaluate ScaledJobs beside KEDA, so only the types are checked.
+    let context = neap_triggers::TriggerContext::default();
+    for object in of_kind("ScaledJob") {
+        let triggers = object.data["spec"]["triggers"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let mut types = triggers.filter_map(|trigger| trigger["type"].as_str());
+        if let Some(missing) = types.find(|name| !neap_triggers::is_supported(name, &context)) {
+            problems.push(format!(
+                "{}: Neap does not support the trigger type {missing:?}",
+                full_name(object)
+            ));
+        }
+    }
     let targets = match targets {
         Ok(targets) => targets,
         Err(error) => {
@@ -282,4 +297,23 @@ fn write_removal(releases: &BTreeSet<ReleaseName>, out: &mut dyn Write) -> Resul
         )?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_scaled_job_needs_all_of_its_trigger_types() {
+        let problems = |second: &str| {
+            let job = json!({"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledJob", "metadata": {"namespace": "shop", "name": "import"},
+                "spec": {"triggers": [{"type": "cron"}, {"type": second}]}});
+            let objects = vec![serde_json::from_value(job).unwrap()];
+            unscaled_objects(&Backup { objects, ..Backup::default() }, Ok(Vec::new()))
+        };
+        assert_eq!(problems("kafka"), [""; 0]);
+        assert_eq!(problems("stan"), [r#"ScaledJob shop/import: Neap does not support the trigger type "stan""#]);
+    }
 }

@@ -73,6 +73,7 @@ impl TestDecider {
         let auth = AuthContext {
             cache: cache.clone(),
             secrets: objects.clone(),
+            stores: Arc::default(),
             cluster_namespaces: ["neap".into()].into(),
         };
         let parts = DeciderParts {
@@ -215,6 +216,7 @@ impl TestDecider {
         };
         let query = source.query_key();
         let result = PollResult {
+            duration: Duration::ZERO,
             reading,
             at: self.clock.boottime(),
         };

@@ -42,8 +42,9 @@ impl Decider {
         if former.is_some_and(|former| former.at > result.at) {
             return;
         }
+        let keda_metrics = &self.parts.metrics.compat;
+        keda_metrics.record_poll_duration(key, compiled.triggers[trigger].index, result.duration);
         if result.reading.is_err() {
-            let keda_metrics = &self.parts.metrics.compat;
             keda_metrics.record_error(key);
             for metric in &compiled.triggers[trigger].metrics {
                 keda_metrics.record_failed_reading(key, &metric.name);

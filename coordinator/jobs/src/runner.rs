@@ -149,7 +149,13 @@ impl Runner {
         };
 
         let delay = self.context.clock.boottime().since(self.due);
-        let polls = self.triggers.poll(&self.context, &self.slots).await;
+        let mut polls = self.triggers.poll(&self.context, &self.slots).await;
+        if self.triggers.are_outdated() {
+            drop(polls);
+            self.triggers_expire = self.due;
+            self.build_triggers(watched).await?;
+            polls = self.triggers.poll(&self.context, &self.slots).await;
+        }
         self.publish_metrics(&polls, delay);
         let readings: Vec<_> = polls
             .iter()
@@ -378,7 +384,23 @@ impl Runner {
         }
     }
 
+    /// Returns a key that no ScaledObject can have.
+    fn traffic_key(&self) -> ObjectKey {
+        ObjectKey::new(
+            self.key.namespace.clone(),
+            format!("scaledjob/{}", self.key.name),
+        )
+    }
+
     fn publish_metrics(&self, polls: &[Poll<'_>], delay: Duration) {
+        let traffic = &self.context.metrics.scaler_traffic;
+        traffic.set_triggers(&self.traffic_key(), self.triggers.labels());
+        for poll in polls {
+            traffic.record(
+                &[(self.traffic_key(), poll.trigger.index as usize)],
+                &poll.traffic,
+            );
+        }
         let polls = polls.iter().map(|poll| JobPoll {
             trigger: poll.trigger,
             reading: poll
@@ -397,6 +419,10 @@ impl Runner {
 
 impl Drop for Runner {
     fn drop(&mut self) {
-        self.context.metrics.compat.forget_scaled_job(&self.key);
+        let metrics = &self.context.metrics;
+        metrics.compat.forget_scaled_job(&self.key);
+        metrics
+            .scaler_traffic
+            .set_triggers(&self.traffic_key(), std::iter::empty());
     }
 }

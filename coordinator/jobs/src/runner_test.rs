@@ -7,6 +7,10 @@ use neap_cluster::{ClusterCache, KedaPresence};
 use neap_decider::poll::AuthContext;
 use neap_fakes::{ApiServer, status};
 use neap_kube::{KubeReader, KubeStatusWriter, WatchedScaledJob};
+use neap_triggers::driver::{TriggerType, reading};
+use neap_triggers::{
+    PollCall, PollError, PollFuture, PolledTrigger, QueryKey, Source, TriggerConfig, TriggerContext,
+};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, ManualClock};
 use parking_lot::Mutex;
@@ -32,6 +36,42 @@ fn list(items: impl Into<Value>) -> Value {
     json!({"metadata": {}, "items": items.into()})
 }
 
+/// Like an external scaler, it has a value only after it was polled and built again.
+#[derive(Debug)]
+struct LateTrigger {
+    is_defined: bool,
+}
+
+impl PolledTrigger for LateTrigger {
+    fn poll(&self, _: PollCall) -> PollFuture<'_> {
+        let value = self.is_defined.then(|| reading(2.0, 0.0));
+        Box::pin(async { value.ok_or(PollError::invalid("late", "its metrics have changed")) })
+    }
+
+    fn query_key(&self) -> QueryKey {
+        QueryKey(0)
+    }
+
+    fn needs_rebuild(&self) -> bool {
+        !self.is_defined
+    }
+}
+
+/// Takes its metadata and its metric from `cron`.
+fn late_trigger_type() -> TriggerType {
+    let was_built = Mutex::new(false);
+    TriggerType::new("late", move |config| {
+        let cron = TriggerConfig {
+            trigger_type: "cron".into(),
+            ..config.clone()
+        };
+        let mut trigger = neap_triggers::build(&cron).unwrap();
+        let is_defined = std::mem::replace(&mut *was_built.lock(), true);
+        trigger.source = Source::Polled(Arc::new(LateTrigger { is_defined }));
+        Ok(trigger)
+    })
+}
+
 impl Test {
     fn new(mut spec: Value) -> Self {
         let (server, client) = ApiServer::new();
@@ -46,9 +86,10 @@ impl Test {
             auth: AuthContext {
                 cache,
                 secrets: Arc::new(KubeReader::new(client)),
+                stores: Arc::default(),
                 cluster_namespaces: [].into(),
             },
-            triggers: Default::default(),
+            triggers: TriggerContext::new([late_trigger_type()]),
             capacity: Arc::new(CapacityObjects::new(0)),
             polling_interval: Duration::from_secs(30),
             metrics: Arc::default(),
@@ -304,4 +345,12 @@ async fn a_group_starts_once_its_request_has_an_outcome() {
             assert_eq!(spec["template"].is_object(), reason == "Provisioned");
         }
     }
+}
+
+#[tokio::test]
+async fn a_trigger_whose_metrics_have_changed_counts_in_the_same_round() {
+    let mut test = Test::new(json!({}));
+    test.object["spec"]["triggers"][0]["type"] = json!("late");
+    assert_eq!(test.round().await, 2);
+    assert_eq!(test.condition("Ready")["status"], "True");
 }

@@ -1,15 +1,18 @@
 //! Builds and polls the triggers of a ScaledJob.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures::future::join_all;
 use kube_core::ResourceExt;
 use neap_api::{ScaleTrigger, ScaledJob};
 use neap_cluster::partial::pod_template;
-use neap_decider::poll::resolve;
+use neap_connect::traffic::{self, Traffic};
+use neap_decider::poll::{ConfigDigests, resolve};
 use neap_decider::{common_trigger_config, count_pods};
 use neap_engine::jobs::JobTrigger;
-use neap_triggers::{Activation, BuiltTrigger, PollCall, Source, Target};
+use neap_triggers::{Activation, BuiltTrigger, PollCall, Source, Target, TriggerLabels};
 use serde_json::json;
 
 use crate::context::{JobContext, NamespaceSlots};
@@ -20,9 +23,18 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The triggers of one generation of a ScaledJob.
 #[derive(Debug, Default)]
 pub(crate) struct Triggers {
-    pub(crate) valid: Vec<BuiltTrigger>,
+    pub(crate) valid: Vec<Trigger>,
     /// Why the others cannot be built.
     pub(crate) errors: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Trigger {
+    built: BuiltTrigger,
+    /// Keeps the parameters of secret stores cached, so that building the trigger again issues no new ones.
+    credentials: ConfigDigests,
+    /// Whether a poll has found that the credentials or the metrics have changed.
+    is_outdated: AtomicBool,
 }
 
 /// The result of polling one trigger.
@@ -31,6 +43,7 @@ pub(crate) struct Poll<'a> {
     pub(crate) trigger: &'a BuiltTrigger,
     pub(crate) reading: Result<JobTrigger, String>,
     pub(crate) duration: Duration,
+    pub(crate) traffic: Traffic,
 }
 
 impl Triggers {
@@ -48,11 +61,29 @@ impl Triggers {
         triggers
     }
 
+    /// Whether they have to be built again, while these still exist.
+    pub(crate) fn are_outdated(&self) -> bool {
+        self.valid
+            .iter()
+            .any(|trigger| trigger.is_outdated.load(Relaxed))
+    }
+
+    /// Returns the labels of the triggers that count their requests, by index.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = (usize, Arc<TriggerLabels>)> {
+        self.valid
+            .iter()
+            .filter_map(|Trigger { built, .. }| match &built.source {
+                Source::Polled(source) => Some((built.index as usize, source.labels()?)),
+                _ => None,
+            })
+    }
+
     pub(crate) async fn poll(&self, context: &JobContext, slots: &NamespaceSlots) -> Vec<Poll<'_>> {
         let polls = self.valid.iter().map(|trigger| async move {
             let _slot = slots.polls.acquire().await;
             let started = context.clock.boottime();
-            let reading = read(context, trigger).await;
+            let (reading, traffic) = traffic::record(read(context, trigger)).await;
+            let trigger = &trigger.built;
             let duration = context.clock.boottime().since(started);
             context.metrics.record_poll(duration, reading.is_ok());
             let reading =
@@ -61,6 +92,7 @@ impl Triggers {
                 trigger,
                 reading,
                 duration,
+                traffic,
             }
         });
         join_all(polls).await
@@ -72,7 +104,7 @@ async fn build(
     object: &ScaledJob,
     index: usize,
     trigger: &ScaleTrigger,
-) -> Result<BuiltTrigger, String> {
+) -> Result<Trigger, String> {
     if let Some(metric_type) = trigger.metric_type() {
         return Err(format!(
             "metricType: {metric_type:?} is not allowed: the triggers of a ScaledJob have none"
@@ -95,11 +127,20 @@ async fn build(
     .await;
     let resolved = resolved.map_err(|error| error.to_string())?;
     let config = common_trigger_config(object, trigger, index, &resolved, &context.triggers);
-    neap_triggers::build(&config).map_err(|error| error.to_string())
+    Ok(Trigger {
+        built: neap_triggers::build(&config).map_err(|error| error.to_string())?,
+        credentials: resolved.digests,
+        is_outdated: AtomicBool::new(false),
+    })
 }
 
 /// As in KEDA, the first metric has the length of the queue, and the target value is the mean of all.
-async fn read(context: &JobContext, trigger: &BuiltTrigger) -> Result<JobTrigger, String> {
+async fn read(context: &JobContext, trigger: &Trigger) -> Result<JobTrigger, String> {
+    let Trigger {
+        built: trigger,
+        credentials,
+        is_outdated,
+    } = trigger;
     let wall = context.clock.wall();
     let (queue_length, active) = match &trigger.source {
         Source::Polled(source) => {
@@ -109,6 +150,12 @@ async fn read(context: &JobContext, trigger: &BuiltTrigger) -> Result<JobTrigger
                     timeout: POLL_TIMEOUT,
                 })
                 .await;
+            if let Err(error) = &reading {
+                is_outdated.store(
+                    source.needs_rebuild() || credentials.has_store_changed(Some(error)).await,
+                    Relaxed,
+                );
+            }
             let reading = reading.map_err(|error| error.to_string())?;
             let value = reading
                 .values

@@ -6,6 +6,8 @@
 mod agent_signals;
 mod alerts;
 mod extensions;
+#[cfg(feature = "drivers")]
+mod external_scaler;
 mod fakes;
 mod http_access;
 mod http_api;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::Request;
 use hyper::body::Body;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::Failure;
@@ -15,8 +15,10 @@ use super::timeouts::Timeouts;
 use crate::balancer::Visit;
 use crate::upstream::{ConnectError, Endpoint, RequestBody, SendError, Sent};
 
-/// Maximum number of times that one request is sent again. It may be what makes the pods fail.
-const MAX_RETRIES: u32 = 3;
+/// Pause before each time that a request is sent again. There are few, because it may be what makes the pods fail.
+///
+/// A process that dies may close its listener last. Without a pause, a request can use up its retries on that one pod.
+const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(25), Duration::from_millis(100), Duration::from_millis(400)];
 /// Time without an answer after which a request that could be repeated checks whether its pod is reachable.
 const REACH_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -92,7 +94,7 @@ impl<'a> Forwarding<'a> {
                 },
             };
             let is_reused = connection.is_reused;
-            let copy = copy_if_repeatable(&request).filter(|_| retries < MAX_RETRIES);
+            let copy = copy_if_repeatable(&request).filter(|_| retries < RETRY_PAUSES.len());
             let watched = copy.is_some().then_some(&*endpoint);
             let answer = tokio::select! {
                 biased;
@@ -120,7 +122,8 @@ impl<'a> Forwarding<'a> {
             };
             visit.release_endpoint(matches!(failure, Failure::Unreachable));
             request = copy.filter(|_| visit.allow_retry()).ok_or(failure)?;
-            retries += 1;
+sleep(RETRY_PAUSES[retries]).await;
+retries += 1;
             self.proxy.metrics.retries.inc();
         }
     }

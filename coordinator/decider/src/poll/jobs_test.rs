@@ -43,6 +43,7 @@ fn answer(at: BootTime) -> PollResult {
     PollResult {
         reading: Ok(reading),
         at,
+        duration: Duration::ZERO,
     }
 }
 
@@ -51,9 +52,11 @@ fn timeout(at: BootTime) -> PollResult {
     PollResult {
         reading: Err(PollError::Timeout {
             source_name: "test",
+            step: neap_triggers::Step::Query,
             waited,
         }),
         at,
+        duration: Duration::ZERO,
     }
 }
 
@@ -64,7 +67,7 @@ fn a_trigger_that_subscribes_during_a_poll_gets_its_result() {
     jobs.set_target(&a, vec![spec(0)], START);
     let poll = jobs.start_due(START).remove(0);
     jobs.set_target(&b, vec![spec(0)], START);
-    let receivers = jobs.store_result(&poll, &answer(START), Duration::ZERO);
+    let receivers = jobs.store_result(&poll, &answer(START));
     assert_eq!(receivers, [(a, 0), (b, 0)]);
 }
 
@@ -109,7 +112,7 @@ fn queries_that_time_out_do_not_delay_the_others_of_their_namespace() {
         jobs.set_target(&key, vec![spec(query)], START);
     }
     for poll in jobs.start_due(START) {
-        jobs.store_result(&poll, &timeout(START), Duration::ZERO);
+        jobs.store_result(&poll, &timeout(START));
         jobs.finish(&poll, START);
     }
     let next = START + INTERVAL;
@@ -130,7 +133,7 @@ fn a_query_that_keeps_timing_out_is_polled_less_often_and_fails_in_each_interval
     for half_interval in 0..32 {
         for poll in jobs.start_due(now) {
             polled.push(half_interval);
-            failures += jobs.store_result(&poll, &timeout(now), INTERVAL / 10).len();
+            failures += jobs.store_result(&poll, &timeout(now)).len();
             jobs.finish(&poll, now);
         }
         failures += jobs.take_events().len();
@@ -142,4 +145,23 @@ fn a_query_that_keeps_timing_out_is_polled_less_often_and_fails_in_each_interval
     // A new leader polls at once.
     jobs.set_polling(true, now);
     assert_eq!(jobs.start_due(now).len(), 1);
+}
+
+#[test]
+fn a_reported_change_is_polled_after_a_pause_even_if_it_arrives_during_a_poll() {
+    let mut jobs = started_polling();
+    jobs.set_target(&ObjectKey::new("ns", "a"), vec![spec(0)], START);
+    let poll = jobs.start_due(START).remove(0);
+    jobs.poll_soon(poll.key, START);
+    assert_eq!(jobs.next_due(), None, "polls do not overlap");
+    jobs.finish(&poll, START);
+    let soon = START + MIN_PAUSE;
+    assert_eq!(jobs.next_due(), Some(soon));
+
+    let poll = jobs.start_due(soon).remove(0);
+    jobs.finish(&poll, soon);
+    assert_eq!(jobs.next_due(), Some(soon + INTERVAL));
+    let later = soon + Duration::from_secs(3);
+    jobs.poll_soon(poll.key, later);
+    assert_eq!(jobs.next_due(), Some(later));
 }

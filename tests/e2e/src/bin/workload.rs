@@ -81,7 +81,8 @@ async fn main() -> Result<()> {
             });
             term.recv().await;
         }
-        Mode::Http { port,
+        Mode::Http {
+            port,
             service_ms,
             start_ms,
         } => {
