@@ -311,9 +311,18 @@ mod tests {
             let job = json!({"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledJob", "metadata": {"namespace": "shop", "name": "import"},
                 "spec": {"triggers": [{"type": "cron"}, {"type": second}]}});
             let objects = vec![serde_json::from_value(job).unwrap()];
-            unscaled_objects(&Backup { objects, ..Backup::default() }, Ok(Vec::new()))
+            unscaled_objects(
+                &Backup {
+                    objects,
+                    ..Backup::default()
+                },
+                Ok(Vec::new()),
+            )
         };
         assert_eq!(problems("kafka"), [""; 0]);
-        assert_eq!(problems("stan"), [r#"ScaledJob shop/import: Neap does not support the trigger type "stan""#]);
+        assert_eq!(
+            problems("stan"),
+            [r#"ScaledJob shop/import: Neap does not support the trigger type "stan""#]
+        );
     }
 }

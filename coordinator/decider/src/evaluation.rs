@@ -193,6 +193,7 @@ impl Decider {
             // The cooldown begins at the end of the last request, and not at the next evaluation.
             target.state.mark_active(last_request);
         }
+        target.totals = readings.totals().collect();
         target.write_throttle.has_held_requests = readings.has_held_requests;
         let started = self.parts.clock.boottime();
         let mut evaluation = run_engine(target, &readings, decision_time)?;
@@ -401,6 +402,7 @@ impl DeciderParts {
             trigger_indexes: compiled
                 .map(|compiled| compiled.trigger_indexes.clone())
                 .unwrap_or_default(),
+            totals: target.totals.clone(),
             resource: target.facts.as_ref().map(|facts| facts.resource.clone()),
             owner: target.owner.clone(),
             hpa_removal_error: target.cleanup_error.clone(),

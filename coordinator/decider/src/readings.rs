@@ -78,6 +78,16 @@ impl CollectedReadings {
         self.readings.iter().map(OwnedReading::borrow).collect()
     }
 
+    /// Returns the value of each trigger that has one for the whole workload.
+    pub(super) fn totals(&self) -> impl Iterator<Item = Option<f64>> {
+        self.readings.iter().map(|reading| match reading.borrow() {
+            Reading::Values(reading) => {
+                Some(reading.values.iter().map(|value| value.as_f64()).sum())
+            }
+            Reading::Pods(_) | Reading::Failed(_) => None,
+        })
+    }
+
     /// Returns a failure that counts once per `interval`.
     fn repeated_failure(
         &mut self,

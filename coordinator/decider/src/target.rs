@@ -112,6 +112,8 @@ pub(super) struct Target {
     pub(super) capacity: Option<Arc<CapacityBounds>>,
     /// Number of pods at the last evaluation whose node has no connected agent.
     pub(super) pods_without_agent: usize,
+    /// Values of the triggers at the last evaluation, before they were divided by the replicas.
+    pub(super) totals: Arc<[Option<f64>]>,
     /// The writes since the last successful one whose outcome is unknown. The latest is at the end.
     pub(super) unconfirmed_writes: VecDeque<UnconfirmedWrite>,
     /// Whether a cleanup is in progress.
@@ -153,6 +155,7 @@ impl Target {
             scale_down_held: None,
             capacity: None,
             pods_without_agent: 0,
+            totals: Arc::default(),
             unconfirmed_writes: VecDeque::new(),
             cleanup_in_progress: false,
             restore_in_progress: None,

@@ -5,7 +5,7 @@ use neap_engine::{
     ConditionStatus, ConditionType, Evaluation, MetricValue, TriggerExplanation, TriggerOutcome,
 };
 
-use crate::metrics::{TargetSeries, TriggerSeries};
+use crate::metrics::{TargetSeries, TriggerSeries, scaler_name};
 use crate::status::{Report, Verdict};
 
 /// Returns the series of a target; `None` if it was not evaluated.
@@ -19,8 +19,8 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
         .triggers
         .iter()
         .zip(&spec.triggers)
-        .zip(&*report.trigger_indexes)
-        .map(|((why, trigger), index)| TriggerSeries {
+        .zip(report.trigger_indexes.iter().zip(&*report.totals))
+        .map(|((why, trigger), (index, total))| TriggerSeries {
             metric: why.metric_name.clone(),
             scaler: trigger
                 .name
@@ -28,7 +28,7 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
                 .unwrap_or_else(|| scaler_name(&why.kind)),
             kind: why.kind.clone(),
             index: *index,
-            value: trigger_value(why),
+            value: total.or_else(|| trigger_value(why)),
             active: why.active,
         });
     Some(TargetSeries {
@@ -78,37 +78,5 @@ fn trigger_value(why: &TriggerExplanation) -> Option<f64> {
             value.map(|value| value.as_f64())
         }
         TriggerOutcome::Failed { .. } | TriggerOutcome::Fallback { .. } => None,
-    }
-}
-
-/// Returns the name that KEDA gives to a trigger without `name`: `kubernetes-workload` becomes
-/// `kubernetesWorkloadScaler`.
-pub(crate) fn scaler_name(kind: &str) -> String {
-    let mut name = String::with_capacity(kind.len() + 6);
-    let mut upper = false;
-    for c in kind.chars() {
-        match (c, upper) {
-            ('-', _) => upper = true,
-            (c, true) => {
-                name.extend(c.to_uppercase());
-                upper = false;
-            }
-            (c, false) => name.push(c),
-        }
-    }
-    name + "Scaler"
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unnamed_triggers_have_the_scaler_name_that_keda_uses() {
-        assert_eq!(scaler_name("cron"), "cronScaler");
-        assert_eq!(
-            scaler_name("kubernetes-workload"),
-            "kubernetesWorkloadScaler"
-        );
     }
 }

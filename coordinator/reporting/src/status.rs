@@ -26,6 +26,8 @@ pub struct Report {
     pub spec: Option<Arc<ScalingSpec>>,
     /// For each trigger of `spec`, its index in the object's `spec.triggers`.
     pub trigger_indexes: Arc<[u32]>,
+    /// For each trigger of `spec`, its value for the whole workload. `None` if it failed, or has a value per pod.
+    pub totals: Arc<[Option<f64>]>,
     /// The workload's resource type; `None` if it was not found.
     pub resource: Option<Arc<ScaleResource>>,
     /// Who scales the workload.

@@ -321,6 +321,7 @@ mod tests {
             object: Arc::new(serde_json::from_value(object).unwrap()),
             spec: None,
             trigger_indexes: Arc::default(),
+            totals: Arc::default(),
             resource: None,
             owner: Owner::Neap,
             hpa_removal_error: None,

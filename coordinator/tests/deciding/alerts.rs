@@ -25,6 +25,21 @@ fn metric_names(rules: &str) -> BTreeSet<String> {
         .collect()
 }
 
+/// Returns all metrics, as soon as they include the series of a target.
+async fn metrics_of_a_target(coordinator: &TestCoordinator) -> String {
+    coordinator
+        .advance_until(async {
+            loop {
+                let text = coordinator.metrics_text();
+                if text.contains("kube_horizontalpodautoscaler_status_desired_replicas{") {
+                    return text;
+                }
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        })
+        .await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alerts_use_only_metrics_that_the_coordinator_exports() {
     let root = Path::new("..");
@@ -56,17 +71,7 @@ async fn alerts_use_only_metrics_that_the_coordinator_exports() {
     coordinator.scaler.write(0).await;
     coordinator.advance(Duration::from_secs(2));
     coordinator.evaluate("web").await;
-    let shown = coordinator
-        .advance_until(async {
-            loop {
-                let text = coordinator.metrics_text();
-                if text.contains("kube_horizontalpodautoscaler_status_desired_replicas{") {
-                    return text;
-                }
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        })
-        .await;
+    let shown = metrics_of_a_target(&coordinator).await;
     let missing: Vec<&String> = names
         .iter()
         .filter(|name| {
@@ -78,4 +83,20 @@ async fn alerts_use_only_metrics_that_the_coordinator_exports() {
         })
         .collect();
     assert!(missing.is_empty(), "{missing:?} in\n{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_value_of_a_scaler_is_not_divided_by_the_replicas() {
+    let coordinator = TestCoordinator::start().await;
+    coordinator.deployment("web", 3);
+    let morning = json!({"timezone": "UTC", "start": "0 6 * * *", "end": "0 12 * * *", "desiredReplicas": "10"});
+    coordinator.scaled_object(
+        "web",
+        json!({"maxReplicaCount": 3, "triggers": [{"type": "cron", "metadata": morning}]}),
+    );
+    let text = metrics_of_a_target(&coordinator).await;
+    let sample = text
+        .lines()
+        .find(|line| line.starts_with("keda_scaler_metrics_value{"));
+    assert!(sample.unwrap().ends_with(" 10.0"), "{sample:?}");
 }

@@ -18,7 +18,11 @@ use crate::upstream::{ConnectError, Endpoint, RequestBody, SendError, Sent};
 /// Pause before each time that a request is sent again. There are few, because it may be what makes the pods fail.
 ///
 /// A process that dies may close its listener last. Without a pause, a request can use up its retries on that one pod.
-const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(25), Duration::from_millis(100), Duration::from_millis(400)];
+const RETRY_PAUSES: [Duration; 3] = [
+    Duration::from_millis(25),
+    Duration::from_millis(100),
+    Duration::from_millis(400),
+];
 /// Time without an answer after which a request that could be repeated checks whether its pod is reachable.
 const REACH_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -122,8 +126,8 @@ impl<'a> Forwarding<'a> {
             };
             visit.release_endpoint(matches!(failure, Failure::Unreachable));
             request = copy.filter(|_| visit.allow_retry()).ok_or(failure)?;
-sleep(RETRY_PAUSES[retries]).await;
-retries += 1;
+            sleep(RETRY_PAUSES[retries]).await;
+            retries += 1;
             self.proxy.metrics.retries.inc();
         }
     }

@@ -33,12 +33,15 @@ async fn a_request_that_always_fails_is_repeated_three_times() {
     });
     let web = route("web", vec![endpoint(address, true)]);
     let (interceptor, _coordinator, _stream) = with_route(web, &[]).await;
-let started = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     assert_eq!(
         interceptor.get("web", "/").await.status,
         StatusCode::BAD_GATEWAY
     );
-assert!(started.elapsed().as_millis() >= 525, "each retry follows a pause");
+    assert!(
+        started.elapsed().as_millis() >= 525,
+        "each retry follows a pause"
+    );
     let metrics = get(interceptor.metrics, "metrics", "/metrics").await.body;
     assert!(
         metrics.contains("neap_interceptor_retries_total 3\n"),

@@ -14,8 +14,8 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use super::scaler_name::scaler_name;
 use super::writer::MetricWriter;
-use crate::compat_series::scaler_name;
 
 /// Values of the series of one trigger.
 #[derive(Debug, Clone, PartialEq)]

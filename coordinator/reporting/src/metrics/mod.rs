@@ -8,6 +8,7 @@ mod certificates;
 mod cluster;
 mod compat;
 mod raft;
+mod scaler_name;
 mod scaler_traffic;
 mod writer;
 
@@ -30,6 +31,7 @@ pub use cluster::ClusterCollector;
 pub use compat::{CompatMetrics, JobPoll};
 pub(crate) use compat::{TargetSeries, TriggerSeries};
 pub use raft::RaftCollector;
+pub(crate) use scaler_name::scaler_name;
 pub use scaler_traffic::ScalerTraffic;
 
 /// Label `result`.
