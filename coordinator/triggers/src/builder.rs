@@ -10,7 +10,7 @@ use crate::built::{
 };
 use crate::config::TriggerConfig;
 use crate::external_metric::external_kind;
-use crate::metadata::{self, Field, Settings};
+use crate::metadata::{self, Field, Settings, Value};
 use crate::query::{PolledQuery, Query};
 use crate::registry::BuildResult;
 
@@ -18,7 +18,7 @@ use crate::registry::BuildResult;
 pub struct Metric {
     /// Its name, usually from [`TriggerConfig::metric_name`].
     pub name: String,
-    /// The field with the target value.
+    /// The field with the target value. Empty after [`TriggerBuilder::fix_target`].
     pub target: &'static str,
     /// The field with the value above which the trigger is active. `None` if the query has its own rule.
     pub activation: Option<&'static str>,
@@ -35,6 +35,7 @@ pub struct TriggerBuilder<'a> {
     trigger_type: &'static str,
     config: &'a TriggerConfig,
     kind: ExternalKind,
+    fixed_target: Option<f64>,
 }
 
 impl<'a> TriggerBuilder<'a> {
@@ -50,6 +51,7 @@ impl<'a> TriggerBuilder<'a> {
             trigger_type,
             config,
             kind,
+            fixed_target: None,
         }
     }
 
@@ -57,6 +59,78 @@ impl<'a> TriggerBuilder<'a> {
     #[must_use]
     pub fn has(&self, field: &str) -> bool {
         self.settings.has(field)
+    }
+
+    /// See [`Settings::text`].
+    #[must_use]
+    pub fn text(&self, field: &str) -> &str {
+        self.settings.text(field)
+    }
+
+    /// Replaces the value of a text field.
+    pub fn set_text(&mut self, field: &'static str, text: impl Into<String>) {
+        self.settings.replace(field, Value::Text(text.into()));
+    }
+
+    /// Gives a missing text field a default that depends on other fields.
+    pub fn set_default(&mut self, field: &'static str, text: impl Into<String>) {
+        if !self.has(field) {
+            self.set_text(field, text);
+        }
+    }
+
+    /// Gives a missing text field the value of `other`. A secret stays one.
+    pub fn inherit(&mut self, field: &'static str, other: &str) {
+        if !self.has(field) {
+            let value = Value::Text(self.text(other).to_owned());
+            self.settings
+                .set(field, value, self.settings.is_secret(other));
+        }
+    }
+
+    /// Sets the target value of a type that has no field for it.
+    pub fn fix_target(&mut self, target: f64) {
+        self.fixed_target = Some(target);
+    }
+
+    /// Makes the target value an average per replica, for types that ignore `metricType`.
+    pub fn use_average_value(&mut self) {
+        self.kind = ExternalKind::AverageValue;
+    }
+
+    /// Requires a target value other than 0, unless the trigger is the input of a formula.
+    pub fn require_target(&mut self, field: &str) {
+        if !self.config.as_metric_source {
+            self.require(&[field], "it must be a number other than 0");
+        }
+    }
+
+    /// Requires all of `fields` if one of them is set.
+    pub fn require_together(&mut self, fields: &[&str]) {
+        if let Some(given) = fields.iter().find(|field| self.has(field)) {
+            self.require(fields, &format!("{given} requires it"));
+        }
+    }
+
+    /// Requires at least one of two fields.
+    pub fn require_either(&mut self, field: &str, other: &str) {
+        if !self.has(other) {
+            self.require(&[field], &format!("give it or {other}"));
+        }
+    }
+
+    /// Requires one of two fields, and refuses both.
+    pub fn require_exactly_one(&mut self, field: &str, other: &str) {
+        self.require_either(field, other);
+        if self.has(other) {
+            self.forbid(&[field], &format!("it cannot be set together with {other}"));
+        }
+    }
+
+    /// Refuses the value of `field` unless it is a URL.
+    pub fn check_url(&mut self, field: &str) {
+        let is_url = reqwest::Url::parse(self.text(field)).is_ok();
+        self.check(field, is_url, "it must be a URL such as https://host:port");
     }
 
     /// Refuses the trigger for each of `fields` that is not set.
@@ -102,8 +176,21 @@ impl<'a> TriggerBuilder<'a> {
     /// # Errors
     /// All that were collected.
     pub fn polled<Q: Query>(
+        self,
+        metric: Metric,
+        query: impl FnOnce(&Settings) -> Result<Q, FieldError>,
+    ) -> BuildResult {
+        self.polled_with_more(metric, [], query)
+    }
+
+    /// Like [`polled`](Self::polled), for a query that returns [`Measured::values`](crate::driver::Measured::values).
+    ///
+    /// # Errors
+    /// All that were collected.
+    pub fn polled_with_more<Q: Query>(
         mut self,
         metric: Metric,
+        more: impl IntoIterator<Item = Metric>,
         query: impl FnOnce(&Settings) -> Result<Q, FieldError>,
     ) -> BuildResult {
         if !self.errors.is_empty() {
@@ -124,14 +211,19 @@ impl<'a> TriggerBuilder<'a> {
                 object: config.object.clone(),
             }),
         }));
-        let value = MilliValue::from_metric_f64(settings.float(metric.target));
-        let metrics = vec![MetricSpec {
-            name: metric.name,
-            target: Target::External {
-                kind: self.kind,
-                value,
-            },
-        }];
+        let metrics = [metric]
+            .into_iter()
+            .chain(more)
+            .map(|metric| MetricSpec {
+                name: metric.name,
+                target: Target::External {
+                    kind: self.kind,
+                    value: MilliValue::from_metric_f64(
+                        self.fixed_target.unwrap_or(settings.float(metric.target)),
+                    ),
+                },
+            })
+            .collect();
         let activation = activation.map_or(Activation::Reported, Activation::Above);
         Ok(BuiltTrigger {
             warnings: self.warnings,

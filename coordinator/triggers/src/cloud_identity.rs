@@ -133,11 +133,15 @@ impl TriggerConfig {
         key.map(GoogleIdentity::from_key).transpose()
     }
 
-    fn parameter(&self, name: &str) -> Option<&str> {
+    /// Returns a parameter of the `TriggerAuthentication`, unless it is blank.
+    #[must_use]
+    pub fn parameter(&self, name: &str) -> Option<&str> {
         not_blank(self.auth_params.get(name)?)
     }
 
-    fn metadata_value(&self, key: &str) -> Option<&str> {
+    /// Returns a value of the metadata as the user wrote it, unless it is blank.
+    #[must_use]
+    pub fn metadata_value(&self, key: &str) -> Option<&str> {
         not_blank(self.metadata.get(key)?)
     }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use neap_api::http::RequestMetric;
 use neap_connect::identity::PodIdentity;
-use neap_connect::{AllowedHosts, Digest, FieldError, Http, Network, TlsOptions};
+use neap_connect::{
+    AllowedHosts, Digest, FieldError, Http, Network, Server, TlsOptions, split_host_port,
+};
 
 use crate::context::TriggerContext;
 use crate::name::metric_name;
@@ -90,6 +92,62 @@ impl TriggerConfig {
             .with_allowed_hosts(self.allowed_hosts.clone()))
     }
 
+    /// Returns a server that does not use HTTP. `field` contains its `address`.
+    ///
+    /// # Errors
+    /// If the address is invalid.
+    pub fn server(
+        &self,
+        source_name: &'static str,
+        field: &str,
+        address: &str,
+        default_port: u16,
+        tls: Option<TlsOptions>,
+    ) -> Result<Server, FieldError> {
+        let (host, port) = split_host_port(address, default_port).ok_or_else(|| {
+            FieldError::invalid(field, address, "the address must be host or host:port")
+        })?;
+        Ok(Server {
+            source_name,
+            network: self.network().settings(),
+            allowed_hosts: self.allowed_hosts.clone().map(Arc::new),
+            host,
+            port,
+            tls: tls.map(Arc::new),
+        })
+    }
+
+    /// Like [`server`](Self::server), for the members of a cluster.
+    ///
+    /// # Errors
+    /// If an address is invalid, or there are too many.
+    pub fn servers<'a>(
+        &self,
+        source_name: &'static str,
+        field: &str,
+        addresses: impl Iterator<Item = &'a str>,
+        default_port: u16,
+        tls: Option<TlsOptions>,
+    ) -> Result<Vec<Server>, FieldError> {
+        const MAX_SERVERS: usize = 50;
+        let tls = tls.map(Arc::new);
+        let mut servers = Vec::new();
+        for address in addresses {
+            if servers.len() == MAX_SERVERS {
+                return Err(FieldError::invalid(
+                    field,
+                    address,
+                    format!("it may have at most {MAX_SERVERS} addresses"),
+                ));
+            }
+            servers.push(Server {
+                tls: tls.clone(),
+                ..self.server(source_name, field, address, default_port, None)?
+            });
+        }
+        Ok(servers)
+    }
+
     /// Digest of the type, of all credentials, and of the metadata whose key `matters`, with the variables that it names.
     pub fn digest(&self, matters: impl Fn(&str) -> bool) -> Digest {
         let identity = Some(&self.pod_identity).filter(|identity| identity.is_enabled());
@@ -114,7 +172,7 @@ impl TriggerConfig {
     }
 
     /// Checks whether the credentials may be sent to a host, which `field` names. Trigger types that do not use
-    /// [`http`](Self::http) must call this.
+    /// [`http`](Self::http) or [`server`](Self::server) must call this.
     ///
     /// # Errors
     /// If the `TriggerAuthentication` does not allow the host.
@@ -126,7 +184,10 @@ impl TriggerConfig {
 
     /// Checks the host of a URL like [`check_host`](Self::check_host). An invalid URL passes, because no request is
     /// sent to it.
-    pub(crate) fn check_url(&self, field: &str, url: &str) -> Result<(), FieldError> {
+    ///
+    /// # Errors
+    /// If the `TriggerAuthentication` does not allow the host.
+    pub fn check_url(&self, field: &str, url: &str) -> Result<(), FieldError> {
         let Ok(url) = reqwest::Url::parse(url) else {
             return Ok(());
         };

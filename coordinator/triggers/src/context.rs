@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 
 use neap_connect::{Network, NetworkConfig};
 
+use crate::field_description::FieldDescription;
 use crate::registry::{Registry, TriggerType};
 
 /// The available trigger types and the clients shared by all triggers. Cheap to clone.
@@ -14,6 +16,8 @@ use crate::registry::{Registry, TriggerType};
 pub struct TriggerContext {
     pub(crate) network: Network,
     pub(crate) registry: Arc<Registry>,
+    /// Receives each field that a trigger reads. See [`fields`](crate::fields).
+    pub(crate) field_log: Option<Sender<FieldDescription>>,
 }
 
 impl TriggerContext {
@@ -22,6 +26,7 @@ impl TriggerContext {
         Self {
             network: Network::default(),
             registry: Arc::new(Registry::new(types)),
+            field_log: None,
         }
     }
 

@@ -130,7 +130,7 @@ fn hex(byte: u8) -> Option<u8> {
 }
 
 /// Escapes text as `url.QueryEscape` does: a space becomes a plus sign, letters, digits and `-_.~` stay.
-pub(crate) fn query_escape(text: &str) -> String {
+pub fn query_escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {

@@ -1,9 +1,7 @@
 //! Authentication modes of HTTP triggers, as in KEDA.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use neap_connect::identity::{ClientCredentials, Tokens};
 use neap_connect::{FieldError, Http, TlsOptions, header_name, secret_header};
-use reqwest::header::AUTHORIZATION;
 
 use crate::builder::TriggerBuilder;
 use crate::config::TriggerConfig;
@@ -46,6 +44,14 @@ pub const AUTH_FIELDS: &[Field] = &[
         .or_default("header")
         .one_of(&["header", "query"]),
     Field::text("keyParamName").from(METADATA_OR_AUTH),
+];
+
+/// The certificates that [`Settings::tls_options`] returns, for types without [`AUTH_FIELDS`].
+pub const CERTIFICATE_FIELDS: &[Field] = &[
+    Field::text("ca").from(AUTH),
+    Field::text("cert").from(AUTH),
+    Field::text("key").from(AUTH),
+    Field::text("keyPassword").from(AUTH),
 ];
 
 /// The fields that each mode requires.
@@ -103,8 +109,7 @@ impl HttpAuth {
         settings: &Settings,
     ) -> Result<Http, FieldError> {
         if self.uses("bearer") {
-            let value = format!("Bearer {}", settings.text("bearerToken"));
-            Ok(http.with_header(AUTHORIZATION, secret_header("bearerToken", &value)?))
+            http.with_token("Bearer", "bearerToken", settings.text("bearerToken"))
         } else if self.uses("basic") {
             with_password(http, settings)
         } else if self.uses("oauth") {
@@ -128,13 +133,7 @@ impl HttpAuth {
 
 /// Gives `http` the fields `username` and `password`.
 pub(crate) fn with_password(http: Http, settings: &Settings) -> Result<Http, FieldError> {
-    let login = format!(
-        "{}:{}",
-        settings.text("username"),
-        settings.text("password")
-    );
-    let value = format!("Basic {}", BASE64_STANDARD.encode(login));
-    Ok(http.with_header(AUTHORIZATION, secret_header("password", &value)?))
+    http.with_password(settings.text("username"), settings.text("password"))
 }
 
 /// Returns the tokens for the fields `oauthTokenURI`, `clientID`, `clientSecret`, `scopes` and `endpointParams`.

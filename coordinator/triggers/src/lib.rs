@@ -12,14 +12,18 @@ mod built;
 mod cloud_identity;
 mod config;
 mod context;
+mod counts;
 mod error;
 mod external_metric;
+mod field_description;
 mod gjson;
 mod go_text;
 mod http_auth;
+mod pooled;
 mod query;
 mod registry;
 mod settings;
+mod time_range;
 
 pub mod cron;
 pub mod driver;
@@ -42,11 +46,12 @@ pub use config::{AuthParams, ScalableObject, TriggerConfig};
 pub use context::TriggerContext;
 pub use cron::{CronTrigger, TimedReading};
 pub use error::ConfigError;
+pub use field_description::FieldDescription;
 pub use neap_api::Selector as LabelSelector;
 pub use neap_api::http::{RequestMetric, RouteId, RouteKind};
 pub use neap_connect::identity::PodIdentity;
 pub use neap_connect::{AllowedHosts, FieldError, PollError, Step};
-pub use registry::{KEDA_TYPES, build};
+pub use registry::{KEDA_TYPES, build, fields};
 pub use triggers::resource::RESOURCE_WINDOW;
 
 #[cfg(doctest)]

@@ -4,11 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use neap_connect::{FieldError, PollError, traffic, within};
+use neap_units::MilliValue;
 
 use crate::built::{
     PollCall, PollFuture, PolledTrigger, PushSource, QueryKey, Reading, TriggerLabels,
 };
-use crate::external_metric::reading;
 
 /// Reads one number from an event source. [`TriggerBuilder::polled`](crate::driver::TriggerBuilder::polled) turns it
 /// into a trigger.
@@ -34,9 +34,9 @@ pub trait Query: Send + Sync + 'static {
 }
 
 /// Result of a [`Query`].
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Measured {
-    value: f64,
+    values: Vec<f64>,
     active: Option<bool>,
     no_data: bool,
 }
@@ -45,8 +45,14 @@ impl Measured {
     /// A value, which is active above the trigger's activation field.
     #[must_use]
     pub fn value(value: f64) -> Self {
+        Self::values(vec![value])
+    }
+
+    /// One value for each metric of the trigger.
+    #[must_use]
+    pub fn values(values: Vec<f64>) -> Self {
         Self {
-            value,
+            values,
             active: None,
             no_data: false,
         }
@@ -74,6 +80,18 @@ impl Measured {
             no_data: true,
             ..Self::value(replacement.ok_or_else(error)?)
         })
+    }
+
+    /// The value, or else an [empty](Measured::empty) result that counts as 0. For types without a field for that.
+    #[must_use]
+    pub fn value_or_empty(value: Option<f64>) -> Self {
+        if value.is_none() {
+            traffic::record_empty_result(true);
+        }
+        Self {
+            no_data: value.is_none(),
+            ..Self::value(value.unwrap_or(0.0))
+        }
     }
 
     /// Sets whether the trigger is active, for types that have their own rule.
@@ -105,9 +123,13 @@ impl<Q: Query> PolledTrigger for PolledQuery<Q> {
                 query.read(call.wall),
             )
             .await?;
-            let Reading { values, active, .. } = reading(measured.value, self.activation);
+            let active = measured.values.first() > Some(&self.activation);
             Ok(Reading {
-                values,
+                values: measured
+                    .values
+                    .into_iter()
+                    .map(MilliValue::from_metric_f64)
+                    .collect(),
                 active: measured.active.unwrap_or(active),
                 no_data: measured.no_data,
             })

@@ -8,6 +8,7 @@ use neap_connect::FieldError;
 use crate::built::BuiltTrigger;
 use crate::config::TriggerConfig;
 use crate::error::ConfigError;
+use crate::field_description::FieldDescription;
 
 /// A built trigger, or every error in its configuration.
 pub type BuildResult = Result<BuiltTrigger, Vec<FieldError>>;
@@ -39,28 +40,20 @@ impl fmt::Debug for TriggerType {
     }
 }
 
-/// The trigger types of the driver crates, which a program may leave out (`--features drivers` includes them).
-const DRIVER_TYPES: &[&str] = &[
-    "apache-kafka",
-    "aws-cloudwatch",
-    "aws-sqs-queue",
-    "azure-queue",
-    "azure-servicebus",
-    "datadog",
-    "external",
-    "github-runner",
-    "kafka",
-    "mysql",
-    "postgresql",
-    "redis",
-    "redis-cluster",
-    "redis-cluster-streams",
-    "redis-sentinel",
-    "redis-sentinel-streams",
-    "redis-streams",
+/// The types of KEDA that Neap lacks. All others are in this crate, or in a driver that a program may leave out.
+const UNSUPPORTED_TYPES: &[&str] = &[
+    "cassandra",
+    "clickhouse",
+    "elastic-forecast",
+    "kubernetes-resource",
+    "liiklus",
+    "mongodb",
+    "mssql",
+    "predictkube",
+    "splunk-observability",
 ];
 
-/// The trigger types of KEDA (at commit 8b4f083, August 2026), in alphabetical order.
+/// The trigger types of KEDA 2.21, in alphabetical order.
 pub const KEDA_TYPES: &[&str] = &[
     "activemq",
     "apache-kafka",
@@ -73,6 +66,7 @@ pub const KEDA_TYPES: &[&str] = &[
     "aws-sqs-queue",
     "azure-app-insights",
     "azure-blob",
+    "azure-cosmosdb",
     "azure-data-explorer",
     "azure-eventhub",
     "azure-log-analytics",
@@ -160,15 +154,14 @@ impl Registry {
     fn get(&self, name: &str) -> Result<&TriggerType, ConfigError> {
         self.0.get(name).ok_or_else(|| {
             let trigger_type = name.to_owned();
-            if DRIVER_TYPES.contains(&name) {
-                return ConfigError::DriverNotIncluded { trigger_type };
-            }
             let available = self.names();
-            if KEDA_TYPES.contains(&name) {
+            if UNSUPPORTED_TYPES.contains(&name) {
                 ConfigError::NotSupported {
                     trigger_type,
                     available,
                 }
+            } else if KEDA_TYPES.contains(&name) {
+                ConfigError::DriverNotIncluded { trigger_type }
             } else {
                 ConfigError::UnknownType {
                     trigger_type,
@@ -192,6 +185,18 @@ pub fn build(config: &TriggerConfig) -> Result<BuiltTrigger, ConfigError> {
     })
 }
 
+/// Returns the fields of a trigger. They are noted while it is built, so they cannot differ from those that it reads.
+///
+/// # Errors
+/// As [`build`].
+pub fn fields(config: &TriggerConfig) -> Result<Vec<FieldDescription>, ConfigError> {
+    let (log, fields) = std::sync::mpsc::channel();
+    let mut config = config.clone();
+    config.context.field_log = Some(log);
+    build(&config)?;
+    Ok(fields.try_iter().collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -212,10 +217,10 @@ mod tests {
             ),
             "{unknown}"
         );
-        let later = build_error("solarwinds");
+        let later = build_error("predictkube");
         assert!(
             later.starts_with(
-                "trigger type \"solarwinds\" of KEDA is not supported yet; type must be one of cpu, "
+                "trigger type \"predictkube\" of KEDA is not supported yet; type must be one of cpu, "
             ),
             "{later}"
         );
@@ -223,7 +228,7 @@ mod tests {
 
     #[test]
     fn a_type_whose_driver_is_not_included_is_refused_with_the_way_to_include_it() {
-        for trigger_type in DRIVER_TYPES {
+        for trigger_type in ["kafka", "mysql"] {
             let error = build_error(trigger_type);
             assert!(
                 error.starts_with(&format!("trigger type {trigger_type:?} ")),
@@ -235,7 +240,7 @@ mod tests {
 
     #[test]
     fn lists_are_sorted() {
-        assert!(DRIVER_TYPES.is_sorted());
+        assert!(UNSUPPORTED_TYPES.is_sorted());
         assert!(KEDA_TYPES.is_sorted());
     }
 }

@@ -125,6 +125,28 @@ impl Settings {
         }
     }
 
+    /// Returns a URL without slashes at its end, so that a path can follow.
+    #[must_use]
+    pub fn base_url(&self, name: &str) -> &str {
+        self.text(name).trim_end_matches('/')
+    }
+
+    /// Returns a text field, or `default` if it is missing.
+    #[must_use]
+    pub fn text_or<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
+        if self.has(name) {
+            self.text(name)
+        } else {
+            default
+        }
+    }
+
+    /// Returns a whole number, or 0 if it is negative.
+    #[must_use]
+    pub fn count(&self, name: &str) -> u64 {
+        self.integer(name).try_into().unwrap_or(0)
+    }
+
     /// Returns a field that holds a whole number.
     #[must_use]
     pub fn integer(&self, name: &str) -> i64 {

@@ -3,6 +3,7 @@
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
 mod keda_vectors;
+mod pages;
 mod random_metadata;
 
 use neap_triggers::TriggerContext;
@@ -26,5 +27,26 @@ fn a_build_without_drivers_names_the_feature_for_each_of_their_types() {
             let error = neap_triggers::build(&config).expect_err(name).to_string();
             assert!(error.ends_with("--features drivers"), "{error}");
         }
+    }
+}
+
+#[test]
+fn each_type_has_a_current_page_with_a_valid_example() {
+    pages::assert_are_current(&TriggerContext::new(neap_drivers::all()));
+}
+
+#[test]
+fn a_build_with_drivers_asks_for_none() {
+    let context = TriggerContext::new(neap_drivers::all());
+    for name in neap_triggers::KEDA_TYPES {
+        let result =
+            neap_triggers::build(&neap_triggers::TriggerConfig::new(*name, context.clone()));
+        assert!(
+            !matches!(
+                result,
+                Err(neap_triggers::ConfigError::DriverNotIncluded { .. })
+            ),
+            "{name}"
+        );
     }
 }

@@ -22,6 +22,19 @@ for age, value in [(1500, 99), (600, 6), (600, 8)]:
     point = {"MetricName": "Backlog", "Dimensions": dimensions, "Timestamp": now - age, "Value": value}
     cloudwatch.put_metric_data(Namespace="Shop", MetricData=[point])
 
+session.client("kinesis", endpoint_url=sys.argv[1]).create_stream(StreamName="orders", ShardCount=7)
+
+dynamodb = session.client("dynamodb", endpoint_url=sys.argv[1])
+dynamodb.create_table(
+    TableName="orders",
+    KeySchema=[{"AttributeName": "state", "KeyType": "HASH"}, {"AttributeName": "id", "KeyType": "RANGE"}],
+    AttributeDefinitions=[{"AttributeName": name, "AttributeType": "S"} for name in ["state", "id"]],
+    BillingMode="PAY_PER_REQUEST",
+    StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"},
+)
+for number, state in enumerate(["new"] * 7 + ["done"]):
+    dynamodb.put_item(TableName="orders", Item={"state": {"S": state}, "id": {"S": str(number)}})
+
 secrets.create_secret(Name="db", SecretString="old")
 secrets.put_secret_value(SecretId="db", SecretString='{"password": "new"}')
 

@@ -5,6 +5,19 @@ use serde_json::Value;
 /// Maximum number of values in a document. In memory, a small map needs a hundred times the space of its text.
 pub const MAX_VALUES: usize = 100_000;
 
+/// Returns a finite number. Many APIs write large or exact numbers as text.
+#[must_use]
+pub fn number(value: &Value) -> Option<f64> {
+    let number = value.as_f64().or_else(|| value.as_str()?.parse().ok());
+    number.filter(|number| number.is_finite())
+}
+
+/// Returns the elements of a list that a server leaves out if it is empty.
+#[must_use]
+pub fn elements(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
 /// Parses a response.
 ///
 /// # Errors

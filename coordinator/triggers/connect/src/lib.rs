@@ -10,12 +10,14 @@ mod connections;
 mod credentials;
 mod digest;
 mod environment;
+mod failover;
 mod failure;
 mod field_error;
 mod http;
 mod network;
 mod poll_error;
 mod recipients;
+mod scram;
 mod settings;
 mod shared;
 mod step;
@@ -30,15 +32,19 @@ pub mod xml;
 
 pub use addresses::{AddressError, AddressFilter, split_host_port};
 pub use allowed_hosts::AllowedHosts;
-pub use connections::{ConnectionPool, Connector, Decoder, Duplex, MAX_RESPONSE, ServerStream};
+pub use connections::{
+    ConnectionPool, Connector, Decoder, Duplex, MAX_RESPONSE, Server, ServerStream,
+};
 pub use digest::Digest;
 pub use environment::Environment;
+pub use failover::first_available;
 pub use failure::connection_error;
 pub use field_error::FieldError;
 pub use http::{Authorizer, Http, Response, header_name, secret_header};
 pub use network::{Network, NetworkConfig};
 pub use poll_error::PollError;
 pub use recipients::Recipients;
+pub use scram::{SaslExchange, Scram};
 pub use settings::NetworkSettings;
 pub use shared::SharedTable;
 pub use step::Step;

@@ -15,6 +15,35 @@ pub struct Element<'a> {
     pub text: &'a str,
 }
 
+/// The signs that XML has entities for. The ampersand is first, because the entities contain it.
+const ENTITIES: [(&str, &str); 5] = [
+    ("&", "&amp;"),
+    ("<", "&lt;"),
+    (">", "&gt;"),
+    ("\"", "&quot;"),
+    ("'", "&apos;"),
+];
+
+/// Escapes the text of an element.
+#[must_use]
+pub fn escape(text: &str) -> String {
+    ENTITIES
+        .iter()
+        .fold(text.to_owned(), |text, (sign, entity)| {
+            text.replace(sign, entity)
+        })
+}
+
+/// Reverses [`escape`].
+#[must_use]
+pub fn unescape(text: &str) -> String {
+    ENTITIES
+        .iter()
+        .rfold(text.to_owned(), |text, (sign, entity)| {
+            text.replace(entity, sign)
+        })
+}
+
 /// Returns the text of the first element called `name`.
 #[must_use]
 pub fn text_of<'a>(elements: &[Element<'a>], name: &str) -> Option<&'a str> {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use neap_connect::FieldError;
 
 use crate::config::TriggerConfig;
+use crate::field_description::FieldDescription;
 use crate::go_text::{self, parse_bool, parse_duration, parse_query};
 use crate::settings::Value;
 
@@ -366,6 +367,36 @@ impl Field {
             };
         }
         Ok(map)
+    }
+
+    pub(super) fn description(&self) -> FieldDescription {
+        let sources = self.origins.iter().map(|origin| match origin {
+            Origin::Metadata => "metadata".to_owned(),
+            Origin::Auth => "authentication".to_owned(),
+            Origin::Env => format!("`{}FromEnv`", self.name),
+        });
+        let values = match (self.removed, self.kind) {
+            (Some(instead), _) => format!("none: {instead}"),
+            _ if !self.allowed.is_empty() => format!("`{}`", self.allowed.join("`, `")),
+            (_, Kind::Text) => "text".to_owned(),
+            (_, Kind::Integer(i64::MIN, _)) => "a whole number".to_owned(),
+            (_, Kind::Float) => "a number".to_owned(),
+            (_, Kind::Duration) => "a duration".to_owned(),
+            _ => self.allowed_clause().replace("it must be ", ""),
+        };
+        let default = match (self.default, self.kind) {
+            (Some(default), _) => format!("`{default}`"),
+            _ if self.required => "required".to_owned(),
+            (_, Kind::Bool) => "`false`".to_owned(),
+            _ => String::new(),
+        };
+        FieldDescription {
+            name: self.name,
+            aliases: self.aliases,
+            sources: sources.collect::<Vec<_>>().join(", "),
+            values,
+            default,
+        }
     }
 
     /// Describes the allowed values, for errors.

@@ -10,8 +10,10 @@ use neap_connect::FieldError;
 
 use crate::config::TriggerConfig;
 
-pub use crate::go_text::{parse_bool, parse_duration, parse_go_duration, parse_query, unescape};
-pub(crate) use crate::go_text::{parse_float, query_escape};
+pub(crate) use crate::go_text::parse_float;
+pub use crate::go_text::{
+    parse_bool, parse_duration, parse_go_duration, parse_query, query_escape, unescape,
+};
 pub use crate::settings::{Settings, Value};
 pub use field::{Field, Kind, Origin};
 
@@ -23,6 +25,10 @@ pub fn read(tables: &[&[Field]], config: &TriggerConfig) -> (Settings, Vec<Field
     let mut settings = Settings::default();
     let mut errors = Vec::new();
     for field in tables.iter().copied().flatten() {
+        if let Some(log) = &config.context.field_log {
+            // The receiver outlives the build.
+            let _ = log.send(field.description());
+        }
         match field.read(config) {
             Ok(Some((value, secret))) => settings.set(field.name(), value, secret),
             Ok(None) if !field.has_zero_value => {}

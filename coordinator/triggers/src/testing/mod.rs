@@ -7,6 +7,7 @@
 )]
 
 mod certificates;
+mod example;
 mod hostile;
 
 use std::net::Ipv4Addr;
@@ -17,6 +18,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 pub use certificates::Authority;
+pub use example::{example, page};
 pub use hostile::{HostileServer, Script, damaged, serve_recorded};
 
 use crate::{

@@ -46,12 +46,37 @@ pub(super) fn check_location(format: Format, location: &str) -> Result<(), Strin
     Ok(())
 }
 
+/// Returns the number at a GJSON path, or `None` if there is nothing or null.
+///
+/// # Errors
+/// Returns what is wrong with the path or the document.
+pub fn json_value_at(body: &[u8], location: &str) -> Result<Option<f64>, String> {
+    select_json(body, location, |selected| match selected {
+        None | Some(Selection::Value(Value::Null)) => Ok(None),
+        selected => selected_number(selected, location).map(Some),
+    })
+}
+
 fn json(body: &[u8], location: &str) -> Result<f64, String> {
+    select_json(body, location, |selected| {
+        selected_number(selected, location)
+    })
+}
+
+fn select_json<T>(
+    body: &[u8],
+    location: &str,
+    read: impl FnOnce(Option<Selection<'_>>) -> Result<T, String>,
+) -> Result<T, String> {
     let path = Path::parse(location).map_err(|allowed| format!("valueLocation: {allowed}"))?;
     let document = parse_json(body)?;
     let selected = path
         .select(&document)
         .map_err(|TooManySteps| "valueLocation takes too long to evaluate".to_owned())?;
+    read(selected)
+}
+
+fn selected_number(selected: Option<Selection<'_>>, location: &str) -> Result<f64, String> {
     match selected {
         None => Err(wrong_type(location, "nothing")),
         Some(Selection::Value(value)) => number(value, location),

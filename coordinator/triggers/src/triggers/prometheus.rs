@@ -4,7 +4,7 @@ use neap_connect::identity::aws::{AwsService, AwsSigner};
 use neap_connect::identity::azure::Cloud;
 use neap_connect::identity::google::GoogleApi;
 use neap_connect::json::parse_json;
-use neap_connect::{FieldError, Http, PollError, TlsOptions, header_name, secret_header};
+use neap_connect::{FieldError, Http, PollError, Response, TlsOptions, header_name, secret_header};
 use serde_json::Value;
 
 use crate::builder::{Metric, TriggerBuilder};
@@ -162,17 +162,27 @@ struct Prometheus {
 impl Query for Prometheus {
     async fn read(&self, now: jiff::Timestamp) -> Result<Measured, PollError> {
         let url = format!("{}&time={}", self.url, now.strftime("%Y-%m-%dT%H:%M:%SZ"));
-        let response = self.http.fetch(&url).await?;
-        let result =
-            parse_response(response.success()?).map_err(|reason| response.invalid(reason))?;
-        let because = "ignoreNullValues is false";
-        match (result, self.if_null) {
-            (None, replacement) => Measured::empty(NAME, replacement, because),
-            (Some(value), _) if value.is_finite() => Ok(Measured::value(value)),
-            (Some(_), Some(replacement)) => Ok(Measured::value(replacement)),
-            (Some(value), None) => {
-                Err(response.invalid(format!("its value is {value}, and {because}")))
-            }
+        instant_value(NAME, &self.http.fetch(&url).await?, self.if_null)
+    }
+}
+
+/// Reads the response to an instant query. `if_null` replaces a missing, infinite or NaN result.
+///
+/// # Errors
+/// If the result is not one number, and is not replaced.
+pub fn instant_value(
+    source_name: &'static str,
+    response: &Response,
+    if_null: Option<f64>,
+) -> Result<Measured, PollError> {
+    let result = parse_response(response.success()?).map_err(|reason| response.invalid(reason))?;
+    let because = "ignoreNullValues is false";
+    match (result, if_null) {
+        (None, replacement) => Measured::empty(source_name, replacement, because),
+        (Some(value), _) if value.is_finite() => Ok(Measured::value(value)),
+        (Some(_), Some(replacement)) => Ok(Measured::value(replacement)),
+        (Some(value), None) => {
+            Err(response.invalid(format!("its value is {value}, and {because}")))
         }
     }
 }

@@ -3,7 +3,7 @@
 //! The records are lines of JSON in files `keda_triggers*.jsonl` or `.jsonl.gz`, in the directory that
 //! `NEAP_VECTORS` names, or else in `../shared/vectors` beside the checkout. Their inputs come from the unit
 //! tests of kedacore/keda (Apache-2.0). Lines of trigger types that Neap does not have count as not passed,
-//! but do not fail the test.
+//! but do not fail the test. The same holds where KEDA's result came from a server, because Neap builds without I/O.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -36,6 +36,9 @@ struct Record {
     trigger_index: u32,
     #[serde(default)]
     context: Context,
+    /// The requests that KEDA made while it parsed.
+    #[serde(default)]
+    http: Vec<Value>,
     expect: Expect,
 }
 
@@ -111,6 +114,11 @@ impl Record {
         config.as_metric_source = self.context.as_metric_source;
         config.http_timeout = Duration::from_millis(self.context.global_http_timeout_ms);
         config
+    }
+
+    /// Whether a server has refused the trigger, or has told KEDA the ID of a pool.
+    fn depends_on_server(&self) -> bool {
+        !self.http.is_empty() && (self.expect.error || self.metadata.contains_key("poolName"))
     }
 
     /// Returns the differences between KEDA and Neap.
@@ -204,16 +212,42 @@ fn milli(quantity: &str) -> MilliValue {
     quantity.parse::<Quantity>().expect(quantity).milli()
 }
 
+/// Returns the fields that the records lack: Neap's own, those of a later KEDA, and those that KEDA keeps elsewhere.
+fn unrecorded_fields(trigger_type: &str) -> &[&str] {
+    match trigger_type {
+        "cpu" | "memory" => &["window"],
+        "azure-pipelines" => &["scaleOnInFlight"],
+        "huawei-cloudeye" => &[
+            "IdentityEndpoint",
+            "ProjectID",
+            "DomainID",
+            "Region",
+            "Domain",
+            "Cloud",
+            "AccessKey",
+            "SecretKey",
+        ],
+        "openstack-metric" => &[
+            "authURL",
+            "userID",
+            "password",
+            "projectID",
+            "appCredentialID",
+            "appCredentialSecret",
+        ],
+        _ => &[],
+    }
+}
+
 fn parsed_differences(expected: &Map<String, Value>, built: &BuiltTrigger) -> Vec<String> {
-    // Field that Neap adds to KEDA's triggers.
-    const NEAP_FIELDS: &[&str] = &["window"];
+    let unrecorded = unrecorded_fields(built.trigger_type);
     let ours = built.settings.to_json();
     let missing = expected
         .iter()
         .filter(|(name, value)| !ours.get(*name).is_some_and(|ours| same(ours, value)));
     let unexpected = ours
         .iter()
-        .filter(|(name, _)| !expected.contains_key(*name) && !NEAP_FIELDS.contains(&name.as_str()));
+        .filter(|(name, _)| !expected.contains_key(*name) && !unrecorded.contains(&name.as_str()));
     missing
         .map(|(name, value)| {
             format!(
@@ -301,6 +335,7 @@ pub(crate) fn assert_matches_keda(context: &TriggerContext) {
                 found
                     .iter()
                     .flatten()
+                    .filter(|_| !record.depends_on_server())
                     .map(|text| format!("{}: {text}", record.id)),
             );
             results.entry(record.trigger).or_default().push(has_passed);

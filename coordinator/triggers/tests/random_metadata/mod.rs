@@ -2,124 +2,20 @@
 //! secrets.
 
 use neap_connect::TlsOptions;
-use neap_triggers::{TriggerConfig, TriggerContext, build};
+use neap_triggers::testing::example;
+use neap_triggers::{TriggerConfig, TriggerContext, build, fields};
 use proptest::prelude::*;
+use proptest::sample::Index;
 
-/// Names of fields of all trigger types, and some unknown ones.
-const FIELD_NAMES: &[&str] = &[
-    "Cert",
+/// Keys that are in no table of fields.
+const OTHER_KEYS: &[&str] = &[
     "GoogleApplicationCredentials",
-    "accountName",
-    "activationLagCount",
-    "activationListLength",
-    "activationQueryValue",
-    "activationTargetQueryValue",
-    "activationTargetValue",
-    "activationThreshold",
-    "activationValue",
-    "address",
-    "addresses",
-    "aggregateFromKubeServiceEndpoints",
-    "aggregationType",
-    "apiKey",
-    "appKey",
-    "authModes",
     "awsAccessKeyID",
-    "awsEndpoint",
-    "awsRegion",
     "awsRoleArn",
     "awsSecretAccessKey",
-    "bearerToken",
-    "bootstrapServers",
-    "ca",
-    "caCert",
-    "cert",
-    "clientID",
-    "clientSecret",
     "cloud",
-    "connection",
-    "connectionString",
-    "consumerGroup",
-    "containerName",
-    "customAuthHeader",
-    "customAuthValue",
-    "customHeaders",
-    "databaseIndex",
-    "datadogSite",
-    "dbName",
-    "desiredReplicas",
-    "enableTLS",
-    "end",
-    "endpointParams",
-    "excludeUnacknowledged",
-    "format",
-    "groupByNode",
-    "host",
-    "hosts",
-    "ignoreNullValues",
-    "key",
-    "keyParamName",
-    "keyPassword",
-    "kind",
-    "lagCount",
-    "lagThreshold",
-    "listLength",
-    "listName",
-    "maxAge",
-    "method",
-    "metric",
-    "metricStatPeriod",
-    "mode",
-    "namespace",
-    "oauthTokenURI",
-    "operation",
-    "owner",
-    "pageSize",
-    "partitionLimitation",
-    "password",
-    "path",
-    "pendingEntriesCount",
-    "podSelector",
-    "port",
-    "ports",
-    "protocol",
-    "query",
-    "queryParameters",
-    "queryValue",
-    "queueLength",
-    "queueName",
-    "queueURL",
-    "resource",
-    "sasl",
-    "scalerAddress",
-    "scopes",
-    "sentinelMaster",
-    "sentinelPassword",
-    "serverAddress",
-    "sslmode",
-    "start",
-    "stream",
-    "streamLength",
-    "targetQueryValue",
-    "targetValue",
-    "threshold",
-    "timeout",
-    "timezone",
-    "tls",
-    "token",
-    "topic",
-    "type",
+    "httpScaledObject",
     "unknown",
-    "unsafeSsl",
-    "url",
-    "useRegex",
-    "userName",
-    "username",
-    "value",
-    "valueLocation",
-    "vhostName",
-    "window",
-    "workloadIdentityResource",
 ];
 
 /// Text that every secret value contains.
@@ -175,76 +71,19 @@ fn any_value() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Returns valid metadata. Random fields are added to it or replace it.
-fn valid_metadata(trigger_type: &str) -> &'static [(&'static str, &'static str)] {
-    match trigger_type {
-        "aws-cloudwatch" | "aws-sqs-queue" => &[
-            ("awsRegion", "eu-west-1"),
-            ("identityOwner", "operator"),
-            ("queueURL", "q"),
-            ("expression", "e"),
-            ("targetMetricValue", "1"),
-            ("minMetricValue", "0"),
-        ],
-        "azure-queue" | "azure-servicebus" => {
-            &[("queueName", "q"), ("accountName", "a"), ("namespace", "n")]
-        }
-        "datadog" => &[("query", "sum:a{*}"), ("queryValue", "1")],
-        "external" => &[("scalerAddress", "h:1")],
-        "github-runner" => &[
-            ("owner", "o"),
-            ("runnerScope", "org"),
-            ("applicationID", "1"),
-            ("installationID", "1"),
-        ],
-        "kafka" | "apache-kafka" => &[("bootstrapServers", "h:1"), ("consumerGroup", "g")],
-        "cpu" | "memory" => &[("value", "50")],
-        "cron" => &[
-            ("start", "0 5 * * *"),
-            ("end", "0 6 * * *"),
-            ("timezone", "UTC"),
-            ("desiredReplicas", "2"),
-        ],
-        "external-push" => &[("httpScaledObject", "web")],
-        "kubernetes-workload" => &[("podSelector", "app=demo"), ("value", "1")],
-        "metrics-api" => &[
-            ("url", "http://h/m"),
-            ("valueLocation", "a"),
-            ("targetValue", "1"),
-        ],
-        "mysql" => &[("query", "SELECT 1"), ("queryValue", "1")],
-        "node-accept-queue" => &[("port", "80"), ("value", "1")],
-        "node-pressure" => &[("resource", "cpu"), ("value", "1")],
-        "node-spool" => &[("path", "/var/spool/in"), ("value", "5")],
-        "postgresql" => &[
-            ("query", "SELECT 1"),
-            ("targetQueryValue", "1"),
-            ("host", "h"),
-            ("port", "1"),
-            ("userName", "u"),
-            ("dbName", "d"),
-            ("sslmode", "disable"),
-        ],
-        "prometheus" => &[
-            ("serverAddress", "http://h"),
-            ("query", "up"),
-            ("threshold", "1"),
-        ],
-        "rabbitmq" => &[("host", "http://h/v"), ("queueName", "q")],
-        name if name.ends_with("-streams") => &[("stream", "s"), ("address", "h:1")],
-        name if name.starts_with("redis") => &[("listName", "l"), ("address", "h:1")],
-        other => panic!("no valid metadata for {other}"),
+/// Returns the example of a type, and the keys that random values are given for.
+fn example_with_keys(context: &TriggerContext, name: &str) -> (TriggerConfig, Vec<&'static str>) {
+    let config = example(context, name);
+    let mut keys = OTHER_KEYS.to_vec();
+    for field in fields(&config).expect(name) {
+        keys.push(field.name);
+        keys.extend(field.aliases);
     }
+    (config, keys)
 }
 
-fn any_fields() -> impl Strategy<Value = Vec<(String, String)>> {
-    proptest::collection::vec(
-        (
-            proptest::sample::select(FIELD_NAMES).prop_map(str::to_owned),
-            any_value(),
-        ),
-        0..20,
-    )
+fn any_fields() -> impl Strategy<Value = Vec<(Index, String)>> {
+    proptest::collection::vec((any::<Index>(), any_value()), 0..4)
 }
 
 /// Checks that every trigger type of `context` is built or refused with a reason for any metadata,
@@ -254,25 +93,31 @@ pub(crate) fn assert_handles_any_metadata(context: &TriggerContext) {
     let any_trigger = TriggerConfig::new("", context.clone());
     let _clients =
         [false, true].map(|insecure| any_trigger.http("", &TlsOptions::insecure_if(insecure)));
+    let examples: Vec<_> = context
+        .trigger_types()
+        .into_iter()
+        .map(|name| example_with_keys(context, name))
+        .collect();
     let config = ProptestConfig {
         failure_persistence: None,
-        cases: 2_000,
+        cases: 10_000,
         ..ProptestConfig::default()
     };
     proptest!(config, |(
-        trigger_type in proptest::sample::select(context.trigger_types()),
+        (mut config, keys) in proptest::sample::select(examples),
         metadata in any_fields(),
         auth in any_fields(),
         env in any_fields(),
         metric_type in proptest::option::of(proptest::sample::select(vec!["AverageValue", "Value", "Utilization", "other"])),
-        identity in proptest::sample::select(vec!["", "none", "azure-workload", "aws", "unknown"]),
+        identity in proptest::sample::select(vec!["", "none", "azure-workload", "aws", "gcp", "unknown"]),
     )| {
-        let mut config = TriggerConfig::new(trigger_type, context.clone());
-        config.metadata = valid_metadata(trigger_type).iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        config.metadata.extend(metadata);
+        let trigger_type = config.trigger_type.clone();
+        config.metadata.extend(metadata.into_iter().map(|(key, value)| (key.get(&keys).to_string(), value)));
         // The mark makes each secret value recognizable and not blank.
-        let marked = |fields: Vec<(String, String)>| fields.into_iter().map(|(name, value)| (name, format!("{value}{SECRET_MARK}"))).collect::<Vec<_>>();
-        config.auth_params = marked(auth).into_iter().collect();
+        let marked = |fields: Vec<(Index, String)>| fields.into_iter().map(|(key, value)| (*key.get(&keys), format!("{value}{SECRET_MARK}"))).collect::<Vec<_>>();
+        for (name, value) in marked(auth) {
+            config.auth_params.insert(name, value);
+        }
         for (name, value) in marked(env) {
             config.metadata.insert(format!("{name}FromEnv"), name.to_uppercase());
             config.resolved_env.insert(name.to_uppercase(), value);

@@ -28,9 +28,22 @@ async fn rows_of_moto() {
     world.proxy = Relay::start(Front::Proxy, address).await;
 
     let [queue, metric] = triggers(&world);
+    let [items, changes, shards] = ["aws-dynamodb", "aws-dynamodb-streams", "aws-kinesis-stream"]
+        .map(|name| {
+            world
+                .example(name)
+                .with(json!({"@provider": "aws", "@awsAccessKeyID": ""}))
+        });
+    let rows = [
+        (&queue, "activationQueueLength", 7.0),
+        (&metric, "activationTargetMetricValue", 7.0),
+        (&items, "activationTargetValue", 7.0),
+        (&changes, "activationShardCount", 1.0),
+        (&shards, "activationShardCount", 7.0),
+    ];
     // Once moto checks signatures, it also wants one for the exchange of the pod's token. The keys stay cached.
-    for trigger in [&queue, &metric] {
-        assert_eq!(trigger.value().await, 7.0);
+    for (trigger, _, value) in rows {
+        assert_eq!(trigger.value().await, value);
     }
     assert_eq!(
         values(&world, &secrets("aws", "", "")).await,
@@ -82,15 +95,12 @@ async fn rows_of_moto() {
             "awsAccessKeyIDFromEnv": "ID", "$ID": id, "awsSecretAccessKeyFromEnv": "KEY", "$KEY": secret,
         },
     });
-    for (trigger, activation) in [
-        (&queue, "activationQueueLength"),
-        (&metric, "activationTargetMetricValue"),
-    ] {
+    for (trigger, activation, value) in rows {
         Row {
             peer: "emulator moto",
             trigger,
             relay: &world.proxy,
-            value: 7.0,
+            value,
             inactive: json!({activation: 7}),
             logins: logins.clone(),
             wrong_login: keys("wrong"),

@@ -1,11 +1,15 @@
-//! `azure-servicebus` against a fake, and `azure-queue` against Azurite.
+//! `azure-servicebus` against a fake, and `azure-queue` and `azure-blob` against Azurite.
 
+use std::net::SocketAddr;
 use std::process::Command;
 
+use neap_triggers::testing::Process;
 use serde_json::json;
 
 use crate::fakes::SECRET;
-use crate::support::{Front, Relay, Row, Trigger, World, installed, run, start, unused_address};
+use crate::support::{
+    Front, Relay, Row, Trigger, World, installed, python, run, start, unused_address,
+};
 
 fn connection(key: &str) -> String {
     format!(
@@ -69,11 +73,9 @@ async fn a_pattern_matches_whole_names_on_all_pages() {
         .await;
 }
 
-#[tokio::test]
-#[ignore = "triggers"]
-async fn row_of_azurite() {
-    let (world, address) = (World::start().await, unused_address());
-    let mut command = Command::new(installed("NEAP_AZURITE"));
+/// Starts the service `queue` or `blob`.
+async fn azurite(world: &World, service: &str, address: SocketAddr) -> Process {
+    let mut command = Command::new(format!("{}-{service}", installed("NEAP_AZURITE")));
     command
         .env("AZURITE_ACCOUNTS", "shop:a2V5")
         .current_dir(&world.directory)
@@ -82,13 +84,41 @@ async fn row_of_azurite() {
             "--skipApiVersionCheck",
             "--disableTelemetry",
         ])
-        .args([
-            "--queueHost",
-            &address.ip().to_string(),
-            "--queuePort",
-            &address.port().to_string(),
-        ]);
-    let _server = start(&mut command, address).await;
+        .args([format!("--{service}Host"), address.ip().to_string()])
+        .args([format!("--{service}Port"), address.port().to_string()]);
+    start(&mut command, address).await
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_azurite_blobs() {
+    let (world, address) = (World::start().await, unused_address());
+    let _server = azurite(&world, "blob", address).await;
+    let account =
+        |server: &str, key| format!("BlobEndpoint={server}/shop;AccountName=shop;AccountKey={key}");
+    run(python("fill_blobs.py").arg(account(&format!("http://{address}"), "a2V5")));
+    let relay = Relay::start(Front::Tls, address).await;
+    let login = |key| json!({"@connection": account(&format!("https://{}", relay.address), key)});
+    let trigger = world.example("azure-blob").with(login("a2V5"));
+    trigger.reads(json!({"recursive": true}), 9.0).await;
+    trigger.reads(json!({"blobPrefix": "old"}), 2.0).await;
+    trigger.reads(json!({"globPattern": "*&b.csv"}), 1.0).await;
+    let identity = json!({"@connection": "", "accountName": "shop", "@provider": "azure-workload"});
+    Row {
+        peer: "emulator Azurite",
+        wrong_login: login("d3Jvbmc="),
+        ..Row::new(&trigger, &relay, "activationBlobCount", "@connection")
+    }
+    .login("azure-workload (fake)", identity)
+    .check()
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_azurite_queues() {
+    let (world, address) = (World::start().await, unused_address());
+    let _server = azurite(&world, "queue", address).await;
     let account = |server: &str, secret: &str| {
         format!("QueueEndpoint={server}/shop;AccountName=shop;{secret}")
     };

@@ -29,7 +29,7 @@ fn java() -> Command {
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
         "-cp",
-        &installed("NEAP_KAFKA"),
+        &(installed("NEAP_KAFKA") + "/*"),
     ]);
     command
 }

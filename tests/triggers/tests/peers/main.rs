@@ -13,12 +13,18 @@ mod support;
 
 mod aws;
 mod azure;
+mod azure_data;
+mod brokers;
+mod ci;
+mod clouds;
+mod databases;
 mod datadog;
 mod external;
 mod github;
 mod http;
 mod identities;
 mod kafka;
+mod monitoring;
 mod rabbitmq;
 mod redis;
 mod sql;

@@ -58,7 +58,14 @@ impl<'a> Decoder<'a> {
         PollError::invalid(self.source_name, "it does not follow the protocol")
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], PollError> {
+    /// Returns whether the whole message was read.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    /// Reads `N` bytes, such as those of a little-endian number.
+    pub fn array<const N: usize>(&mut self) -> Result<[u8; N], PollError> {
         self.bytes(N)?.try_into().map_err(|_| self.malformed())
     }
 }

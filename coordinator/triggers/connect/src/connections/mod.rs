@@ -5,8 +5,10 @@
 
 mod decoder;
 mod pool;
+mod server;
 mod stream;
 
 pub use decoder::Decoder;
 pub use pool::{ConnectionPool, Connector};
+pub use server::Server;
 pub use stream::{Duplex, MAX_RESPONSE, ServerStream};

@@ -139,6 +139,15 @@ impl ServerStream {
         })
     }
 
+    /// Puts a layer between the connection and what is read and sent. Unread bytes are discarded.
+    #[must_use]
+    pub fn with_layer<L: Duplex + 'static>(self, layer: impl FnOnce(Box<dyn Duplex>) -> L) -> Self {
+        Self {
+            io: BufReader::with_capacity(BUFFER, Box::new(layer(self.io.into_inner()))),
+            ..self
+        }
+    }
+
     /// Replaces the limit [`MAX_RESPONSE`].
     pub fn set_max_response(&mut self, bytes: usize) {
         self.max_response = bytes;

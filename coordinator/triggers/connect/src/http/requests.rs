@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
-use reqwest::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, IntoHeaderName};
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, IntoHeaderName};
 use reqwest::{IntoUrl, Request, RequestBuilder, StatusCode};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::redirect::redirected;
-use super::{Authorizer, HttpClient, Response};
+use super::{Authorizer, HttpClient, Response, secret_header};
 use crate::allowed_hosts::AllowedHosts;
 use crate::credentials::signing_time;
 use crate::encoding::form;
@@ -80,6 +82,29 @@ impl Http {
         self
     }
 
+    /// Logs in with a scheme such as `Bearer`, and the token in `field`.
+    ///
+    /// # Errors
+    /// As [`secret_header`].
+    pub fn with_token(self, scheme: &str, field: &str, token: &str) -> Result<Self, FieldError> {
+        Ok(self.with_header(
+            AUTHORIZATION,
+            secret_header(field, &format!("{scheme} {token}"))?,
+        ))
+    }
+
+    /// Logs in with the scheme `Basic`, unless both arguments are empty.
+    ///
+    /// # Errors
+    /// As [`secret_header`].
+    pub fn with_password(self, user: &str, password: &str) -> Result<Self, FieldError> {
+        if user.is_empty() && password.is_empty() {
+            return Ok(self);
+        }
+        let login = BASE64_STANDARD.encode(format!("{user}:{password}"));
+        self.with_token("Basic", "password", &login)
+    }
+
     /// Sets the source of credentials that differ between requests.
     #[must_use]
     pub fn with_authorizer(mut self, authorizer: impl Authorizer + 'static) -> Self {
@@ -97,6 +122,16 @@ impl Http {
     /// Begins a GET request for [`Http::send`].
     pub fn get(&self, url: impl IntoUrl) -> RequestBuilder {
         self.client.client.get(url)
+    }
+
+    /// Begins a HEAD request for [`Http::send`].
+    pub fn head(&self, url: impl IntoUrl) -> RequestBuilder {
+        self.client.client.head(url)
+    }
+
+    /// Begins a DELETE request for [`Http::send`].
+    pub fn delete(&self, url: impl IntoUrl) -> RequestBuilder {
+        self.client.client.delete(url)
     }
 
     /// Begins a POST request for [`Http::send`]. It must do no harm if it arrives twice.
@@ -127,6 +162,14 @@ impl Http {
     /// As [`Http::send`].
     pub async fn fetch(&self, url: &str) -> Result<Response, PollError> {
         self.send(self.get(url)).await
+    }
+
+    /// Sends a POST request with JSON. It must do no harm if it arrives twice.
+    ///
+    /// # Errors
+    /// As [`Http::send`].
+    pub async fn send_json(&self, url: &str, body: &Value) -> Result<Response, PollError> {
+        self.send(self.post(url).json(body)).await
     }
 
     /// Adds the credentials to a request, sends it, and follows redirects. Obeys the `Retry-After` of a rate limit.

@@ -3,11 +3,12 @@
 use std::str::FromStr;
 
 use reqwest::StatusCode;
-use reqwest::header::HeaderMap;
+use reqwest::header::{HeaderMap, SET_COOKIE};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::failure::connection_error;
-use crate::json::parse_json;
+use crate::json::{number, parse_json};
 use crate::poll_error::PollError;
 use crate::xml::{self, Element};
 
@@ -59,6 +60,14 @@ impl Response {
         self.headers.get(name)?.to_str().ok()?.parse().ok()
     }
 
+    /// Returns the cookies that the server sets, as the value of a `Cookie` header.
+    #[must_use]
+    pub fn cookies(&self) -> String {
+        let headers = self.headers.get_all(SET_COOKIE).iter();
+        let cookies = headers.filter_map(|header| header.to_str().ok()?.split(';').next());
+        cookies.collect::<Vec<_>>().join("; ")
+    }
+
     /// Returns the body.
     ///
     /// # Errors
@@ -85,6 +94,25 @@ impl Response {
         let value = parse_json(self.success()?).map_err(|reason| self.invalid(reason))?;
         // The errors of serde quote values.
         T::deserialize(value).map_err(|_| self.invalid("it does not have the expected fields"))
+    }
+
+    /// Returns the part of the body that a JSON pointer such as `/rows/0` names.
+    ///
+    /// # Errors
+    /// If the status is not 2xx, or there is no `T`.
+    pub fn json_at<T: DeserializeOwned>(&self, pointer: &str) -> Result<T, PollError> {
+        let part = self.json::<Value>()?.pointer_mut(pointer).map(Value::take);
+        part.and_then(|part| T::deserialize(part).ok())
+            .ok_or_else(|| self.invalid(format!("it has no valid {pointer}")))
+    }
+
+    /// Like [`Response::json_at`], for a [`number`].
+    ///
+    /// # Errors
+    /// If the status is not 2xx, or there is no number.
+    pub fn number_at(&self, pointer: &str) -> Result<f64, PollError> {
+        number(&self.json_at(pointer)?)
+            .ok_or_else(|| self.invalid(format!("its {pointer} is not a number")))
     }
 
     /// Parses the body as XML. The first element is the root.

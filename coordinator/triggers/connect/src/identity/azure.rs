@@ -156,11 +156,12 @@ pub fn workload_tokens(
         client: &or_variable(&identity.identity_id, "AZURE_CLIENT_ID")?,
     };
     let login = application.login(network, Proof::PodToken(network.clone()), resource)?;
-    Ok(Tokens {
-        cache: network.token_cache(&[&login.url, &login.client, &login.scope])?,
-        issuer: Box::new(login),
-        recipients: Some(network.recipients(provider_hosts)),
-    })
+    let cache = network.token_cache(&[&login.url, &login.client, &login.scope])?;
+    Ok(Tokens::of_coordinator(
+        login,
+        cache,
+        network.recipients(provider_hosts),
+    ))
 }
 
 /// Returns the authority that receives the pod's token. Tenants can only choose among the known ones.

@@ -65,14 +65,16 @@ impl GoogleIdentity {
     pub fn tokens(&self, network: &Network, api: &GoogleApi) -> Result<Tokens, FieldError> {
         let scope = api.scope;
         let Self::Key(key) = self else {
-            return Ok(Tokens {
-                issuer: Box::new(WorkloadLogin {
-                    network: network.clone(),
-                    scope,
-                }),
-                cache: network.token_cache(&[scope])?,
-                recipients: Some(network.recipients(api.host)),
-            });
+            let login = WorkloadLogin {
+                network: network.clone(),
+                scope,
+            };
+            let cache = network.token_cache(&[scope])?;
+            return Ok(Tokens::of_coordinator(
+                login,
+                cache,
+                network.recipients(api.host),
+            ));
         };
         Ok(Tokens::new(KeyLogin {
             http: network.issuer("Google's token endpoint", &TlsOptions::default())?,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use reqwest::Request;
-use reqwest::header::AUTHORIZATION;
+use reqwest::header::{AUTHORIZATION, HeaderName};
 
 use crate::credentials::{Expiring, signing_time};
 use crate::http::{Authorizer, secret_header};
@@ -24,10 +24,12 @@ pub trait TokenIssuer: Send + Sync {
 
 /// The tokens of one identity. Each is cached, and replaced before it expires.
 pub struct Tokens {
-    pub(super) issuer: Box<dyn TokenIssuer>,
-    pub(super) cache: Arc<Expiring<String>>,
+    issuer: Box<dyn TokenIssuer>,
+    cache: Arc<Expiring<String>>,
     /// Set if the identity is the coordinator's.
-    pub(super) recipients: Option<Recipients>,
+    recipients: Option<Recipients>,
+    header: HeaderName,
+    header_value: fn(&str) -> String,
 }
 
 impl Tokens {
@@ -37,6 +39,31 @@ impl Tokens {
             issuer: Box::new(issuer),
             cache: Arc::default(),
             recipients: None,
+            header: AUTHORIZATION,
+            header_value: |token| format!("Bearer {token}"),
+        }
+    }
+
+    /// Creates the tokens for an identity of the coordinator.
+    pub(super) fn of_coordinator(
+        issuer: impl TokenIssuer + 'static,
+        cache: Arc<Expiring<String>>,
+        recipients: Recipients,
+    ) -> Self {
+        Self {
+            cache,
+            recipients: Some(recipients),
+            ..Self::new(issuer)
+        }
+    }
+
+    /// Sends the tokens in another way than as `Authorization: Bearer`.
+    #[must_use]
+    pub fn in_header(self, header: HeaderName, header_value: fn(&str) -> String) -> Self {
+        Self {
+            header,
+            header_value,
+            ..self
         }
     }
 
@@ -65,8 +92,8 @@ impl Authorizer for Tokens {
     ) -> BoxFuture<'a, Result<(), PollError>> {
         Box::pin(async move {
             let token = self.cache.get(self.issuer.issue(now)).await?;
-            let value = secret_header("access token", &format!("Bearer {token}"))?;
-            request.headers_mut().insert(AUTHORIZATION, value);
+            let value = secret_header("access token", &(self.header_value)(&token))?;
+            request.headers_mut().insert(&self.header, value);
             Ok(())
         })
     }

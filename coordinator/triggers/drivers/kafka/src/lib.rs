@@ -10,7 +10,6 @@ mod fields;
 mod lag;
 mod messages;
 mod sasl;
-mod scram;
 mod trigger;
 mod wire;
 

@@ -3,14 +3,13 @@
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use neap_connect::identity::aws::{AwsService, AwsSigner};
 use neap_connect::identity::{ClientCredentials, Tokens};
-use neap_connect::{Authorizer, FieldError, PollError, TlsOptions};
+use neap_connect::{Authorizer, FieldError, PollError, SaslExchange, Scram, TlsOptions};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 
 use crate::SOURCE_NAME;
 use crate::broker::Broker;
 use crate::fields::uses_msk_iam;
-use crate::scram::Scram;
 
 const MSK: AwsService = AwsService {
     name: "kafka-cluster",
@@ -105,7 +104,10 @@ impl Sasl {
                 scram,
                 user,
                 password,
-            } => scram.log_in(broker, user, password).await,
+            } => {
+                broker.begin_sasl(scram.mechanism()).await?;
+                scram.log_in(broker, user, password).await
+            }
             Self::OAuth { tokens, extensions } => {
                 let token = tokens.token_for(host, *port, is_verified).await?;
                 send_token(broker, &token, extensions)
@@ -142,4 +144,12 @@ async fn send_token(
         return Err(PollError::login(SOURCE_NAME, "the token is invalid"));
     }
     Ok(())
+}
+
+impl SaslExchange for Broker {
+    const SOURCE_NAME: &str = crate::SOURCE_NAME;
+
+    async fn exchange(&mut self, message: &str) -> Result<String, PollError> {
+        self.authenticate(message).await
+    }
 }

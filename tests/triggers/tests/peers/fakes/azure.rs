@@ -74,7 +74,7 @@ fn entry(name: &str, active: usize) -> String {
     )
 }
 
-fn has_signature(request: &Request) -> Option<bool> {
+pub(super) fn has_signature(request: &Request) -> Option<bool> {
     let token = request
         .header("authorization")
         .strip_prefix("SharedAccessSignature ")?;

@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 
 use super::metrics::instant_vector;
-use super::{Reply, Request, admit, jwt, reply};
+use super::{Reply, Request, admit, found, jwt, reply};
 
 /// Returns the key file of a service account in the project `shop`.
 pub(crate) fn key_file() -> String {
@@ -42,4 +42,56 @@ pub(super) fn secret_manager(request: &Request) -> Reply {
 pub(super) fn prometheus(request: &Request) -> Reply {
     admit(request.bearer() == "https://www.googleapis.com/auth/monitoring.read")?;
     instant_vector(7)
+}
+
+pub(super) fn monitoring(request: &Request) -> Reply {
+    admit(request.bearer() == "https://www.googleapis.com/auth/monitoring.read")?;
+    let project = format!("project_id=\"{}\"", request.path()[2]);
+    let is_list = request.path()[3] == "timeSeries";
+    let query = request.json()["query"]
+        .as_str()
+        .map_or(request.query("filter"), |query| query.replace(" == ", "="));
+    found(
+        query.contains(&project)
+            && (!is_list
+                || request.query("interval.startTime") < request.query("interval.endTime")),
+    )?;
+    let has = |metric, detail| query.contains(metric) && query.contains(detail);
+    let value = if has("topic/message_sizes", "percentile(value, 99)")
+        || request.query("aggregation.perSeriesAligner") == "ALIGN_RATE"
+    {
+        json!({"doubleValue": 2.5})
+    } else if has(
+        "subscription/num_undelivered_messages",
+        "subscription_id=\"mail\"",
+    ) || has("queue/depth", "queue_id=\"orders\"")
+        || has("custom.googleapis.com", "/orders")
+    {
+        json!({"int64Value": "7"})
+    } else {
+        return reply(json!({}));
+    };
+    reply(if is_list {
+        json!({"timeSeries": [{"points": [{"value": value}, {"value": {"int64Value": "99"}}]}]})
+    } else {
+        json!({"timeSeriesData": [{"pointData": [{"values": [value]}]}]})
+    })
+}
+
+pub(super) fn storage(request: &Request) -> Reply {
+    admit(request.bearer() == "https://www.googleapis.com/auth/devstorage.read_only")?;
+    reply(match request.query("pageToken").as_str() {
+        "a+b" => json!({"items": vec![json!({"size": "1"}); 6]}),
+        _ => json!({"items": [{"size": "0"}, {"size": "9"}], "nextPageToken": "a+b"}),
+    })
+}
+
+pub(super) fn spanner(request: &Request) -> Reply {
+    admit(request.bearer() == "https://www.googleapis.com/auth/spanner.data")?;
+    let sessions = "projects/shop/instances/main/databases/shop/sessions";
+    if request.decoded_path() == format!("/v1/{sessions}") {
+        return reply(json!({"name": format!("{sessions}/s1")}));
+    }
+    request.require_path(&format!("/v1/{sessions}/s1:executeSql"))?;
+    reply(json!({"rows": [[(request.json()["sql"] != "SELECT NULL").then_some("7")]]}))
 }

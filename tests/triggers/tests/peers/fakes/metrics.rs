@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{Reply, Request, SECRET, admit, reply};
 
 /// A token without a signature, which Kafka's default validator accepts.
-fn access_token() -> String {
+pub(super) fn access_token() -> String {
     let parts = [
         r#"{"alg":"none"}"#,
         r#"{"sub":"neap","exp":4000000000}"#,

@@ -3,11 +3,18 @@
 
 mod aws;
 mod azure;
+mod azure_data;
+mod brokers;
+mod ci;
+mod databases;
 mod datadog;
 mod github;
 mod google;
+mod huawei;
 mod jwt;
 mod metrics;
+mod monitoring;
+mod openstack;
 mod vault;
 
 use std::net::SocketAddr;
@@ -16,6 +23,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use neap_triggers::metadata::parse_query;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -86,8 +94,44 @@ fn respond(request: &Request) -> Reply {
         ("api.github.com", _) => github::api(request),
         ("oauth2.googleapis.com", ["token"]) => google::token(request),
         ("secretmanager.googleapis.com", _) => google::secret_manager(request),
+        ("storage.googleapis.com", ["storage", "v1", "b", "orders", "o"]) => {
+            google::storage(request)
+        }
+        ("spanner.googleapis.com", _) => google::spanner(request),
+        ("monitoring.googleapis.com", ["v3", "projects", ..]) => google::monitoring(request),
         ("monitoring.googleapis.com", _) => google::prometheus(request),
         (_, ["computeMetadata", "v1", ..]) => google::metadata_server(request),
+        ("events.servicebus.windows.net", _) => azure_data::event_hubs(request),
+        ("shop.blob.core.windows.net", _) => azure_data::blobs(request),
+        ("shop.documents.azure.com", _) => azure_data::cosmos_db(request),
+        ("shop.kusto.windows.net", _) => azure_data::data_explorer(request),
+        ("management.azure.com", _) => azure_data::monitor(request),
+        ("api.applicationinsights.io", _) => azure_data::app_insights(request),
+        ("api.loganalytics.io", _) => azure_data::log_analytics(request),
+        ("artemis.example.com", _) => brokers::artemis(request),
+        (_, ["jsz" | "varz"]) => brokers::nats(request),
+        ("mq.example.com", _) => brokers::ibm_mq(request),
+        ("nsq.example.com" | "nsqd.example.com", _) => brokers::nsq(request),
+        ("pulsar.example.com", _) => brokers::pulsar(request),
+        ("solace.example.com", ["SEMP"]) => brokers::solace_clients(request),
+        ("solace.example.com" | "standby.example.com", _) => brokers::solace_queue(request),
+        ("dev.azure.com", _) => ci::azure_pipelines(request),
+        ("forgejo.example.com", _) => ci::forgejo(request),
+        ("grid.example.com", _) => ci::selenium(request),
+        ("arango.example.com", _) => databases::arangodb(request),
+        ("couch.example.com", _) => databases::couchdb(request),
+        ("search.example.com", _) => databases::elasticsearch(request),
+        ("solr.example.com", _) => databases::solr(request),
+        ("ces.cn-north-4.myhuaweicloud.com", _) => huawei::cloud_eye(request),
+        ("api.newrelic.com", ["graphql"]) => monitoring::new_relic(request),
+        ("dynatrace.example.com", _) => monitoring::dynatrace(request),
+        ("graphite.example.com", ["render"]) => monitoring::graphite(request),
+        ("influx.example.com", _) => monitoring::influxdb(request),
+        ("loki.example.com", _) => monitoring::loki(request),
+        ("solarwinds.example.com", _) => monitoring::solarwinds(request),
+        ("splunk.example.com", _) => monitoring::splunk(request),
+        ("sumo.example.com", ["api", "v1", ..]) => monitoring::sumo_logic(request),
+        ("openstack.example.com", _) => openstack::api(request),
         ("vault.example.com", _) => vault::api(request),
         ("login.example.com", _) => metrics::token(request),
         (_, ["metrics", ..]) => metrics::api(request),
@@ -120,6 +164,27 @@ impl Request {
             .unwrap_or_default()
     }
 
+    fn has_secret(&self, scheme: &str) -> bool {
+        self.header("authorization") == format!("{scheme} {SECRET}")
+    }
+
+    fn has_password(&self, user: &str) -> bool {
+        let login = BASE64_STANDARD.encode(format!("{user}:{SECRET}"));
+        self.header("authorization") == format!("Basic {login}")
+    }
+
+    fn decoded_path(&self) -> String {
+        neap_triggers::metadata::unescape(self.head.uri.path(), false).unwrap()
+    }
+
+    fn require_path(&self, path: &str) -> Result<(), StatusCode> {
+        found(self.decoded_path() == path)
+    }
+
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.body).unwrap_or_default()
+    }
+
     fn query(&self, name: &str) -> String {
         parameter(self.head.uri.query().unwrap_or_default(), name)
     }
@@ -143,4 +208,8 @@ fn admit(is_known: bool) -> Result<(), StatusCode> {
 
 fn reply(body: Value) -> Reply {
     Ok(axum::Json(body).into_response())
+}
+
+fn found(exists: bool) -> Result<(), StatusCode> {
+    exists.then_some(()).ok_or(StatusCode::NOT_FOUND)
 }

@@ -6,8 +6,10 @@ mod servers;
 mod trigger;
 mod world;
 
-pub(crate) use relay::{AUTHORITY, Front, Mode, Relay};
+pub(crate) use relay::{AUTHORITY, Front, Mode, Relay, with_certificate};
 pub(crate) use row::Row;
-pub(crate) use servers::{DEADLINE, eventually, installed, run, start, unused_address};
+pub(crate) use servers::{
+    DEADLINE, eventually, installed, java, python, run, start, unused_address,
+};
 pub(crate) use trigger::Trigger;
 pub(crate) use world::World;

@@ -23,6 +23,9 @@ pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
     Authority::with_names(&[
         "*.eu-west-1.amazonaws.com",
         "*.example.com",
+        "*.blob.core.windows.net",
+        "*.documents.azure.com",
+        "*.kusto.windows.net",
         "*.googleapis.com",
         "*.prometheus.monitor.azure.com",
         "*.queue.core.windows.net",
@@ -31,9 +34,24 @@ pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
         "agent.datadog",
         "api.datadoghq.com",
         "api.github.com",
+        "api.applicationinsights.io",
+        "api.loganalytics.io",
+        "api.newrelic.com",
+        "ces.cn-north-4.myhuaweicloud.com",
+        "dev.azure.com",
+        "management.azure.com",
+        "streams.dynamodb.eu-west-1.amazonaws.com",
         "login.microsoftonline.com",
     ])
 });
+
+/// Returns `fields` with the parameters for [`Front::MutualTls`].
+pub(crate) fn with_certificate(mut fields: serde_json::Value) -> serde_json::Value {
+    fields["@ca"] = AUTHORITY.ca.as_str().into();
+    fields["@cert"] = AUTHORITY.client.cert.as_str().into();
+    fields["@key"] = AUTHORITY.client.key.as_str().into();
+    fields
+}
 
 /// Valid HTTP, so that HTTP clients get as far as the body. For all other clients it is garbage from the start.
 const GARBAGE: &[u8] =

@@ -1,11 +1,11 @@
 //! The checks that every polled trigger type has to pass.
 
 use neap_triggers::Step;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Mode, Relay, Trigger};
 
-/// One row of the table. JSON values are further fields for `trigger`.
+/// One row of the table. JSON values are further fields for `trigger`; null if the type or the peer lacks a feature.
 pub(crate) struct Row<'a> {
     /// Whether the peer is real, an emulator or a fake, and its name.
     pub(crate) peer: &'a str,
@@ -20,7 +20,42 @@ pub(crate) struct Row<'a> {
     pub(crate) tls: Value,
 }
 
-impl Row<'_> {
+impl<'a> Row<'a> {
+    /// Returns the row of a trigger that reads 7 from a fake over TLS. `activation` and `secret` name its fields for
+    /// these, or are empty.
+    pub(crate) fn new(
+        trigger: &'a Trigger,
+        relay: &'a Relay,
+        activation: &str,
+        secret: &str,
+    ) -> Self {
+        let set = |field: &str, value: &str| match field {
+            "" => Value::Null,
+            _ => json!({field: value}),
+        };
+        let login = if secret.is_empty() {
+            "-"
+        } else {
+            secret.trim_start_matches('@')
+        };
+        Self {
+            peer: "fake",
+            trigger,
+            relay,
+            value: 7.0,
+            inactive: set(activation, "7"),
+            logins: json!({login: {}}),
+            wrong_login: set(secret, "mistaken"),
+            tls: json!({}),
+        }
+    }
+
+    /// Adds a way to log in.
+    pub(crate) fn login(mut self, name: &str, fields: Value) -> Self {
+        self.logins[name] = fields;
+        self
+    }
+
     /// Runs the checks and prints the row, with the step that each expected error names.
     pub(crate) async fn check(self) {
         let Self {
@@ -32,14 +67,26 @@ impl Row<'_> {
         } = self;
         assert_eq!(trigger.value().await, value);
         assert!(trigger.poll().await.unwrap().active);
-        assert!(!trigger.with(self.inactive).poll().await.unwrap().active);
+        let [activation, tls] =
+            [&self.inactive, &self.tls].map(|fields| if fields.is_null() { "-" } else { "ok" });
+        if !self.inactive.is_null() {
+            assert!(!trigger.with(self.inactive).poll().await.unwrap().active);
+        }
 
         let mut logins = Vec::new();
         for (name, fields) in self.logins.as_object().unwrap() {
             trigger.reads(fields.clone(), value).await;
             logins.push(name.as_str());
         }
-        let wrong = failed_step(&trigger.with(self.wrong_login), &[Step::Login, Step::Tls]).await;
+        let wrong = match self.wrong_login {
+            Value::Null => "-".to_owned(),
+            fields => {
+                failed_step(&trigger.with(fields), &[Step::Login, Step::Tls])
+                    .await
+                    .to_string()
+                    + " error"
+            }
+        };
 
         relay.set(Mode::Garbage).await;
         let garbage = failed_step(trigger, &[Step::Parse, Step::Connect]).await;
@@ -52,15 +99,17 @@ impl Row<'_> {
         }
 
         let name = trigger.built.lock().trigger_type;
-        let secure = trigger.with(self.tls);
-        assert_eq!(secure.value().await, value);
-        // These have no field for an authority. Their tests ask for verification separately.
-        if !matches!(name, "mysql" | "postgresql") {
-            failed_step(&secure.distrusting(), &[Step::Tls]).await;
+        if !self.tls.is_null() {
+            let secure = trigger.with(self.tls);
+            assert_eq!(secure.value().await, value);
+            // These have no field for an authority. Their tests ask for verification separately.
+            if !matches!(name, "mysql" | "postgresql") {
+                failed_step(&secure.distrusting(), &[Step::Tls]).await;
+            }
         }
         let logins = logins.join(", ");
         println!(
-            "row|{name}|{peer}|{value}|ok|{wrong} error|{garbage} error|{away} error, ok|ok|{logins}"
+            "row|{name}|{peer}|{value}|{activation}|{wrong}|{garbage} error|{away} error, ok|{tls}|{logins}"
         );
     }
 }

@@ -57,3 +57,24 @@ pub(crate) async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> b
     };
     tokio::time::timeout(DEADLINE, waiting).await.expect(what);
 }
+
+/// Returns the command for a script in `servers`.
+pub(crate) fn python(script: &str) -> Command {
+    let mut command = Command::new(installed("NEAP_PYTHON"));
+    command.arg(format!("servers/{script}"));
+    command
+}
+
+/// Returns the command for a JVM that starts fast, with the libraries in the folder that `variable` names.
+pub(crate) fn java(variable: &str) -> Command {
+    let mut command = Command::new("java");
+    command
+        .args([
+            "-XX:+UseSerialGC",
+            "-XX:TieredStopAtLevel=1",
+            "-Xmx512m",
+            "-cp",
+        ])
+        .arg(installed(variable) + "/*");
+    command
+}

@@ -85,12 +85,31 @@ impl Trigger {
         reading.values[0].as_f64()
     }
 
+    /// Waits for a server that is starting, or that counts in the background.
+    pub(crate) async fn comes_to(&self, expected: f64) {
+        super::eventually(&format!("{:?} reads {expected}", self.config), async || {
+            self.poll()
+                .await
+                .is_ok_and(|reading| reading.values[0].as_f64() == expected)
+        })
+        .await;
+    }
+
     /// Checks the value of the trigger with further fields.
     pub(crate) async fn reads(&self, fields: Value, expected: f64) {
         assert_eq!(
             self.with(fields.clone()).value().await,
             expected,
             "{fields}"
+        );
+    }
+
+    /// Checks that the trigger with further fields reads 0, and reports that its result is empty.
+    pub(crate) async fn is_empty(&self, fields: Value) {
+        let reading = self.with(fields.clone()).poll().await.unwrap();
+        assert!(
+            reading.no_data && reading.values[0].as_f64() == 0.0,
+            "{fields}: {reading:?}"
         );
     }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use neap_connect::{AllowedHosts, Network, NetworkConfig};
-use neap_triggers::testing::host;
+use neap_triggers::testing::{example, host};
 use neap_triggers::{TriggerConfig, TriggerContext};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{AUTHORITY, DEADLINE, Front, Relay, Trigger};
 use crate::fakes::{Fakes, POD_TOKEN};
@@ -76,10 +76,22 @@ impl World {
         })
     }
 
+    fn context(&self) -> TriggerContext {
+        TriggerContext::new(neap_drivers::all()).with_network(self.network())
+    }
+
+    /// Returns the example on the page of a type.
+    pub(crate) fn example(&self, trigger_type: &str) -> Trigger {
+        Trigger::new(
+            example(&self.context(), trigger_type),
+            self.network_without("SSL_CERT_FILE"),
+            json!({}),
+        )
+    }
+
     /// For `fields`, see [`Trigger::with`].
     pub(crate) fn trigger(&self, trigger_type: &str, fields: Value) -> Trigger {
-        let context = TriggerContext::new(neap_drivers::all()).with_network(self.network());
-        let config = TriggerConfig::new(trigger_type, context);
+        let config = TriggerConfig::new(trigger_type, self.context());
         Trigger::new(config, self.network_without("SSL_CERT_FILE"), fields)
     }
 }

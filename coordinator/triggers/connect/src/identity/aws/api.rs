@@ -22,8 +22,14 @@ const REFUSED_QUERY: &[&str] = &[
     "QueueDoesNotExist",
     "ResourceNotFound",
     "ValidationError",
+    "ValidationException",
 ];
-const THROTTLED: &[&str] = &["RequestThrottled", "Throttling"];
+const THROTTLED: &[&str] = &[
+    "LimitExceeded",
+    "ProvisionedThroughputExceeded",
+    "RequestThrottled",
+    "Throttling",
+];
 
 /// The API of one service in one region.
 pub struct AwsApi {
@@ -36,7 +42,7 @@ impl AwsApi {
     #[must_use]
     pub fn new(http: Http, signer: AwsSigner, endpoint: &str) -> Self {
         let url = match endpoint {
-            "" => format!("https://{}/", signer.region.host(signer.service)),
+            "" => format!("https://{}/", signer.region.host(signer.host_prefix)),
             url => url.to_owned(),
         };
         Self {

@@ -29,13 +29,14 @@ pub enum AwsIdentity {
 pub struct AwsService {
     /// Its name in signatures.
     pub name: &'static str,
-    /// What precedes the region in its hosts.
+    /// What precedes the region in its hosts. The first is that of its API.
     pub host_prefixes: &'static [&'static str],
 }
 
 /// Signs requests to one service in one region.
 pub struct AwsSigner {
-    pub(super) service: &'static str,
+    service: &'static str,
+    pub(super) host_prefix: &'static str,
     pub(super) region: Region,
     keys: KeySource,
 }
@@ -85,6 +86,7 @@ impl AwsSigner {
         };
         Ok(Self {
             service: service.name,
+            host_prefix: service.host_prefixes.first().unwrap_or(&service.name),
             region,
             keys,
         })

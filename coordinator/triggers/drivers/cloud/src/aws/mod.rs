@@ -1,6 +1,9 @@
 //! What all triggers of AWS have in common.
 
 pub(crate) mod cloudwatch;
+pub(crate) mod dynamodb;
+pub(crate) mod dynamodb_streams;
+pub(crate) mod kinesis_stream;
 pub(crate) mod sqs_queue;
 
 use neap_connect::identity::aws::{AwsApi, AwsService, AwsSigner};

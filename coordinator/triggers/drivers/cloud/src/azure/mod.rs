@@ -1,10 +1,24 @@
 //! What all triggers of Azure have in common.
 
+pub(crate) mod app_insights;
+mod application;
+pub(crate) mod blob;
+mod checkpoints;
 mod connection_string;
+pub(crate) mod cosmosdb;
+mod cosmosdb_account;
+pub(crate) mod data_explorer;
+pub(crate) mod eventhub;
+mod glob;
+mod kusto;
+pub(crate) mod log_analytics;
+pub(crate) mod monitor;
 pub(crate) mod queue;
+mod service;
 pub(crate) mod servicebus;
 mod servicebus_namespace;
 mod storage_account;
+mod time_span;
 
 use neap_connect::Http;
 use neap_triggers::TriggerConfig;
@@ -27,4 +41,9 @@ fn check_login(trigger: &mut TriggerBuilder<'_>, config: &TriggerConfig, name_fi
         }
         Err(error) => trigger.errors.push(error),
     }
+}
+
+/// Formats the header `x-ms-date`.
+fn http_date(time: jiff::Timestamp) -> String {
+    time.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string()
 }

@@ -5,9 +5,9 @@ use neap_connect::xml::text_of;
 use neap_connect::{Http, PollError, TlsOptions};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
-use neap_triggers::metadata::{Field, Origin, Value};
+use neap_triggers::metadata::{Field, Origin};
 
-use super::{Endpoint, check_login, storage_account};
+use super::{Endpoint, storage_account};
 
 pub(crate) const NAME: &str = "azure-queue";
 
@@ -29,13 +29,7 @@ const FIELDS: &[Field] = &[
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
-    check_login(&mut trigger, config, "accountName");
-    match config.azure_property("endpointSuffix", |cloud| format!("queue.{}", cloud.storage)) {
-        Ok(suffix) => trigger
-            .settings
-            .replace("endpointSuffix", Value::Text(suffix)),
-        Err(error) => trigger.errors.push(error),
-    }
+    storage_account::check(&mut trigger, "queue", config);
     let metric = Metric {
         name: config.metric_name(&format!("{NAME}-{}", trigger.settings.text("queueName"))),
         target: "queueLength",

@@ -3,7 +3,7 @@
 use neap_connect::encoding::escape_path;
 use neap_connect::{FieldError, Http, PollError, Response, TlsOptions};
 use neap_triggers::TriggerConfig;
-use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::driver::{BuildResult, Measured, Metric, Operation, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin, Settings};
 use regex_lite::{Regex, RegexBuilder};
 
@@ -68,12 +68,18 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     };
     trigger.polled(metric, |settings| {
         let http = config.http(NAME, &TlsOptions::default())?;
-        let Endpoint { http, url } = servicebus_namespace::endpoint(http, config, settings)?;
+        let Endpoint { http, url } = servicebus_namespace::endpoint(
+            http,
+            "https://servicebus.azure.net",
+            settings.text("namespace"),
+            config,
+            settings,
+        )?;
         Ok(Entities {
             http,
             url: format!("{url}/{}?api-version=2021-05", path(settings)?),
             pattern: pattern?,
-            operation: settings.text("operation").to_owned(),
+            operation: Operation::of(settings),
         })
     })
 }
@@ -109,7 +115,7 @@ struct Entities {
     /// URL of one entity, or of a list if there is a pattern.
     url: String,
     pattern: Option<Regex>,
-    operation: String,
+    operation: Operation,
 }
 
 impl Entities {
@@ -144,12 +150,7 @@ impl Query for Entities {
             return Ok(Measured::count(count));
         };
         let counts = self.matching_counts(pattern).await?;
-        let sum = counts.iter().copied().fold(0, u64::saturating_add);
-        Ok(Measured::count(match self.operation.as_str() {
-            "max" => counts.into_iter().max().unwrap_or(0),
-            "avg" => sum.checked_div(counts.len() as u64).unwrap_or(0),
-            _ => sum,
-        }))
+        Ok(Measured::count(self.operation.apply(&counts)))
     }
 }
 

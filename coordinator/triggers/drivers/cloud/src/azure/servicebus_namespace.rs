@@ -1,4 +1,4 @@
-//! Access to a namespace of Service Bus: with a connection string, or the workload identity.
+//! Access to a namespace of Service Bus or Event Hubs: with a connection string, or the workload identity.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::BoxFuture;
@@ -21,22 +21,24 @@ pub(super) fn domain(config: &TriggerConfig) -> Result<String, FieldError> {
     config.azure_property("endpointSuffix", |cloud| cloud.service_bus.to_owned())
 }
 
-/// Returns the endpoint in `connection`, or that of `namespace`.
+/// Returns the endpoint in `connection`, or that of `namespace` with tokens for `resource`.
 pub(super) fn endpoint(
     http: Http,
+    resource: &str,
+    namespace: &str,
     config: &TriggerConfig,
     settings: &Settings,
 ) -> Result<Endpoint, FieldError> {
     if config.uses_azure_identity()? {
         // No host is trusted by default. Azure Relay has the same domain, and passes requests to its customers.
-        let tokens = config.azure_tokens("https://servicebus.azure.net", "")?;
-        let url = format!("https://{}.{}", settings.text("namespace"), domain(config)?);
+        let tokens = config.azure_tokens(resource, "")?;
+        let url = format!("https://{namespace}.{}", domain(config)?);
         return Ok(Endpoint {
             http: http.with_authorizer(tokens),
             url,
         });
     }
-    let connection = ConnectionString(settings.text("connection"));
+    let connection = ConnectionString::of(settings, "connection");
     let address = Url::parse(connection.require("Endpoint")?).map_err(|_| {
         FieldError::redacted(
             "connection",

@@ -9,14 +9,26 @@ use neap_connect::encoding::hmac_sha256;
 use neap_connect::identity::azure::Cloud;
 use neap_connect::{Authorizer, FieldError, Http, PollError, Recipients, secret_header};
 use neap_triggers::TriggerConfig;
+use neap_triggers::driver::TriggerBuilder;
 use neap_triggers::metadata::Settings;
 use reqwest::Request;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 
-use super::Endpoint;
 use super::connection_string::ConnectionString;
+use super::{Endpoint, check_login, http_date};
 
 const API_VERSION: &str = "2021-12-02";
+
+/// Checks the fields that [`endpoint`] needs, and sets `endpointSuffix`.
+pub(super) fn check(trigger: &mut TriggerBuilder<'_>, service: &str, config: &TriggerConfig) {
+    check_login(trigger, config, "accountName");
+    match config.azure_property("endpointSuffix", |cloud| {
+        format!("{service}.{}", cloud.storage)
+    }) {
+        Ok(suffix) => trigger.set_text("endpointSuffix", suffix),
+        Err(error) => trigger.errors.push(error),
+    }
+}
 
 /// Returns the endpoint of a service such as `queue`, from `connection`, or from `accountName` and `endpointSuffix`.
 pub(super) fn endpoint(
@@ -25,19 +37,40 @@ pub(super) fn endpoint(
     config: &TriggerConfig,
     settings: &Settings,
 ) -> Result<Endpoint, FieldError> {
-    let http = http.with_header("x-ms-version", HeaderValue::from_static(API_VERSION));
     if config.uses_azure_identity()? {
-        let hosts = Cloud::hosts_below(|cloud| format!("{service}.{}", cloud.storage));
-        return Ok(Endpoint {
-            http: http.with_authorizer(config.azure_tokens("https://storage.azure.com", &hosts)?),
-            url: format!(
-                "https://{}.{}",
-                settings.text("accountName"),
-                settings.text("endpointSuffix")
-            ),
-        });
+        let host = format!(
+            "{}.{}",
+            settings.text("accountName"),
+            settings.text("endpointSuffix")
+        );
+        return with_identity(http, service, config, &host);
     }
-    let connection = ConnectionString(settings.text("connection"));
+    with_connection(http, service, ConnectionString::of(settings, "connection"))
+}
+
+fn with_version(http: Http) -> Http {
+    http.with_header("x-ms-version", HeaderValue::from_static(API_VERSION))
+}
+
+pub(super) fn with_identity(
+    http: Http,
+    service: &str,
+    config: &TriggerConfig,
+    host: &str,
+) -> Result<Endpoint, FieldError> {
+    let hosts = Cloud::hosts_below(|cloud| format!("{service}.{}", cloud.storage));
+    let tokens = config.azure_tokens("https://storage.azure.com", &hosts)?;
+    Ok(Endpoint {
+        http: with_version(http).with_authorizer(tokens),
+        url: format!("https://{host}"),
+    })
+}
+
+pub(super) fn with_connection(
+    http: Http,
+    service: &str,
+    connection: ConnectionString<'_>,
+) -> Result<Endpoint, FieldError> {
     let url = match connection.get(&format!("{service}Endpoint")) {
         Some(url) => url.trim_end_matches('/').to_owned(),
         None => format!(
@@ -57,11 +90,13 @@ pub(super) fn endpoint(
             account: connection.require("AccountName")?.to_owned(),
             key: BASE64_STANDARD
                 .decode(connection.require("AccountKey")?)
-                .map_err(|_| FieldError::redacted("connection", "its AccountKey must be Base64"))?,
+                .map_err(|_| {
+                    FieldError::redacted(connection.field, "its AccountKey must be Base64")
+                })?,
         },
     };
     Ok(Endpoint {
-        http: http.with_authorizer(secret),
+        http: with_version(http).with_authorizer(secret),
         url,
     })
 }
@@ -106,7 +141,7 @@ fn sign(
     key: &[u8],
     now: Timestamp,
 ) -> Result<(), FieldError> {
-    let date = now.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
+    let date = http_date(now);
     let mut lines = vec![request.method().to_string()];
     // Standard headers about content and conditions, which these requests do not have.
     lines.extend(vec![String::new(); 11]);

@@ -4,55 +4,75 @@ use std::num::NonZeroU32;
 
 use aws_lc_rs::{digest, hmac, pbkdf2, rand};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use neap_connect::PollError;
 
-use crate::SOURCE_NAME;
-use crate::broker::Broker;
+use crate::poll_error::PollError;
 
-/// The server chooses how much work a login is. These are the limits of Kafka.
+/// The server chooses how much work a login is. These are the limits of Kafka. MongoDB's default is 15,000.
 const ROUNDS: std::ops::RangeInclusive<u32> = 4_096..=16_384;
 
+/// A connection that carries the messages of a login.
+pub trait SaslExchange {
+    /// Name of the server in errors.
+    const SOURCE_NAME: &str;
+
+    /// Sends a message, and returns the answer.
+    fn exchange(&mut self, message: &str)
+    -> impl Future<Output = Result<String, PollError>> + Send;
+}
+
+/// A variant of SCRAM.
 #[derive(Clone, Copy)]
-pub(crate) enum Scram {
+pub enum Scram {
+    /// SCRAM-SHA-1.
+    Sha1,
+    /// SCRAM-SHA-256.
     Sha256,
+    /// SCRAM-SHA-512.
     Sha512,
 }
 
 impl Scram {
-    pub(crate) async fn log_in(
+    /// Proves that the password is known, and checks that the server knows it too.
+    ///
+    /// # Errors
+    /// If either proof fails.
+    pub async fn log_in<S: SaslExchange>(
         self,
-        broker: &mut Broker,
+        server: &mut S,
         user: &str,
         password: &str,
     ) -> Result<(), PollError> {
         let mut nonce = [0; 18];
-        rand::fill(&mut nonce)
-            .map_err(|_| PollError::login(SOURCE_NAME, "the coordinator has no random numbers"))?;
+        rand::fill(&mut nonce).map_err(|_| {
+            PollError::login(S::SOURCE_NAME, "the coordinator has no random numbers")
+        })?;
         let user = user.replace('=', "=3D").replace(',', "=2C");
         let first = format!("n={user},r={}", BASE64_STANDARD.encode(nonce));
-        broker.begin_sasl(self.mechanism()).await?;
-        let challenge = broker.authenticate(&format!("n,,{first}")).await?;
+        let challenge = server.exchange(&format!("n,,{first}")).await?;
 
         let password = password.to_owned();
         let answer =
             tokio::task::spawn_blocking(move || self.answer(&password, &first, &challenge)).await;
         let Ok(Some((proof, expected))) = answer else {
             return Err(PollError::invalid(
-                SOURCE_NAME,
+                S::SOURCE_NAME,
                 "its SCRAM challenge is invalid",
             ));
         };
-        if attribute(&broker.authenticate(&proof).await?, "v=") != Some(&expected) {
+        if attribute(&server.exchange(&proof).await?, "v=") != Some(&expected) {
             return Err(PollError::login(
-                SOURCE_NAME,
+                S::SOURCE_NAME,
                 "it does not know the password itself",
             ));
         }
         Ok(())
     }
 
-    fn mechanism(self) -> &'static str {
+    /// Its name in SASL.
+    #[must_use]
+    pub fn mechanism(self) -> &'static str {
         match self {
+            Self::Sha1 => "SCRAM-SHA-1",
             Self::Sha256 => "SCRAM-SHA-256",
             Self::Sha512 => "SCRAM-SHA-512",
         }
@@ -68,6 +88,10 @@ impl Scram {
             .ok()
             .filter(|rounds| ROUNDS.contains(rounds))?;
         let (derivation, mac) = match self {
+            Self::Sha1 => (
+                pbkdf2::PBKDF2_HMAC_SHA1,
+                hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+            ),
             Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
             Self::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, hmac::HMAC_SHA512),
         };

@@ -1,0 +1,85 @@
+//! The `ibmmq` trigger: the depth of local queues.
+
+use jiff::Timestamp;
+use neap_connect::{Http, PollError};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{
+    BuildResult, CERTIFICATE_FIELDS, Measured, Metric, Operation, Query, TriggerBuilder,
+};
+use neap_triggers::metadata::{Field, Origin};
+use reqwest::header::HeaderValue;
+use serde_json::json;
+
+pub(crate) const NAME: &str = "ibmmq";
+
+const FIELDS: &[Field] = &[
+    Field::text("host").required(),
+    Field::list("queueName")
+        .or_named(&["queueNames"])
+        .required(),
+    Field::integer("queueDepth").or_default("20"),
+    Field::integer("activationQueueDepth"),
+    Field::text("operation")
+        .one_of(&["max", "avg", "sum"])
+        .or_default("max"),
+    Field::text("username")
+        .from(&[Origin::Auth, Origin::Env, Origin::Metadata])
+        .required(),
+    Field::text("password")
+        .from(&[Origin::Auth, Origin::Env, Origin::Metadata])
+        .required()
+        .secret(),
+    Field::boolean("unsafeSsl"),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, CERTIFICATE_FIELDS]);
+    trigger.check_url("host");
+    trigger.require_together(&["cert", "key"]);
+    let names = trigger.settings.list("queueName").to_vec();
+    let metric = Metric {
+        name: config.metric_name(&format!(
+            "{NAME}-{}",
+            names.first().map_or("", String::as_str)
+        )),
+        target: "queueDepth",
+        activation: Some("activationQueueDepth"),
+    };
+    trigger.polled(metric, |settings| {
+        let http = config
+            .http(NAME, &settings.tls_options())?
+            .with_header("ibm-mq-rest-csrf-token", HeaderValue::from_static("neap"))
+            .with_password(settings.text("username"), settings.text("password"))?;
+        Ok(Queues {
+            http,
+            url: settings.text("host").to_owned(),
+            names,
+            operation: Operation::of(settings),
+        })
+    })
+}
+
+struct Queues {
+    http: Http,
+    url: String,
+    names: Vec<String>,
+    operation: Operation,
+}
+
+impl Query for Queues {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let mut depths = Vec::new();
+        for name in &self.names {
+            let command = json!({
+                "type": "runCommandJSON", "command": "display", "qualifier": "qlocal",
+                "name": name, "responseParameters": ["CURDEPTH"],
+            });
+            let response = self.http.send_json(&self.url, &command).await?;
+            if let Ok(code @ 1..) = response.json_at::<u32>("/commandResponse/0/reasonCode") {
+                return Err(PollError::refused(NAME, format!("reason code {code}")));
+            }
+            depths.push(response.json_at("/commandResponse/0/parameters/curdepth")?);
+        }
+        Ok(Measured::count(self.operation.apply(&depths)))
+    }
+}

@@ -1,0 +1,152 @@
+//! The `nats-jetstream` trigger: the messages that a consumer has not acknowledged.
+
+use jiff::Timestamp;
+use neap_connect::encoding::escape;
+use neap_connect::json::elements;
+use neap_connect::{Http, PollError, first_available, split_host_port};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use parking_lot::Mutex;
+use serde_json::Value;
+
+pub(crate) const NAME: &str = "nats-jetstream";
+
+const FIELDS: &[Field] = &[
+    Field::text("account").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("accountID").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("stream").required(),
+    Field::text("consumer").required(),
+    Field::integer("lagThreshold").or_default("10"),
+    Field::integer("activationLagThreshold"),
+    Field::boolean("useHttps"),
+    Field::text("natsServerMonitoringEndpoint")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .required(),
+];
+
+/// Maximum number of addresses at which the leader is searched for.
+const MAX_PEERS: usize = 64;
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    trigger.require_either("account", "accountID");
+    trigger.inherit("accountID", "account");
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{}", trigger.text("stream"))),
+        target: "lagThreshold",
+        activation: Some("activationLagThreshold"),
+    };
+    trigger.polled(metric, |settings| {
+        let (scheme, default_port) = if settings.boolean("useHttps") {
+            ("https", 443)
+        } else {
+            ("http", 80)
+        };
+        let field = "natsServerMonitoringEndpoint";
+        let (host, port) = split_host_port(settings.text(field), default_port)
+            .ok_or_else(|| settings.invalid(field, "it must be host:port"))?;
+        Ok(Consumer {
+            http: config.http(NAME, &settings.tls_options())?,
+            scheme,
+            port,
+            leader: Mutex::new(host.clone()),
+            host,
+            account: settings.text("accountID").to_owned(),
+            stream: settings.text("stream").to_owned(),
+            name: settings.text("consumer").to_owned(),
+        })
+    })
+}
+
+struct Consumer {
+    http: Http,
+    scheme: &'static str,
+    host: String,
+    port: u16,
+    account: String,
+    stream: String,
+    name: String,
+    /// The host that had the lag last time.
+    leader: Mutex<String>,
+}
+
+impl Consumer {
+    async fn fetch(&self, host: &str, path: &str) -> Result<Value, PollError> {
+        self.http
+            .fetch(&format!("{}://{host}:{}/{path}", self.scheme, self.port))
+            .await?
+            .json()
+    }
+
+    /// Fails unless `host` leads the consumer. Its followers do not know the pending messages.
+    async fn lag_at(&self, host: &str) -> Result<Measured, PollError> {
+        let report = self
+            .fetch(
+                host,
+                &format!("jsz?consumers=true&acc={}", escape(&self.account)),
+            )
+            .await?;
+        let consumer = elements(&report["account_details"])
+            .iter()
+            .filter(|account| account["id"] == self.account || account["name"] == self.account)
+            .flat_map(|account| elements(&account["stream_detail"]))
+            .filter(|stream| stream["name"] == self.stream)
+            .flat_map(|stream| elements(&stream["consumer_detail"]))
+            .find(|consumer| consumer["name"] == self.name)
+            .ok_or_else(|| {
+                PollError::refused(NAME, "it has no such account, stream or consumer")
+            })?;
+        if report["meta_cluster"]["cluster_size"].as_u64() > Some(1) {
+            // Behind a Service, two requests can reach different servers.
+            let server = self.fetch(host, "varz").await?;
+            if server["server_id"] != report["server_id"]
+                || server["server_name"] != consumer["cluster"]["leader"]
+            {
+                return Err(PollError::refused(
+                    NAME,
+                    "the leader of the consumer was not found",
+                ));
+            }
+        }
+        let [Some(waiting), Some(delivered)] =
+            ["num_pending", "num_ack_pending"].map(|key| consumer[key].as_u64())
+        else {
+            return Err(PollError::invalid(NAME, "it has no counts of messages"));
+        };
+        *self.leader.lock() = host.to_owned();
+        Ok(Measured::count(waiting.saturating_add(delivered)))
+    }
+
+    /// Returns the advertised servers, or else the pods below a headless Service.
+    async fn peers(&self) -> Result<Vec<String>, PollError> {
+        let server = self.fetch(&self.host, "varz").await?;
+        let hosts = |urls| {
+            elements(urls)
+                .iter()
+                .take(MAX_PEERS)
+                .filter_map(|url| Some(split_host_port(url.as_str()?, 0)?.0))
+        };
+        let mut peers: Vec<String> = hosts(&server["connect_urls"]).collect();
+        if peers.is_empty() {
+            peers.extend(
+                hosts(&server["cluster"]["urls"]).filter_map(|route| {
+                    Some(format!("{}.{}", route.split('.').next()?, self.host))
+                }),
+            );
+        }
+        // Last, so that its error is the one that is reported.
+        peers.push(self.host.clone());
+        Ok(peers)
+    }
+}
+
+impl Query for Consumer {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let leader = self.leader.lock().clone();
+        match self.lag_at(&leader).await {
+            Ok(lag) => Ok(lag),
+            Err(_) => first_available(&self.peers().await?, |host| self.lag_at(host)).await,
+        }
+    }
+}

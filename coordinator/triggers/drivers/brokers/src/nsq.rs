@@ -1,0 +1,161 @@
+//! The `nsq` trigger: the depth of a channel on all servers that have its topic.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use neap_connect::encoding::escape;
+use neap_connect::json::elements;
+use neap_connect::{Http, PollError, Response, split_host_port};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use reqwest::StatusCode;
+use serde::Deserialize;
+use serde_json::Value;
+
+pub(crate) const NAME: &str = "nsq";
+
+const FIELDS: &[Field] = &[
+    Field::list("nsqLookupdHTTPAddresses")
+        .from(&[Origin::Metadata, Origin::Env])
+        .required(),
+    Field::text("topic")
+        .from(&[Origin::Metadata, Origin::Env])
+        .required(),
+    Field::text("channel")
+        .from(&[Origin::Metadata, Origin::Env])
+        .required(),
+    Field::at_least("depthThreshold", 1)
+        .from(&[Origin::Metadata, Origin::Env])
+        .or_default("10"),
+    Field::at_least("activationDepthThreshold", 0).from(&[Origin::Metadata, Origin::Env]),
+    Field::boolean("useHttps").from(&[Origin::Metadata, Origin::Env]),
+    Field::boolean("unsafeSsl").from(&[Origin::Metadata, Origin::Env]),
+];
+
+const MAX_SERVERS: usize = 1_000;
+
+/// The limit of DNS.
+const MAX_HOST_BYTES: usize = 253;
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    let metric = Metric {
+        name: config.metric_name(&format!(
+            "{NAME}-{}-{}",
+            trigger.text("topic"),
+            trigger.text("channel")
+        )),
+        target: "depthThreshold",
+        activation: Some("activationDepthThreshold"),
+    };
+    trigger.polled(metric, |settings| {
+        Ok(Channel {
+            http: config.http(NAME, &settings.tls_options())?,
+            scheme: if settings.boolean("useHttps") {
+                "https"
+            } else {
+                "http"
+            },
+            directories: settings.list("nsqLookupdHTTPAddresses").to_vec(),
+            topic: settings.text("topic").to_owned(),
+            name: settings.text("channel").to_owned(),
+        })
+    })
+}
+
+struct Channel {
+    http: Http,
+    scheme: &'static str,
+    directories: Vec<String>,
+    topic: String,
+    name: String,
+}
+
+#[derive(Deserialize)]
+struct Producer {
+    broadcast_address: String,
+    http_port: u16,
+}
+
+impl Producer {
+    fn address(&self) -> Option<String> {
+        let (host, port) = (&self.broadcast_address, self.http_port);
+        let host = if host.contains(':') {
+            &format!("[{host}]")
+        } else {
+            host
+        };
+        let (host, _) = split_host_port(host, port)?;
+        (host.len() <= MAX_HOST_BYTES).then(|| format!("{host}:{port}"))
+    }
+}
+
+impl Channel {
+    async fn fetch(&self, address: &str, path: &str) -> Result<Response, PollError> {
+        self.http
+            .fetch(&format!(
+                "{}://{address}/{path}topic={}",
+                self.scheme,
+                escape(&self.topic)
+            ))
+            .await
+    }
+
+    async fn servers(&self) -> Result<BTreeSet<String>, PollError> {
+        let mut servers = BTreeSet::new();
+        for directory in &self.directories {
+            let response = self.fetch(directory, "lookup?").await?;
+            if response.status() == StatusCode::NOT_FOUND {
+                continue;
+            }
+            for producer in response.json_at::<Vec<Producer>>("/producers")? {
+                servers.insert(
+                    producer
+                        .address()
+                        .ok_or_else(|| response.invalid("it has an invalid address"))?,
+                );
+            }
+            if servers.len() > MAX_SERVERS {
+                return Err(response.invalid(format!("it has more than {MAX_SERVERS} servers")));
+            }
+        }
+        Ok(servers)
+    }
+
+    async fn depth_at(&self, server: &str) -> Result<u64, PollError> {
+        let response = self
+            .fetch(
+                server,
+                "stats?format=json&include_clients=false&include_mem=false&",
+            )
+            .await?;
+        let topics: Value = response.json_at("/topics")?;
+        let Some(topic) = elements(&topics)
+            .iter()
+            .find(|topic| topic["topic_name"] == self.topic)
+        else {
+            return Ok(0);
+        };
+        let depth = match elements(&topic["channels"])
+            .iter()
+            .find(|channel| channel["channel_name"] == self.name)
+        {
+            Some(channel) if channel["paused"] == true => Some(0),
+            Some(channel) => channel["depth"].as_u64(),
+            // The first consumer creates the channel.
+            None => topic["depth"].as_u64(),
+        };
+        depth.ok_or_else(|| response.invalid("it has no depth"))
+    }
+}
+
+impl Query for Channel {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let mut depth = None;
+        for server in self.servers().await? {
+            *depth.get_or_insert(0.0) += self.depth_at(&server).await? as f64;
+        }
+        Ok(Measured::value_or_empty(depth))
+    }
+}

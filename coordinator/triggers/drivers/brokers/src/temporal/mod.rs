@@ -1,0 +1,268 @@
+//! The `temporal` trigger: the backlog of a task queue.
+
+mod messages;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use neap_connect::{Connector, FieldError, PollError, Server, secret_header};
+use neap_grpc::Channel;
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{
+    BuildResult, CERTIFICATE_FIELDS, Measured, Metric, Pools, TriggerBuilder,
+};
+use neap_triggers::metadata::{Field, Origin, Settings};
+
+use self::messages::{
+    COUNT_WORKFLOWS, CountWorkflows, DESCRIBE_QUEUE, DESCRIBE_VERSION, DescribeQueue,
+    DescribeVersion, QUEUE_TYPES, QueueDescription, QueueName, Stats, Version, VersionDescription,
+    WorkflowCount,
+};
+
+pub(crate) const NAME: &str = "temporal";
+
+const FIELDS: &[Field] = &[
+    Field::text("endpoint")
+        .from(&[Origin::Metadata, Origin::Env])
+        .required(),
+    Field::text("namespace")
+        .from(&[Origin::Metadata, Origin::Env])
+        .or_default("default"),
+    Field::at_least("activationTargetQueueSize", 0),
+    Field::at_least("targetQueueSize", 0).or_default("5"),
+    Field::text("taskQueue")
+        .from(&[Origin::Metadata, Origin::Env])
+        .required(),
+    Field::list("queueTypes"),
+    Field::text("buildId").from(&[Origin::Metadata, Origin::Env]),
+    Field::text("workerDeploymentName").from(&[Origin::Metadata, Origin::Env]),
+    Field::text("workerDeploymentBuildId").from(&[Origin::Metadata, Origin::Env]),
+    Field::boolean("selectAllActive"),
+    Field::boolean("selectUnversioned"),
+    Field::boolean("includeRunningWorkflowCount"),
+    Field::text("workflowTaskQueueForCount").from(&[Origin::Metadata, Origin::Env]),
+    Field::text("apiKey").from(&[Origin::Auth, Origin::Env]),
+    Field::at_least("minConnectTimeout", 0).or_default("5"),
+    Field::boolean("enableTLS").or_default("true"),
+    Field::boolean("unsafeSsl"),
+    Field::text("tlsServerName"),
+];
+
+const VERSION_FIELDS: [&str; 2] = ["workerDeploymentName", "workerDeploymentBuildId"];
+
+/// KEDA 2.20 accepts these, and 2.21 has removed them.
+const OLD_VERSION_FIELDS: [&str; 3] = ["buildId", "selectAllActive", "selectUnversioned"];
+
+const USE_DEPLOYMENTS: &str = "use only workerDeploymentName and workerDeploymentBuildId";
+
+const DEFAULT_PORT: u16 = 7_233;
+
+/// The description of a queue lists all its workers.
+const MAX_MESSAGE: usize = 1 << 20;
+
+pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Channel>) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, CERTIFICATE_FIELDS]);
+    trigger.require_together(&["cert", "key"]);
+    trigger.require_together(&VERSION_FIELDS);
+    check_workflow_count(&mut trigger);
+    let mut name = format!(
+        "{NAME}-{}-{}",
+        trigger.text("namespace"),
+        trigger.text("taskQueue")
+    );
+    if trigger.has("workerDeploymentName") {
+        trigger.forbid(&OLD_VERSION_FIELDS, USE_DEPLOYMENTS);
+        name.extend(VERSION_FIELDS.map(|field| format!("-{}", trigger.text(field))));
+    }
+    let metric = Metric {
+        name: config.metric_name(&name),
+        target: "targetQueueSize",
+        activation: Some("activationTargetQueueSize"),
+    };
+    let query_fields = [
+        "taskQueue",
+        "queueTypes",
+        "targetQueueSize",
+        "activationTargetQueueSize",
+    ];
+    trigger.polled(metric, |settings| {
+        pools.query(config, &query_fields, TaskQueue::new(config, settings)?)
+    })
+}
+
+fn check_workflow_count(trigger: &mut TriggerBuilder<'_>) {
+    if !trigger.has("includeRunningWorkflowCount") {
+        return trigger.forbid(
+            &["workflowTaskQueueForCount"],
+            "it requires includeRunningWorkflowCount",
+        );
+    }
+    // They become part of a query.
+    for field in [["taskQueue", "workflowTaskQueueForCount"], VERSION_FIELDS].concat() {
+        let is_plain = trigger
+            .text(field)
+            .chars()
+            .all(|sign| sign.is_ascii_alphanumeric() || "-_./:".contains(sign));
+        trigger.check(
+            field,
+            is_plain,
+            "to count workflows, it may have only letters, digits and -_./:",
+        );
+    }
+}
+
+fn running_workflows(settings: &Settings) -> CountWorkflows {
+    let queue = settings.text_or("workflowTaskQueueForCount", settings.text("taskQueue"));
+    let version = match VERSION_FIELDS.map(|field| settings.text(field)) {
+        ["", _] => "is null".to_owned(),
+        [deployment, build] => format!("= '{deployment}:{build}'"),
+    };
+    let query = format!(
+        "ExecutionStatus = 'Running' AND TaskQueue = '{queue}' AND TemporalWorkerDeploymentVersion {version}"
+    );
+    CountWorkflows {
+        namespace: settings.text("namespace").to_owned(),
+        query,
+    }
+}
+
+fn queue_types(settings: &Settings) -> Result<BTreeSet<i32>, FieldError> {
+    let known = BTreeMap::from(QUEUE_TYPES);
+    if !settings.has("queueTypes") {
+        return Ok(known.into_values().collect());
+    }
+    let types: Option<_> = settings
+        .list("queueTypes")
+        .iter()
+        .map(|name| known.get(name.as_str()).copied())
+        .collect();
+    types.ok_or_else(|| {
+        settings.invalid(
+            "queueTypes",
+            "it must be a list of workflow, activity and nexus",
+        )
+    })
+}
+
+struct TaskQueue {
+    server: Server,
+    server_name: String,
+    api_key: String,
+    namespace: String,
+    name: String,
+    types: BTreeSet<i32>,
+    version: Option<Version>,
+    running: Option<CountWorkflows>,
+    activation: f64,
+}
+
+impl TaskQueue {
+    fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+        if let Some(field) = OLD_VERSION_FIELDS.iter().find(|field| settings.has(field)) {
+            return Err(settings.invalid(field, USE_DEPLOYMENTS));
+        }
+        let has_tls =
+            settings.has("cert") || (settings.has("apiKey") && settings.boolean("enableTLS"));
+        let address = settings.text("endpoint").trim_start_matches("dns:///");
+        let server = config.server(
+            NAME,
+            "endpoint",
+            address,
+            DEFAULT_PORT,
+            has_tls.then(|| settings.tls_options()),
+        )?;
+        let server_name = settings.text_or("tlsServerName", &server.host).to_owned();
+        // A shared load balancer passes the connection to the server of this name.
+        config.check_host("tlsServerName", &server_name, server.port)?;
+        let [deployment, build_id] = VERSION_FIELDS.map(|field| settings.text(field).to_owned());
+        Ok(Self {
+            server,
+            server_name,
+            api_key: settings.text("apiKey").to_owned(),
+            namespace: settings.text("namespace").to_owned(),
+            name: settings.text("taskQueue").to_owned(),
+            types: queue_types(settings)?,
+            version: (!deployment.is_empty()).then_some(Version {
+                build_id,
+                deployment,
+            }),
+            running: settings
+                .boolean("includeRunningWorkflowCount")
+                .then(|| running_workflows(settings)),
+            activation: settings.float("activationTargetQueueSize"),
+        })
+    }
+
+    async fn queue_stats(&self, channel: &mut Channel) -> Result<Vec<Stats>, PollError> {
+        let mut stats = Vec::new();
+        for &queue_type in &self.types {
+            let request = DescribeQueue {
+                namespace: self.namespace.clone(),
+                queue: Some(QueueName {
+                    name: self.name.clone(),
+                }),
+                queue_type,
+                report_stats: true,
+            };
+            let queue: QueueDescription = channel.call(DESCRIBE_QUEUE, request).await?;
+            stats.extend(queue.stats);
+        }
+        Ok(stats)
+    }
+
+    async fn version_stats(&self, channel: &mut Channel) -> Result<Vec<Stats>, PollError> {
+        let request = DescribeVersion {
+            namespace: self.namespace.clone(),
+            version: self.version.clone(),
+            report_stats: true,
+        };
+        let version: VersionDescription = channel.call(DESCRIBE_VERSION, request).await?;
+        Ok(version
+            .queues
+            .into_iter()
+            .filter(|queue| queue.name == self.name && self.types.contains(&queue.queue_type))
+            .filter_map(|queue| queue.stats)
+            .collect())
+    }
+}
+
+impl Connector for TaskQueue {
+    type Connection = Channel;
+    type Value = Measured;
+
+    async fn connect(&self) -> Result<Channel, PollError> {
+        let mut channel = Channel::connect(&self.server, &self.server_name).await?;
+        channel.set_max_message(MAX_MESSAGE);
+        channel.set_header(
+            "temporal-namespace",
+            secret_header("namespace", &self.namespace)?,
+        );
+        if !self.api_key.is_empty() {
+            channel.set_header(
+                "authorization",
+                secret_header("apiKey", &format!("Bearer {}", self.api_key))?,
+            );
+        }
+        Ok(channel)
+    }
+
+    async fn query(&self, channel: &mut Channel) -> Result<Measured, PollError> {
+        let stats = match self.version {
+            Some(_) => self.version_stats(channel).await?,
+            None => self.queue_stats(channel).await?,
+        };
+        let backlog = stats
+            .iter()
+            .map(|stats| stats.backlog as f64)
+            .reduce(|sum, backlog| sum + backlog);
+        let mut is_active = backlog > Some(self.activation);
+        if !is_active && let Some(request) = &self.running {
+            let running: WorkflowCount = channel.call(COUNT_WORKFLOWS, request.clone()).await?;
+            is_active = running.count > 0;
+        }
+        Ok(Measured::value_or_empty(backlog).active_if(is_active))
+    }
+
+    fn is_reusable(channel: &Channel) -> bool {
+        channel.is_reusable()
+    }
+}

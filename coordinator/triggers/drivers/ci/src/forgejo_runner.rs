@@ -1,0 +1,75 @@
+//! The `forgejo-runner` trigger: the jobs for runners with certain labels.
+
+use jiff::Timestamp;
+use neap_connect::encoding::escape;
+use neap_connect::{Http, PollError};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin, Settings};
+use serde_json::Value;
+
+pub(crate) const NAME: &str = "forgejo-runner";
+
+const FIELDS: &[Field] = &[
+    Field::text("token")
+        .from(&[Origin::Auth, Origin::Env])
+        .required(),
+    Field::text("address").required(),
+    Field::text("labels").required(),
+    Field::boolean("global"),
+    Field::text("owner"),
+    Field::text("org"),
+    Field::text("repo"),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    trigger.set_text("address", trigger.settings.base_url("address").to_owned());
+    trigger.fix_target(1.0);
+    let metric = Metric {
+        name: config.metric_name("forgejo"),
+        target: "",
+        activation: None,
+    };
+    trigger.polled(metric, |settings| {
+        Ok(Jobs {
+            http: config.http(NAME, &settings.tls_options())?.with_token(
+                "token",
+                "token",
+                settings.text("token"),
+            )?,
+            url: format!(
+                "{}/api/v1/{}/runners/jobs?labels={}",
+                settings.text("address"),
+                scope(settings),
+                escape(settings.text("labels"))
+            ),
+        })
+    })
+}
+
+fn scope(settings: &Settings) -> String {
+    let [owner, repo, org] = ["owner", "repo", "org"].map(|field| escape(settings.text(field)));
+    if !owner.is_empty() && !repo.is_empty() {
+        format!("repos/{owner}/{repo}/actions")
+    } else if !org.is_empty() {
+        format!("orgs/{org}/actions")
+    } else if settings.boolean("global") {
+        "admin".to_owned()
+    } else {
+        "user/actions".to_owned()
+    }
+}
+
+struct Jobs {
+    http: Http,
+    url: String,
+}
+
+impl Query for Jobs {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        // Forgejo writes an empty list as null.
+        let jobs: Option<Vec<Value>> = self.http.fetch(&self.url).await?.json()?;
+        Ok(Measured::count(jobs.unwrap_or_default().len() as u64))
+    }
+}

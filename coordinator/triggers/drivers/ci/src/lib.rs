@@ -1,0 +1,18 @@
+//! Triggers on the queues of build and test services.
+
+mod azure_pipelines;
+mod forgejo_runner;
+mod selenium_browser;
+mod selenium_grid;
+
+use neap_triggers::driver::TriggerType;
+
+/// The trigger types of this driver.
+#[must_use]
+pub fn triggers() -> Vec<TriggerType> {
+    vec![
+        TriggerType::new(azure_pipelines::NAME, azure_pipelines::build),
+        TriggerType::new(forgejo_runner::NAME, forgejo_runner::build),
+        TriggerType::new(selenium_grid::NAME, selenium_grid::build),
+    ]
+}

@@ -1,0 +1,134 @@
+//! The `selenium-grid` trigger: the running sessions of a browser, and the nodes that its waiting ones need.
+
+use jiff::Timestamp;
+use neap_connect::json::{elements, parse_json};
+use neap_connect::{Http, PollError};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::selenium_browser::Browser;
+
+pub(crate) const NAME: &str = "selenium-grid";
+
+const FIELDS: &[Field] = &[
+    Field::text("url")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .required(),
+    Field::text("authType").from(&[Origin::Auth, Origin::Env]),
+    Field::text("username").from(&[Origin::Auth, Origin::Env]),
+    Field::text("password").from(&[Origin::Auth, Origin::Env]),
+    Field::text("accessToken").from(&[Origin::Auth, Origin::Env]),
+    Field::text("browserName"),
+    Field::text("sessionBrowserName"),
+    Field::text("browserVersion"),
+    Field::text("platformName"),
+    Field::integer("activationThreshold"),
+    Field::boolean("unsafeSsl"),
+    Field::integer("nodeMaxSessions").or_default("1"),
+    Field::boolean("enableManagedDownloads").or_default("true"),
+    Field::text("capabilities"),
+];
+
+const GRAPHQL: &str = "{ sessionsInfo { sessionQueueRequests } nodesInfo { nodes { status sessionCount maxSession stereotypes sessions { slot { stereotype } } } } }";
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    trigger.inherit("sessionBrowserName", "browserName");
+    trigger.fix_target(1.0);
+    let mut name = vec![
+        NAME,
+        trigger.text("browserName"),
+        trigger.text("browserVersion"),
+        trigger.text("platformName"),
+    ];
+    name.retain(|part| !part.is_empty());
+    let metric = Metric {
+        name: config.metric_name(&name.join("-")),
+        target: "",
+        activation: Some("activationThreshold"),
+    };
+    trigger.polled(metric, |settings| {
+        let http = config.http(NAME, &settings.tls_options())?;
+        let scheme = settings.text_or("authType", "Basic");
+        let http = if scheme.eq_ignore_ascii_case("Basic") {
+            http.with_password(settings.text("username"), settings.text("password"))?
+        } else {
+            http.with_token(scheme, "accessToken", settings.text("accessToken"))?
+        };
+        Ok(Grid {
+            http,
+            url: settings.text("url").to_owned(),
+            browser: Browser::new(settings)?,
+            sessions_per_node: settings.count("nodeMaxSessions").max(1),
+        })
+    })
+}
+
+struct Grid {
+    http: Http,
+    url: String,
+    browser: Browser,
+    sessions_per_node: u64,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Node {
+    status: String,
+    session_count: u64,
+    max_session: u64,
+    stereotypes: Value,
+    sessions: Vec<Value>,
+}
+
+/// Parses JSON that is the text of a value.
+fn embedded(text: &Value) -> Value {
+    parse_json(text.as_str().unwrap_or_default().as_bytes()).unwrap_or_default()
+}
+
+impl Node {
+    fn sessions_of(&self, browser: &Browser) -> u64 {
+        self.sessions
+            .iter()
+            .filter(|session| browser.runs_in(&embedded(&session["slot"]["stereotype"])))
+            .count() as u64
+    }
+
+    fn room_for(&self, browser: &Browser) -> u64 {
+        let slots = elements(&embedded(&self.stereotypes))
+            .iter()
+            .filter(|kind| browser.runs_in(&kind["stereotype"]))
+            .filter_map(|kind| kind["slots"].as_u64())
+            .fold(0, u64::saturating_add);
+        if self.status.eq_ignore_ascii_case("UP") && slots > self.sessions_of(browser) {
+            self.max_session.saturating_sub(self.session_count)
+        } else {
+            0
+        }
+    }
+}
+
+impl Query for Grid {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let response = self
+            .http
+            .send_json(&self.url, &json!({"query": GRAPHQL}))
+            .await?;
+        let queue: Vec<Value> = response.json_at("/data/sessionsInfo/sessionQueueRequests")?;
+        let mut waiting = queue
+            .iter()
+            .filter(|request| self.browser.serves(&embedded(request)))
+            .count() as u64;
+        let mut running = 0;
+        for node in response.json_at::<Vec<Node>>("/data/nodesInfo/nodes")? {
+            running += node.sessions_of(&self.browser);
+            waiting = waiting.saturating_sub(node.room_for(&self.browser));
+        }
+        Ok(Measured::count(
+            running + waiting.div_ceil(self.sessions_per_node),
+        ))
+    }
+}

@@ -1,0 +1,68 @@
+//! Logins at Entra ID: with the secret of an application, or the workload identity.
+
+use neap_connect::FieldError;
+use neap_connect::identity::Tokens;
+use neap_connect::identity::azure::Application;
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::TriggerBuilder;
+use neap_triggers::metadata::Settings;
+
+/// Names of the fields with an application's ID and secret.
+pub(super) struct LoginFields {
+    client: &'static str,
+    secret: &'static str,
+}
+
+pub(super) const CLIENT: LoginFields = LoginFields {
+    client: "clientId",
+    secret: "clientSecret",
+};
+
+pub(super) const ACTIVE_DIRECTORY_CLIENT: LoginFields = LoginFields {
+    client: "activeDirectoryClientId",
+    secret: "activeDirectoryClientPassword",
+};
+
+impl LoginFields {
+    pub(super) fn check(&self, trigger: &mut TriggerBuilder<'_>, config: &TriggerConfig) {
+        let uses_identity = config.uses_azure_identity();
+        trigger.check_result(&uses_identity);
+        if uses_identity == Ok(false) {
+            trigger.require(
+                &["tenantId", self.client, self.secret],
+                "give it, or use the podIdentity azure-workload",
+            );
+        }
+    }
+
+    /// Returns tokens for `resource`. Those of the workload identity go only to `provider_hosts`.
+    pub(super) fn tokens(
+        &self,
+        config: &TriggerConfig,
+        settings: &Settings,
+        resource: &str,
+        provider_hosts: &str,
+    ) -> Result<Tokens, FieldError> {
+        if config.uses_azure_identity()? {
+            return config.azure_tokens(resource, provider_hosts);
+        }
+        let authority = authority(config)?;
+        // The metadata must not lead the secret to a host that its TriggerAuthentication does not allow.
+        if config.metadata_value(AUTHORITY_FIELD) == Some(&authority) {
+            config.check_url(AUTHORITY_FIELD, &authority)?;
+        }
+        let application = Application {
+            authority: &authority,
+            tenant: settings.text("tenantId"),
+            client: settings.text(self.client),
+        };
+        application.tokens(&config.network(), settings.text(self.secret), resource)
+    }
+}
+
+const AUTHORITY_FIELD: &str = "activeDirectoryEndpoint";
+
+/// Returns the URL of Entra ID in the trigger's cloud.
+pub(super) fn authority(config: &TriggerConfig) -> Result<String, FieldError> {
+    config.azure_property(AUTHORITY_FIELD, |cloud| cloud.authority.to_owned())
+}

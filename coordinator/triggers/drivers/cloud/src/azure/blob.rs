@@ -1,0 +1,123 @@
+//! The `azure-blob` trigger: the number of blobs in a container.
+
+use jiff::Timestamp;
+use neap_connect::encoding::{escape, form};
+use neap_connect::xml::{self, text_of};
+use neap_connect::{Http, PollError};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use regex_lite::Regex;
+
+use super::glob::{self, MAX_GLOB};
+use super::{Endpoint, storage_account};
+use crate::pages::{MAX_PAGES, too_many_pages};
+
+pub(crate) const NAME: &str = "azure-blob";
+
+const FIELDS: &[Field] = &[
+    Field::text("blobContainerName").required(),
+    Field::integer("blobCount").or_default("5"),
+    Field::integer("activationBlobCount"),
+    Field::text("blobDelimiter").or_default("/"),
+    Field::text("blobPrefix"),
+    Field::boolean("recursive"),
+    Field::text("globPattern"),
+    Field::text("endpointSuffix"),
+    Field::text("connection")
+        .or_named(&["connectionFromEnv"])
+        .from(&[Origin::Auth, Origin::Env, Origin::Metadata])
+        .secret(),
+    Field::text("accountName"),
+];
+
+/// Keeps a page within the limits for responses.
+const PAGE_SIZE: &str = "2000";
+
+/// Azure allows 1,024 characters.
+const MAX_NAME_BYTES: usize = 4_096;
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    storage_account::check(&mut trigger, "blob", config);
+    if trigger.has("recursive") {
+        trigger.set_text("blobDelimiter", "");
+    }
+    if trigger.has("blobPrefix") {
+        let prefix = [trigger.text("blobPrefix"), trigger.text("blobDelimiter")].concat();
+        trigger.set_text("blobPrefix", prefix);
+    }
+    let pattern = glob::compile(trigger.text("globPattern").trim_start_matches('/'));
+    trigger.check(
+        "globPattern",
+        pattern.is_some(),
+        &format!("it must be a pattern such as *.csv, with at most {MAX_GLOB} bytes"),
+    );
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{}", trigger.text("blobContainerName"))),
+        target: "blobCount",
+        activation: Some("activationBlobCount"),
+    };
+    trigger.polled(metric, |settings| {
+        let http = config.http(NAME, &settings.tls_options())?;
+        let Endpoint { http, url } = storage_account::endpoint(http, "blob", config, settings)?;
+        let pattern = pattern.filter(|_| settings.has("globPattern"));
+        let mut query = vec![
+            ("restype", "container"),
+            ("comp", "list"),
+            ("maxresults", PAGE_SIZE),
+            ("prefix", settings.text("blobPrefix")),
+        ];
+        if pattern.is_none() {
+            query.push(("delimiter", settings.text("blobDelimiter")));
+        }
+        query.retain(|(_, value)| !value.is_empty());
+        let container = escape(settings.text("blobContainerName"));
+        Ok(Container {
+            http,
+            url: format!("{url}/{container}?{}", form(&query)),
+            pattern,
+        })
+    })
+}
+
+struct Container {
+    http: Http,
+    url: String,
+    pattern: Option<Regex>,
+}
+
+impl Container {
+    async fn counts(&self, name: &str) -> bool {
+        let Some(pattern) = &self.pattern else {
+            return true;
+        };
+        // Matching a whole page could block the thread for seconds.
+        tokio::task::yield_now().await;
+        name.len() <= MAX_NAME_BYTES && pattern.is_match(&xml::unescape(name))
+    }
+}
+
+impl Query for Container {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let (mut blobs, mut url) = (0, self.url.clone());
+        for _ in 0..MAX_PAGES {
+            let response = self.http.fetch(&url).await?;
+            let page = response.xml()?;
+            text_of(&page, "EnumerationResults")
+                .ok_or_else(|| response.invalid("it is not a list of blobs"))?;
+            for element in &page {
+                if (element.parent, element.name) == ("Blob", "Name") {
+                    blobs += u64::from(self.counts(element.text).await);
+                }
+            }
+            match text_of(&page, "NextMarker") {
+                None | Some("") => return Ok(Measured::count(blobs)),
+                Some(marker) => {
+                    url = format!("{}&marker={}", self.url, escape(&xml::unescape(marker)))
+                }
+            }
+        }
+        Err(too_many_pages(NAME))
+    }
+}

@@ -1,0 +1,107 @@
+//! The blobs in which the consumers of an event hub note how far they have come.
+
+use neap_connect::encoding::escape;
+use neap_connect::{FieldError, Http, MAX_RESPONSE, PollError, TlsOptions};
+use neap_triggers::TriggerConfig;
+use neap_triggers::metadata::Settings;
+use reqwest::StatusCode;
+use serde_json::Value;
+
+use super::connection_string::ConnectionString;
+use super::{Endpoint, storage_account};
+
+const SOURCE_NAME: &str = "the storage account of the checkpoints";
+
+/// Where the libraries for .NET, Java, Python and Go write the number.
+const POINTERS: [&str; 4] = [
+    "/SequenceNumber",
+    "/sequenceNumber",
+    "/sequence_number",
+    "/checkpoint/sequenceNumber",
+];
+
+pub(super) struct Checkpoints {
+    http: Http,
+    /// The URL of a blob, without the ID of the partition at its end.
+    prefix: String,
+    is_in_metadata: bool,
+}
+
+impl Checkpoints {
+    /// `host` is that of the hub's namespace.
+    pub(super) fn new(
+        config: &TriggerConfig,
+        settings: &Settings,
+        host: &str,
+        hub: &str,
+    ) -> Result<Self, FieldError> {
+        let Endpoint { http, url } = account(config, settings)?;
+        let [group, container] =
+            ["consumerGroup", "blobContainer"].map(|field| escape(settings.text(field)));
+        let strategy = settings.text("checkpointStrategy");
+        let path = match (strategy, container.as_str()) {
+            ("goSdk", _) => format!("{container}/"),
+            ("dapr", _) => format!("{container}/dapr-{hub}-{group}-"),
+            ("blobMetadata", _) => format!(
+                "{container}/{host}/{hub}/{}/checkpoint/",
+                group.to_lowercase()
+            ),
+            ("azureFunction", _) | (_, "") => {
+                format!("azure-webjobs-eventhub/{host}/{hub}/{group}/")
+            }
+            _ => format!("{container}/{group}/"),
+        };
+        Ok(Self {
+            http,
+            prefix: format!("{url}/{path}"),
+            is_in_metadata: strategy == "blobMetadata",
+        })
+    }
+
+    /// Returns the sequence number of the last event that was processed, or `None` if there is no checkpoint.
+    pub(super) async fn of(&self, partition: u32) -> Result<Option<i64>, PollError> {
+        let response = self
+            .http
+            .fetch(&format!("{}{partition}", self.prefix))
+            .await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        response.success()?;
+        let sequence_number = if self.is_in_metadata {
+            response.header("x-ms-meta-sequencenumber")
+        } else {
+            let blob: Value = response.json()?;
+            POINTERS
+                .iter()
+                .find_map(|pointer| blob.pointer(pointer)?.as_i64())
+        };
+        sequence_number.map(Some).ok_or_else(|| {
+            response.invalid("it has no sequence number for this checkpointStrategy")
+        })
+    }
+}
+
+/// Returns the domain of storage accounts in the trigger's cloud.
+pub(super) fn domain(config: &TriggerConfig) -> Result<String, FieldError> {
+    config.azure_property("storageEndpointSuffix", |cloud| cloud.storage.to_owned())
+}
+
+fn account(config: &TriggerConfig, settings: &Settings) -> Result<Endpoint, FieldError> {
+    let http = config
+        .http(SOURCE_NAME, &TlsOptions::default())?
+        .with_max_body(MAX_RESPONSE);
+    if config.uses_azure_identity()? && settings.has("storageAccountName") {
+        let host = format!(
+            "{}.blob.{}",
+            settings.text("storageAccountName"),
+            domain(config)?
+        );
+        return storage_account::with_identity(http, "blob", config, &host);
+    }
+    storage_account::with_connection(
+        http,
+        "blob",
+        ConnectionString::of(settings, "storageConnection"),
+    )
+}

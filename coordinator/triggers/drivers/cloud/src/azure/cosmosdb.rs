@@ -1,0 +1,197 @@
+//! The `azure-cosmosdb` trigger: the changes that a change feed processor has not read.
+
+use jiff::Timestamp;
+use neap_connect::{PollError, Response};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, LagThresholds, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use reqwest::StatusCode;
+use reqwest::header::CONTENT_TYPE;
+use serde_json::{Value, json};
+
+use super::Endpoint;
+use super::application::CLIENT;
+use super::cosmosdb_account::AccountFields;
+use crate::pages::{MAX_PAGES, too_many_pages};
+
+pub(crate) const NAME: &str = "azure-cosmosdb";
+
+const FIELDS: &[Field] = &[
+    Field::text("databaseId").required(),
+    Field::text("containerId").required(),
+    Field::text("leaseDatabaseId").required(),
+    Field::text("leaseContainerId").required(),
+    Field::text("processorName").required(),
+    Field::text("endpoint").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("connection")
+        .from(&[Origin::Auth, Origin::Env, Origin::Metadata])
+        .secret(),
+    Field::text("leaseEndpoint").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("leaseConnection")
+        .from(&[Origin::Auth, Origin::Env, Origin::Metadata])
+        .secret(),
+    Field::text("cosmosDBKey").from(&[Origin::Auth, Origin::Env]),
+    Field::text("leaseCosmosDBKey").from(&[Origin::Auth, Origin::Env]),
+    Field::text("tenantId").from(&[Origin::Auth]),
+    Field::text("clientId").from(&[Origin::Auth]),
+    Field::text("clientSecret").from(&[Origin::Auth]),
+    Field::at_least("changeFeedLagThreshold", 1).or_default("100"),
+    Field::at_least("activationChangeFeedLagThreshold", 0),
+];
+
+const DATA: AccountFields = AccountFields {
+    connection: "connection",
+    endpoint: "endpoint",
+    key: "cosmosDBKey",
+};
+
+const LEASES: AccountFields = AccountFields {
+    connection: "leaseConnection",
+    endpoint: "leaseEndpoint",
+    key: "leaseCosmosDBKey",
+};
+
+/// The substatus for a partition that was split or merged.
+const PARTITION_IS_GONE: u32 = 1002;
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    let thresholds = LagThresholds {
+        target: trigger.settings.count("changeFeedLagThreshold"),
+        activation: trigger.settings.count("activationChangeFeedLagThreshold"),
+    };
+    trigger.check(
+        "activationChangeFeedLagThreshold",
+        thresholds.activation < thresholds.target,
+        "it must be less than changeFeedLagThreshold",
+    );
+    trigger.require_either(DATA.connection, DATA.endpoint);
+    trigger.check_result(&config.uses_azure_identity());
+    let has_own_account = trigger.has(LEASES.connection) || trigger.has(LEASES.endpoint);
+    let leases = if has_own_account { LEASES } else { DATA };
+    if !DATA.has_key(&trigger.settings) || !leases.has_key(&trigger.settings) {
+        CLIENT.check(&mut trigger, config);
+    }
+    let metric = Metric {
+        name: config.metric_name(&format!(
+            "{NAME}-{}-{}",
+            trigger.text("leaseContainerId"),
+            trigger.text("processorName")
+        )),
+        target: "changeFeedLagThreshold",
+        activation: Some("activationChangeFeedLagThreshold"),
+    };
+    trigger.polled(metric, |settings| {
+        let data = DATA.documents(
+            config,
+            settings,
+            settings.text("databaseId"),
+            settings.text("containerId"),
+        )?;
+        Ok(Processor {
+            leases: leases.documents(
+                config,
+                settings,
+                settings.text("leaseDatabaseId"),
+                settings.text("leaseContainerId"),
+            )?,
+            lease_query: lease_query(settings.text("processorName"), &data.url),
+            data,
+            thresholds,
+        })
+    })
+}
+
+/// The ID of a lease begins with the name of the processor and the host of the data.
+fn lease_query(processor: &str, data_url: &str) -> Value {
+    let host = data_url.split('/').nth(2).unwrap_or_default();
+    let account = host.split(['.', ':']).next().unwrap_or_default();
+    json!({
+        "query": "SELECT * FROM c WHERE STARTSWITH(c.id, @prefix)",
+        "parameters": [{"name": "@prefix", "value": format!("{processor}{account}.")}],
+    })
+}
+
+struct Processor {
+    data: Endpoint,
+    leases: Endpoint,
+    lease_query: Value,
+    thresholds: LagThresholds,
+}
+
+impl Processor {
+    async fn page_of_leases(&self, continuation: Option<String>) -> Result<Response, PollError> {
+        let Endpoint { http, url } = &self.leases;
+        let mut request = http
+            .post(url)
+            .header(CONTENT_TYPE, "application/query+json")
+            .header("x-ms-documentdb-isquery", "true")
+            .header("x-ms-documentdb-query-enablecrosspartition", "true")
+            .json(&self.lease_query);
+        if let Some(continuation) = continuation {
+            request = request.header("x-ms-continuation", continuation);
+        }
+        http.send(request).await
+    }
+
+    async fn lag(&self, partition: &str, position: &str) -> Result<u64, PollError> {
+        let Endpoint { http, url } = &self.data;
+        let request = http
+            .get(url)
+            .header("a-im", "Incremental feed")
+            .header("if-none-match", position)
+            .header("x-ms-documentdb-partitionkeyrangeid", partition)
+            .header("x-ms-max-item-count", "1");
+        let response = http.send(request).await?;
+        match (response.status(), response.header("x-ms-substatus")) {
+            (StatusCode::NOT_MODIFIED, _) => return Ok(0),
+            // Only a running processor can replace the lease.
+            (StatusCode::GONE, Some(PARTITION_IS_GONE)) => {
+                return Ok(self.thresholds.activation + 1);
+            }
+            _ => {}
+        }
+        let changes: Vec<Value> = response.json_at("/Documents")?;
+        let Some(next) = changes.first() else {
+            return Ok(0);
+        };
+        changes_from(next, &response)
+            .ok_or_else(|| response.invalid("it has no valid sequence numbers"))
+    }
+}
+
+/// The session token has the latest sequence number: `PARTITION:NUMBER` or `PARTITION:VERSION#NUMBER#...`.
+fn changes_from(next: &Value, response: &Response) -> Option<u64> {
+    let session: String = response.header("x-ms-session-token")?;
+    let latest: u64 = session.split([':', '#']).take(3).last()?.parse().ok()?;
+    latest.checked_add(1)?.checked_sub(next["_lsn"].as_u64()?)
+}
+
+impl Query for Processor {
+    const USES_TARGET: bool = true;
+
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let (mut lags, mut continuation) = (Vec::new(), None);
+        for _ in 0..MAX_PAGES {
+            let page = self.page_of_leases(continuation).await?;
+            for lease in page.json_at::<Vec<Value>>("/Documents")? {
+                let text = |key| lease[key].as_str().filter(|text| !text.is_empty());
+                if let (Some(partition), Some(position)) =
+                    (text("LeaseToken"), text("ContinuationToken"))
+                {
+                    lags.push(self.lag(partition, position).await?);
+                }
+            }
+            continuation = page.header("x-ms-continuation");
+            if continuation.is_some() {
+                continue;
+            }
+            if lags.is_empty() {
+                return Ok(Measured::value_or_empty(None));
+            }
+            lags.retain(|lag| *lag > 0);
+            return Ok(self.thresholds.measure(&lags));
+        }
+        Err(too_many_pages(NAME))
+    }
+}

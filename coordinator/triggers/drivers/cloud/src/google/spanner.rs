@@ -1,0 +1,97 @@
+//! The `gcp-spanner` trigger: the result of a query.
+
+use jiff::Timestamp;
+use neap_connect::encoding::escape;
+use neap_connect::identity::google::GoogleApi;
+use neap_connect::{Http, PollError, Response};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query};
+use neap_triggers::metadata::Field;
+use parking_lot::Mutex;
+use reqwest::StatusCode;
+use serde_json::{Value, json};
+
+pub(crate) const NAME: &str = "gcp-spanner";
+
+const FIELDS: &[Field] = &[
+    Field::text("projectId").required(),
+    Field::text("instanceId").required(),
+    Field::text("databaseId").required(),
+    Field::text("query").required(),
+    Field::float("targetValue").or_default("5"),
+    Field::float("activationValue"),
+];
+
+const API: GoogleApi = GoogleApi {
+    host: "spanner.googleapis.com",
+    scope: "https://www.googleapis.com/auth/spanner.data",
+};
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = super::builder(NAME, config, FIELDS);
+    trigger.check(
+        "targetValue",
+        trigger.settings.float("targetValue") > 0.0,
+        "it must be greater than 0",
+    );
+    trigger.check(
+        "activationValue",
+        trigger.settings.float("activationValue") >= 0.0,
+        "it must be at least 0",
+    );
+    let ids = ["instanceId", "databaseId", "projectId"].map(|field| trigger.text(field));
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{}", ids.join("-"))),
+        target: "targetValue",
+        activation: Some("activationValue"),
+    };
+    let [instance, database, project] = ids.map(escape);
+    trigger.polled(metric, |settings| {
+        let path = format!("projects/{project}/instances/{instance}/databases/{database}");
+        Ok(Database {
+            http: super::client(NAME, &API, config)?,
+            sessions_url: format!("https://{}/v1/{path}/sessions", API.host),
+            // Without a transaction, a statement can only read.
+            statement: json!({"sql": settings.text("query")}),
+            session: Mutex::default(),
+        })
+    })
+}
+
+struct Database {
+    http: Http,
+    sessions_url: String,
+    statement: Value,
+    session: Mutex<Option<String>>,
+}
+
+impl Database {
+    async fn execute(&self) -> Result<Response, PollError> {
+        let known = self.session.lock().clone();
+        if let Some(url) = known {
+            let response = self.http.send_json(&url, &self.statement).await?;
+            // Spanner ends sessions that are idle or old.
+            if response.status() != StatusCode::NOT_FOUND {
+                return Ok(response);
+            }
+        }
+        let name: String = self
+            .http
+            .send_json(&self.sessions_url, &json!({}))
+            .await?
+            .json_at("/name")?;
+        let id = escape(name.rsplit('/').next().unwrap_or_default());
+        let url = format!("{}/{id}:executeSql", self.sessions_url);
+        *self.session.lock() = Some(url.clone());
+        self.http.send_json(&url, &self.statement).await
+    }
+}
+
+impl Query for Database {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let response = self.execute().await?;
+        let has_value = !response.json::<Value>()?["rows"][0][0].is_null();
+        let value = has_value.then(|| response.number_at("/rows/0/0"));
+        Ok(Measured::value_or_empty(value.transpose()?))
+    }
+}

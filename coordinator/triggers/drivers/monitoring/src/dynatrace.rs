@@ -1,0 +1,129 @@
+//! The `dynatrace` trigger: a data point of a metric, or the result of a query in DQL.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use neap_connect::encoding::{escape, form};
+use neap_connect::{FieldError, Http, PollError, Response};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin, Settings};
+use serde_json::{Value, json};
+
+use crate::pause::pause;
+
+pub(crate) const NAME: &str = "dynatrace";
+
+const FIELDS: &[Field] = &[
+    Field::text("host")
+        .from(&[Origin::Metadata, Origin::Auth])
+        .required(),
+    Field::text("token").from(&[Origin::Auth]).required(),
+    Field::text("metricSelector"),
+    Field::text("query"),
+    Field::integer("queryTimeoutSeconds").or_default("10"),
+    Field::duration("queryPollingWait").or_default("1s"),
+    Field::integer("queryPollingTries").or_default("5"),
+    Field::text("from"),
+    Field::float("threshold").required(),
+    Field::float("activationThreshold"),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    trigger.require_exactly_one("metricSelector", "query");
+    let metric = Metric {
+        name: config.metric_name(NAME),
+        target: "threshold",
+        activation: Some("activationThreshold"),
+    };
+    if trigger.has("query") {
+        trigger.forbid(&["from"], "it cannot be set together with query");
+        return trigger.polled(metric, |settings| Dql::new(config, settings));
+    }
+    trigger.set_default("from", "now-2h");
+    trigger.polled(metric, |settings| {
+        let query = form(&["metricSelector", "from"].map(|field| (field, settings.text(field))));
+        Ok(Selector {
+            http: config.http(NAME, &settings.tls_options())?.with_token(
+                "Api-Token",
+                "token",
+                settings.text("token"),
+            )?,
+            url: format!("{}/api/v2/metrics/query?{query}", settings.base_url("host")),
+        })
+    })
+}
+
+struct Selector {
+    http: Http,
+    url: String,
+}
+
+impl Query for Selector {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let response = self.http.fetch(&self.url).await?;
+        Ok(Measured::value_or_empty(
+            response.json_at("/result/0/data/0/values/0")?,
+        ))
+    }
+}
+
+struct Dql {
+    http: Http,
+    url: String,
+    body: Value,
+    tries: u64,
+    pause: Duration,
+}
+
+impl Dql {
+    fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+        let seconds = settings.integer("queryTimeoutSeconds");
+        Ok(Self {
+            http: config.http(NAME, &settings.tls_options())?.with_token(
+                "Bearer",
+                "token",
+                settings.text("token"),
+            )?,
+            url: format!(
+                "{}/platform/storage/query/v1/query",
+                settings.base_url("host")
+            ),
+            body: json!({"query": settings.text("query"), "fetchTimeoutSeconds": seconds}),
+            tries: settings.count("queryPollingTries"),
+            pause: pause(settings, "queryPollingWait"),
+        })
+    }
+}
+
+impl Query for Dql {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let result = |response: Response| {
+            response
+                .number_at("/result/records/0/r")
+                .map(Measured::value)
+        };
+        let started = self
+            .http
+            .send_json(&format!("{}:execute", self.url), &self.body)
+            .await?;
+        // A fast query has its result at once.
+        let Ok(token) = started.json_at::<String>("/requestToken") else {
+            return result(started);
+        };
+        let url = format!("{}:poll?request-token={}", self.url, escape(&token));
+        for _ in 0..self.tries {
+            let response = self.http.fetch(&url).await?;
+            match response.json_at::<String>("/state")?.as_str() {
+                "SUCCEEDED" => return result(response),
+                "NOT_STARTED" | "RUNNING" => tokio::time::sleep(self.pause).await,
+                _ => return Err(PollError::refused(NAME, "the query has failed")),
+            }
+        }
+        Err(PollError::refused(
+            NAME,
+            "the query still runs after queryPollingTries",
+        ))
+    }
+}

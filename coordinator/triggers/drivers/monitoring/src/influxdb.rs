@@ -1,0 +1,171 @@
+//! The `influxdb` trigger: the result of a query in Flux, InfluxQL or SQL.
+
+use jiff::Timestamp;
+use neap_connect::encoding::escape;
+use neap_connect::json::{elements, number};
+use neap_connect::{FieldError, Http, PollError, Response};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use serde_json::{Value, json};
+
+pub(crate) const NAME: &str = "influxdb";
+
+const FIELDS: &[Field] = &[
+    Field::text("organizationName").from(&[Origin::Metadata, Origin::Env, Origin::Auth]),
+    Field::text("query").required(),
+    Field::text("influxVersion")
+        .one_of(&["2", "3"])
+        .or_default("2"),
+    Field::text("queryType").or_default("InfluxQL"),
+    Field::text("database").from(&[Origin::Metadata, Origin::Auth]),
+    Field::text("metricKey"),
+    Field::text("serverURL")
+        .from(&[Origin::Metadata, Origin::Auth])
+        .required(),
+    Field::boolean("unsafeSsl"),
+    Field::float("thresholdValue"),
+    Field::float("activationThresholdValue"),
+    Field::text("authToken").from(&[Origin::Env, Origin::Auth]),
+];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    if config.metadata_value("authToken").is_some() {
+        trigger.errors.push(FieldError::redacted(
+            "authToken",
+            "give it in the TriggerAuthentication or by authTokenFromEnv",
+        ));
+    }
+    trigger.require_target("thresholdValue");
+    let (language, scope) = if trigger.text("influxVersion") == "3" {
+        trigger.require(
+            &["database", "metricKey"],
+            "the influxVersion 3 requires it",
+        );
+        let [is_sql, is_influxql] = ["FlightSQL", "InfluxQL"]
+            .map(|name| name.eq_ignore_ascii_case(trigger.text("queryType")));
+        trigger.check(
+            "queryType",
+            is_sql || is_influxql,
+            "it must be InfluxQL or FlightSQL",
+        );
+        (
+            if is_sql {
+                Language::Sql
+            } else {
+                Language::InfluxQl
+            },
+            "database",
+        )
+    } else {
+        trigger.require(&["organizationName"], "the influxVersion 2 requires it");
+        (Language::Flux, "organizationName")
+    };
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{}", trigger.text(scope))),
+        target: "thresholdValue",
+        activation: Some("activationThresholdValue"),
+    };
+    trigger.polled(metric, |settings| {
+        let (scheme, path) = match language {
+            Language::Flux => ("Token", "api/v2/query?org"),
+            Language::InfluxQl => ("Token", "query?db"),
+            Language::Sql => ("Bearer", "api/v3/query_sql?format=json&db"),
+        };
+        Ok(Influx {
+            http: config.http(NAME, &settings.tls_options())?.with_token(
+                scheme,
+                "authToken",
+                settings.text("authToken"),
+            )?,
+            url: format!(
+                "{}/{path}={}",
+                settings.base_url("serverURL"),
+                escape(settings.text(scope))
+            ),
+            language,
+            query: settings.text("query").to_owned(),
+            column: settings.text("metricKey").to_owned(),
+        })
+    })
+}
+
+enum Language {
+    Flux,
+    InfluxQl,
+    Sql,
+}
+
+struct Influx {
+    http: Http,
+    url: String,
+    language: Language,
+    query: String,
+    column: String,
+}
+
+impl Influx {
+    async fn flux(&self) -> Result<Measured, PollError> {
+        let response = self
+            .http
+            .send_json(&self.url, &json!({"query": self.query, "type": "flux"}))
+            .await?;
+        first_value(response.success()?)
+            .map(Measured::value)
+            .ok_or_else(|| response.invalid("it has no record with a number in _value"))
+    }
+
+    async fn fetch(&self) -> Result<Response, PollError> {
+        self.http
+            .fetch(&format!("{}&q={}", self.url, escape(&self.query)))
+            .await
+    }
+
+    /// Returns the column of the last row, or `None` without rows.
+    async fn influxql(&self) -> Result<Option<Value>, PollError> {
+        let result: Value = self.fetch().await?.json_at("/results/0")?;
+        if !result["error"].is_null() {
+            return Err(PollError::refused(NAME, "the query has errors"));
+        }
+        Ok(elements(&result["series"]).last().and_then(|series| {
+            let row = elements(&series["values"]).last()?;
+            let column = elements(&series["columns"])
+                .iter()
+                .position(|name| *name == self.column);
+            Some(column.map_or(Value::Null, |column| row[column].clone()))
+        }))
+    }
+
+    async fn sql(&self) -> Result<Option<Value>, PollError> {
+        let rows: Vec<Value> = self.fetch().await?.json()?;
+        Ok(rows.last().map(|row| row[&self.column].clone()))
+    }
+}
+
+fn first_value(table: &[u8]) -> Option<f64> {
+    let mut table = csv::ReaderBuilder::new()
+        .comment(Some(b'#'))
+        .from_reader(table);
+    let column = table
+        .headers()
+        .ok()?
+        .iter()
+        .position(|name| name == "_value")?;
+    number(&table.records().next()?.ok()?.get(column)?.into())
+}
+
+impl Query for Influx {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let cell = match self.language {
+            Language::Flux => return self.flux().await,
+            Language::InfluxQl => self.influxql().await?,
+            Language::Sql => self.sql().await?,
+        };
+        let value = cell.map(|cell| {
+            cell.as_f64()
+                .ok_or_else(|| PollError::invalid(NAME, "it has no number in the column metricKey"))
+        });
+        Ok(Measured::value_or_empty(value.transpose()?))
+    }
+}

@@ -1,0 +1,90 @@
+//! The `new-relic` trigger: the result of a query in NRQL.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use neap_connect::json::elements;
+use neap_connect::{Http, PollError, secret_header};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin};
+use serde_json::{Value, json};
+
+pub(crate) const NAME: &str = "new-relic";
+
+const FIELDS: &[Field] = &[
+    Field::integer("account")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .required(),
+    Field::text("region")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .or_default("US"),
+    Field::text("queryKey")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .required()
+        .secret(),
+    Field::boolean("noDataError"),
+    Field::text("nrql").required(),
+    Field::float("threshold").required(),
+    Field::float("activationThreshold"),
+];
+
+const GRAPHQL: &str = "query($accountId: Int!, $query: Nrql!) { actor { account(id: $accountId) { nrql(query: $query) { results } } } }";
+
+/// Numbers in a result that are not what was selected.
+const TIMES: [&str; 3] = ["beginTimeSeconds", "endTimeSeconds", "timestamp"];
+
+pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+    let trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    let metric = Metric {
+        name: config.metric_name(NAME),
+        target: "threshold",
+        activation: Some("activationThreshold"),
+    };
+    trigger.polled(metric, |settings| {
+        let url = match settings.text("region").to_uppercase().as_str() {
+            "US" => "https://api.newrelic.com/graphql",
+            "EU" => "https://api.eu.newrelic.com/graphql",
+            _ => return Err(settings.invalid("region", "it must be US or EU")),
+        };
+        let variables =
+            json!({"accountId": settings.integer("account"), "query": settings.text("nrql")});
+        Ok(Nrql {
+            http: config.http(NAME, &settings.tls_options())?.with_header(
+                "api-key",
+                secret_header("queryKey", settings.text("queryKey"))?,
+            ),
+            url,
+            body: json!({"query": GRAPHQL, "variables": variables}),
+            if_empty: (!settings.boolean("noDataError")).then_some(0.0),
+        })
+    })
+}
+
+struct Nrql {
+    http: Http,
+    url: &'static str,
+    body: Value,
+    if_empty: Option<f64>,
+}
+
+impl Query for Nrql {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let response = self.http.send_json(self.url, &self.body).await?;
+        if !elements(&response.json::<Value>()?["errors"]).is_empty() {
+            return Err(PollError::refused(NAME, "the query has errors"));
+        }
+        let results: Vec<BTreeMap<String, Value>> =
+            response.json_at("/data/actor/account/nrql/results")?;
+        let value = results
+            .iter()
+            .take(1)
+            .flatten()
+            .filter(|(name, _)| !TIMES.contains(&name.as_str()))
+            .find_map(|(_, value)| value.as_f64());
+        match value {
+            Some(value) => Ok(Measured::value(value)),
+            None => Measured::empty(NAME, self.if_empty, "noDataError is true"),
+        }
+    }
+}

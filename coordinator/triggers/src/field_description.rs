@@ -1,0 +1,16 @@
+//! Fields as the documentation shows them.
+
+/// One field of a trigger type. All texts but the name are Markdown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FieldDescription {
+    /// Its name.
+    pub name: &'static str,
+    /// Its other names.
+    pub aliases: &'static [&'static str],
+    /// Where it is searched for, in order.
+    pub sources: String,
+    /// What it may hold.
+    pub values: String,
+    /// Its value if it is missing, or that it is required.
+    pub default: String,
+}

@@ -1,0 +1,21 @@
+<!-- Names the version of ActiveMQ that the suite downloads. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.neap</groupId>
+  <artifactId>activemq</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.activemq</groupId>
+      <artifactId>activemq-broker</artifactId>
+      <version>6.3.3</version>
+    </dependency>
+    <dependency>
+      <groupId>org.jolokia</groupId>
+      <artifactId>jolokia-agent-jvm</artifactId>
+      <version>2.6.0</version>
+      <classifier>javaagent</classifier>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,15 @@
+<!-- Names the version of Cassandra that the suite downloads. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.neap</groupId>
+  <artifactId>cassandra</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.cassandra</groupId>
+      <artifactId>cassandra-all</artifactId>
+      <version>5.0.9</version>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,133 @@
+//! Fakes of Azure's services for data and metrics.
+
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use neap_connect::encoding::hmac_sha256;
+use neap_triggers::metadata::unescape;
+use serde_json::{Value, json};
+
+use super::azure::has_signature;
+use super::{Reply, Request, SECRET, admit, found, reply};
+
+fn admit_token(request: &Request) -> Result<(), StatusCode> {
+    admit(request.bearer() == format!("https://{}/.default", request.header("host")))
+}
+
+/// Partition 0 has a checkpoint at 20, 1 has none, 2 is empty, and the checkpoint of 3 is ahead.
+pub(super) fn event_hubs(request: &Request) -> Reply {
+    admit(
+        request.bearer() == "https://eventhubs.azure.net/.default"
+            || has_signature(request) == Some(true),
+    )?;
+    request.require_path("/orders/consumergroups/$Default/partitions")?;
+    let entries = [(0, 0, 24), (1, 5, 7), (2, -1, -1), (3, 0, 19)].map(|(id, first, last)| format!(
+        "<entry><title>{id}</title><content><PartitionDescription><BeginSequenceNumber>{first}</BeginSequenceNumber>\
+        <EndSequenceNumber>{last}</EndSequenceNumber></PartitionDescription></content></entry>"
+    ));
+    Ok(format!("<feed><title>Partitions</title>{}</feed>", entries.concat()).into_response())
+}
+
+pub(super) fn blobs(request: &Request) -> Reply {
+    admit(
+        request.bearer() == "https://storage.azure.com/.default" || request.query("sig") == SECRET,
+    )?;
+    match request.decoded_path().trim_end_matches(['0', '3']) {
+        "/orders" => {
+            let (count, next) = if request.query("marker") == "a&b" {
+                (3, "")
+            } else {
+                (4, "a&amp;b")
+            };
+            let blobs = "<Blob><Name>a</Name></Blob>".repeat(count);
+            let page = format!("<Blobs>{blobs}</Blobs><NextMarker>{next}</NextMarker>");
+            Ok(format!("<EnumerationResults>{page}</EnumerationResults>").into_response())
+        }
+        "/checkpoints/events.servicebus.windows.net/orders/$default/checkpoint/" => {
+            Ok([("x-ms-meta-sequencenumber", "20")].into_response())
+        }
+        "/azure-webjobs-eventhub/events.servicebus.windows.net/orders/$Default/" => {
+            reply(json!({"SequenceNumber": 20}))
+        }
+        "/checkpoints/" | "/checkpoints/dapr-orders-$Default-" => {
+            reply(json!({"checkpoint": {"sequenceNumber": 20}}))
+        }
+        "/checkpoints/$Default/" => reply(json!({"sequence_number": 20})),
+        _ => Err(StatusCode::NOT_FOUND),
+    }
+}
+
+pub(super) fn cosmos_db(request: &Request) -> Reply {
+    let [method, date] =
+        [request.head.method.as_str(), request.header("x-ms-date")].map(str::to_lowercase);
+    let text = format!(
+        "{method}\ndocs\n{}\n{date}\n\n",
+        request.path()[..4].join("/")
+    );
+    let signature = BASE64_STANDARD.encode(hmac_sha256(SECRET.as_bytes(), &text));
+    let login = unescape(request.header("authorization"), false).unwrap();
+    admit(
+        login == format!("type=master&ver=1.0&sig={signature}")
+            || login == "type=aad&ver=1.0&sig=https://cosmos.azure.com/.default",
+    )?;
+    let page = |header: (&'static str, &'static str), document| {
+        Ok(([header], json!({"Documents": [document]}).to_string()).into_response())
+    };
+    if request.path()[3] == "leases" {
+        found(request.header("content-type") == "application/query+json")?;
+        let lease = |partition| json!({"LeaseToken": partition, "ContinuationToken": "\"10\""});
+        return match (
+            request.json()["parameters"][0]["value"].as_str(),
+            request.header("x-ms-continuation"),
+        ) {
+            (Some("mailshop."), "") => page(("x-ms-continuation", "more"), lease("0")),
+            (Some("mailshop."), _) => reply(json!({"Documents": [{"id": "info"}, lease("1")]})),
+            (Some("splitshop."), _) => reply(json!({"Documents": [lease("2")]})),
+            _ => reply(json!({"Documents": []})),
+        };
+    }
+    found(request.header("if-none-match") == "\"10\"")?;
+    match request.header("x-ms-documentdb-partitionkeyrangeid") {
+        "0" => Err(StatusCode::NOT_MODIFIED),
+        "1" => page(("x-ms-session-token", "1:-1#17#3=99"), json!({"_lsn": 11})),
+        _ => Ok((StatusCode::GONE, [("x-ms-substatus", "1002")]).into_response()),
+    }
+}
+
+pub(super) fn monitor(request: &Request) -> Reply {
+    admit_token(request)?;
+    let resource = "/subscriptions/main/resourceGroups/shop/providers/Microsoft.Web/sites/shop";
+    request.require_path(&format!("{resource}/providers/Microsoft.Insights/metrics"))?;
+    found(request.query("metricnames") == "Requests")?;
+    reply(json!({"value": [{"timeseries": [{"data": [{"total": 99}, {"total": 7}, {}]}]}]}))
+}
+
+pub(super) fn app_insights(request: &Request) -> Reply {
+    admit_token(request)?;
+    request.require_path("/v1/apps/shop/metrics/requests/count")?;
+    found(request.query("timespan") == "PT5M")?;
+    reply(json!({"value": {"requests/count": {"sum": 7, "avg": null}}}))
+}
+
+fn rows(query: &Value) -> Value {
+    if query == "Orders | count" {
+        json!([[7]])
+    } else {
+        json!([])
+    }
+}
+
+pub(super) fn log_analytics(request: &Request) -> Reply {
+    admit_token(request)?;
+    request.require_path("/v1/workspaces/shop/query")?;
+    reply(json!({"tables": [{"rows": rows(&request.json()["query"])}]}))
+}
+
+pub(super) fn data_explorer(request: &Request) -> Reply {
+    admit_token(request)?;
+    request.require_path("/v2/rest/query")?;
+    reply(json!([
+        {"TableKind": "QueryProperties", "Rows": [[1]]},
+        {"TableKind": "PrimaryResult", "Rows": rows(&request.json()["csl"])},
+    ]))
+}
