@@ -42,13 +42,9 @@ impl fmt::Debug for TriggerType {
 
 /// The types of KEDA that Neap lacks. All others are in this crate, or in a driver that a program may leave out.
 const UNSUPPORTED_TYPES: &[&str] = &[
-    "cassandra",
-    "clickhouse",
     "elastic-forecast",
     "kubernetes-resource",
     "liiklus",
-    "mongodb",
-    "mssql",
     "predictkube",
     "splunk-observability",
 ];

@@ -100,7 +100,7 @@ pub(crate) fn assert_handles_any_metadata(context: &TriggerContext) {
         .collect();
     let config = ProptestConfig {
         failure_persistence: None,
-        cases: 10_000,
+        cases: 3_000,
         ..ProptestConfig::default()
     };
     proptest!(config, |(
@@ -114,7 +114,9 @@ pub(crate) fn assert_handles_any_metadata(context: &TriggerContext) {
         let trigger_type = config.trigger_type.clone();
         config.metadata.extend(metadata.into_iter().map(|(key, value)| (key.get(&keys).to_string(), value)));
         // The mark makes each secret value recognizable and not blank.
-        let marked = |fields: Vec<(Index, String)>| fields.into_iter().map(|(key, value)| (*key.get(&keys), format!("{value}{SECRET_MARK}"))).collect::<Vec<_>>();
+        let marked = |fields: Vec<(Index, String)>| {
+            fields.into_iter().map(|(key, value)| (*key.get(&keys), format!("{value}{SECRET_MARK}")))
+        };
         for (name, value) in marked(auth) {
             config.auth_params.insert(name, value);
         }

@@ -1,16 +1,17 @@
 //! The triggers on databases and search engines.
 
+use std::net::SocketAddr;
 use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use neap_triggers::testing::polled;
+use neap_triggers::testing::{polled, program};
 use serde_json::json;
 use tokio::sync::Notify;
 
 use crate::fakes::SECRET;
 use crate::support::{
-    AUTHORITY, DEADLINE, Front, Relay, Row, World, installed, java, run, start, unused_address,
-    with_certificate,
+    AUTHORITY, DEADLINE, Front, Relay, Row, World, installed, java, python, run, start,
+    unused_address, with_certificate,
 };
 
 #[tokio::test]
@@ -159,4 +160,212 @@ async fn row_of_etcd() {
         result = tokio::time::timeout(DEADLINE, changing) => result.expect("a change"),
     }
     assert_eq!(trigger.value().await, 9.0);
+}
+
+/// Copies a file in `servers` with the address filled in, and returns the path of the copy.
+fn configure(world: &World, name: &str, address: SocketAddr) -> String {
+    let template = std::fs::read_to_string(format!("servers/{name}")).unwrap();
+    world.write(
+        name,
+        &template
+            .replace("HOST", &address.ip().to_string())
+            .replace("PORT", &address.port().to_string()),
+    )
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_mongodb() {
+    let (world, address) = (World::start().await, unused_address());
+    let socket = world.path("mongo.sock");
+    let mut command = Command::new(installed("NEAP_MONGOD"));
+    command
+        .args(["--auth", "--nounixsocket", "--dbpath", &world.path("")])
+        .args([
+            format!("--bind_ip={},{socket}", address.ip()),
+            format!("--port={}", address.port()),
+        ]);
+    let _server = start(&mut command, address).await;
+    run(python("fill_mongodb.py").arg(socket));
+    let (relay, tls) = (
+        Relay::start(Front::Plain, address).await,
+        Relay::start(Front::MutualTls, address).await,
+    );
+    let trigger = world
+        .example("mongodb")
+        .with(json!({"host": address.ip(), "port": relay.address.port()}));
+    for query in [
+        r#"{"size": {"w": 1, "h": 2.5}}"#,
+        r#"{"_id": {"$in": [null, true, {"$oid": "aaaaaaaaaaaaaaaaaaaaaaaa"}]}}"#,
+        r#"{"at": {"$date": "2026-01-01T00:00:00Z"}}"#,
+        r#"{"state": {"$regularExpression": {"pattern": "^D", "options": "i"}}}"#,
+    ] {
+        trigger.reads(json!({"query": query}), 1.0).await;
+    }
+    let deep = "{\"a\":".repeat(5_000) + "1" + &"}".repeat(5_000);
+    trigger.fails(json!({"query": deep}), "Extended JSON").await;
+    trigger
+        .fails(
+            json!({"@connectionString": "mongodb://h/?tlsCAFile=/ca"}),
+            "may not read files",
+        )
+        .await;
+    let url = format!(
+        "mongodb://old:s3cr%65t@{},{address}/?authSource=shop",
+        unused_address()
+    );
+    Row {
+        peer: "real MongoDB",
+        logins: json!({"SCRAM-SHA-256": {}, "SCRAM-SHA-1": {"@connectionString": url}}),
+        tls: with_certificate(json!({"port": tls.address.port(), "@tls": "enable"})),
+        ..Row::new(&trigger, &relay, "activationQueryValue", "@password")
+    }
+    .check()
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_mssql() {
+    let address = unused_address();
+    let (world, host) = (World::start().await, address.ip().to_string());
+    let certificate = world.write(
+        "server.pem",
+        &(AUTHORITY.server.cert.clone() + &AUTHORITY.server.key),
+    );
+    let _server = start(
+        python("fake_mssql.py").args([&host, &address.port().to_string(), &certificate]),
+        address,
+    )
+    .await;
+    let relay = Relay::start(Front::Plain, address).await;
+    let pairs = format!(
+        "Server=tcp:{host},{};Initial Catalog=shop;User ID=neap;Password=\"s3cret\";Encrypt=True",
+        address.port()
+    );
+    let unverified = format!("{pairs};TrustServerCertificate=True");
+    let identity = json!({"@connectionString": unverified, "@provider": "azure-workload"});
+    world
+        .example("mssql")
+        .fails(identity.clone(), "own identity")
+        .await;
+
+    let world = world.trusting(&host);
+    let trigger = world
+        .example("mssql")
+        .with(json!({"host": host, "port": relay.address.port()}));
+    for constant in ["300", "2.5", "5e-1"] {
+        // Longer than a packet.
+        let query = format!("SELECT{}{constant}", " ".repeat(3_000));
+        trigger
+            .reads(json!({"query": query}), constant.parse().unwrap())
+            .await;
+    }
+    trigger.is_empty(json!({"query": "SELECT NULL"})).await;
+    trigger
+        .fails(json!({"query": "SELECT x"}), "error 208")
+        .await;
+    trigger
+        .fails(json!({"@connectionString": pairs}), "TLS: ")
+        .await;
+    let redirected = format!("sqlserver://neap:s3cret@{address}?database=moved&encrypt=disable");
+    trigger
+        .reads(json!({"@connectionString": redirected}), 7.0)
+        .await;
+    Row {
+        tls: json!({"@connectionString": unverified}),
+        ..Row::new(&trigger, &relay, "activationTargetValue", "@password")
+    }
+    .login("azure-workload", identity)
+    .check()
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_cassandra() {
+    let (world, address) = (World::start().await, unused_address());
+    let mut command = java("NEAP_CASSANDRA");
+    command
+        .arg(format!(
+            "-javaagent:{}/jamm-0.4.0.jar",
+            installed("NEAP_CASSANDRA")
+        ))
+        .arg(format!(
+            "-Dcassandra.config=file://{}",
+            configure(&world, "cassandra.yaml", address)
+        ))
+        .arg(format!("-Dcassandra.storagedir={}", world.path("data")))
+        .arg("@servers/cassandra.options");
+    let _server = start(&mut command, address).await;
+    let (relay, tls) = (
+        Relay::start(Front::Plain, address).await,
+        Relay::start(Front::MutualTls, address).await,
+    );
+    let select = |what| json!({"query": format!("SELECT {what} FROM system.local")});
+    let trigger = world.example("cassandra").with(select("(int) 7"));
+    let trigger = trigger.with(json!({"clusterIPAddress": relay.address, "username": "cassandra", "@password": "cassandra"}));
+    trigger.comes_to(7.0).await;
+    // Negative values count as 0.
+    for (what, value) in [
+        ("COUNT(*)", 1.0),
+        ("(double) 2.5", 2.5),
+        ("(varint) -300", 0.0),
+    ] {
+        trigger.reads(select(what), value).await;
+    }
+    trigger.reads(json!({"protocolVersion": 3}), 7.0).await;
+    trigger.fails(select("key"), "with a number").await;
+    trigger
+        .is_empty(json!({"query": "SELECT peer_port FROM system.peers_v2"}))
+        .await;
+    Row {
+        peer: "real Cassandra",
+        tls: with_certificate(json!({"clusterIPAddress": tls.address, "@tls": "enable"})),
+        ..Row::new(&trigger, &relay, "activationTargetQueryValue", "@password")
+    }
+    .check()
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_clickhouse() {
+    let (world, address) = (World::start().await, unused_address());
+    let mut command = Command::new(program(&["clickhouse-server"]).unwrap());
+    command.current_dir(&world.directory).arg(format!(
+        "--config-file={}",
+        configure(&world, "clickhouse.xml", address)
+    ));
+    let _server = start(&mut command, address).await;
+    let (relay, tls) = (
+        Relay::start(Front::Plain, address).await,
+        Relay::start(Front::MutualTls, address).await,
+    );
+    let select = |what| json!({"query": format!("SELECT {what}")});
+    let trigger = world
+        .example("clickhouse")
+        .with(select("count() FROM numbers(7)"))
+        .with(json!({"host": address.ip(), "port": relay.address.port()}));
+    for (what, value) in [
+        ("toNullable(2.5)", 2.5),
+        ("300 - number FROM numbers(500)", 300.0),
+    ] {
+        trigger.reads(select(what), value).await;
+    }
+    for what in ["nullIf(1, 1)", "1 WHERE 0"] {
+        trigger.is_empty(select(what)).await;
+    }
+    trigger.fails(select("'a'"), "with a number").await;
+    let url = format!(
+        "clickhouse://neap:s3cret@{}/default?secure=true",
+        tls.address
+    );
+    Row {
+        peer: "real ClickHouse",
+        tls: with_certificate(json!({"@connectionString": url})),
+        ..Row::new(&trigger, &relay, "activationTargetQueryValue", "@password")
+    }
+    .check()
+    .await;
 }

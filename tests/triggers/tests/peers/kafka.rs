@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 
 use crate::fakes::SECRET;
 use crate::support::{
-    AUTHORITY, Front, Relay, Row, Trigger, World, installed, run, start, unused_address,
+    AUTHORITY, Front, Relay, Row, Trigger, World, java, run, start, unused_address,
 };
 
 struct Broker {
@@ -20,18 +20,6 @@ struct Broker {
     /// Leads to the listener with SASL.
     relay: Relay,
     mutual_tls: SocketAddr,
-}
-
-fn java() -> Command {
-    let mut command = Command::new("java");
-    command.args([
-        "-Xmx256m",
-        "-XX:+UseSerialGC",
-        "-XX:TieredStopAtLevel=1",
-        "-cp",
-        &(installed("NEAP_KAFKA") + "/*"),
-    ]);
-    command
 }
 
 /// Broker 1 is the controller too.
@@ -68,7 +56,7 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
     let config = world.write(&format!("config{id}"), &config);
     let users = [256, 512]
         .map(|bits| format!("--add-scram=SCRAM-SHA-{bits}=[name=neap,password={SECRET}]"));
-    run(java()
+    run(java("NEAP_KAFKA")
         .args([
             "kafka.tools.StorageTool",
             "format",
@@ -78,7 +66,7 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
             &config,
         ])
         .args(users));
-    let process = start(java().args(["kafka.Kafka", &config]), open).await;
+    let process = start(java("NEAP_KAFKA").args(["kafka.Kafka", &config]), open).await;
     Broker {
         _process: process,
         open,
@@ -93,7 +81,7 @@ async fn rows_of_kafka() {
     let (world, controller) = (World::start().await, unused_address());
     let broker = start_broker(&world, 1, controller).await;
     let _second = start_broker(&world, 2, controller).await;
-    run(java().args(["servers/FillKafka.java", &broker.open.to_string()]));
+    run(java("NEAP_KAFKA").args(["servers/FillKafka.java", &broker.open.to_string()]));
     let key = world.write("key", &AUTHORITY.client.key);
     let encrypted = run(Command::new("openssl").args([
         "pkcs8",

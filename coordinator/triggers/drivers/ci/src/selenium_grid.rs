@@ -32,7 +32,8 @@ const FIELDS: &[Field] = &[
     Field::text("capabilities"),
 ];
 
-const GRAPHQL: &str = "{ sessionsInfo { sessionQueueRequests } nodesInfo { nodes { status sessionCount maxSession stereotypes sessions { slot { stereotype } } } } }";
+const GRAPHQL: &str = "{ sessionsInfo { sessionQueueRequests } \
+    nodesInfo { nodes { status sessionCount maxSession stereotypes sessions { slot { stereotype } } } } }";
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);

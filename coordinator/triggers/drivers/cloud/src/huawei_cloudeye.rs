@@ -58,16 +58,33 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         activation: Some("activationTargetMetricValue"),
     };
     trigger.polled(metric, |settings| {
-        let key = AccessKey { id: settings.text("AccessKey").to_owned(), secret: settings.text("SecretKey").to_owned() };
+        let key = AccessKey {
+            id: settings.text("AccessKey").to_owned(),
+            secret: settings.text("SecretKey").to_owned(),
+        };
+        let [name, value] = ["dimensionName", "dimensionValue"].map(|field| settings.text(field));
         Ok(Series {
-            http: config.http(NAME, &settings.tls_options())?.with_header("x-project-id", secret_header("ProjectID", settings.text("ProjectID"))?).with_authorizer(key),
-            url: format!("https://ces.{}.{}/V1.0/{}/batch-query-metric-data", settings.text("Region"), settings.text("Cloud"), escape(settings.text("ProjectID"))),
+            http: config
+                .http(NAME, &settings.tls_options())?
+                .with_header(
+                    "x-project-id",
+                    secret_header("ProjectID", settings.text("ProjectID"))?,
+                )
+                .with_authorizer(key),
+            url: format!(
+                "https://ces.{}.{}/V1.0/{}/batch-query-metric-data",
+                settings.text("Region"),
+                settings.text("Cloud"),
+                escape(settings.text("ProjectID"))
+            ),
             metric: json!({
                 "namespace": settings.text("namespace"),
                 "metric_name": settings.text("metricName"),
-                "dimensions": [{"name": settings.text("dimensionName"), "value": settings.text("dimensionValue")}],
+                "dimensions": [{"name": name, "value": value}],
             }),
-            period: settings.text("metricPeriod").to_owned(), filter: settings.text("metricFilter").to_owned(), window: Duration::from_secs(settings.count("metricCollectionTime")),
+            period: settings.text("metricPeriod").to_owned(),
+            filter: settings.text("metricFilter").to_owned(),
+            window: Duration::from_secs(settings.count("metricCollectionTime")),
         })
     })
 }

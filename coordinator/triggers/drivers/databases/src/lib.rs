@@ -1,8 +1,14 @@
 //! Triggers on databases and search engines, except MySQL, PostgreSQL and Redis.
 
 mod arangodb;
+mod cassandra;
+mod cell;
+mod clickhouse;
+mod connection_url;
 mod couchdb;
 mod etcd;
+mod mongodb;
+mod mssql;
 mod search;
 mod solr;
 
@@ -13,8 +19,12 @@ use neap_triggers::driver::TriggerType;
 pub fn triggers() -> Vec<TriggerType> {
     vec![
         TriggerType::new(arangodb::NAME, arangodb::build),
+        TriggerType::pooled(cassandra::NAME, cassandra::build),
+        TriggerType::pooled(clickhouse::NAME, clickhouse::build),
         TriggerType::new(couchdb::NAME, couchdb::build),
         TriggerType::pooled(etcd::NAME, etcd::build),
+        TriggerType::pooled(mongodb::NAME, mongodb::build),
+        TriggerType::pooled(mssql::NAME, mssql::build),
         TriggerType::new(search::elasticsearch::NAME, search::elasticsearch::build),
         TriggerType::new(search::opensearch::NAME, search::opensearch::build),
         TriggerType::new(solr::NAME, solr::build),

@@ -29,7 +29,8 @@ const FIELDS: &[Field] = &[
     Field::float("activationThreshold"),
 ];
 
-const GRAPHQL: &str = "query($accountId: Int!, $query: Nrql!) { actor { account(id: $accountId) { nrql(query: $query) { results } } } }";
+const GRAPHQL: &str = "query($accountId: Int!, $query: Nrql!) \
+    { actor { account(id: $accountId) { nrql(query: $query) { results } } } }";
 
 /// Numbers in a result that are not what was selected.
 const TIMES: [&str; 3] = ["beginTimeSeconds", "endTimeSeconds", "timestamp"];

@@ -103,7 +103,7 @@ impl<'a> Row<'a> {
             let secure = trigger.with(self.tls);
             assert_eq!(secure.value().await, value);
             // These have no field for an authority. Their tests ask for verification separately.
-            if !matches!(name, "mysql" | "postgresql") {
+            if !matches!(name, "mssql" | "mysql" | "postgresql") {
                 failed_step(&secure.distrusting(), &[Step::Tls]).await;
             }
         }

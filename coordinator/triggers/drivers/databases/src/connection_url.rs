@@ -1,0 +1,119 @@
+//! Connection strings such as `scheme://user:password@host,host/database?option=value`.
+
+use std::collections::BTreeMap;
+
+use neap_connect::{FieldError, Server, TlsOptions};
+use neap_triggers::TriggerConfig;
+use neap_triggers::metadata::{Settings, parse_bool, parse_query, unescape};
+
+pub(crate) const FIELD: &str = "connectionString";
+
+/// The parts, without escapes. It is not a URL, because it can have several hosts.
+#[derive(Clone, Default)]
+pub(crate) struct ConnectionUrl {
+    pub(crate) scheme: String,
+    pub(crate) user: String,
+    pub(crate) password: String,
+    pub(crate) hosts: String,
+    pub(crate) database: String,
+    /// The names are in lower case.
+    pub(crate) options: BTreeMap<String, String>,
+}
+
+impl ConnectionUrl {
+    /// Reads the connection string, or else the separate fields.
+    pub(crate) fn of(
+        settings: &Settings,
+        scheme: &str,
+        database_field: &str,
+    ) -> Result<Self, FieldError> {
+        if settings.has(FIELD) {
+            return Self::parse(settings.text(FIELD)).ok_or_else(|| {
+                FieldError::redacted(
+                    FIELD,
+                    format!("it must be {scheme}://user:password@host:port"),
+                )
+            });
+        }
+        let hosts = match (settings.text("host"), settings.text("port")) {
+            (host, "") => host.to_owned(),
+            (host, port) if host.contains(':') => format!("[{host}]:{port}"),
+            (host, port) => format!("{host}:{port}"),
+        };
+        Ok(Self {
+            scheme: scheme.to_owned(),
+            user: settings.text("username").to_owned(),
+            password: settings.text("password").to_owned(),
+            hosts,
+            database: settings.text(database_field).to_owned(),
+            options: BTreeMap::new(),
+        })
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (scheme, rest) = text.split_once("://")?;
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let (hosts, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let mut url = Self {
+            scheme: scheme.to_owned(),
+            user: unescape(user, false)?,
+            password: unescape(password, false)?,
+            hosts: hosts.to_owned(),
+            database: unescape(database, false)?,
+            options: BTreeMap::new(),
+        };
+        for (name, mut values) in parse_query(query)? {
+            url.options.insert(name.to_lowercase(), values.pop()?);
+        }
+        Some(url)
+    }
+
+    /// Returns the first of these options that is set.
+    pub(crate) fn option(&self, names: &[&str]) -> Option<&str> {
+        names
+            .iter()
+            .find_map(|name| self.options.get(*name))
+            .map(String::as_str)
+    }
+
+    /// Returns a boolean option. A mistake in it must not switch TLS off.
+    pub(crate) fn flag(&self, names: &[&str]) -> Result<Option<bool>, FieldError> {
+        let invalid = || {
+            FieldError::redacted(
+                FIELD,
+                format!("its option {} must be true or false", names.join(" or ")),
+            )
+        };
+        self.option(names)
+            .map(|value| match value.to_lowercase().as_str() {
+                "" | "yes" => Ok(true),
+                "no" => Ok(false),
+                other => parse_bool(other).ok_or_else(invalid),
+            })
+            .transpose()
+    }
+
+    /// Refuses options that name files.
+    pub(crate) fn refuse_files(&self, names: &[&str]) -> Result<(), FieldError> {
+        let allowed = format!(
+            "triggers may not read files of the coordinator; remove {}",
+            names.join(", ")
+        );
+        self.option(names)
+            .map_or(Ok(()), |_| Err(FieldError::redacted(FIELD, allowed)))
+    }
+
+    pub(crate) fn servers(
+        &self,
+        name: &'static str,
+        config: &TriggerConfig,
+        default_port: u16,
+        tls: Option<TlsOptions>,
+    ) -> Result<Vec<Server>, FieldError> {
+        config
+            .servers(name, "host", self.hosts.split(','), default_port, tls)
+            .map_err(|error| FieldError::redacted(error.field, error.allowed))
+    }
+}

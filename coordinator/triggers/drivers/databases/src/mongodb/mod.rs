@@ -1,0 +1,220 @@
+//! The `mongodb` trigger: the number of documents that match a filter.
+
+mod bson;
+mod client;
+mod seed_list;
+
+use neap_connect::{
+    Connector, FieldError, PollError, Scram, Server, ServerStream, TlsOptions, first_available,
+};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{
+    BuildResult, CERTIFICATE_FIELDS, Measured, Metric, Pools, TriggerBuilder,
+};
+use neap_triggers::metadata::{Field, Origin, Settings};
+
+use self::bson::Bson;
+use self::client::{Command, Login, Mechanism, run};
+use self::seed_list::SeedList;
+use crate::cell;
+use crate::connection_url::{ConnectionUrl, FIELD};
+
+pub(crate) const NAME: &str = "mongodb";
+
+const FIELDS: &[Field] = &[
+    Field::text("connectionString")
+        .from(&[Origin::Auth, Origin::Metadata, Origin::Env])
+        .secret(),
+    Field::text("scheme")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .or_default("mongodb"),
+    Field::text("host").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("port").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("username").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("password")
+        .from(&[Origin::Auth, Origin::Metadata, Origin::Env])
+        .secret(),
+    Field::text("dbName")
+        .from(&[Origin::Auth, Origin::Metadata])
+        .required(),
+    Field::text("collection").required(),
+    Field::text("query").required(),
+    Field::float("queryValue").required(),
+    Field::float("activationQueryValue"),
+    Field::text("tls")
+        .from(&[Origin::Auth])
+        .one_of(&["enable", "disable"])
+        .or_default("disable"),
+];
+
+const DEFAULT_PORT: u16 = 27_017;
+
+const SRV_SCHEME: &str = "mongodb+srv";
+
+/// The server stops a count that no poll waits for any more.
+const MAX_MILLISECONDS: i32 = 30_000;
+
+pub(crate) fn build(config: &TriggerConfig, pools: &Pools<ServerStream>) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, CERTIFICATE_FIELDS]);
+    for field in ["host", "username", "password"] {
+        trigger.require_either(field, FIELD);
+    }
+    if trigger.text("scheme") != SRV_SCHEME {
+        trigger.require_either("port", FIELD);
+    }
+    if trigger.text("tls") == "enable" {
+        trigger.require_together(&["cert", "key"]);
+        trigger.require_either("ca", "cert");
+    }
+    let metric = Metric {
+        name: config.metric_name(&format!("{NAME}-{}", trigger.text("collection"))),
+        target: "queryValue",
+        activation: Some("activationQueryValue"),
+    };
+    let query_fields = ["collection", "query", "queryValue", "activationQueryValue"];
+    trigger.polled(metric, |settings| {
+        pools.query(config, &query_fields, Collection::new(config, settings)?)
+    })
+}
+
+fn tls(url: &ConnectionUrl, settings: &Settings) -> Result<Option<TlsOptions>, FieldError> {
+    if settings.text("tls") == "enable" {
+        return Ok(Some(settings.tls_options()));
+    }
+    url.refuse_files(&["tlscafile", "tlscertificatekeyfile"])?;
+    let has_tls = url
+        .flag(&["tls", "ssl"])?
+        .unwrap_or(url.scheme == SRV_SCHEME);
+    let is_insecure = url.flag(&["tlsinsecure", "sslinsecure"])? == Some(true);
+    Ok(has_tls.then(|| TlsOptions::insecure_if(is_insecure)))
+}
+
+fn mechanism(url: &ConnectionUrl) -> Result<Mechanism, FieldError> {
+    let allowed = "its authMechanism must be SCRAM-SHA-256, SCRAM-SHA-1 or MONGODB-X509";
+    match url.option(&["authmechanism"]) {
+        None | Some("DEFAULT") => Ok(Mechanism::Scram(None)),
+        Some("SCRAM-SHA-1") => Ok(Mechanism::Scram(Some(Scram::Sha1))),
+        Some("SCRAM-SHA-256") => Ok(Mechanism::Scram(Some(Scram::Sha256))),
+        Some("MONGODB-X509") => Ok(Mechanism::Certificate),
+        Some(_) => Err(FieldError::redacted(FIELD, allowed)),
+    }
+}
+
+struct Collection {
+    url: ConnectionUrl,
+    seeds: Vec<Server>,
+    mechanism: Mechanism,
+    needs_primary: bool,
+    database: String,
+    count: Command,
+}
+
+impl Collection {
+    fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+        let url = ConnectionUrl::of(settings, "mongodb", "dbName")?;
+        let url = if settings.has(FIELD) {
+            url
+        } else {
+            ConnectionUrl {
+                scheme: settings.text("scheme").to_owned(),
+                ..url
+            }
+        };
+        let filter = Bson::parse(settings.text("query"))
+            .ok_or_else(|| settings.invalid("query", "it must be a document in Extended JSON"))?;
+        let is_direct = url.flag(&["directconnection"])? == Some(true);
+        let preference = url.option(&["readpreference"]).unwrap_or(if is_direct {
+            "primaryPreferred"
+        } else {
+            "primary"
+        });
+        Ok(Self {
+            seeds: url.servers(NAME, config, DEFAULT_PORT, tls(&url, settings)?)?,
+            mechanism: mechanism(&url)?,
+            needs_primary: !is_direct && preference == "primary",
+            database: settings.text("dbName").to_owned(),
+            count: vec![
+                ("count", Bson::text(settings.text("collection"))),
+                ("query", filter),
+                ("maxTimeMS", Bson::integer(MAX_MILLISECONDS)),
+                (
+                    "$readPreference",
+                    Bson::document([("mode", Bson::text(preference))]),
+                ),
+            ],
+            url,
+        })
+    }
+
+    async fn connect_to(
+        &self,
+        seed: &Server,
+        login: &Login<'_>,
+    ) -> Result<ServerStream, PollError> {
+        let (mut stream, mut greeting) = login.greet(seed).await?;
+        let can_answer =
+            greeting.is_true("ismaster") || (greeting.is_true("secondary") && !self.needs_primary);
+        if !can_answer {
+            let primary = greeting
+                .text("primary")
+                .and_then(|address| seed.at(address));
+            let primary =
+                primary.ok_or_else(|| stream.invalid("its replica set has no primary"))?;
+            (stream, greeting) = login.greet(&primary).await?;
+        }
+        login
+            .prove(&mut stream, &greeting)
+            .await
+            .map_err(PollError::at_login)?;
+        Ok(stream)
+    }
+}
+
+impl Connector for Collection {
+    type Connection = ServerStream;
+    type Value = Measured;
+
+    async fn connect(&self) -> Result<ServerStream, PollError> {
+        let url = &self.url;
+        let (seeds, database) = match &self.seeds[..] {
+            [name] if url.scheme == SRV_SCHEME => {
+                let list = SeedList::of(&name.host).await?;
+                (
+                    list.addresses
+                        .iter()
+                        .filter_map(|address| name.at(address))
+                        .collect(),
+                    list.login_database,
+                )
+            }
+            seeds => (seeds.to_vec(), None),
+        };
+        let default = if url.database.is_empty() {
+            "admin"
+        } else {
+            &url.database
+        };
+        let login = Login {
+            mechanism: self.mechanism,
+            database: url
+                .option(&["authsource"])
+                .or(database.as_deref())
+                .unwrap_or(default),
+            user: &url.user,
+            password: &url.password,
+        };
+        first_available(&seeds, |seed| self.connect_to(seed, &login)).await
+    }
+
+    async fn query(&self, stream: &mut ServerStream) -> Result<Measured, PollError> {
+        let reply = run(stream, &self.database, self.count.clone()).await?;
+        let count = reply
+            .number("n")
+            .ok_or_else(|| stream.invalid("it has no count"))?;
+        cell::measured(NAME, Some(count))
+    }
+
+    fn is_reusable(stream: &ServerStream) -> bool {
+        stream.is_reusable()
+    }
+}

@@ -1,0 +1,89 @@
+//! The two forms of connection strings for SQL Server: a URL, and `Key=value;Key=value`.
+
+use neap_connect::FieldError;
+use neap_triggers::metadata::Settings;
+
+use crate::connection_url::{ConnectionUrl, FIELD};
+
+pub(super) fn read(settings: &Settings) -> Result<ConnectionUrl, FieldError> {
+    let mut url = match settings.text(FIELD) {
+        "" => return ConnectionUrl::of(settings, "sqlserver", "database"),
+        text if text.starts_with("sqlserver://") => {
+            ConnectionUrl::of(settings, "sqlserver", "database")?
+        }
+        text => from_pairs(text.trim_start_matches("odbc:")).ok_or_else(|| {
+            FieldError::redacted(
+                FIELD,
+                "it must be Server=host,port;User ID=...;Password=...",
+            )
+        })?,
+    };
+    // Here, the path of a URL is the name of an instance.
+    if !url.database.is_empty() && !url.hosts.contains(':') {
+        return Err(FieldError::redacted(
+            FIELD,
+            "a named instance needs its port",
+        ));
+    }
+    url.database = url
+        .option(&["database", "initial catalog"])
+        .unwrap_or_default()
+        .to_owned();
+    url.refuse_files(&["certificate"])?;
+    Ok(url)
+}
+
+fn from_pairs(mut text: &str) -> Option<ConnectionUrl> {
+    let mut url = ConnectionUrl::default();
+    while let Some((key, rest)) = text.split_once('=') {
+        let (rest, value) = (rest.trim_start(), &mut String::new());
+        text = match rest.split_at_checked(1) {
+            Some(("\"", rest)) => read_quoted(rest, '"', value)?,
+            Some(("{", rest)) => read_quoted(rest, '}', value)?,
+            _ => {
+                let (plain, rest) = rest.split_once(';').unwrap_or((rest, ""));
+                value.push_str(plain.trim());
+                rest
+            }
+        };
+        url.options.insert(
+            key.trim_matches([';', ' ', '\n']).to_lowercase(),
+            value.clone(),
+        );
+    }
+    let server = url
+        .option(&["server", "data source", "address", "addr"])?
+        .trim_start_matches("tcp:");
+    let (server, port) = server
+        .split_once(',')
+        .map_or((server, url.option(&["port"])), |(server, port)| {
+            (server, Some(port.trim()))
+        });
+    let (host, instance) = server.split_once('\\').unwrap_or((server, ""));
+    Some(ConnectionUrl {
+        hosts: port.map_or(host.to_owned(), |port| format!("{host}:{port}")),
+        database: instance.to_owned(),
+        user: url
+            .option(&["user id", "user", "uid"])
+            .unwrap_or_default()
+            .to_owned(),
+        password: url
+            .option(&["password", "pwd"])
+            .unwrap_or_default()
+            .to_owned(),
+        ..url
+    })
+}
+
+/// Reads up to the sign `end`, which stands for itself if it is doubled. Returns the rest.
+fn read_quoted<'a>(mut text: &'a str, end: char, value: &mut String) -> Option<&'a str> {
+    loop {
+        let (part, rest) = text.split_once(end)?;
+        value.push_str(part);
+        let Some(rest) = rest.strip_prefix(end) else {
+            return Some(rest);
+        };
+        value.push(end);
+        text = rest;
+    }
+}

@@ -1,0 +1,184 @@
+//! The `mssql` trigger: the result of a query of SQL Server.
+
+mod connection_string;
+mod packets;
+mod requests;
+mod responses;
+
+use neap_connect::identity::Tokens;
+use neap_connect::{
+    Connector, FieldError, PollError, Server, ServerStream, TlsOptions, first_available,
+};
+use neap_triggers::TriggerConfig;
+use neap_triggers::driver::{BuildResult, Measured, Metric, Pools, TriggerBuilder};
+use neap_triggers::metadata::{Field, Origin, Settings};
+
+use self::packets::{BATCH, LOGIN, PRELOGIN, exchange};
+use self::requests::{ENCRYPTION, FEDERATED_LOGIN, NO_ENCRYPTION};
+use self::responses::{Outcome, option};
+use crate::cell;
+use crate::connection_url::{ConnectionUrl, FIELD};
+
+pub(crate) const NAME: &str = "mssql";
+
+const FIELDS: &[Field] = &[
+    Field::text("connectionString").from(&[Origin::Auth, Origin::Env]),
+    Field::text("username").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("password").from(&[Origin::Auth, Origin::Env]),
+    Field::text("host").from(&[Origin::Auth, Origin::Metadata]),
+    Field::integer("port").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("database").from(&[Origin::Auth, Origin::Metadata]),
+    Field::text("query").required(),
+    Field::float("targetValue").required(),
+    Field::float("activationTargetValue"),
+];
+
+const DEFAULT_PORT: u16 = 1_433;
+
+pub(crate) fn build(config: &TriggerConfig, pools: &Pools<ServerStream>) -> BuildResult {
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    trigger.require_either("host", FIELD);
+    trigger.require_target("targetValue");
+    trigger.check_result(&config.uses_azure_identity());
+    let metric = Metric {
+        name: config.metric_name(NAME),
+        target: "targetValue",
+        activation: Some("activationTargetValue"),
+    };
+    let query_fields = ["query", "targetValue", "activationTargetValue"];
+    trigger.polled(metric, |settings| {
+        pools.query(config, &query_fields, Database::new(config, settings)?)
+    })
+}
+
+struct Database {
+    url: ConnectionUrl,
+    servers: Vec<Server>,
+    needs_tls: bool,
+    tokens: Option<Tokens>,
+    batch: Vec<u8>,
+}
+
+impl Database {
+    fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+        let url = connection_string::read(settings)?;
+        let tokens = config
+            .uses_azure_identity()?
+            .then(|| config.azure_tokens("https://database.windows.net", "*.database.windows.net"))
+            .transpose()?;
+        let encrypt = url.option(&["encrypt"]).map(str::to_lowercase);
+        let needs_tls = tokens.is_some()
+            || match encrypt.as_deref() {
+                Some("disable" | "optional") => false,
+                Some("mandatory") => true,
+                _ => url.flag(&["encrypt"])? == Some(true),
+            };
+        let trusts_anybody = url
+            .flag(&["trustservercertificate", "trust server certificate"])?
+            .unwrap_or(!needs_tls);
+        let tls = (encrypt.as_deref() != Some("disable"))
+            .then(|| TlsOptions::insecure_if(trusts_anybody));
+        let port = match settings.integer("port") {
+            0 => DEFAULT_PORT,
+            port => port
+                .try_into()
+                .map_err(|_| settings.invalid("port", "it must be from 1 to 65535"))?,
+        };
+        Ok(Self {
+            servers: url.servers(NAME, config, port, tls)?,
+            url,
+            needs_tls,
+            tokens,
+            batch: requests::batch(settings.text("query")),
+        })
+    }
+
+    /// `name` is the host, and after a redirect perhaps an instance.
+    async fn log_in(
+        &self,
+        server: &Server,
+        name: &str,
+    ) -> Result<(ServerStream, Outcome), PollError> {
+        let mut stream = server.connect_without_tls().await?;
+        let offer = exchange(
+            &mut stream,
+            PRELOGIN,
+            &requests::prelogin(server.tls.is_some(), self.tokens.is_some()),
+        )
+        .await?;
+        let tls = server
+            .tls
+            .as_deref()
+            .filter(|_| option(&offer, ENCRYPTION) != Some(NO_ENCRYPTION));
+        match tls {
+            Some(tls) => stream = packets::start_tls(stream, &server.host, tls).await?,
+            None if self.needs_tls => {
+                return Err(PollError::Tls {
+                    source_name: NAME,
+                    reason: "one side has no TLS; check the option encrypt",
+                });
+            }
+            None => {}
+        }
+        let mut extension = None;
+        if let Some(tokens) = &self.tokens {
+            let token = tokens
+                .token_for(
+                    &server.host,
+                    server.port,
+                    tls.is_some_and(TlsOptions::trusts_only_system),
+                )
+                .await?;
+            extension = Some(requests::token_extension(
+                &token,
+                option(&offer, FEDERATED_LOGIN) == Some(1),
+            ));
+        }
+        let outcome = Outcome::of(
+            &exchange(
+                &mut stream,
+                LOGIN,
+                &requests::login(&self.url, name, extension)?,
+            )
+            .await?,
+        )?;
+        Ok((stream, outcome))
+    }
+
+    /// The gateways of Azure refer a client to the server of its database.
+    async fn connect_to(&self, server: &Server) -> Result<ServerStream, PollError> {
+        let (mut stream, mut outcome) = self.log_in(server, &server.host).await?;
+        if let Some((name, port)) = outcome.redirect.take() {
+            let next = name
+                .split('\\')
+                .next()
+                .and_then(|host| server.at(host))
+                .ok_or_else(|| stream.invalid("it refers to an invalid host"))?;
+            (stream, outcome) = self.log_in(&Server { port, ..next }, &name).await?;
+        }
+        if !outcome.is_logged_in {
+            return Err(stream.invalid("it does not confirm the login"));
+        }
+        Ok(stream)
+    }
+}
+
+impl Connector for Database {
+    type Connection = ServerStream;
+    type Value = Measured;
+
+    async fn connect(&self) -> Result<ServerStream, PollError> {
+        first_available(&self.servers, |server| self.connect_to(server)).await
+    }
+
+    async fn query(&self, stream: &mut ServerStream) -> Result<Measured, PollError> {
+        cell::measured(
+            NAME,
+            Outcome::of(&exchange(stream, BATCH, &self.batch).await?)?.value,
+        )
+    }
+
+    fn is_reusable(stream: &ServerStream) -> bool {
+        stream.is_reusable()
+    }
+}

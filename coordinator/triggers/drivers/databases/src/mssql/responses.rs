@@ -1,0 +1,150 @@
+//! The messages of a server in TDS 7.4.
+
+use neap_connect::{Decoder, PollError};
+
+use super::NAME;
+use super::requests::END;
+use crate::cell::{float, not_a_number, signed, unsigned};
+
+// Tokens.
+const RETURN_STATUS: u8 = 0x79;
+const COLUMNS: u8 = 0x81;
+const ERROR: u8 = 0xaa;
+const LOGGED_IN: u8 = 0xad;
+const FEATURES: u8 = 0xae;
+const ROW: u8 = 0xd1;
+const ROW_WITH_NULLS: u8 = 0xd2;
+const ENVIRONMENT: u8 = 0xe3;
+const DONE: u8 = 0xfd;
+
+/// The change of the environment that names another server.
+const ROUTING: u8 = 20;
+
+/// Returns the first byte of an option in the first response.
+pub(super) fn option(response: &[u8], wanted: u8) -> Option<u8> {
+    let entry = response
+        .chunks(5)
+        .take_while(|entry| entry[0] != END)
+        .find(|entry| entry[0] == wanted)?;
+    let [_, high, low, ..] = *entry else {
+        return None;
+    };
+    response
+        .get(usize::from(u16::from_be_bytes([high, low])))
+        .copied()
+}
+
+/// What a response says up to its first row.
+#[derive(Default)]
+pub(super) struct Outcome {
+    pub(super) is_logged_in: bool,
+    pub(super) redirect: Option<(String, u16)>,
+    pub(super) value: Option<f64>,
+}
+
+fn short(rest: &mut Decoder<'_>) -> Result<u16, PollError> {
+    rest.array().map(u16::from_le_bytes)
+}
+
+impl Outcome {
+    pub(super) fn of(response: &[u8]) -> Result<Self, PollError> {
+        let (mut outcome, mut column) = (Self::default(), None);
+        let rest = &mut Decoder::new(NAME, response);
+        while !rest.is_empty() {
+            match rest.u8()? {
+                COLUMNS if column.is_some() => break,
+                COLUMNS => column = Some(Column::read(rest)?),
+                token @ (ROW | ROW_WITH_NULLS) => {
+                    if token == ROW || rest.u8()? & 1 == 0 {
+                        outcome.value = column.ok_or_else(|| rest.malformed())?.value(rest)?;
+                    }
+                    break;
+                }
+                DONE.. => _ = rest.bytes(12)?,
+                RETURN_STATUS => _ = rest.bytes(4)?,
+                FEATURES => {
+                    while rest.u8()? != END {
+                        let length = u32::from_le_bytes(rest.array()?);
+                        rest.bytes(length)?;
+                    }
+                }
+                token => {
+                    let length = short(rest)?;
+                    outcome.note(token, &mut Decoder::new(NAME, rest.bytes(length)?))?;
+                }
+            }
+        }
+        Ok(outcome)
+    }
+
+    fn note(&mut self, token: u8, data: &mut Decoder<'_>) -> Result<(), PollError> {
+        match token {
+            ERROR => {
+                return Err(PollError::refused(
+                    NAME,
+                    format!("error {}", u32::from_le_bytes(data.array()?)),
+                ));
+            }
+            LOGGED_IN => self.is_logged_in = true,
+            ENVIRONMENT if data.u8()? == ROUTING => {
+                let (_length_and_protocol, port) = (data.bytes(3)?, short(data)?);
+                let host: Result<Vec<_>, _> = (0..short(data)?).map(|_| short(data)).collect();
+                self.redirect = Some((String::from_utf16_lossy(&host?), port));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+enum Number {
+    Whole,
+    Float,
+    Decimal { scale: u8 },
+}
+
+struct Column {
+    number: Number,
+    /// `None` if each value has its own.
+    length: Option<u8>,
+}
+
+impl Column {
+    fn read(rest: &mut Decoder<'_>) -> Result<Self, PollError> {
+        if short(rest)? != 1 {
+            return Err(not_a_number(NAME));
+        }
+        let _user_type_and_flags = rest.bytes(6)?;
+        let (number, length) = match rest.u8()? {
+            0x30 | 0x32 => (Number::Whole, Some(1)),
+            0x34 => (Number::Whole, Some(2)),
+            0x38 => (Number::Whole, Some(4)),
+            0x7f => (Number::Whole, Some(8)),
+            0x3b => (Number::Float, Some(4)),
+            0x3e => (Number::Float, Some(8)),
+            0x26 | 0x68 => rest.u8().map(|_max_length| (Number::Whole, None))?,
+            0x6d => rest.u8().map(|_max_length| (Number::Float, None))?,
+            0x6a | 0x6c => rest
+                .array()
+                .map(|[_max_length, _precision, scale]| (Number::Decimal { scale }, None))?,
+            _ => return Err(not_a_number(NAME)),
+        };
+        let name_length = rest.u8()?;
+        rest.bytes(2 * usize::from(name_length))?;
+        Ok(Self { number, length })
+    }
+
+    fn value(&self, rest: &mut Decoder<'_>) -> Result<Option<f64>, PollError> {
+        let length = self.length.map_or_else(|| rest.u8(), Ok)?;
+        Ok(Some(match (&self.number, rest.bytes(length)?) {
+            (_, []) => return Ok(None),
+            (Number::Whole, [tiny]) => f64::from(*tiny),
+            (Number::Whole, bytes) => signed(bytes),
+            (Number::Float, bytes) => float(bytes),
+            (Number::Decimal { scale }, [sign, digits @ ..]) => {
+                let size = unsigned(digits) / 10_f64.powi((*scale).into());
+                if *sign == 0 { -size } else { size }
+            }
+        }))
+    }
+}

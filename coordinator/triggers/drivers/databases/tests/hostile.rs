@@ -1,0 +1,112 @@
+//! The binary protocols against servers that break them.
+
+use neap_connect::PollError;
+use neap_triggers::testing::{damaged, poll, serve_recorded, trigger};
+use neap_triggers::{Reading, TriggerContext};
+
+async fn poll_recorded(name: &str, response: Vec<u8>) -> Result<Reading, PollError> {
+    let context = TriggerContext::new(neap_driver_databases::triggers()).with_local_addresses(true);
+    let address = format!("127.0.0.1:{}", serve_recorded(response).await);
+    let url = format!("{}://{address}", name.replace("mssql", "sqlserver"));
+    let mut metadata = vec![("query", "{}"), ("clusterIPAddress", &address)];
+    metadata.extend(
+        [
+            "collection",
+            "dbName",
+            "keyspace",
+            "username",
+            "queryValue",
+            "targetValue",
+            "targetQueryValue",
+        ]
+        .map(|field| (field, "1")),
+    );
+    poll(&trigger(
+        &context,
+        name,
+        &metadata,
+        &[("connectionString", &url), ("password", "p")],
+    ))
+    .await
+}
+
+/// `response` has the value 7. Among the damaged ones are lengths of gigabytes.
+async fn assert_survives_damage(name: &str, response: &[u8]) {
+    let intact = poll_recorded(name, response.to_vec()).await;
+    assert_eq!(intact.map(|reading| reading.values[0].as_f64()), Ok(7.0));
+    for variant in damaged(response) {
+        let is_complete = variant.len() == response.len();
+        match poll_recorded(name, variant).await {
+            Ok(reading) => assert!(is_complete, "{reading:?}"),
+            Err(error) => assert!(!matches!(error, PollError::Timeout { .. }), "{error}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn cassandra() {
+    let frame = |operation, body: &[u8]| {
+        [&[0x84, 0, 0, 0, operation, 0, 0, 0, body.len() as u8], body].concat()
+    };
+    let rows = b"\0\0\0\x02\0\0\0\x01\0\0\0\x01\0\0\0\0\0\0\0\x14\0\0\0\x01\0\0\0\x01\x07";
+    assert_survives_damage("cassandra", &[frame(2, b""), frame(8, rows)].concat()).await;
+}
+
+#[tokio::test]
+async fn clickhouse() {
+    let response =
+        b"\0\0\x01\x01\x01\0\x01\0\x01\0\x02\xff\xff\xff\xff\0\x01\x01\0\x05UInt8\x07\x05";
+    assert_survives_damage("clickhouse", response).await;
+}
+
+fn mongodb_reply(entries: &[u8]) -> Vec<u8> {
+    let length = entries.len() as u8 + 10;
+    [
+        &[21 + length][..],
+        &[0; 20],
+        &[length, 0, 0, 0],
+        b"\x08ok\0\x01",
+        entries,
+        &[0],
+    ]
+    .concat()
+}
+
+fn mongodb_primary() -> Vec<u8> {
+    [
+        mongodb_reply(b"\x08ismaster\0\x01"),
+        mongodb_reply(b"\x10n\0\x07\0\0\0"),
+    ]
+    .concat()
+}
+
+#[tokio::test]
+async fn mongodb() {
+    assert_survives_damage("mongodb", &mongodb_primary()).await;
+}
+
+#[tokio::test]
+async fn a_secondary_of_mongodb_leads_to_the_primary() {
+    let primary = format!("127.0.0.1:{}\0", serve_recorded(mongodb_primary()).await);
+    let entry = [
+        &b"\x02primary\0"[..],
+        &[primary.len() as u8, 0, 0, 0],
+        primary.as_bytes(),
+    ]
+    .concat();
+    let reading = poll_recorded("mongodb", mongodb_reply(&entry))
+        .await
+        .unwrap();
+    assert_eq!(reading.values[0].as_f64(), 7.0);
+}
+
+#[tokio::test]
+async fn mssql() {
+    let packet = |body: &[u8]| [&[4, 1, 0, 8 + body.len() as u8, 0, 0, 0, 0], body].concat();
+    let response = [
+        packet(b"\x01\0\x06\0\x01\xff\x02"),
+        packet(b"\xad\0\0"),
+        packet(b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07"),
+    ];
+    assert_survives_damage("mssql", &response.concat()).await;
+}

@@ -1,0 +1,17 @@
+<yandex>
+  <logger><level>error</level><console>1</console></logger>
+  <listen_host>HOST</listen_host>
+  <tcp_port>PORT</tcp_port>
+  <path>./</path>
+  <mark_cache_size>5000000</mark_cache_size>
+  <profiles><default/></profiles>
+  <quotas><default/></quotas>
+  <users>
+    <neap>
+      <password>s3cret</password>
+      <networks><ip>127.0.0.0/8</ip></networks>
+      <profile>default</profile>
+      <quota>default</quota>
+    </neap>
+  </users>
+</yandex>

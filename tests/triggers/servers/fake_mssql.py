@@ -1,0 +1,99 @@
+"""A fake of SQL Server, written from the specification of TDS. The arguments are host, port, and certificate with key."""
+
+import socketserver
+import ssl
+import sys
+from struct import pack, unpack_from
+
+HOST, PORT = sys.argv[1], int(sys.argv[2])
+TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+TLS.maximum_version = ssl.TLSVersion.TLSv1_2
+TLS.load_cert_chain(sys.argv[3])
+
+RESPONSE, PRELOGIN = 4, 18
+DONE = b"\xfd" + bytes(12)
+# The type of the column, and the row.
+RESULTS = {
+    "SELECT COUNT(*) FROM orders": (b"\x26\x04", b"\xd1\x04" + pack("<i", 7)),
+    "SELECT 300": (b"\x38", b"\xd1" + pack("<i", 300)),
+    "SELECT 2.5": (b"\x6c\x05\x02\x01", b"\xd1\x05\x01" + pack("<i", 25)),
+    "SELECT 5e-1": (b"\x6d\x08", b"\xd1\x08" + pack("<d", 0.5)),
+    "SELECT NULL": (b"\x26\x04", b"\xd2\x01"),
+}
+
+
+def sized(data):
+    return pack("<H", len(data)) + data
+
+
+def error(number):
+    return b"\xaa" + sized(pack("<IBB", number, 1, 14) + bytes(8))
+
+
+def answer_login(message):
+    def part(position):
+        offset, length = unpack_from("<HH", message, position)
+        return message[offset : offset + 2 * length]
+
+    if message[27] & 0x10:
+        feature = message[unpack_from("<I", part(56))[0] :]
+        is_known = feature[0] == 2 and feature[10:-1].decode("utf-16le") == "https://database.windows.net/.default"
+    else:
+        password = bytes(((byte ^ 0xA5) * 0x101 >> 4) & 0xFF for byte in part(44))
+        is_known = (part(40) + password).decode("utf-16le") == "neaps3cret"
+    database = part(68).decode("utf-16le")
+    if database == "moved" and not part(52).decode("utf-16le").endswith("\\worker"):
+        name = f"{HOST}\\worker"
+        return b"\xe3" + sized(b"\x14" + sized(pack("<BHH", 0, PORT, len(name)) + name.encode("utf-16le")) + bytes(2))
+    return b"\xad" + sized(b"\x01\x74\0\0\x04" + bytes(5)) if is_known and database else error(18456)
+
+
+def answer_batch(message):
+    result = RESULTS.get(" ".join(message[message[0] :].decode("utf-16le").split()))
+    return b"\x81\x01\0" + bytes(6) + result[0] + b"\0" + result[1] if result else error(208)
+
+
+class Connection(socketserver.StreamRequestHandler):
+    tls = None
+
+    def read(self, count):
+        data = b""
+        while len(data) < count:
+            try:
+                data += (self.tls or self.rfile).read(count - len(data)) or sys.exit()
+            except ssl.SSLWantReadError:
+                self.incoming.write(self.rfile.read1() or sys.exit())
+        return data
+
+    def receive(self):
+        _, status, length = unpack_from(">BBH", self.read(8))
+        return self.read(length - 8) + (b"" if status & 1 else self.receive())
+
+    def send(self, message, kind=RESPONSE):
+        (self.tls or self.wfile).write(pack(">BBHI", kind, 1, len(message) + 8, 0) + message)
+        self.wfile.write(self.outgoing.read())
+
+    def shake_hands(self):
+        tls = TLS.wrap_bio(self.incoming, self.outgoing, server_side=True)
+        while not tls.version():
+            self.incoming.write(self.receive())
+            try:
+                tls.do_handshake()
+            except ssl.SSLWantReadError:
+                pass
+            self.send(self.outgoing.read(), PRELOGIN)
+        self.tls = tls
+
+    def handle(self):
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        prelogin = self.receive()
+        encryption = prelogin[unpack_from(">H", prelogin, 6)[0]]
+        self.send(pack(">BHHBB", 1, 6, 1, 0xFF, encryption))
+        if encryption == 1:
+            self.shake_hands()
+        self.send(answer_login(self.receive()) + DONE)
+        while True:
+            self.send(answer_batch(self.receive()) + DONE)
+
+
+socketserver.ThreadingTCPServer((HOST, PORT), Connection).serve_forever()
