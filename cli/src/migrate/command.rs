@@ -182,14 +182,13 @@ fn unscaled_objects(backup: &Backup, targets: Result<Vec<TargetSummary>, CliErro
         problems.extend(objects);
     }
     // The coordinator does not evaluate ScaledJobs beside KEDA, so only the types are checked.
-    let context = neap_triggers::TriggerContext::default();
     for object in of_kind("ScaledJob") {
         let triggers = object.data["spec"]["triggers"]
             .as_array()
             .into_iter()
             .flatten();
         let mut types = triggers.filter_map(|trigger| trigger["type"].as_str());
-        if let Some(missing) = types.find(|name| !neap_triggers::is_supported(name, &context)) {
+        if let Some(missing) = types.find(|name| !neap_triggers::is_supported(name)) {
             problems.push(format!(
                 "{}: Neap does not support the trigger type {missing:?}",
                 full_name(object)

@@ -73,6 +73,7 @@ impl Decider {
         writes.sort_by_key(|write| write.from != 0);
         let (from_zero, others) = writes.split_at(writes.partition_point(|write| write.from == 0));
         for write in from_zero {
+            self.parts.status_reporter.record_activation();
             self.send_write(write, term);
         }
         let committed = self.commit(term, now, &writes).await;

@@ -3,6 +3,7 @@
 //! All of it is derived from the engine's [`Evaluation`](neap_engine::Evaluation), which contains the reasons for a
 //! decision.
 
+mod activation_burst;
 mod activations;
 pub mod answers;
 mod compat_series;

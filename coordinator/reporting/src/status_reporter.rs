@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::activation_burst::ActivationBurst;
 use crate::compat_series::target_series;
 use crate::metrics::{Metrics, ResultLabel};
 use crate::status::Report;
@@ -37,6 +38,7 @@ struct Pending {
     reports: HashMap<ObjectKey, Report>,
     deleted: HashSet<ObjectKey>,
     events: VecDeque<EventRecord>,
+    burst: ActivationBurst,
     is_leading: bool,
     /// Set when a term of this replica starts. It may follow an earlier one whose end was not reported.
     leadership_started: bool,
@@ -100,6 +102,14 @@ impl StatusReporter {
         self.changed.notify_one();
     }
 
+    /// Records that a target is being scaled from zero. Status and events wait for a burst of those.
+    pub fn record_activation(&self) {
+        self.pending
+            .lock()
+            .burst
+            .record_activation(self.clock.boottime());
+    }
+
     /// Drops everything about a deleted target.
     pub fn forget(&self, key: &ObjectKey) {
         let mut pending = self.pending.lock();
@@ -141,8 +151,10 @@ impl StatusReporter {
             } else if self.has_reports() {
                 wake_at = update_at;
             }
-            // Without a lease another leader may be writing the same status.
-            if self.consensus.lease().is_some() {
+            let paused_until = self.pending.lock().burst.paused_until(now);
+            if let Some(end) = paused_until {
+                wake_at = wake_at.min(end);
+            } else if self.consensus.lease().is_some() {
                 let free = MAX_STATUS_WRITES.saturating_sub(status_writes.len());
                 let (writes, next_due) = table.take_due(now, free);
                 for write in writes {
@@ -162,6 +174,7 @@ impl StatusReporter {
                 }
                 wake_at = next_due.map_or(wake_at, |due| due.min(wake_at));
             } else if table.has_queued() || self.has_events() {
+                // Without a lease another leader may be writing the same status.
                 wake_at = wake_at.min(now + LEASE_CHECK_INTERVAL);
             }
             tokio::select! {

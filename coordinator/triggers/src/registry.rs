@@ -168,10 +168,10 @@ impl Registry {
     }
 }
 
-/// Returns whether a coordinator with all drivers has this trigger type. `context` need not have them.
+/// Returns whether this is a trigger type of KEDA that a coordinator with all drivers has.
 #[must_use]
-pub fn is_supported(trigger_type: &str, context: &crate::TriggerContext) -> bool {
-    DRIVER_TYPES.contains(&trigger_type) || context.registry.0.contains_key(trigger_type)
+pub fn is_supported(trigger_type: &str) -> bool {
+    KEDA_TYPES.contains(&trigger_type) && !UNSUPPORTED_TYPES.contains(&trigger_type)
 }
 
 /// Builds a trigger from `config`, with the trigger types of its context. Does no I/O.
