@@ -15,7 +15,7 @@ use super::timeouts::Timeouts;
 use crate::balancer::Visit;
 use crate::upstream::{ConnectError, Endpoint, RequestBody, SendError, Sent};
 
-/// Pause before each time that a request is sent again. There are few, because it may be what makes the pods fail.
+/// Pause before each retry. A request gets only a few retries, because it may be what makes the pods fail.
 ///
 /// A process that dies may close its listener last. Without a pause, a request can use up its retries on that one pod.
 const RETRY_PAUSES: [Duration; 3] = [

@@ -196,7 +196,7 @@ fn tokens<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item =
     let values = headers.get_all(name).into_iter();
     values
         .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
-        // Bytes that are no text must not hide the rest of the list. The recipient may skip them.
+        // Invalid UTF-8 must not hide the rest of the list, because the recipient may skip those bytes.
         .flat_map(<[u8]>::utf8_chunks)
         .map(|chunk| chunk.valid())
         .map(str::trim)

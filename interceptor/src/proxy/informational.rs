@@ -1,6 +1,6 @@
 //! Passes informational responses, such as `103 Early Hints`, on to HTTP/1.1 clients.
 //!
-//! hyper's server cannot send them. So they are written to the connection beside it, whenever it has flushed its own output.
+//! hyper's server cannot send them. So they are written directly to the connection, after hyper has flushed its output.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -30,7 +30,7 @@ struct Waiting {
 }
 
 impl Informational {
-    /// Passes on those that the endpoint sends for `request`, until [`finish`](Self::finish).
+    /// Passes on the informational responses that the endpoint sends for `request`, until [`finish`](Self::finish).
     pub(super) fn forward_for<B>(&self, request: &mut Request<B>) {
         let (waiting, current) = (self.0.clone(), self.0.lock().finished);
         hyper::ext::on_informational(request, move |response| {
