@@ -8,6 +8,8 @@ if [ -n "${NEAP_CI:-}" ]; then
   # Clippy compiles Neap's crates, and warnings are errors. "cargo clippy" would check all dependencies first, and they
   # would then be built again for the tests.
   export RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
+  # Line tables cost time and disk space, and a panic names its line without them.
+  export CARGO_PROFILE_DEV_DEBUG=0
 else
   export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$neap_root/target}
 fi
