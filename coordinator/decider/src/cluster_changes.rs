@@ -43,7 +43,7 @@ impl Decider {
             self.removed_records.remove(key);
         }
         self.targets
-            .insert(key.clone(), Target::new(key.clone(), entry));
+            .insert(key.clone(), Box::new(Target::new(key.clone(), entry)));
         if self.leader_term.is_some() {
             self.restore_decision_state(key);
         }

@@ -124,7 +124,8 @@ pub(super) enum TaskResult {
 pub struct Decider {
     pub(super) parts: DeciderParts,
     pub(super) trigger_context: TriggerContext,
-    pub(super) targets: HashMap<ObjectKey, Target>,
+    /// Boxed, because a target is large and up to half of the map is empty.
+    pub(super) targets: HashMap<ObjectKey, Box<Target>>,
     pub(super) schedule: EvaluationSchedule,
     /// Targets whose decision state differs from the committed one.
     pub(super) uncommitted: BTreeSet<ObjectKey>,

@@ -337,7 +337,8 @@ impl Decider {
         {
             return None;
         }
-        self.source_activity.refresh(self.targets.values(), now);
+        self.source_activity
+            .refresh(self.targets.values().map(Box::as_ref), now);
         let decided_at = evaluation.explanation.at;
         let lost = self.source_activity.lost_server(target, decided_at);
         lost.map(|server| mass_scale_down::hold_reason(server).into())

@@ -261,7 +261,7 @@ mod tests {
 
         /// Makes the object known as a target.
         fn add_target(&self) {
-            let ids = BTreeSet::from([self.id.clone()]);
+            let ids = vec![self.id.clone()];
             self.resource.targets.lock().insert(web(), ids);
         }
 

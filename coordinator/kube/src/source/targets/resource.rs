@@ -16,7 +16,7 @@ pub(super) type ObjectName = (Arc<str>, Arc<str>);
 pub(super) struct TargetResource {
     pub(super) resource: Arc<ScaleResource>,
     /// The targets of this resource. An object has several ids if ScaledObjects spell its kind differently.
-    pub(super) targets: Mutex<BTreeMap<ObjectName, BTreeSet<TargetId>>>,
+    pub(super) targets: Mutex<BTreeMap<ObjectName, Vec<TargetId>>>,
     reads: Mutex<Reads>,
     /// Wakes the reader.
     pub(super) read_requested: Notify,
@@ -39,7 +39,7 @@ struct Reads {
 impl TargetResource {
     pub(super) fn new(
         resource: Arc<ScaleResource>,
-        targets: BTreeMap<ObjectName, BTreeSet<TargetId>>,
+        targets: BTreeMap<ObjectName, Vec<TargetId>>,
     ) -> Self {
         Self {
             resource,
@@ -52,7 +52,7 @@ impl TargetResource {
     }
 
     /// Returns the target ids of an object. They are empty if no ScaledObject refers to it.
-    pub(super) fn target_ids(&self, object: &ObjectName) -> BTreeSet<TargetId> {
+    pub(super) fn target_ids(&self, object: &ObjectName) -> Vec<TargetId> {
         self.targets.lock().get(object).cloned().unwrap_or_default()
     }
 

@@ -1,6 +1,6 @@
 //! Starts and stops the watches of targets as ScaledObjects change.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ struct WatchedResource {
 }
 
 /// The targets of one resource.
-type TargetIds = BTreeMap<ObjectName, BTreeSet<TargetId>>;
+type TargetIds = BTreeMap<ObjectName, Vec<TargetId>>;
 /// Targets whose kinds are not known yet, by namespace.
 type Unresolved = BTreeMap<Arc<str>, Vec<(TargetId, TargetRef)>>;
 
@@ -93,7 +93,9 @@ impl TargetWatches {
             if let Some(resource) = self.discovery.cached(&reference) {
                 let object = (id.namespace.clone(), id.name.clone());
                 let ids = targets.entry(resource).or_default();
-                ids.entry(object).or_default().insert(id);
+                ids.entry(object)
+                    .or_insert_with(|| Vec::with_capacity(1))
+                    .push(id);
             } else {
                 let of_namespace = unresolved.entry(id.namespace.clone()).or_default();
                 of_namespace.push((id, reference));
