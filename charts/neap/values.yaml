@@ -43,6 +43,9 @@ rbac:
   #   cluster     Secrets in all namespaces that Neap scales, and in the namespace of the release
   secrets: cluster
   secretNamespaces: []
+  # With "secrets: cluster": whether Neap may list and watch Secrets and ConfigMaps, so that a change applies at once.
+  # Otherwise it applies within a minute, or when a login fails.
+  watchSecrets: true
   # Namespace of the Secrets and ConfigMaps of ClusterTriggerAuthentications, like KEDA_CLUSTER_OBJECT_NAMESPACE. If
   # empty, that of the release. What is missing there is read from the namespace keda, unless watchNamespaces or
   # rbac.secrets prevent that.
@@ -155,6 +158,9 @@ otlp:
   endpoint: ""
   # http/protobuf or grpc.
   protocol: http/protobuf
+
+# Name of the cluster in CloudEvents, unless their CloudEventSource sets one.
+clusterName: kubernetes-default
 
 scaledJobs:
   # Runs ScaledJobs. Neap may then create Jobs, and so pods, in the namespaces that it serves.

@@ -76,6 +76,12 @@ pub struct Config {
     /// Allow CapacityPolicies to protect nodes. Needs the right to patch nodes.
     #[arg(long, env = "NEAP_CAPACITY_PROTECT_NODES")]
     pub capacity_protect_nodes: bool,
+    /// Watch the metadata of Secrets and ConfigMaps, so that changed credentials apply at once. Needs the right to do so.
+    #[arg(long, env = "NEAP_WATCH_SECRETS")]
+    pub watch_secrets: bool,
+    /// Name of the cluster in CloudEvents, unless their CloudEventSource sets one.
+    #[arg(long, env = "NEAP_CLUSTER_NAME", default_value = "kubernetes-default")]
+    pub cluster_name: String,
     /// Run ScaledJobs. Needs the right to create Jobs.
     #[arg(long, env = "NEAP_SCALED_JOBS")]
     pub scaled_jobs: bool,

@@ -1,14 +1,17 @@
-//! Starts the parts that exist only in a cluster: ScaledJobs, the bypass of interceptors, and the admission webhook.
+//! Starts the parts that exist only in a cluster: ScaledJobs, CloudEvents, the bypass of interceptors, and the admission webhook.
 
 use std::sync::Arc;
 
 use neap_admission::{AdmissionMetrics, Reviewer, publish_ca_bundle};
+use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_bypass::BypassController;
+use neap_cloudevents::{DeliveryContext, Subscribers};
 use neap_cluster::CapacityObjects;
 use neap_identity::Identity;
 use neap_jobs::JobContext;
 use neap_kube::{
-    AuthenticationController, Client, KubeStatusWriter, ScaledJobs, Scope, watch_scaled_jobs,
+    AuthenticationController, Client, KubeStatusWriter, LifecycleEvents, ObjectWatcher, ScaledJobs,
+    Scope,
 };
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;
@@ -22,15 +25,28 @@ pub(crate) struct Controllers<'a> {
     pub(crate) config: &'a Config,
     pub(crate) client: &'a Client,
     pub(crate) clock: &'a Arc<dyn Clock>,
+    pub(crate) cloud_events: Arc<Subscribers>,
 }
 
 impl Controllers<'_> {
-    fn api(&self) -> KubeStatusWriter {
+    /// Returns a writer whose Events also become CloudEvents.
+    pub(crate) fn api(&self) -> KubeStatusWriter {
         KubeStatusWriter::new(
             self.client.clone(),
             self.clock.clone(),
             &self.config.pod_name,
         )
+        .with_observer(self.cloud_events.clone())
+    }
+
+    fn watcher(&self, service: &Service) -> ObjectWatcher {
+        ObjectWatcher {
+            client: self.client.clone(),
+            scope: Scope::new(&self.config.watched_namespaces()),
+            cache: service.cache.clone(),
+            clock: self.clock.clone(),
+            stop: service.stop.clone(),
+        }
     }
 
     /// Starts to run ScaledJobs, if that is enabled. Returns them.
@@ -43,16 +59,10 @@ impl Controllers<'_> {
         if !self.config.scaled_jobs {
             return objects;
         }
-        let scope = Scope::new(&self.config.watched_namespaces());
-        let watching = watch_scaled_jobs(
-            self.client.clone(),
-            scope,
-            service.cache.clone(),
-            sender,
-            self.clock.clone(),
-            service.stop.clone(),
+        service.spawn(
+            "ScaledJob watches",
+            self.watcher(service).watch_namespaced(sender),
         );
-        service.spawn("ScaledJob watches", watching);
         let context = JobContext {
             api: self.api(),
             auth: service.auth.clone(),
@@ -80,6 +90,55 @@ impl Controllers<'_> {
             clock: self.clock.clone(),
         };
         service.spawn_until_stopped("authentication controller", controller.run());
+    }
+
+    pub(crate) fn start_lifecycle_events(
+        &self,
+        service: &mut Service,
+        scaled_jobs: watch::Receiver<ScaledJobs>,
+    ) {
+        let events = LifecycleEvents {
+            api: self.api(),
+            cache: service.cache.clone(),
+            scaled_jobs,
+            consensus: service.consensus.clone(),
+            clock: self.clock.clone(),
+        };
+        service.spawn_until_stopped("lifecycle events", events.run());
+    }
+
+    pub(crate) fn start_cloud_events(&self, service: &mut Service) {
+        service
+            .metrics
+            .add_workload_collector(Box::new(self.cloud_events.clone()));
+        let consensus = service.consensus.clone();
+        let context = Arc::new(DeliveryContext {
+            subscribers: self.cloud_events.clone(),
+            api: self.api(),
+            auth: service.auth.clone(),
+            triggers: service.triggers.clone(),
+            cluster_name: self.config.cluster_name.clone(),
+            own_namespace: self.config.namespace.clone(),
+            is_leader: Box::new(move || consensus.lease().is_some()),
+            clock: self.clock.clone(),
+        });
+        let sources = watch::Sender::default();
+        let serving =
+            neap_cloudevents::run::<CloudEventSource>(context.clone(), sources.subscribe());
+        service.spawn_until_stopped("CloudEventSources", serving);
+        service.spawn(
+            "CloudEventSource watches",
+            self.watcher(service).watch_namespaced(sources),
+        );
+
+        let sources = watch::Sender::default();
+        let serving =
+            neap_cloudevents::run::<ClusterCloudEventSource>(context, sources.subscribe());
+        service.spawn_until_stopped("ClusterCloudEventSources", serving);
+        service.spawn(
+            "ClusterCloudEventSource watch",
+            self.watcher(service).watch_cluster_scoped(sources),
+        );
     }
 
     pub(crate) fn start_bypass(&self, service: &mut Service) {

@@ -144,16 +144,19 @@ async fn serve(
     } = prerequisites;
     let cache = Arc::new(ClusterCache::new());
     let capacity = Capacity::new(config, client, clock, &cache);
-    let mut ports = ports(config, client, clock);
-    ports.scaler = capacity.scaler(ports.scaler);
-    let service_config = service_config(config, pods, identity);
-    let mut service = Service::start(service_config, ports, cache.clone()).await?;
     let controllers = Controllers {
         config,
         client,
         clock,
+        cloud_events: Arc::default(),
     };
+    let mut ports = ports(config, client, clock, controllers.api());
+    ports.scaler = capacity.scaler(ports.scaler);
+    let service_config = service_config(config, pods, identity);
+    let mut service = Service::start(service_config, ports, cache.clone()).await?;
+    controllers.start_cloud_events(&mut service);
     let scaled_jobs = controllers.start_scaled_jobs(&mut service, capacity.objects());
+    controllers.start_lifecycle_events(&mut service, scaled_jobs.clone());
     controllers.start_authentications(&mut service, scaled_jobs);
     if config.http_bypass {
         controllers.start_bypass(&mut service);
@@ -168,8 +171,7 @@ async fn serve(
     let listener = listen(config.node_listen).await?;
     let has_interceptors = !config.interceptor_accounts().is_empty();
     let routes = has_interceptors.then(|| {
-        let writer = KubeStatusWriter::new(client.clone(), clock.clone(), &config.pod_name);
-        let controller = RouteController::new(writer, cache.clone(), clock.clone());
+        let controller = RouteController::new(controllers.api(), cache.clone(), clock.clone());
         let running = controller.run(service.leader_view.clone(), service.stop.clone());
         service.spawn("route controller", running);
         let watched = config.watched_namespaces();
@@ -306,7 +308,12 @@ fn identity_config(config: &Config) -> IdentityConfig {
     }
 }
 
-fn ports(config: &Config, client: &Client, clock: &Arc<dyn Clock>) -> Ports {
+fn ports(
+    config: &Config,
+    client: &Client,
+    clock: &Arc<dyn Clock>,
+    status_writer: KubeStatusWriter,
+) -> Ports {
     let discovery = Arc::new(Discovery::new(client.clone(), clock.clone()));
     let keda_namespace = Some(config.keda_namespace.as_str()).filter(|name| !name.is_empty());
     Ports {
@@ -319,7 +326,8 @@ fn ports(config: &Config, client: &Client, clock: &Arc<dyn Clock>) -> Ports {
                 discovery.clone(),
                 clock.clone(),
             )
-            .with_routes(!config.interceptor_accounts().is_empty()),
+            .with_routes(!config.interceptor_accounts().is_empty())
+            .with_secret_watches(config.watch_secrets),
         ),
         scaler: Arc::new(KubeScaler::new(
             client.clone(),
@@ -327,11 +335,7 @@ fn ports(config: &Config, client: &Client, clock: &Arc<dyn Clock>) -> Ports {
             clock.clone(),
             &config.pod_name,
         )),
-        status_writer: Arc::new(KubeStatusWriter::new(
-            client.clone(),
-            clock.clone(),
-            &config.pod_name,
-        )),
+        status_writer: Arc::new(status_writer),
         secrets: Arc::new(KubeReader::new(client.clone())),
         clock: clock.clone(),
     }

@@ -200,7 +200,9 @@ impl Service {
             cache: cache.clone(),
             clock: clock.clone(),
         }));
-        let triggers = triggers.with_network(network);
+        let triggers = triggers
+            .with_network(network)
+            .with_objects(Arc::new(poll::ObjectsForTriggers(ports.secrets)));
         let decider = Decider::new(
             DeciderParts {
                 cache: cache.clone(),

@@ -29,6 +29,8 @@ part_admission() {
     create ScaledJob job "jobTargetRef: {template: {}}, triggers: [$pods, $pods]"
   check "an empty identity is refused" prints 'denied.*identityId of PodIdentity should not be empty' \
     create TriggerAuthentication azure "podIdentity: {provider: azure-workload, identityId: ''}"
+  check "a field of a later KEDA is refused by name" prints 'denied.*spec.podIdentity.later' \
+    create TriggerAuthentication later 'podIdentity: {provider: gcp, later: a}' --validate=false
   check "kubectl get so has KEDA's columns" prints '^web +apps/v1.Deployment +web +1 ' k -n admission get so
   check "a coordinator cannot run a Job beside the agents" prints 'runs no ScaledJobs' \
     k --as system:serviceaccount:neap-system:neap-coordinator -n neap-system create job stolen --image none

@@ -4,7 +4,6 @@ additionalLabels: use commonLabels
 affinity: use coordinator.affinity
 certificates: Neap renews its own; for cert-manager use coordinator.tls.secretName, for authorities of event sources coordinator.extraCaBundle
 clusterDomain: remove it; Neap uses names that end in .svc
-clusterName: remove it; Neap sends no CloudEvents
 env: use coordinator.extraEnv
 extraArgs: use coordinator.extraEnv; each flag has a variable
 grpcTLSCertsSecret: use coordinator.extraVolumes, or a TriggerAuthentication

@@ -142,7 +142,7 @@ async fn an_object_that_cannot_be_decoded_does_not_prevent_saving_the_others() {
 }
 
 #[tokio::test]
-async fn a_cloud_event_source_has_to_be_deleted_before_keda() {
+async fn a_cloud_event_source_is_saved_and_moves_to_neap() {
     let folder = tempfile::tempdir().unwrap();
     let (server, client) = cluster("");
     let mut definition = live_definition();
@@ -157,9 +157,14 @@ async fn a_cloud_event_source_has_to_be_deleted_before_keda() {
         list(json!([source])),
     );
     let (_, error) = check_with(&client, &folder.path().join("keda.json"), None).await;
+    assert!(!error.contains("shop/events"), "{error}");
+    let saved = Backup::load(&folder.path().join("keda.json"))
+        .unwrap()
+        .objects;
     assert!(
-        error.contains("CloudEventSource shop/events: Neap does not send CloudEvents"),
-        "{error}"
+        saved
+            .iter()
+            .any(|object| object.metadata.name.as_deref() == Some("events"))
     );
 }
 

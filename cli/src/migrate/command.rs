@@ -16,13 +16,6 @@ use crate::cluster::{
 };
 use crate::error::CliError;
 
-/// Kinds that need KEDA, and why.
-const NOT_SUPPORTED: [(&str, &str); 2] = [
-    ("CloudEventSource", NO_CLOUD_EVENTS),
-    ("ClusterCloudEventSource", NO_CLOUD_EVENTS),
-];
-const NO_CLOUD_EVENTS: &str = "Neap does not send CloudEvents; delete it while KEDA is running, because KEDA's finalizer blocks the deletion later";
-
 /// `neap migrate`.
 #[derive(Debug, Args)]
 pub(crate) struct MigrateArgs {
@@ -177,10 +170,6 @@ fn unscaled_objects(backup: &Backup, targets: Result<Vec<TargetSummary>, CliErro
         })
     };
     let mut problems = Vec::new();
-    for (kind, reason) in NOT_SUPPORTED {
-        let objects = of_kind(kind).map(|object| format!("{}: {reason}", full_name(object)));
-        problems.extend(objects);
-    }
     // The coordinator does not evaluate ScaledJobs beside KEDA, so only the types are checked.
     for object in of_kind("ScaledJob") {
         let triggers = object.data["spec"]["triggers"]

@@ -5,8 +5,12 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::PodSpec;
 use kube_core::object::HasSpec;
 use kube_core::{Resource, ResourceExt};
-use neap_api::validate::{self, Refusal, Surroundings, Workload};
-use neap_api::{ClusterTriggerAuthentication, ScaledJob, ScaledObject, TriggerAuthentication};
+use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
+use neap_api::validate::{self, Refusal, Surroundings, Workload, is_object_name};
+use neap_api::{
+    ClusterTriggerAuthentication, ScaledJob, ScaledObject, TriggerAuthentication,
+    TriggerAuthenticationSpec,
+};
 use neap_cluster::{ClusterCache, ConfigReader};
 use neap_kube::KubeStatusWriter;
 use serde::de::DeserializeOwned;
@@ -89,10 +93,16 @@ impl Reviewer {
                 .map(|object| validate::scaled_job(&object)),
             "TriggerAuthentication" => request
                 .object_to_check::<TriggerAuthentication>(&mut refusals)
-                .map(|object| validate::trigger_authentication(&object.spec)),
+                .map(|object| self.check_authentication(&object, &object.spec)),
             "ClusterTriggerAuthentication" => request
                 .object_to_check::<ClusterTriggerAuthentication>(&mut refusals)
-                .map(|object| validate::trigger_authentication(&object.spec.0)),
+                .map(|object| self.check_authentication(&object, &object.spec)),
+            "CloudEventSource" => request
+                .object_to_check::<CloudEventSource>(&mut refusals)
+                .map(|object| validate::cloud_event_source(&object.spec)),
+            "ClusterCloudEventSource" => request
+                .object_to_check::<ClusterCloudEventSource>(&mut refusals)
+                .map(|object| validate::cloud_event_source(&object.spec.0)),
             _ => None,
         };
         refusals.extend(violations.unwrap_or_default());
@@ -110,13 +120,30 @@ impl Reviewer {
         json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response})
     }
 
+    fn check_authentication(
+        &self,
+        object: &impl Resource,
+        spec: &TriggerAuthenticationSpec,
+    ) -> Vec<Refusal> {
+        let mut refusals = validate::trigger_authentication(spec);
+        // A KEDA that runs beside Neap may know the fields.
+        if self
+            .cache
+            .keda_presence_in(&object.namespace().unwrap_or_default())
+            .is_gone()
+        {
+            refusals.extend(validate::unknown_fields(spec));
+        }
+        refusals
+    }
+
     /// Returns `None` for a review that cannot come from an API server.
     async fn check_scaled_object(
         &self,
         object: &ScaledObject,
         request: &Request,
     ) -> Option<Vec<Refusal>> {
-        let namespace = object.namespace().filter(|name| is_name(name))?;
+        let namespace = object.namespace().filter(|name| is_object_name(name))?;
         let mut surroundings = self.cache.surroundings(object);
         if !request.dry_run
             && object
@@ -152,8 +179,8 @@ impl Reviewer {
             &object.spec.scale_target_ref.name,
         );
         let resource = match (&*kind.group, &*kind.kind) {
-            ("apps", "Deployment") if is_name(name) => "deployments",
-            ("apps", "StatefulSet") if is_name(name) => "statefulsets",
+            ("apps", "Deployment") if is_object_name(name) => "deployments",
+            ("apps", "StatefulSet") if is_object_name(name) => "statefulsets",
             _ => return,
         };
         let path = format!("/apis/apps/v1/namespaces/{namespace}/{resource}/{name}");
@@ -172,15 +199,6 @@ impl Reviewer {
             None => Workload::Missing,
         };
     }
-}
-
-/// Whether a text can be the name of an object, and so is safe in a path and in a label.
-fn is_name(text: &str) -> bool {
-    text.len() <= 253
-        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && text
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
 }
 
 #[cfg(test)]
@@ -217,6 +235,9 @@ mod tests {
         reviewer
             .cache
             .apply_scaled_object(serde_json::from_value(scaled_object("first", "cron")).unwrap());
+        reviewer
+            .cache
+            .set_keda_presence(neap_cluster::KedaPresence::Absent);
         let review = json!({"request": {"uid": "7", "kind": {"kind": object["kind"]}, "object": object, "oldObject": old}});
         reviewer
             .review(serde_json::from_str(&review.to_string()).unwrap())
@@ -244,6 +265,15 @@ mod tests {
             (
                 json!({"kind": "ClusterTriggerAuthentication", "metadata": {}, "spec": identity}),
                 "identityId",
+            ),
+            (
+                json!({"kind": "TriggerAuthentication", "metadata": {}, "spec": {"later": "a"}}),
+                "does not know the field (spec.later",
+            ),
+            (
+                json!({"kind": "CloudEventSource", "metadata": {}, "spec": {"destination": {},
+                    "eventSubscription": {"includedEventTypes": [], "excludedEventTypes": []}}}),
+                "included types and excluded types at the same time",
             ),
         ] {
             let response = review(&object, None).await;

@@ -5,6 +5,7 @@ use kube_core::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
 use crate::capacity_policy::CapacityPolicy;
+use crate::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use crate::http::{HttpScaledObject, InterceptorRoute};
 use crate::scaled_job::ScaledJob;
 use crate::scaled_object::ScaledObject;
@@ -17,12 +18,14 @@ const RESOURCE_POLICY: &str = "helm.sh/resource-policy";
 /// Returns all definitions, sorted by group and name.
 pub fn all() -> Vec<Value> {
     vec![
-        publishable(ClusterTriggerAuthentication::crd()),
+        publishable(CloudEventSource::crd()),
+        publishable(ClusterCloudEventSource::crd()),
+        with_unknown_fields(publishable(ClusterTriggerAuthentication::crd())),
         publishable(HttpScaledObject::crd()),
         publishable(InterceptorRoute::crd()),
         publishable(ScaledJob::crd()),
         publishable(ScaledObject::crd()),
-        publishable(TriggerAuthentication::crd()),
+        with_unknown_fields(publishable(TriggerAuthentication::crd())),
         publishable(CapacityPolicy::crd()),
     ]
 }
@@ -89,6 +92,22 @@ fn publishable(crd: CustomResourceDefinition) -> Value {
         }
     }
     value
+}
+
+/// Makes the API server keep unknown fields of the spec, so that Neap can refuse them. By default it drops them.
+fn with_unknown_fields(mut definition: Value) -> Value {
+    fn preserve(schema: &mut Value) {
+        if let Some(Value::Object(fields)) = schema.get_mut("properties") {
+            fields.values_mut().for_each(preserve);
+            schema["x-kubernetes-preserve-unknown-fields"] = true.into();
+        } else if let Some(items) = schema.get_mut("items") {
+            preserve(items);
+        }
+    }
+    preserve(
+        &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"],
+    );
+    definition
 }
 
 /// Cleans up a schema and the schemas nested in it.

@@ -4,6 +4,7 @@
 //! unchanged, and each system works with the other's definitions. Watch the types as [`kube_core::DeserializeGuard`], so
 //! that one invalid object does not prevent reading the others.
 
+pub mod cloud_event_source;
 pub mod condition;
 pub mod crd;
 mod extensions;

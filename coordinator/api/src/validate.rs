@@ -5,6 +5,7 @@
 
 mod authentication;
 mod behavior;
+mod cloud_event_source;
 mod fallback;
 mod names;
 mod owners;
@@ -17,8 +18,9 @@ mod surroundings;
 mod triggers;
 mod warnings;
 
-pub use authentication::trigger_authentication;
-pub use names::MAX_LABEL_VALUE_LENGTH;
+pub use authentication::{trigger_authentication, unknown_fields};
+pub use cloud_event_source::cloud_event_source;
+pub use names::{MAX_LABEL_VALUE_LENGTH, is_object_name};
 pub use refusal::{Reason, Refusal};
 pub use requests::never_from_zero;
 pub use size::{MAX_OBJECT_BYTES, size};

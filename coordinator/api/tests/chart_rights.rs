@@ -208,6 +208,10 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         | "rbac.clusterObjectNamespace"
         | "rbac.clusterObjectNamespace, rbac.secrets not none"
         | "rbac.secrets not none" => false,
+        "rbac.watchSecrets" if secrets != "cluster" || value(when) == Some("false") => {
+            return vec![];
+        }
+        "rbac.watchSecrets" => false,
         "a named kind outside apps" => true,
         other => panic!("docs/rbac.md: unknown condition {other:?}"),
     };

@@ -1,6 +1,7 @@
-//! The interface that reads Secrets, ConfigMaps, ServiceAccounts and LimitRanges.
+//! The interface that reads Secrets, ConfigMaps, ServiceAccounts, EndpointSlices and LimitRanges.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -58,6 +59,19 @@ pub trait ConfigReader: Send + Sync {
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
         let _ = (namespace, name);
         Box::pin(async { Ok(None) })
+    }
+
+    /// Returns one address for each ready endpoint of a Service. The default implementation returns none.
+    ///
+    /// # Errors
+    /// Returns [`ReadError`] if the EndpointSlices cannot be read.
+    fn endpoints<'a>(
+        &'a self,
+        namespace: &'a str,
+        service: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, ReadError>> {
+        let _ = (namespace, service);
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Creates a token of the ServiceAccount `namespace/name`.

@@ -11,6 +11,7 @@
 mod cache;
 mod capacity;
 mod changes;
+mod config_changes;
 mod config_reader;
 mod expansion;
 mod host_owners;
@@ -50,6 +51,7 @@ pub use capacity::{
     ScaleUpEvent, Shortage, WrittenBuffer,
 };
 pub use changes::{ChangeReceiver, ChangeSet};
+pub use config_changes::{ConfigChanges, ConfigKey, ConfigKind};
 pub use config_reader::{ConfigData, ConfigReader, ReadError};
 pub use expansion::expand_references;
 pub use host_owners::{HostOwners, RouteHosts};

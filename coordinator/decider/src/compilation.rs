@@ -7,15 +7,17 @@ use neap_api::ScaledObject;
 use neap_cluster::Selector;
 use neap_triggers::Source;
 use neap_units::ObjectKey;
+use tokio_util::sync::CancellationToken;
 
 use super::compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, compile, pause};
 use super::decider::{Decider, TaskResult};
 use super::polled_reading::PolledReading;
 use super::references::References;
 use super::target::{SpecState, Target};
-use crate::poll::{AuthError, PollSpec, has_references};
+use crate::poll::{AuthError, ConfigDigests, PollSpec, has_references};
 
-/// Time until references are read again after the API server did not answer.
+/// Time until references are read again after the API server did not answer. It is also the minimum time between two
+/// reads of a Secret that keeps changing.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Time until references are read again if the spec is invalid: perhaps a Secret is created or a right granted.
 pub(super) const INVALID_RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -27,6 +29,7 @@ impl Decider {
             return;
         };
         target.compile_id += 1;
+        target.reference_watch = None;
         if let Some(error) = target.parse_error.clone() {
             return self.set_invalid(key, InvalidSpec::from_error(error));
         }
@@ -83,7 +86,10 @@ impl Decider {
         }
         let has_compiled_spec = target.compiled().is_some();
         match result {
-            Ok(references) => self.compile_with(key, &references),
+            Ok(references) => {
+                self.watch_references(key, &references);
+                self.compile_with(key, &references);
+            }
             Err(error) => {
                 tracing::warn!(target = %key, %error, "cannot read the references of the triggers");
                 // While the API server does not answer, the former spec stays in force.
@@ -100,20 +106,43 @@ impl Decider {
         }
     }
 
+    /// Compiles the spec again when one of its Secrets or ConfigMaps changes.
+    fn watch_references(&mut self, key: &ObjectKey, references: &References) {
+        let digests = references.triggers.iter().map(|trigger| &trigger.digests);
+        let (Some(change), Some(target)) = (
+            ConfigDigests::next_change(digests),
+            self.targets.get_mut(key),
+        ) else {
+            return;
+        };
+        let (compile_id, stop) = (target.compile_id, self.stop.child_token());
+        target.reference_watch = Some(stop.clone().drop_guard());
+        self.retry_references_after(change, key.clone(), compile_id, RETRY_INTERVAL, stop);
+    }
+
     fn retry_references_later(&self, key: ObjectKey, compile_id: u64, delay: Duration) {
-        let (clock, stop) = (self.parts.clock.clone(), self.stop.clone());
-        let results = self.task_results.clone();
-        let at = clock.boottime() + delay;
-        self.tasks.spawn(async move {
-            tokio::select! {
-                () = clock.sleep_until(at) => {
-                    let retry = TaskResult::RetryReferences { key, compile_id };
-                    // Fails only while the decider is stopping.
-                    let _ = results.send(retry).await;
-                }
-                () = stop.cancelled() => {}
-            }
-        });
+        self.retry_references_after(async {}, key, compile_id, delay, self.stop.clone());
+    }
+
+    /// Reads the references again once `event` has happened, and `delay` has passed since now.
+    fn retry_references_after(
+        &self,
+        event: impl Future<Output = ()> + Send + 'static,
+        key: ObjectKey,
+        compile_id: u64,
+        delay: Duration,
+        stop: CancellationToken,
+    ) {
+        let (clock, results) = (self.parts.clock.clone(), self.task_results.clone());
+        let earliest = clock.boottime() + delay;
+        self.tasks.spawn(stop.run_until_cancelled_owned(async move {
+            event.await;
+            clock.sleep_until(earliest).await;
+            // Fails only while the decider is stopping.
+            let _ = results
+                .send(TaskResult::RetryReferences { key, compile_id })
+                .await;
+        }));
     }
 
     pub(super) fn retry_references(&mut self, key: &ObjectKey, compile_id: u64) {

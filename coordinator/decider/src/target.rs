@@ -77,6 +77,8 @@ pub(super) struct Target {
     pub(super) spec: SpecState,
     /// Incremented with each compilation. Results of earlier compilations are dropped.
     pub(super) compile_id: u64,
+    /// Ends the task that waits for a change of the Secrets and ConfigMaps of the last compilation.
+    pub(super) reference_watch: Option<DropGuard>,
     /// The workload, if the cache has found it.
     pub(super) facts: Option<Arc<TargetInfo>>,
     /// Why the workload cannot be scaled.
@@ -135,6 +137,7 @@ impl Target {
             parse_error: entry.decode_error,
             spec: SpecState::Pending,
             compile_id: 0,
+            reference_watch: None,
             facts: None,
             problem: None,
             scale: None,
@@ -455,7 +458,11 @@ impl Target {
                     _ => PodNetwork::default(),
                 },
             });
-            requests.entry(node.clone()).or_default().extend(of_pod);
+            // Most nodes have one pod of a target.
+            let of_node = requests.entry(node.clone());
+            of_node
+                .or_insert_with(|| Vec::with_capacity(signals.len()))
+                .extend(of_pod);
         }
         requests
     }

@@ -152,7 +152,6 @@ impl Runner {
         let mut polls = self.triggers.poll(&self.context, &self.slots).await;
         if self.triggers.are_outdated() {
             drop(polls);
-            self.triggers_expire = self.due;
             self.build_triggers(watched).await?;
             polls = self.triggers.poll(&self.context, &self.slots).await;
         }
@@ -184,7 +183,7 @@ impl Runner {
 
     async fn build_triggers(&mut self, watched: &WatchedScaledJob) -> Result<(), NotReady> {
         let now = self.context.clock.boottime();
-        if now < self.triggers_expire {
+        if now < self.triggers_expire && !self.triggers.are_outdated() {
             return Ok(());
         }
         let errors = match &watched.error {

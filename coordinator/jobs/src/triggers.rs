@@ -63,9 +63,9 @@ impl Triggers {
 
     /// Whether they have to be built again, while these still exist.
     pub(crate) fn are_outdated(&self) -> bool {
-        self.valid
-            .iter()
-            .any(|trigger| trigger.is_outdated.load(Relaxed))
+        self.valid.iter().any(|trigger| {
+            trigger.is_outdated.load(Relaxed) || trigger.credentials.has_object_changed()
+        })
     }
 
     /// Returns the labels of the triggers that count their requests, by index.

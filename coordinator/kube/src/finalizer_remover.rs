@@ -1,4 +1,4 @@
-//! Removes KEDA's finalizer from deleted TriggerAuthentications, ClusterTriggerAuthentications and ScaledJobs.
+//! Removes KEDA's finalizer from deleted authentications, ScaledJobs and CloudEventSources.
 //!
 //! KEDA sets the finalizer on all of its objects. Without KEDA, they and their namespaces would stay in `Terminating`. The
 //! decider does the same for ScaledObjects, whose replicas may have to be restored first.
@@ -25,13 +25,31 @@ use crate::status_writer::KubeStatusWriter;
 /// Time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Kind, resource and whether it is namespaced.
-const KINDS: [(&str, &str, bool); 3] = [
-    ("TriggerAuthentication", "triggerauthentications", true),
-    ("ScaledJob", "scaledjobs", true),
+/// Group, kind, resource and whether it is namespaced.
+const KINDS: [(&str, &str, &str, bool); 5] = [
     (
+        "keda.sh",
+        "TriggerAuthentication",
+        "triggerauthentications",
+        true,
+    ),
+    ("keda.sh", "ScaledJob", "scaledjobs", true),
+    (
+        "keda.sh",
         "ClusterTriggerAuthentication",
         "clustertriggerauthentications",
+        false,
+    ),
+    (
+        "eventing.keda.sh",
+        "CloudEventSource",
+        "cloudeventsources",
+        true,
+    ),
+    (
+        "eventing.keda.sh",
+        "ClusterCloudEventSource",
+        "clustercloudeventsources",
         false,
     ),
 ];
@@ -102,30 +120,34 @@ impl FinalizerRemover {
 
     /// Watches all kinds until `stop` is cancelled.
     async fn watch(&self, stop: &CancellationToken) {
-        let watches = KINDS.iter().flat_map(|&(kind, resource, is_namespaced)| {
-            let namespaces = if is_namespaced {
-                self.scope.namespaces()
-            } else {
-                vec![None]
-            };
-            let watch = move |namespace| self.watch_kind(kind, resource, namespace, stop);
-            namespaces.into_iter().map(watch)
-        });
+        let watches = KINDS
+            .iter()
+            .flat_map(|&(group, kind, resource, is_namespaced)| {
+                let namespaces = if is_namespaced {
+                    self.scope.namespaces()
+                } else {
+                    vec![None]
+                };
+                let watch =
+                    move |namespace| self.watch_kind(group, kind, resource, namespace, stop);
+                namespaces.into_iter().map(watch)
+            });
         join_all(watches).await;
     }
 
     async fn watch_kind(
         &self,
+        group: &'static str,
         kind: &str,
         resource: &'static str,
         namespace: Option<Arc<str>>,
         stop: &CancellationToken,
     ) {
-        let gvk = GroupVersionKind::gvk("keda.sh", "v1alpha1", kind);
+        let gvk = GroupVersionKind::gvk(group, "v1alpha1", kind);
         let api_resource = ApiResource::from_gvk_with_plural(&gvk, resource);
         let client = self.client.clone();
         // The cache has a watch of its own for some of these kinds. That one has the name `resource`.
-        let name = format!("{resource}.keda.sh").into();
+        let name = format!("{resource}.{group}").into();
         let now = self.clock.boottime();
         let watch: Watch<Metadata> = Watch {
             api: match &namespace {
@@ -138,6 +160,7 @@ impl FinalizerRemover {
             is_optional: true,
         };
         let mut handler = DeletionHandler {
+            group,
             resource,
             namespace,
             deleted: self.deleted.clone(),
@@ -160,12 +183,15 @@ impl FinalizerRemover {
 
     /// Tries once to remove the finalizer from each deleted object that no KEDA owns.
     async fn remove_finalizers(&self) {
-        for (_, resource, _) in KINDS {
+        for (group, _, resource, _) in KINDS {
             let paths = self.ownerless_objects(resource);
             if paths.is_empty() {
                 continue;
             }
-            let definition = self.writer.check_definition(resource).await;
+            let definition = self
+                .writer
+                .check_definition(&format!("{resource}.{group}"))
+                .await;
             for path in paths {
                 let result = match &definition {
                     Ok(()) => self.writer.remove_keda_finalizer(&path).await,
@@ -214,6 +240,7 @@ impl DeletedObjects {
 
 /// Handles the watch of one kind.
 struct DeletionHandler {
+    group: &'static str,
     resource: &'static str,
     /// The watched namespace; `None` means all.
     namespace: Option<Arc<str>>,
@@ -222,12 +249,12 @@ struct DeletionHandler {
 
 impl DeletionHandler {
     fn path_of(&self, object: &Metadata) -> String {
-        let (resource, name) = (self.resource, object.name_any());
+        let (group, resource, name) = (self.group, self.resource, object.name_any());
         match object.namespace() {
             Some(namespace) => {
-                format!("/apis/keda.sh/v1alpha1/namespaces/{namespace}/{resource}/{name}")
+                format!("/apis/{group}/v1alpha1/namespaces/{namespace}/{resource}/{name}")
             }
-            None => format!("/apis/keda.sh/v1alpha1/{resource}/{name}"),
+            None => format!("/apis/{group}/v1alpha1/{resource}/{name}"),
         }
     }
 }

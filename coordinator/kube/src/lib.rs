@@ -13,15 +13,16 @@ mod coordinator_pods;
 mod event;
 mod finalizer_remover;
 mod leader_labeler;
+mod lifecycle_events;
 mod object_page;
 mod retry_after;
 mod route_controller;
-mod scaled_jobs;
 mod scaler;
 mod source;
 mod stateful_set;
 mod status_writer;
 mod user_agent;
+mod watched_objects;
 
 pub use api_server_probe::ApiServerProbe;
 pub use authentication_controller::AuthenticationController;
@@ -34,15 +35,18 @@ pub(crate) use event::{NewEvent, Regarding};
 pub use finalizer_remover::FinalizerRemover;
 pub use kube::Client;
 pub use leader_labeler::LeaderLabeler;
+pub use lifecycle_events::LifecycleEvents;
 pub use object_page::{ObjectPage, UndecodableObject};
 pub(crate) use retry_after::{DEFAULT_RETRY_AFTER, retry_after};
 pub use route_controller::RouteController;
-pub use scaled_jobs::{ScaledJobs, WatchedScaledJob, watch_scaled_jobs};
 pub use scaler::KubeScaler;
 pub use source::{Discovery, KubeReader, KubeSource, Scope};
 pub use stateful_set::{
     BootstrapPods, CoordinatorPod, RECOVER_ANNOTATION, StatefulSetClient, StatefulSetError,
     StatefulSetState,
 };
-pub use status_writer::KubeStatusWriter;
+pub use status_writer::{EventObserver, KubeStatusWriter};
 pub(crate) use user_agent::user_agent;
+pub use watched_objects::{
+    ObjectWatcher, ScaledJobs, Watched, WatchedKind, WatchedObjects, WatchedScaledJob,
+};

@@ -42,11 +42,18 @@ const MERGE_PATCH: &str = "application/merge-patch+json";
 const APPLY_PATCH: &str = "application/apply-patch+yaml";
 const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
+/// Receives each Event, whether or not the API server accepts it.
+pub trait EventObserver: Send + Sync {
+    /// Called with an Event about an object of this kind. It must not block.
+    fn observe(&self, kind: &str, event: &EventRecord, time: jiff::Timestamp);
+}
+
 /// Writes status and events through an API server.
 pub struct KubeStatusWriter {
     client: Client,
     clock: Arc<dyn Clock>,
     pod_name: String,
+    observer: Option<Arc<dyn EventObserver>>,
     throttled_until: Mutex<Option<BootTime>>,
 }
 
@@ -65,7 +72,17 @@ impl KubeStatusWriter {
             client,
             clock,
             pod_name: pod_name.to_owned(),
+            observer: None,
             throttled_until: Mutex::default(),
+        }
+    }
+
+    /// Also passes each Event to `observer`.
+    #[must_use]
+    pub fn with_observer(self, observer: Arc<dyn EventObserver>) -> Self {
+        Self {
+            observer: Some(observer),
+            ..self
         }
     }
 
@@ -244,6 +261,9 @@ impl KubeStatusWriter {
             note: &record.note,
             warning: record.severity == EventSeverity::Warning,
         };
+        if let Some(observer) = &self.observer {
+            observer.observe(kind, record, event.time);
+        }
         let request = Request::post(event.path()).header(CONTENT_TYPE, JSON);
         self.send(request, Some(event.body())).await?;
         Ok(())
@@ -257,16 +277,15 @@ impl KubeStatusWriter {
         .await
     }
 
-    /// Fails while the definition `resource`.keda.sh is being deleted. It is read after the deletion of its objects was
+    /// Fails while the definition `name` is being deleted. It is read after the deletion of its objects was
     /// observed, because a watch could report its own deletion later.
-    pub(crate) async fn check_definition(&self, resource: &str) -> Result<(), StatusError> {
-        let path =
-            format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{resource}.keda.sh");
+    pub(crate) async fn check_definition(&self, name: &str) -> Result<(), StatusError> {
+        let path = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}");
         let request = Request::get(path).header(ACCEPT, METADATA_ONLY);
         match self.send(request, None).await {
             Ok(definition) if definition["metadata"]["deletionTimestamp"].is_null() => Ok(()),
             Ok(_) => Err(StatusError::Refused(format!(
-                "the CustomResourceDefinition {resource}.keda.sh is being deleted, and all of its objects with it. \
+                "the CustomResourceDefinition {name} is being deleted, and all of its objects with it. \
                  Neap keeps their finalizers, so that neap migrate check can save them and neap migrate restore can recreate them"
             ))),
             Err(StatusError::NotFound) => Ok(()),
@@ -352,7 +371,7 @@ impl StatusWriter for KubeStatusWriter {
     }
 
     fn check_deletion<'a>(&'a self, _: &'a ObjectKey) -> BoxFuture<'a, Result<(), StatusError>> {
-        Box::pin(self.check_definition("scaledobjects"))
+        Box::pin(self.check_definition("scaledobjects.keda.sh"))
     }
 
     fn remove_finalizer<'a>(
@@ -360,7 +379,7 @@ impl StatusWriter for KubeStatusWriter {
         key: &'a ObjectKey,
     ) -> BoxFuture<'a, Result<(), StatusError>> {
         Box::pin(async move {
-            self.check_definition("scaledobjects").await?;
+            self.check_definition("scaledobjects.keda.sh").await?;
             self.remove_keda_finalizer(&scaled_object_path(key)).await
         })
     }

@@ -1,75 +1,136 @@
-//! Watches ScaledJobs.
+//! Watches the kinds that have controllers of their own, and are not in the cache.
 
 use std::collections::{BTreeMap, HashSet};
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use kube::core::DeserializeGuard;
-use kube::{Client, Resource, ResourceExt};
+use kube::core::{DeserializeGuard, NamespaceResourceScope};
+use kube::{Api, Client, Resource, ResourceExt};
+use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_api::{ScaledJob, validate};
 use neap_cluster::{ClusterCache, MAX_WATCH_AGE};
 use neap_units::ObjectKey;
 use neap_units::clock::Clock;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::source::{Scope, Watch, WatchHandler, includes, run_watch};
+use crate::source::{NamespacedApis, Scope, Watch, WatchHandler, includes, run_watch};
+
+/// All objects of a kind. The keys of cluster-scoped ones have an empty namespace.
+pub type WatchedObjects<K> = BTreeMap<ObjectKey, Arc<Watched<K>>>;
 
 /// All ScaledJobs.
-pub type ScaledJobs = BTreeMap<ObjectKey, Arc<WatchedScaledJob>>;
+pub type ScaledJobs = WatchedObjects<ScaledJob>;
 
-/// A ScaledJob without its managed fields.
+/// One ScaledJob.
+pub type WatchedScaledJob = Watched<ScaledJob>;
+
+/// An object without its managed fields.
 #[derive(Debug)]
-pub struct WatchedScaledJob {
+pub struct Watched<K> {
     /// The object.
-    pub object: ScaledJob,
+    pub object: K,
     /// Why it cannot be decoded or kept. `object` then only identifies it.
     pub error: Option<String>,
 }
 
-/// Publishes the ScaledJobs in `scope` until `stop` is cancelled. `cache` records the age of the watches.
-pub async fn watch_scaled_jobs(
-    client: Client,
-    scope: Scope,
-    cache: Arc<ClusterCache>,
-    objects: watch::Sender<ScaledJobs>,
-    clock: Arc<dyn Clock>,
-    stop: CancellationToken,
-) {
-    let (objects, clock, stop) = (&objects, clock.as_ref(), &stop);
-    let watches = scope.apis(&client).into_iter().map(|(namespace, api)| {
-        let watch = Watch {
-            api,
-            object_name: None,
-            age: cache.add_watch("scaledjobs".into(), namespace.clone(), clock.boottime()),
-            max_age: MAX_WATCH_AGE,
-            is_optional: true,
-        };
-        let mut handler = Handler {
-            namespace,
-            objects: objects.clone(),
-        };
-        async move { run_watch(watch, &mut handler, clock, stop).await }
-    });
-    join_all(watches).await;
+/// A custom resource that [`ObjectWatcher`] can watch.
+pub trait WatchedKind:
+    Resource<DynamicType = ()>
+    + Clone
+    + Debug
+    + Default
+    + Serialize
+    + DeserializeOwned
+    + Send
+    + Sync
+    + 'static
+{
+}
+
+impl WatchedKind for ScaledJob {}
+impl WatchedKind for CloudEventSource {}
+impl WatchedKind for ClusterCloudEventSource {}
+
+/// Publishes the objects of one kind until `stop` is cancelled.
+pub struct ObjectWatcher {
+    /// The API server.
+    pub client: Client,
+    /// The watched namespaces.
+    pub scope: Scope,
+    /// Records the age of the watches.
+    pub cache: Arc<ClusterCache>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Ends the watches.
+    pub stop: CancellationToken,
+}
+
+impl ObjectWatcher {
+    /// Watches a kind whose objects have a namespace.
+    pub async fn watch_namespaced<K: WatchedKind<Scope = NamespaceResourceScope>>(
+        self,
+        objects: watch::Sender<WatchedObjects<K>>,
+    ) {
+        self.watch(self.scope.apis(&self.client), objects).await;
+    }
+
+    /// Watches a kind whose objects have none.
+    pub async fn watch_cluster_scoped<K: WatchedKind>(
+        self,
+        objects: watch::Sender<WatchedObjects<K>>,
+    ) {
+        self.watch(vec![(None, Api::all(self.client.clone()))], objects)
+            .await;
+    }
+
+    async fn watch<K: WatchedKind>(
+        &self,
+        apis: NamespacedApis<DeserializeGuard<K>>,
+        objects: watch::Sender<WatchedObjects<K>>,
+    ) {
+        let (clock, stop) = (self.clock.as_ref(), &self.stop);
+        let watches = apis.into_iter().map(|(namespace, api)| {
+            let watch = Watch {
+                api,
+                object_name: None,
+                age: self.cache.add_watch(
+                    K::plural(&()).into(),
+                    namespace.clone(),
+                    clock.boottime(),
+                ),
+                max_age: MAX_WATCH_AGE,
+                is_optional: true,
+            };
+            let mut handler = Handler {
+                namespace,
+                objects: objects.clone(),
+            };
+            async move { run_watch(watch, &mut handler, clock, stop).await }
+        });
+        join_all(watches).await;
+    }
 }
 
 /// Handles the watch of one namespace, or of all.
-struct Handler {
+struct Handler<K> {
     namespace: Option<Arc<str>>,
-    objects: watch::Sender<ScaledJobs>,
+    objects: watch::Sender<WatchedObjects<K>>,
 }
 
-impl WatchHandler for Handler {
-    type Object = DeserializeGuard<ScaledJob>;
+impl<K: WatchedKind> WatchHandler for Handler<K> {
+    type Object = DeserializeGuard<K>;
     type Key = ObjectKey;
 
     fn apply(&mut self, mut object: Self::Object) -> Option<ObjectKey> {
-        let key = ObjectKey::new(object.namespace()?, object.name_any());
+        let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
         object.meta_mut().managed_fields = None;
-        let mut identity = ScaledJob::default();
-        identity.metadata.uid = object.uid();
-        let refuse = |error| WatchedScaledJob {
+        let mut identity = K::default();
+        identity.meta_mut().uid = object.uid();
+        let refuse = |error| Watched {
             object: identity,
             error: Some(error),
         };
@@ -77,7 +138,7 @@ impl WatchHandler for Handler {
             Err(invalid) => refuse(invalid.error),
             Ok(object) => match validate::size(&object) {
                 Some(refusal) => refuse(refusal.to_string()),
-                None => WatchedScaledJob {
+                None => Watched {
                     object,
                     error: None,
                 },

@@ -247,7 +247,9 @@ fn query_key<Q: Query>(
 ) -> QueryKey {
     let inputs = config.digest(|key| Q::USES_TARGET || key != target_field);
     let (namespace, error) = match query {
-        Ok(query) if query.has_pool() => (config.object.namespace.clone(), String::new()),
+        Ok(query) if Q::USES_NAMESPACE || query.has_pool() => {
+            (config.object.namespace.clone(), String::new())
+        }
         Ok(_) => (String::new(), String::new()),
         Err(error) => (String::new(), error.to_string()),
     };

@@ -4,8 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
-use neap_connect::{Network, NetworkConfig};
+use neap_connect::{Network, NetworkConfig, PollError};
 
+use crate::cluster_objects::ClusterObjects;
 use crate::field_description::FieldDescription;
 use crate::registry::{Registry, TriggerType};
 
@@ -16,6 +17,7 @@ use crate::registry::{Registry, TriggerType};
 pub struct TriggerContext {
     pub(crate) network: Network,
     pub(crate) registry: Arc<Registry>,
+    objects: Option<Arc<dyn ClusterObjects>>,
     /// Receives each field that a trigger reads. See [`fields`](crate::fields).
     pub(crate) field_log: Option<Sender<FieldDescription>>,
 }
@@ -26,6 +28,7 @@ impl TriggerContext {
         Self {
             network: Network::default(),
             registry: Arc::new(Registry::new(types)),
+            objects: None,
             field_log: None,
         }
     }
@@ -34,6 +37,24 @@ impl TriggerContext {
     #[must_use]
     pub fn with_network(self, network: Network) -> Self {
         Self { network, ..self }
+    }
+
+    /// Sets the cluster whose objects triggers read. Without one, the polls of such triggers fail.
+    #[must_use]
+    pub fn with_objects(self, objects: Arc<dyn ClusterObjects>) -> Self {
+        Self {
+            objects: Some(objects),
+            ..self
+        }
+    }
+
+    pub(crate) fn objects(&self) -> Result<&dyn ClusterObjects, PollError> {
+        self.objects
+            .as_deref()
+            .ok_or_else(|| PollError::Unreachable {
+                source_name: "the API server",
+                reason: "this program has no cluster".to_owned(),
+            })
     }
 
     /// Replaces the network with a default one, in which event sources may have local addresses or not.

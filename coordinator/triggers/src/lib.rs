@@ -5,11 +5,12 @@
 //! parameters and environment variables first. Metadata is parsed as in KEDA (see [`metadata`]).
 //!
 //! This crate does not use the Kubernetes API. Triggers on pods and nodes describe in [`Source`] what the caller has to
-//! measure.
+//! measure, and others read objects through [`ClusterObjects`].
 
 mod builder;
 mod built;
 mod cloud_identity;
+mod cluster_objects;
 mod config;
 mod context;
 mod counts;
@@ -42,6 +43,7 @@ pub use built::{
     PushSource, QueryKey, Reading, Requests, ResourceKind, ResourceSource, ResourceTarget, Source,
     Spool, Target, TriggerLabels, Workload,
 };
+pub use cluster_objects::{ClusterObjects, DataKey};
 pub use config::{AuthParams, ScalableObject, TriggerConfig};
 pub use context::TriggerContext;
 pub use cron::{CronTrigger, TimedReading};

@@ -16,6 +16,9 @@ pub trait Query: Send + Sync + 'static {
     /// Whether the result depends on the target value. If not, triggers that differ only in it share their polls.
     const USES_TARGET: bool = false;
 
+    /// Whether the result depends on the namespace of the trigger. Then other namespaces do not share its polls.
+    const USES_NAMESPACE: bool = false;
+
     /// Queries the source once. It is cancelled when the poll times out.
     fn read(
         &self,

@@ -43,7 +43,6 @@ impl fmt::Debug for TriggerType {
 /// The types of KEDA that Neap lacks. All others are in this crate, or in a driver that a program may leave out.
 const UNSUPPORTED_TYPES: &[&str] = &[
     "elastic-forecast",
-    "kubernetes-resource",
     "liiklus",
     "predictkube",
     "splunk-observability",

@@ -109,6 +109,12 @@ spec:
             - name: NEAP_CAPACITY_PROTECT_NODES
               value: "true"
             {{- end }}
+            {{- if and .Values.rbac.watchSecrets (eq .Values.rbac.secrets "cluster") }}
+            - name: NEAP_WATCH_SECRETS
+              value: "true"
+            {{- end }}
+            - name: NEAP_CLUSTER_NAME
+              value: {{ .Values.clusterName | quote }}
             {{- if .Values.scaledJobs.enabled }}
             - name: NEAP_SCALED_JOBS
               value: "true"

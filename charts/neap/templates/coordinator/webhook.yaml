@@ -25,6 +25,10 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: [scaledobjects, scaledjobs, triggerauthentications, clustertriggerauthentications]
+      - apiGroups: [eventing.keda.sh]
+        apiVersions: [v1alpha1]
+        operations: [CREATE, UPDATE]
+        resources: [cloudeventsources, clustercloudeventsources]
     matchConditions:
       - name: not-by-a-coordinator
         expression: request.userInfo.username != "system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.coordinator.serviceAccount.name }}"

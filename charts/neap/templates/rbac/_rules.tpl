@@ -16,9 +16,16 @@
 - apiGroups: [keda.sh]
   resources: [clustertriggerauthentications/status]
   verbs: [patch]
+- apiGroups: [eventing.keda.sh]
+  resources: [clustercloudeventsources]
+  verbs: [get, list, watch, patch]
+- apiGroups: [eventing.keda.sh]
+  resources: [clustercloudeventsources/status]
+  verbs: [patch]
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
-  resourceNames: [scaledobjects.keda.sh, scaledjobs.keda.sh, triggerauthentications.keda.sh, clustertriggerauthentications.keda.sh]
+  resourceNames: [scaledobjects.keda.sh, scaledjobs.keda.sh, triggerauthentications.keda.sh, clustertriggerauthentications.keda.sh,
+    cloudeventsources.eventing.keda.sh, clustercloudeventsources.eventing.keda.sh]
   verbs: [get]
 - apiGroups: [""]
   resources: [nodes]
@@ -54,6 +61,15 @@
 - apiGroups: [keda.sh]
   resources: [scaledobjects/finalizers]
   verbs: [update]
+- apiGroups: [eventing.keda.sh]
+  resources: [cloudeventsources]
+  verbs: [get, list, watch, patch]
+- apiGroups: [eventing.keda.sh]
+  resources: [cloudeventsources/status]
+  verbs: [patch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list]
 - apiGroups: [neap.dev]
   resources: [capacitypolicies]
   verbs: [get, list, watch]
@@ -106,6 +122,11 @@
   verbs: [create, patch]
 {{- if eq .Values.rbac.secrets "cluster" }}
 {{ include "neap.rules.secrets" . }}
+{{- if .Values.rbac.watchSecrets }}
+- apiGroups: [""]
+  resources: [secrets, configmaps]
+  verbs: [list, watch]
+{{- end }}
 {{- end }}
 {{- if .Values.scaledJobs.enabled }}
 - apiGroups: [keda.sh]

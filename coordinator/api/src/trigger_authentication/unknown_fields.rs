@@ -1,6 +1,6 @@
 //! Finds the fields that a later version of KEDA has added.
 //!
-//! They arrive if KEDA's definitions are installed. Ignoring one could send a request with the wrong identity.
+//! Ignoring one could send a request with the wrong identity.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

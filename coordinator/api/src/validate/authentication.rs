@@ -27,6 +27,19 @@ pub fn trigger_authentication(spec: &TriggerAuthenticationSpec) -> Vec<Refusal> 
     refusals
 }
 
+/// Returns a violation for each field that a later version of KEDA has added, or that is misspelt.
+pub fn unknown_fields(spec: &TriggerAuthenticationSpec) -> impl Iterator<Item = Refusal> {
+    let fields = spec.unknown_fields.iter();
+    fields.map(|field| {
+        refusal(
+            "this version of Neap does not know the field",
+            field,
+            "<redacted>",
+            "absent",
+        )
+    })
+}
+
 fn refusal(message: &str, field: &str, value: &str, allowed: &str) -> Refusal {
     let value = if value.is_empty() { "\"\"" } else { value };
     Refusal::new(Reason::Unlabelled, message, field, value, allowed)

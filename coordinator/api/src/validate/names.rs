@@ -37,3 +37,12 @@ pub(super) fn check(so: &ScaledObject, refusals: &mut Vec<Refusal>) {
         ));
     }
 }
+
+/// Whether a text can be the name of an object, and so is safe in a path and in a label.
+pub fn is_object_name(text: &str) -> bool {
+    text.len() <= 253
+        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
+}

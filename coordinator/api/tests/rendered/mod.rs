@@ -90,7 +90,7 @@ pub(crate) const MATRIX: &[&[&str]] = &[
         "coordinator.replicas=5",
         "coordinator.podAntiAffinity=required",
     ],
-    &["agent.profile=restricted"],
+    &["agent.profile=restricted", "rbac.watchSecrets=false"],
     AUTHENTICATION,
     &["interceptor.enabled=true"],
     &[

@@ -34,8 +34,8 @@ pub use self::scaled_objects::ScaledObjectEntry;
 use crate::changes::{ChangeReceiver, ChangeSender};
 use crate::watch_age::WatchAges;
 use crate::{
-    CapacityBounds, HpaInfo, KedaPresence, ObjectKind, ScalingPauses, SyncStatus, TargetId,
-    TargetState,
+    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, ScalingPauses, SyncStatus,
+    TargetId, TargetState,
 };
 
 /// Number of cached objects.
@@ -68,6 +68,7 @@ pub struct ClusterCache {
     watch_ages: Arc<WatchAges>,
     pauses: watch::Sender<ScalingPauses>,
     changed_routes: ChangedRoutes,
+    config_changes: ConfigChanges,
     /// Incremented when an HTTPScaledObject, an InterceptorRoute or a ScaledObject may have changed.
     route_objects_version: watch::Sender<u64>,
 }
@@ -120,8 +121,14 @@ impl ClusterCache {
             watch_ages: Arc::default(),
             pauses: watch::Sender::default(),
             changed_routes: ChangedRoutes::default(),
+            config_changes: ConfigChanges::default(),
             route_objects_version: watch::Sender::new(0),
         }
+    }
+
+    /// Returns the notifications about Secrets and ConfigMaps.
+    pub fn config_changes(&self) -> &ConfigChanges {
+        &self.config_changes
     }
 
     /// Subscribes to changes. The receiver starts with all existing ScaledObjects.

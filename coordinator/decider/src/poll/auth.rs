@@ -36,7 +36,7 @@ pub struct AuthContext {
 }
 
 /// The data that one trigger refers to.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct Resolved {
     /// Parameters from the TriggerAuthentication.
     pub params: AuthParams,
@@ -127,7 +127,7 @@ pub async fn resolve(
     template: Option<&PodTemplate>,
     container: Option<&str>,
 ) -> Result<Resolved, AuthError> {
-    let reader = RecordingReader::new(context.secrets.as_ref());
+    let reader = RecordingReader::new(context.secrets.as_ref(), context.cache.config_changes());
     let mut resolved = Resolved::default();
     let env = ContainerEnv {
         secrets: &reader,
@@ -158,7 +158,7 @@ pub async fn resolve(
         };
         Box::pin(authentication.read(&mut resolved)).await?;
     }
-    resolved.digests.objects = reader.into_digests();
+    resolved.digests = reader.into_digests(resolved.digests.leases);
     Ok(resolved)
 }
 

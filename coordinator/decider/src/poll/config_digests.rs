@@ -1,7 +1,7 @@
 //! Detects changes of the Secrets and ConfigMaps that triggers refer to.
 //!
-//! Neap may have no right to watch them. So each is read again from time to time, once for all triggers that refer to
-//! it. Only digests of the data are kept.
+//! A watch reports most changes, but Neap may have no right to it. So each object is also read again from time to time,
+//! once for all triggers that refer to it. Only digests of the data are kept.
 
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, HashMap};
@@ -9,38 +9,26 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use neap_cluster::{ConfigData, ConfigReader, ReadError};
+use futures::future::{BoxFuture, select_all};
+use neap_cluster::{ConfigChanges, ConfigData, ConfigKey, ConfigKind, ConfigReader, ReadError};
 use neap_secret_stores::Lease;
 use neap_triggers::PollError;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 /// Digests of objects that have not been read for this time are removed.
 const KEEP_DIGESTS: Duration = Duration::from_secs(600);
-
-/// Names a Secret, ConfigMap or ServiceAccount.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConfigKey {
-    kind: ConfigKind,
-    namespace: Arc<str>,
-    name: Arc<str>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum ConfigKind {
-    Secret,
-    ConfigMap,
-    ServiceAccount,
-}
 
 /// Digests of objects. Those that do not exist have one too.
 type ObjectDigests = BTreeMap<ConfigKey, u64>;
 
 /// What a trigger was built with, to detect changes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct ConfigDigests {
     pub(super) objects: ObjectDigests,
+    /// Changes of the objects since they were read.
+    changes: Vec<watch::Receiver<()>>,
     /// Parameters from secret stores.
     pub(super) leases: Vec<Lease>,
 }
@@ -49,6 +37,27 @@ impl ConfigDigests {
     /// Whether nothing was read.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty() && self.leases.is_empty()
+    }
+
+    /// Whether a watch has reported a change of one of the objects.
+    pub fn has_object_changed(&self) -> bool {
+        self.changes
+            .iter()
+            .any(|object| object.has_changed().unwrap_or(false))
+    }
+
+    /// Returns a future that waits for such a change in any of `all`, or `None` if no object was read.
+    pub(crate) fn next_change<'a>(
+        all: impl Iterator<Item = &'a Self>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let mut objects: Vec<_> = all.flat_map(|digests| &digests.changes).cloned().collect();
+        if objects.is_empty() {
+            return None;
+        }
+        Some(Box::pin(async move {
+            // It fails only if the cache is dropped, which outlives the decider.
+            let _ = select_all(objects.iter_mut().map(|object| Box::pin(object.changed()))).await;
+        }))
     }
 
     /// Whether a secret store has other parameters by now. `error` is that of the last poll. A refused login makes the
@@ -67,19 +76,24 @@ impl ConfigDigests {
 /// Records the digest of each object that is read through it.
 pub(super) struct RecordingReader<'a> {
     reader: &'a dyn ConfigReader,
-    digests: Mutex<ObjectDigests>,
+    changes: &'a ConfigChanges,
+    digests: Mutex<ConfigDigests>,
 }
 
 impl<'a> RecordingReader<'a> {
-    pub(super) fn new(reader: &'a dyn ConfigReader) -> Self {
+    pub(super) fn new(reader: &'a dyn ConfigReader, changes: &'a ConfigChanges) -> Self {
         Self {
             reader,
+            changes,
             digests: Mutex::default(),
         }
     }
 
-    pub(super) fn into_digests(self) -> ObjectDigests {
-        self.digests.into_inner()
+    pub(super) fn into_digests(self, leases: Vec<Lease>) -> ConfigDigests {
+        ConfigDigests {
+            leases,
+            ..self.digests.into_inner()
+        }
     }
 
     async fn read(
@@ -93,8 +107,11 @@ impl<'a> RecordingReader<'a> {
             namespace: namespace.into(),
             name: name.into(),
         };
+        let changes = self.changes.subscribe(key.clone());
         let data = read(self.reader, &key).await?;
-        self.digests.lock().insert(key, digest(data.as_ref()));
+        let mut digests = self.digests.lock();
+        digests.objects.insert(key, digest(data.as_ref()));
+        digests.changes.push(changes);
         Ok(data)
     }
 }

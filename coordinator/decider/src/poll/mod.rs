@@ -1,6 +1,7 @@
 //! Polls event sources, the systems whose values triggers compare with their targets. Only the leader polls.
 
 mod auth;
+mod cluster_objects;
 mod config_digests;
 mod container_env;
 mod jobs;
@@ -11,6 +12,7 @@ mod poller_test;
 mod push;
 
 pub use auth::{AuthContext, AuthError, Resolved, has_references, resolve};
-pub use config_digests::{ConfigDigests, ConfigKey};
+pub use cluster_objects::ObjectsForTriggers;
+pub use config_digests::ConfigDigests;
 pub use leadership::poll_while_leading;
 pub use poller::{PollEvent, PollLimits, PollResult, PollSpec, Poller};

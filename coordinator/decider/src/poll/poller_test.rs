@@ -359,9 +359,10 @@ async fn a_secret_is_read_again_when_the_event_source_refuses_it() {
 async fn triggers_with_the_same_secret_read_it_once() {
     let test = TestPoller::start();
     let secrets = test.secret.as_ref();
-    let recorder = RecordingReader::new(secrets);
+    let changes = neap_cluster::ConfigChanges::default();
+    let recorder = RecordingReader::new(secrets, &changes);
     recorder.secret("ns", "secret").await.unwrap();
-    let digests = recorder.into_digests();
+    let digests = recorder.into_digests(Vec::new()).objects;
     let (secret, used) = digests.first_key_value().unwrap();
     let latest = LatestDigests::new(Arc::new(test.clock.clone()));
     latest.store(&digests);

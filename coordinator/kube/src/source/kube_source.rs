@@ -4,11 +4,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::Api;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::{Api, PartialObjectMeta};
 use kube::{Client, Resource};
 use neap_cluster::{
-    ClusterCache, MAX_WATCH_AGE, ObjectKind, ObjectSource, ScalingPauses, SourceError,
+    ClusterCache, ConfigKind, MAX_WATCH_AGE, ObjectKind, ObjectSource, ScalingPauses, SourceError,
 };
 use neap_units::clock::Clock;
 use serde::de::DeserializeOwned;
@@ -19,6 +19,7 @@ use super::cached_kinds::{
     CacheWriter, CachedKind, ClusterTriggerAuthentications, Hpas, Pods, ScaledObjects,
     TriggerAuthentications,
 };
+use super::config_changes::ConfigHandler;
 use super::discovery::Discovery;
 use super::keda_lease::{KEDA_LEASE, KedaLeases, LeaseHandler, LeaseScope};
 use super::keda_operator::{
@@ -37,6 +38,7 @@ pub struct KubeSource {
     scope: Scope,
     keda_namespace: Option<Arc<str>>,
     has_routes: bool,
+    watches_secrets: bool,
     pauses: Api<ConfigMap>,
     discovery: Arc<Discovery>,
     clock: Arc<dyn Clock>,
@@ -68,6 +70,7 @@ impl KubeSource {
             scope,
             keda_namespace,
             has_routes: false,
+            watches_secrets: false,
             discovery,
             clock,
         }
@@ -77,6 +80,15 @@ impl KubeSource {
     #[must_use]
     pub fn with_routes(self, has_routes: bool) -> Self {
         Self { has_routes, ..self }
+    }
+
+    /// Also reports changes of Secrets and ConfigMaps.
+    #[must_use]
+    pub fn with_secret_watches(self, watches_secrets: bool) -> Self {
+        Self {
+            watches_secrets,
+            ..self
+        }
     }
 }
 
@@ -106,6 +118,10 @@ impl ObjectSource for KubeSource {
                 watches.start_kind::<HttpScaledObjects>(scope.apis(client));
                 watches.start_kind::<InterceptorRoutes>(scope.apis(client));
                 watches.start_kind::<Services>(scope.apis(client));
+            }
+            if self.watches_secrets {
+                watches.start_config::<Secret>(ConfigKind::Secret, scope.apis(client));
+                watches.start_config::<ConfigMap>(ConfigKind::ConfigMap, scope.apis(client));
             }
             watches.start_keda_leases(client, self.keda_namespace.clone());
             watches.start_pauses(self.pauses.clone());
@@ -160,6 +176,26 @@ impl Watches {
             };
             let writer = CacheWriter::<K>::new(self.cache.clone(), namespace, progress);
             self.start(watch, writer);
+        }
+    }
+
+    /// Starts the watches that report changes of Secrets or ConfigMaps.
+    fn start_config<K>(&mut self, kind: ConfigKind, apis: NamespacedApis<PartialObjectMeta<K>>)
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + Send + 'static,
+    {
+        for (namespace, api) in apis {
+            let name = format!("{} (metadata)", K::plural(&()));
+            let watch = Watch {
+                api,
+                object_name: None,
+                age: self
+                    .cache
+                    .add_watch(name.into(), namespace, self.clock.boottime()),
+                max_age: MAX_WATCH_AGE,
+                is_optional: true,
+            };
+            self.start(watch, ConfigHandler::new(self.cache.clone(), kind));
         }
     }
 

@@ -4,6 +4,7 @@
 //! that Neap needs are cached.
 
 mod cached_kinds;
+mod config_changes;
 mod discovery;
 mod keda_lease;
 mod keda_operator;
@@ -20,5 +21,5 @@ pub use discovery::Discovery;
 pub use kube_source::KubeSource;
 pub use reader::KubeReader;
 pub use scope::Scope;
-pub(crate) use scope::includes;
+pub(crate) use scope::{NamespacedApis, includes};
 pub(crate) use watch::{Watch, WatchHandler, run_watch};

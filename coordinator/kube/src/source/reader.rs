@@ -1,15 +1,18 @@
-//! Reads Secrets, ConfigMaps, ServiceAccounts and LimitRanges on demand.
+//! Reads Secrets, ConfigMaps, ServiceAccounts, EndpointSlices and LimitRanges on demand.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{ConfigMap, LimitRange, Secret, ServiceAccount};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, ListParams, PostParams};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Resource, ResourceExt};
 use neap_api::keys::RESPONSE_BODY;
-use neap_api::validate::NamespaceDefaults;
+use neap_api::validate::{NamespaceDefaults, is_object_name};
 use neap_cluster::{ConfigData, ConfigReader, ReadError};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -41,13 +44,28 @@ impl KubeReader {
     /// # Errors
     /// [`ReadError`].
     pub async fn limit_ranges(&self, namespace: &str) -> Result<Vec<LimitRange>, ReadError> {
-        let api: Api<LimitRange> = Api::namespaced(self.client.clone(), namespace);
-        let params = ListParams::default().limit(100);
-        let listed = tokio::time::timeout(TIMEOUT, api.list(&params)).await;
-        match listed {
+        self.list("LimitRange", namespace, ListParams::default())
+            .await
+    }
+
+    /// Lists at most 100 objects.
+    async fn list<K>(
+        &self,
+        kind: &'static str,
+        namespace: &str,
+        params: ListParams,
+    ) -> Result<Vec<K>, ReadError>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+            + Clone
+            + Debug
+            + DeserializeOwned,
+    {
+        let api: Api<K> = Api::namespaced(self.client.clone(), namespace);
+        match tokio::time::timeout(TIMEOUT, api.list(&params.limit(100))).await {
             Ok(Ok(list)) => Ok(list.items),
-            Ok(Err(error)) => Err(read_error("LimitRange", namespace, "*", &error)),
-            Err(_) => Err(timeout_error("LimitRange", namespace, "*")),
+            Ok(Err(error)) => Err(read_error(kind, namespace, "*", &error)),
+            Err(_) => Err(timeout_error(kind, namespace, "*")),
         }
     }
 
@@ -63,6 +81,10 @@ impl KubeReader {
             + Debug
             + DeserializeOwned,
     {
+        // Tenants choose the name, and it becomes part of a path.
+        if !is_object_name(name) {
+            return Ok(None);
+        }
         let api: Api<K> = Api::namespaced(self.client.clone(), namespace);
         match tokio::time::timeout(TIMEOUT, api.get_opt(name)).await {
             Ok(Ok(object)) => Ok(object),
@@ -153,6 +175,20 @@ impl ConfigReader for KubeReader {
         })
     }
 
+    fn endpoints<'a>(
+        &'a self,
+        namespace: &'a str,
+        service: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, ReadError>> {
+        Box::pin(async move {
+            let params =
+                ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
+            Ok(ready_addresses(
+                &self.list("EndpointSlice", namespace, params).await?,
+            ))
+        })
+    }
+
     fn create_token<'a>(
         &'a self,
         namespace: &'a str,
@@ -196,6 +232,23 @@ impl ConfigReader for KubeReader {
             Ok(config_map.filter(is_public).map(data_of))
         })
     }
+}
+
+/// A pod can be in several slices, and in a dual-stack Service it has an address of each family. It is returned once.
+fn ready_addresses(slices: &[EndpointSlice]) -> Vec<IpAddr> {
+    let addresses: BTreeSet<IpAddr> = slices
+        .iter()
+        .flat_map(|slice| slice.endpoints.iter().flatten())
+        .filter(|endpoint| {
+            endpoint.conditions.as_ref().and_then(|state| state.ready) != Some(false)
+        })
+        .filter_map(|endpoint| endpoint.addresses.first()?.parse().ok())
+        .collect();
+    let has_ipv4 = addresses.iter().any(IpAddr::is_ipv4);
+    addresses
+        .into_iter()
+        .filter(|address| address.is_ipv4() == has_ipv4)
+        .collect()
 }
 
 fn data_of(config_map: ConfigMap) -> ConfigData {
@@ -290,5 +343,21 @@ mod tests {
             .unwrap();
         assert_eq!(data.get("host").unwrap(), b"mysql.db");
         assert_eq!(data.get("blob").unwrap(), &[0, 1]);
+    }
+
+    #[test]
+    fn each_ready_pod_of_a_service_has_one_address() {
+        let slices = [
+            ("10.0.0.1", true),
+            ("10.0.0.1", true),
+            ("fd00::1", true),
+            ("10.0.0.2", false),
+        ]
+        .map(|(address, ready)| {
+            let slice =
+                json!({"endpoints": [{"addresses": [address], "conditions": {"ready": ready}}]});
+            serde_json::from_value(slice).unwrap()
+        });
+        assert_eq!(ready_addresses(&slices), [IpAddr::from([10, 0, 0, 1])]);
     }
 }

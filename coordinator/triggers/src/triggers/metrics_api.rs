@@ -4,6 +4,7 @@ use neap_connect::{FieldError, Http, PollError, TlsOptions, header_name, secret_
 use reqwest::Url;
 
 use super::http_value::{Format, check_location, value_at};
+use super::service_endpoints::ServiceEndpoints;
 use crate::builder::{Metric, TriggerBuilder};
 use crate::config::TriggerConfig;
 use crate::http_auth::{AUTH_FIELDS, HttpAuth};
@@ -50,6 +51,8 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
 struct MetricsApi {
     http: Http,
     url: Url,
+    /// The endpoints that replace the host of `url`.
+    endpoints: Option<ServiceEndpoints>,
     format: Format,
     /// `valueLocation`: where the value is in the response.
     location: String,
@@ -88,36 +91,42 @@ impl MetricsApi {
                 http = http.with_header(name, secret_header("apiKey", key)?);
             }
         }
-        let location = settings.text("valueLocation").to_owned();
+        let endpoints = settings
+            .boolean("aggregateFromKubeServiceEndpoints")
+            .then(|| {
+                ServiceEndpoints::new(&config.context, &url, settings.text("aggregationType"))
+            });
         Ok(Self {
             http: auth.apply(http, config, settings)?,
             url,
+            endpoints: endpoints.transpose()?,
             format,
-            location,
+            location: settings.text("valueLocation").to_owned(),
         })
+    }
+
+    async fn value_from(&self, url: Url) -> Result<f64, PollError> {
+        let response = self.http.send(self.http.get(url)).await?;
+        value_at(self.format, response.success()?, &self.location)
+            .map_err(|reason| response.invalid(reason))
     }
 }
 
 impl Query for MetricsApi {
     async fn read(&self, _: jiff::Timestamp) -> Result<Measured, PollError> {
-        let response = self.http.fetch(self.url.as_str()).await?;
-        let value = value_at(self.format, response.success()?, &self.location);
-        value
-            .map(Measured::value)
-            .map_err(|reason| response.invalid(reason))
+        Ok(Measured::value(match &self.endpoints {
+            Some(endpoints) => {
+                endpoints
+                    .read(&self.url, |url| self.value_from(url))
+                    .await?
+            }
+            None => self.value_from(self.url.clone()).await?,
+        }))
     }
 }
 
 /// Refuses settings that KEDA accepts and that cannot work.
 fn check_supported(settings: &Settings, format: Format) -> Result<(), FieldError> {
-    if settings.boolean("aggregateFromKubeServiceEndpoints") {
-        let allowed = "Neap cannot query the endpoints of a Service yet; leave it false";
-        return Err(FieldError::invalid(
-            "aggregateFromKubeServiceEndpoints",
-            "true",
-            allowed,
-        ));
-    }
     if format == Format::Xml {
         let allowed = "values in XML are not supported, as in KEDA; use json, yaml or prometheus";
         return Err(FieldError::invalid("format", "xml", allowed));

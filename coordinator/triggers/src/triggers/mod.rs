@@ -3,6 +3,7 @@
 pub(crate) mod cron;
 pub(crate) mod external_push;
 pub(crate) mod http_value;
+mod kubernetes_resource;
 pub(crate) mod kubernetes_workload;
 pub(crate) mod metrics_api;
 pub(crate) mod node_accept_queue;
@@ -11,6 +12,7 @@ pub(crate) mod node_spool;
 pub(crate) mod prometheus;
 pub(crate) mod rabbitmq;
 pub(crate) mod resource;
+mod service_endpoints;
 mod window;
 
 use neap_connect::FieldError;
@@ -20,11 +22,12 @@ use crate::context::TriggerContext;
 use crate::registry::TriggerType;
 
 /// The trigger types of this crate.
-fn built_in() -> [TriggerType; 11] {
+fn built_in() -> [TriggerType; 12] {
     [
         TriggerType::new("cpu", resource::build_cpu),
         TriggerType::new("cron", cron::build),
         TriggerType::new("external-push", external_push::build),
+        TriggerType::new(kubernetes_resource::NAME, kubernetes_resource::build),
         TriggerType::new("kubernetes-workload", kubernetes_workload::build),
         TriggerType::new("memory", resource::build_memory),
         TriggerType::new("metrics-api", metrics_api::build),

@@ -5,6 +5,7 @@
 #[path = "../fake_http/mod.rs"]
 mod fake_http;
 
+mod cluster_objects;
 mod cron_robfig;
 mod hosts;
 mod metrics_api_http;

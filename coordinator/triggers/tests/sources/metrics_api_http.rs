@@ -129,7 +129,7 @@ fn a_trigger_that_cannot_work_shares_no_polls_with_one_that_does() {
         polled(&build_trigger(&context, "http://a", &more, &[])).query_key()
     };
     assert_eq!(key("false"), key("false"));
-    assert_ne!(key("false"), key("true"), "it is not supported");
+    assert_ne!(key("false"), key("true"), "the host is no Service");
 }
 
 #[test]

@@ -74,12 +74,15 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       accessSecretKey:
                         description: Secret access key.
                         properties:
@@ -99,12 +102,15 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       accessToken:
                         description: Session token.
                         properties:
@@ -124,16 +130,20 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                     - accessKey
                     - accessSecretKey
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   podIdentity:
                     description: A pod identity to sign with.
                     properties:
@@ -170,6 +180,7 @@ spec:
                     required:
                     - provider
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   region:
                     description: Region of the secrets.
                     type: string
@@ -197,11 +208,13 @@ spec:
                       - name
                       - parameter
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                 required:
                 - secrets
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               azureKeyVault:
                 description: Secrets in Azure Key Vault.
                 properties:
@@ -220,6 +233,7 @@ spec:
                     required:
                     - type
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   credentials:
                     description: An application to log in as.
                     properties:
@@ -245,12 +259,15 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       tenantId:
                         description: Tenant ID.
                         type: string
@@ -259,6 +276,7 @@ spec:
                     - clientSecret
                     - tenantId
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   podIdentity:
                     description: Pod identity for the login.
                     properties:
@@ -295,6 +313,7 @@ spec:
                     required:
                     - provider
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   secrets:
                     description: The secrets to read.
                     items:
@@ -313,6 +332,7 @@ spec:
                       - name
                       - parameter
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                   vaultUri:
@@ -322,6 +342,7 @@ spec:
                 - secrets
                 - vaultUri
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               boundServiceAccountToken:
                 description: Tokens of ServiceAccounts.
                 items:
@@ -337,6 +358,7 @@ spec:
                   - parameter
                   - serviceAccountName
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               configMapTargetRef:
                 description: Keys of ConfigMaps.
@@ -357,6 +379,7 @@ spec:
                   - name
                   - parameter
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               env:
                 description: Environment variables of the scale target's containers.
@@ -376,6 +399,7 @@ spec:
                   - name
                   - parameter
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               filePath:
                 description: A file with a JSON object of parameters, on the coordinator. When set, all other sources are ignored. Only in a ClusterTriggerAuthentication.
@@ -405,15 +429,19 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                     - clientSecret
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   podIdentity:
                     description: Pod identity for the login.
                     properties:
@@ -450,6 +478,7 @@ spec:
                     required:
                     - provider
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   secrets:
                     description: The secrets to read.
                     items:
@@ -468,11 +497,13 @@ spec:
                       - id
                       - parameter
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                 required:
                 - secrets
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               hashiCorpVault:
                 description: Secrets in HashiCorp Vault.
                 properties:
@@ -498,6 +529,7 @@ spec:
                         description: A token.
                         type: string
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   mount:
                     description: Mount point of the kubernetes login.
                     type: string
@@ -546,6 +578,7 @@ spec:
                               description: URIs, comma-separated.
                               type: string
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         type:
                           description: Version of the secrets engine. Detected automatically by default.
                           enum:
@@ -559,6 +592,7 @@ spec:
                       - parameter
                       - path
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                 required:
@@ -566,6 +600,7 @@ spec:
                 - authentication
                 - secrets
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               oauth2:
                 description: A token endpoint.
                 properties:
@@ -591,12 +626,15 @@ spec:
                             - key
                             - name
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - secretKeyRef
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                     - valueFrom
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   scopes:
                     description: Requested scopes.
                     items:
@@ -621,6 +659,7 @@ spec:
                 - tokenUrl
                 - type
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               podIdentity:
                 description: The identity of the workload or of the coordinator at a cloud provider.
                 properties:
@@ -657,6 +696,7 @@ spec:
                 required:
                 - provider
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               secretTargetRef:
                 description: Keys of Secrets.
                 items:
@@ -676,8 +716,10 @@ spec:
                   - name
                   - parameter
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
             type: object
+            x-kubernetes-preserve-unknown-fields: true
           status:
             description: Objects that use the credentials.
             properties:

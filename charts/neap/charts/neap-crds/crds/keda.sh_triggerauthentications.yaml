@@ -71,12 +71,15 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       accessSecretKey:
                         description: Secret access key.
                         properties:
@@ -96,12 +99,15 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       accessToken:
                         description: Session token.
                         properties:
@@ -121,16 +127,20 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                     - accessKey
                     - accessSecretKey
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   podIdentity:
                     description: A pod identity to sign with.
                     properties:
@@ -167,6 +177,7 @@ spec:
                     required:
                     - provider
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   region:
                     description: Region of the secrets.
                     type: string
@@ -194,11 +205,13 @@ spec:
                       - name
                       - parameter
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                 required:
                 - secrets
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               azureKeyVault:
                 description: Secrets in Azure Key Vault.
                 properties:
@@ -217,6 +230,7 @@ spec:
                     required:
                     - type
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   credentials:
                     description: An application to log in as.
                     properties:
@@ -242,12 +256,15 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       tenantId:
                         description: Tenant ID.
                         type: string
@@ -256,6 +273,7 @@ spec:
                     - clientSecret
                     - tenantId
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   podIdentity:
                     description: Pod identity for the login.
                     properties:
@@ -292,6 +310,7 @@ spec:
                     required:
                     - provider
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   secrets:
                     description: The secrets to read.
                     items:
@@ -310,6 +329,7 @@ spec:
                       - name
                       - parameter
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                   vaultUri:
@@ -319,6 +339,7 @@ spec:
                 - secrets
                 - vaultUri
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               boundServiceAccountToken:
                 description: Tokens of ServiceAccounts.
                 items:
@@ -334,6 +355,7 @@ spec:
                   - parameter
                   - serviceAccountName
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               configMapTargetRef:
                 description: Keys of ConfigMaps.
@@ -354,6 +376,7 @@ spec:
                   - name
                   - parameter
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               env:
                 description: Environment variables of the scale target's containers.
@@ -373,6 +396,7 @@ spec:
                   - name
                   - parameter
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               filePath:
                 description: A file with a JSON object of parameters, on the coordinator. When set, all other sources are ignored. Only in a ClusterTriggerAuthentication.
@@ -402,15 +426,19 @@ spec:
                                 - key
                                 - name
                                 type: object
+                                x-kubernetes-preserve-unknown-fields: true
                             required:
                             - secretKeyRef
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - valueFrom
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                     - clientSecret
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   podIdentity:
                     description: Pod identity for the login.
                     properties:
@@ -447,6 +475,7 @@ spec:
                     required:
                     - provider
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   secrets:
                     description: The secrets to read.
                     items:
@@ -465,11 +494,13 @@ spec:
                       - id
                       - parameter
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                 required:
                 - secrets
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               hashiCorpVault:
                 description: Secrets in HashiCorp Vault.
                 properties:
@@ -495,6 +526,7 @@ spec:
                         description: A token.
                         type: string
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   mount:
                     description: Mount point of the kubernetes login.
                     type: string
@@ -543,6 +575,7 @@ spec:
                               description: URIs, comma-separated.
                               type: string
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         type:
                           description: Version of the secrets engine. Detected automatically by default.
                           enum:
@@ -556,6 +589,7 @@ spec:
                       - parameter
                       - path
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     minItems: 1
                     type: array
                 required:
@@ -563,6 +597,7 @@ spec:
                 - authentication
                 - secrets
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               oauth2:
                 description: A token endpoint.
                 properties:
@@ -588,12 +623,15 @@ spec:
                             - key
                             - name
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                         required:
                         - secretKeyRef
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                     required:
                     - valueFrom
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   scopes:
                     description: Requested scopes.
                     items:
@@ -618,6 +656,7 @@ spec:
                 - tokenUrl
                 - type
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               podIdentity:
                 description: The identity of the workload or of the coordinator at a cloud provider.
                 properties:
@@ -654,6 +693,7 @@ spec:
                 required:
                 - provider
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               secretTargetRef:
                 description: Keys of Secrets.
                 items:
@@ -673,8 +713,10 @@ spec:
                   - name
                   - parameter
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
             type: object
+            x-kubernetes-preserve-unknown-fields: true
           status:
             description: Objects that use the credentials.
             properties:

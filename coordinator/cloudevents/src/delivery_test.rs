@@ -1,0 +1,196 @@
+//! Tests sources with a fake API server and a fake destination.
+
+use std::sync::Arc;
+
+use axum::http::{HeaderMap, Method, StatusCode};
+use neap_api::cloud_event_source::{CloudEventSource, CloudEventSourceSpec};
+use neap_cluster::{ClusterCache, EventRecord, EventSeverity, KedaPresence, ObjectKind};
+use neap_decider::poll::AuthContext;
+use neap_fakes::ApiServer;
+use neap_kube::{EventObserver, KubeReader, KubeStatusWriter, Watched, WatchedObjects};
+use neap_secret_stores::SecretStores;
+use neap_triggers::TriggerContext;
+use neap_units::ObjectKey;
+use neap_units::clock::SystemClock;
+use serde_json::{Value, json};
+use tokio::sync::{mpsc, watch};
+
+use crate::subscribers::{MAX_QUEUED, MAX_SOURCES};
+use crate::{DeliveryContext, Subscribers};
+
+const STATUS: &str =
+    "/apis/eventing.keda.sh/v1alpha1/namespaces/shop/cloudeventsources/events/status";
+const SECRET: &str = "/api/v1/namespaces/shop/secrets/topic";
+
+/// The source `shop/events`, after it has written its status.
+struct Source {
+    api: ApiServer,
+    subscribers: Arc<Subscribers>,
+    _sources: watch::Sender<WatchedObjects<CloudEventSource>>,
+}
+
+async fn start(spec: Value) -> Source {
+    let (api, client) = ApiServer::new();
+    api.handle(Method::PATCH, STATUS, |_| (200, Vec::new(), json!({})));
+    api.get(SECRET, json!({"data": {"key": "b2xk"}}));
+    let cache = Arc::new(ClusterCache::new());
+    cache.set_keda_presence(KedaPresence::Absent);
+    for kind in ObjectKind::ALL {
+        cache.mark_synced(kind);
+    }
+    let authentication = json!({"metadata": {"namespace": "shop", "name": "topic"},
+        "spec": {"secretTargetRef": [{"parameter": "accessKey", "name": "topic", "key": "key"}]}});
+    cache.apply_authentication(serde_json::from_value(authentication).unwrap());
+    let subscribers = Arc::<Subscribers>::default();
+    let context = DeliveryContext {
+        subscribers: subscribers.clone(),
+        api: KubeStatusWriter::new(client.clone(), Arc::new(SystemClock), "neap-0"),
+        auth: AuthContext {
+            cache,
+            secrets: Arc::new(KubeReader::new(client)),
+            stores: Arc::new(SecretStores::new(Default::default(), Default::default())),
+            cluster_namespaces: Arc::default(),
+        },
+        triggers: TriggerContext::default().with_local_addresses(true),
+        cluster_name: "east".to_owned(),
+        own_namespace: "neap".to_owned(),
+        is_leader: Box::new(|| true),
+        clock: Arc::new(SystemClock),
+    };
+    let object = CloudEventSource::new("events", serde_json::from_value(spec).unwrap());
+    let source = (
+        ObjectKey::new("shop", "events"),
+        Arc::new(Watched {
+            object,
+            error: None,
+        }),
+    );
+    let (sources, receiver) = watch::channel([source].into());
+    tokio::spawn(crate::run(Arc::new(context), receiver));
+    api.asked(STATUS, 1).await;
+    Source {
+        api,
+        subscribers,
+        _sources: sources,
+    }
+}
+
+/// Returns the URL of a destination that refuses the key `old`, and its requests.
+async fn fake_destination() -> (String, mpsc::Receiver<(HeaderMap, Value)>) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let (sender, requests) = mpsc::channel(8);
+    let receive = async move |headers: HeaderMap, axum::Json(body)| {
+        let is_old = headers.get("aeg-sas-key").is_some_and(|key| key == "old");
+        sender.send((headers, body)).await.unwrap();
+        if is_old {
+            StatusCode::UNAUTHORIZED
+        } else {
+            StatusCode::OK
+        }
+    };
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(receive)).into_future());
+    (url, requests)
+}
+
+fn record(subscribers: &Subscribers, namespace: &str, reason: &str) {
+    let event = EventRecord {
+        regarding: ObjectKey::new(namespace, "web"),
+        uid: String::new(),
+        severity: EventSeverity::Normal,
+        reason: reason.to_owned(),
+        note: "text".to_owned(),
+    };
+    subscribers.observe("ScaledObject", &event, jiff::Timestamp::UNIX_EPOCH);
+}
+
+#[tokio::test]
+async fn a_server_gets_the_selected_events_of_its_own_namespace() {
+    let (url, mut requests) = fake_destination().await;
+    let source = start(json!({"destination": {"http": {"uri": url}},
+        "eventSubscription": {"excludedEventTypes": ["keda.scaledobject.paused.v1"]}}))
+    .await;
+    record(&source.subscribers, "other", "ScaledObjectReady");
+    for reason in [
+        "ScaledObjectPaused",
+        "KEDAScaleTargetActivated",
+        "ScaledObjectDeleted",
+    ] {
+        record(&source.subscribers, "shop", reason);
+    }
+    let (headers, body) = requests.recv().await.unwrap();
+    assert_eq!(headers["ce-type"], "keda.scaledobject.removed.v1");
+    assert_eq!(headers["ce-source"], "/east/neap/keda");
+    assert_eq!(headers["ce-subject"], "/east/shop/scaledobject/web");
+    assert_eq!(
+        body,
+        json!({"reason": "ScaledObjectDeleted", "message": "text"})
+    );
+}
+
+#[tokio::test]
+async fn a_refused_event_is_sent_again_with_the_rotated_key() {
+    let (url, mut requests) = fake_destination().await;
+    let source = start(
+        json!({"destination": {"azureEventGridTopic": {"endpoint": url}},
+        "authenticationRef": {"name": "topic"}}),
+    )
+    .await;
+    record(&source.subscribers, "shop", "ScaledObjectReady");
+    let (_, refused) = requests.recv().await.unwrap();
+    assert_eq!(refused[0]["type"], "keda.scaledobject.ready.v1");
+    source.api.get(SECRET, json!({"data": {"key": "bmV3"}}));
+    let (headers, repeated) = requests.recv().await.unwrap();
+    assert_eq!(headers["aeg-sas-key"], "new");
+    assert_eq!(repeated, refused);
+}
+
+#[tokio::test]
+async fn the_status_names_what_is_wrong() {
+    for (destination, expected) in [
+        (
+            json!({"http": {"uri": "http://events"}}),
+            "CloudEventSourceActive",
+        ),
+        (
+            json!({"http": {"uri": "events:80"}}),
+            "destination.http.uri",
+        ),
+        (
+            json!({"azureEventGridTopic": {"endpoint": "https://topic"}}),
+            "accessKey",
+        ),
+    ] {
+        let status = start(json!({"destination": destination}))
+            .await
+            .api
+            .last(STATUS)
+            .body;
+        assert!(status.to_string().contains(expected), "{status}");
+    }
+}
+
+#[test]
+fn sources_and_their_queues_are_bounded() {
+    let (subscribers, spec) = (Subscribers::default(), CloudEventSourceSpec::default());
+    let subscribe = |namespace, number: usize| {
+        subscribers.subscribe(&ObjectKey::new(namespace, number.to_string()), &spec)
+    };
+    assert_eq!(
+        (0..100)
+            .filter_map(|number| subscribe("shop", number))
+            .count(),
+        MAX_SOURCES
+    );
+    let cluster_scoped = subscribe("", 0).unwrap();
+    for _ in 0..MAX_QUEUED + 3 {
+        record(&subscribers, "shop", "ScaledObjectReady");
+    }
+    assert_eq!(
+        (
+            cluster_scoped.events.len(),
+            cluster_scoped.counts.failed.get()
+        ),
+        (MAX_QUEUED, 3)
+    );
+}
