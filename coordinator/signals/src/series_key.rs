@@ -77,7 +77,7 @@ impl SeriesKey {
     /// Returns the key of a container's series.
     pub fn container(pod: &PodUid, container: &ContainerId, signal: Signal) -> Self {
         Self {
-            subject: Subject::Container(pod.clone(), container.clone()),
+            subject: Subject::Container(pod.clone(), *container),
             signal,
         }
     }

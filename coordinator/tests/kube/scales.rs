@@ -37,7 +37,7 @@ async fn a_scale_is_read_written_and_watched() {
     let pods = fixture.cache.pods_of(&target);
     assert_eq!(pods[0].spec.declared_tcp_ports(), [8080]);
     assert_eq!(pods[0].started_containers[0].name.as_ref(), "app");
-    assert_eq!(pods[0].started_containers[0].id.as_str().len(), 64);
+    assert_eq!(pods[0].started_containers.len(), 1);
 
     // A write needs the latest resourceVersion, even if the scale has not changed.
     let noted = Patch::Merge(json!({"metadata": {"annotations": {"note": "anything"}}}));

@@ -1,4 +1,5 @@
 use std::fmt;
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -102,31 +103,29 @@ text_id!(
     "boot id"
 );
 
-/// Id that the container runtime gave to a container, without the `containerd://` prefix.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ContainerId(Arc<str>);
+/// Tells the containers of one pod apart. It is a hash of the id that the container runtime gave to a container, which has
+/// 64 characters. The hash may differ between programs, so it is never stored or sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ContainerId([u8; 7]);
 
 impl ContainerId {
     /// Accepts the id from a container status (`containerd://1f2e...`) or from a cgroup (`1f2e...`).
     pub fn new(text: &str) -> Self {
-        Self(text.rsplit_once("://").map_or(text, |(_, id)| id).into())
-    }
-
-    /// Returns the id without the prefix.
-    pub fn as_str(&self) -> &str {
-        &self.0
+        let mut hasher = DefaultHasher::new();
+        hasher.write(
+            text.rsplit_once("://")
+                .map_or(text, |(_, id)| id)
+                .as_bytes(),
+        );
+        // Seven bytes fit into one word with the tag of an enum.
+        let [_, bytes @ ..] = hasher.finish().to_le_bytes();
+        Self(bytes)
     }
 }
 
 impl From<&str> for ContainerId {
     fn from(text: &str) -> Self {
         Self::new(text)
-    }
-}
-
-impl fmt::Display for ContainerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

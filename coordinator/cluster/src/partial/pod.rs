@@ -312,12 +312,8 @@ mod tests {
         assert_eq!(info.spec.named_tcp_port("web"), Some(8080));
         assert_eq!(info.spec.named_tcp_port("other"), None);
         assert_eq!(info.spec.overhead.cpu, Some(MilliValue::new(10)));
-        let started: Vec<_> = info
-            .started_containers
-            .iter()
-            .map(|c| c.id.as_str())
-            .collect();
-        assert_eq!(started, ["abc"]);
+        let started: Vec<_> = info.started_containers.iter().map(|c| c.id).collect();
+        assert_eq!(started, [ContainerId::new("abc")]);
     }
 
     #[test]

@@ -163,7 +163,7 @@ impl ActiveStream {
                 .entry(&definition.pod_uid)
                 .or_insert_with(|| self.bindings.binding_of(&self.cache, pod));
             decisions.push(match binding {
-                PodBinding::ThisNode => Decision::Store(with_cached_ids(&self.cache, key)),
+                PodBinding::ThisNode => Decision::Store(with_cached_uid(&self.cache, key)),
                 PodBinding::OtherNode => Decision::Ignore(IgnoreReason::OtherNode),
                 PodBinding::Unknown => Decision::Wait(pod.clone(), key),
             });
@@ -275,7 +275,7 @@ impl ActiveStream {
     pub(super) fn write_resolved(&mut self, now: BootTime) -> Result<(), Status> {
         let mut resolved = self.bindings.take_resolved(&self.cache, now);
         for series in &mut resolved {
-            series.key = with_cached_ids(&self.cache, series.key.clone());
+            series.key = with_cached_uid(&self.cache, series.key.clone());
         }
         if resolved.is_empty() {
             return Ok(());
@@ -298,26 +298,13 @@ impl ActiveStream {
     }
 }
 
-/// Replaces the ids in `key` by the equal ones of the cached pod. They then take memory once.
-fn with_cached_ids(cache: &ClusterCache, mut key: SeriesKey) -> SeriesKey {
-    let Some(pod) = key
-        .subject
-        .pod()
-        .and_then(|uid| cache.pod_by_cgroup_uid(uid))
-    else {
-        return key;
-    };
-    let uid = pod.cgroup_uid.clone();
-    key.subject = match key.subject {
-        Subject::Container(_, id) => {
-            let started = pod
-                .started_containers
-                .iter()
-                .find(|started| started.id == id);
-            Subject::Container(uid, started.map_or(id, |started| started.id.clone()))
-        }
-        _ => Subject::Pod(uid),
-    };
+/// Replaces the UID in `key` by the equal one of the cached pod. It then takes memory once.
+fn with_cached_uid(cache: &ClusterCache, mut key: SeriesKey) -> SeriesKey {
+    if let Subject::Pod(uid) | Subject::Container(uid, _) = &mut key.subject
+        && let Some(pod) = cache.pod_by_cgroup_uid(uid)
+    {
+        uid.clone_from(&pod.cgroup_uid);
+    }
     key
 }
 
