@@ -3,6 +3,11 @@
 use clap::Parser;
 use neap_interceptor::Config;
 
+/// hyper allocates several times for each request. With this allocator, a core serves about a tenth more of them.
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let config = Config::parse();

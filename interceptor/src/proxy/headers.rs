@@ -134,7 +134,10 @@ fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
 
 fn remove_hop_by_hop(headers: &mut HeaderMap) {
     // Comparing the few names is quicker than hashing those of the list.
-    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
+    let is_present = HOP_BY_HOP
+        .each_ref()
+        .map(|listed| headers.keys().any(|name| name == listed));
+    if !is_present.contains(&true) {
         return;
     }
     let named: Vec<HeaderName> = tokens(headers, &header::CONNECTION)
@@ -145,7 +148,11 @@ fn remove_hop_by_hop(headers: &mut HeaderMap) {
     if headers.contains_key(header::TRANSFER_ENCODING) {
         headers.remove(header::CONTENT_LENGTH);
     }
-    for name in named.iter().chain(&HOP_BY_HOP) {
+    let listed = HOP_BY_HOP
+        .iter()
+        .zip(is_present)
+        .filter_map(|(name, is_present)| is_present.then_some(name));
+    for name in named.iter().chain(listed) {
         headers.remove(name);
     }
 }

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use http::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
@@ -155,6 +156,28 @@ struct Shared {
     informational: Informational,
 }
 
+/// When a connection is closed.
+enum Ending {
+    Now,
+    AfterRequests,
+}
+
+impl Shared {
+    /// Completes when no request has arrived for `timeout`. The server has a limit of its own, but only for HTTP/1, once the
+    /// first bytes have shown the protocol.
+    async fn unused_for(&self, timeout: Duration) -> Ending {
+        tokio::time::sleep(timeout).await;
+        if !self.is_used.load(Ordering::Relaxed) {
+            return Ending::Now;
+        }
+        while self.is_used.swap(false, Ordering::Relaxed) || !self.is_http2.load(Ordering::Relaxed)
+        {
+            tokio::time::sleep(timeout).await;
+        }
+        Ending::AfterRequests
+    }
+}
+
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     client: Client,
@@ -188,31 +211,25 @@ async fn serve(
     let stream = shared.informational.insert_into(stream);
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-    // The builder's own time limit applies only to HTTP/1, once the first bytes have shown the protocol.
-    let mut checks = tokio::time::interval_at(Instant::now() + timeout, timeout);
-    let (mut was_used, mut is_stopping) = (false, false);
+    // The connection wakes this task several times for each request. The set polls the others only when they are woken.
+    let mut endings = FuturesUnordered::from_iter([
+        stop.cancelled().map(|()| Ending::AfterRequests).boxed(),
+        abort.cancelled().map(|()| Ending::Now).boxed(),
+        shared.unused_for(timeout).boxed(),
+    ]);
     loop {
         tokio::select! {
+            biased;
+            ending = endings.next() => match ending {
+                Some(Ending::AfterRequests) => connection.as_mut().graceful_shutdown(),
+                Some(Ending::Now) | None => return,
+            },
             result = &mut connection => {
                 if let Err(error) = result {
                     tracing::debug!(%error, "a client's connection failed");
                 }
                 return;
             }
-            _ = checks.tick() => {
-                if shared.is_used.swap(false, Ordering::Relaxed) {
-                    was_used = true;
-                } else if !was_used {
-                    return;
-                } else if shared.is_http2.load(Ordering::Relaxed) {
-                    stop.cancel();
-                }
-            }
-            () = stop.cancelled(), if !is_stopping => {
-                is_stopping = true;
-                connection.as_mut().graceful_shutdown();
-            }
-            () = abort.cancelled() => return,
         }
     }
 }
