@@ -1,6 +1,6 @@
 """A fake destination of CloudEvents on port 8901. It prints each event, and answers GET with a metric."""
 
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -19,4 +19,4 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
 
-ThreadingHTTPServer(("", 8901), Handler).serve_forever()
+HTTPServer(("", 8901), Handler).serve_forever()
