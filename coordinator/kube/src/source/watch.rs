@@ -106,7 +106,7 @@ struct Watcher<'a, K, H> {
     deadline: BootTime,
     /// Whether the API server may support streaming lists.
     streams_lists: bool,
-    /// Whether there was a bookmark since the last list. Then each watch has one, unless the API server is stuck.
+    /// Whether there was a bookmark since the last list. Then a watch without one does not show that the objects are current.
     sends_bookmarks: bool,
     failing_since: Option<BootTime>,
     backoff: Duration,
@@ -268,6 +268,11 @@ where
         // Some resources have no bookmarks. The end of the watch then shows that the connection worked.
         if is_silent && !self.sends_bookmarks {
             self.confirm_objects();
+        }
+        // An API server sends a bookmark only if its cache has advanced. For a kind without changes, that can take as long
+        // as etcd's interval of progress notifications. A list tells this from a stuck server before the objects are too old.
+        if self.clock.boottime() + Duration::from_secs(seconds) > self.deadline {
+            self.version = None;
         }
         Ok(())
     }

@@ -180,10 +180,8 @@ async fn the_objects_of_a_healthy_watch_are_not_listed_again() {
         fixture.api.cut(PATH);
         fixture.api.asked(PATH, 2 + ended).await;
     }
-    assert_eq!(fixture.age(), 72);
-    fixture
-        .advance_until(Duration::from_secs(1), |now| now.lists() == 2)
-        .await;
+    assert_eq!(fixture.lists(), 2, "before the objects are too old");
+    assert!(fixture.observed.lock().unwrap().failures.is_empty());
 }
 
 #[tokio::test]
