@@ -80,6 +80,8 @@ podIdentity:
   # for Vault, Service Bus, PostgreSQL and RabbitMQ. List only servers that no tenant controls.
   allowedHosts: []
   aws:
+    # Use the role of the EC2 node if the coordinator has none of its own. All tenants can then query with it.
+    nodeRole: false
     # EKS Pod Identity needs no setting here.
     irsa:
       enabled: false

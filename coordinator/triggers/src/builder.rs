@@ -93,9 +93,10 @@ impl<'a> TriggerBuilder<'a> {
         self.fixed_target = Some(target);
     }
 
-    /// Makes the target value an average per replica, for types that ignore `metricType`.
-    pub fn use_average_value(&mut self) {
-        self.kind = ExternalKind::AverageValue;
+    /// Sets how the value is compared, whatever `metricType` says.
+    pub fn fix_metric_type(&mut self, kind: ExternalKind) {
+        self.kind = kind;
+        self.errors.retain(|error| error.field != "metricType");
     }
 
     /// Requires a target value other than 0, unless the trigger is the input of a formula.

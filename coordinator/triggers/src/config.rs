@@ -92,6 +92,22 @@ impl TriggerConfig {
             .with_allowed_hosts(self.allowed_hosts.clone()))
     }
 
+    /// Like [`http`](Self::http), for queries that may take long. Few of them have the short default timeout in KEDA.
+    ///
+    /// # Errors
+    /// As [`Network::http`].
+    pub fn http_for_slow_queries(
+        &self,
+        source_name: &'static str,
+        tls: &TlsOptions,
+    ) -> Result<Http, FieldError> {
+        /// Leaves a poll the time to try another server.
+        const MIN_TIMEOUT: Duration = Duration::from_secs(20);
+        Ok(self
+            .http(source_name, tls)?
+            .with_timeout(self.http_timeout.max(MIN_TIMEOUT)))
+    }
+
     /// Returns a server that does not use HTTP. `field` contains its `address`.
     ///
     /// # Errors

@@ -27,6 +27,12 @@ pub trait Query: Send + Sync + 'static {
         false
     }
 
+    /// See [`PolledTrigger::needs_rebuild`]. The poll must have failed, and the new trigger needs other metadata, or it
+    /// would share the polls of this one.
+    fn needs_rebuild(&self) -> bool {
+        false
+    }
+
     /// See [`PolledTrigger::push_source`].
     fn push_source(&self) -> Option<Arc<dyn PushSource>> {
         None
@@ -142,6 +148,10 @@ impl<Q: Query> PolledTrigger for PolledQuery<Q> {
 
     fn push_source(&self) -> Option<Arc<dyn PushSource>> {
         self.query.as_ref().ok()?.push_source()
+    }
+
+    fn needs_rebuild(&self) -> bool {
+        self.query.as_ref().is_ok_and(Q::needs_rebuild)
     }
 
     fn labels(&self) -> Option<Arc<TriggerLabels>> {

@@ -41,13 +41,7 @@ impl fmt::Debug for TriggerType {
 }
 
 /// The types of KEDA that Neap lacks. All others are in this crate, or in a driver that a program may leave out.
-const UNSUPPORTED_TYPES: &[&str] = &[
-    "elastic-forecast",
-    "kubernetes-resource",
-    "liiklus",
-    "predictkube",
-    "splunk-observability",
-];
+const UNSUPPORTED_TYPES: &[&str] = &["kubernetes-resource"];
 
 /// The trigger types of KEDA 2.21, in alphabetical order.
 pub const KEDA_TYPES: &[&str] = &[
@@ -219,10 +213,10 @@ mod tests {
             ),
             "{unknown}"
         );
-        let later = build_error("predictkube");
+        let later = build_error("kubernetes-resource");
         assert!(
             later.starts_with(
-                "trigger type \"predictkube\" of KEDA is not supported yet; type must be one of cpu, "
+                "trigger type \"kubernetes-resource\" of KEDA is not supported yet; type must be one of cpu, "
             ),
             "{later}"
         );

@@ -18,6 +18,7 @@ RESULTS = {
     "SELECT 300": (b"\x38", b"\xd1" + pack("<i", 300)),
     "SELECT 2.5": (b"\x6c\x05\x02\x01", b"\xd1\x05\x01" + pack("<i", 25)),
     "SELECT 5e-1": (b"\x6d\x08", b"\xd1\x08" + pack("<d", 0.5)),
+    "SELECT $1.5": (b"\x6e\x08", b"\xd1\x08" + pack("<iI", 0, 15_000)),
     "SELECT NULL": (b"\x26\x04", b"\xd2\x01"),
 }
 

@@ -13,6 +13,7 @@
   "NEAP_HTTPS_PROXY" .Values.http.proxy.https
   "NEAP_NO_PROXY" (join "," .Values.http.proxy.exceptions)
   "NEAP_IDENTITY_HOSTS" (join "," .Values.podIdentity.allowedHosts)
+  "NEAP_AWS_NODE_ROLE" .Values.podIdentity.aws.nodeRole
   "NEAP_VAULT_TOKEN_FILE" (and .Values.podIdentity.vault.audience "/var/run/neap-vault/token")
   "NEAP_BOUND_TOKENS" (join "," $accounts)
   "NEAP_AUTH_FILE_ROOT" (or .Values.authentication.fileRoot (and .Values.authentication.fileVolume "/var/run/neap-auth"))

@@ -1,4 +1,4 @@
-//! XML from the APIs of cloud providers, as a flat list, so that nothing recurses on it.
+//! XML from event sources, as a flat list, so that nothing recurses on it.
 
 use xmlparser::{ElementEnd, Token, Tokenizer};
 
@@ -9,6 +9,8 @@ use crate::json::MAX_VALUES;
 pub struct Element<'a> {
     /// Name of the enclosing element; empty for the root.
     pub parent: &'a str,
+    /// Number of enclosing elements.
+    pub depth: usize,
     /// Name.
     pub name: &'a str,
     /// Trimmed text. References to entities are not replaced.
@@ -51,7 +53,8 @@ pub fn text_of<'a>(elements: &[Element<'a>], name: &str) -> Option<&'a str> {
 }
 
 /// Returns the elements in the order of the document, or `None` if it is malformed, incomplete or too large.
-pub(crate) fn parse(body: &[u8]) -> Option<Vec<Element<'_>>> {
+#[must_use]
+pub fn parse(body: &[u8]) -> Option<Vec<Element<'_>>> {
     let mut elements: Vec<Element<'_>> = Vec::new();
     let mut open: Vec<usize> = Vec::new();
     for token in Tokenizer::from(std::str::from_utf8(body).ok()?) {
@@ -62,6 +65,7 @@ pub(crate) fn parse(body: &[u8]) -> Option<Vec<Element<'_>>> {
                 open.push(elements.len());
                 elements.push(Element {
                     parent,
+                    depth: open.len() - 1,
                     name: local.as_str(),
                     text: "",
                 });
@@ -72,7 +76,9 @@ pub(crate) fn parse(body: &[u8]) -> Option<Vec<Element<'_>>> {
             } => {
                 open.pop()?;
             }
-            Token::Text { text } => elements[*open.last()?].text = text.as_str().trim(),
+            Token::Text { text } | Token::Cdata { text, .. } if !text.trim().is_empty() => {
+                elements[*open.last()?].text = text.as_str().trim()
+            }
             _ => {}
         }
     }
@@ -90,6 +96,7 @@ mod tests {
             elements[2],
             Element {
                 parent: "a",
+                depth: 1,
                 name: "c",
                 text: "7"
             }

@@ -1,4 +1,4 @@
-//! Extraction of one number from a response in JSON, YAML or the Prometheus text format.
+//! Extraction of one number from a response in JSON, YAML, XML or the Prometheus text format.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(crate) enum Format {
     Yaml,
     /// `valueLocation` is the name of a sample, optionally with labels.
     Prometheus,
-    /// Accepted by KEDA, but every poll fails.
+    /// `valueLocation` is a list of elements from the root, separated by dots. A position may follow each.
     Xml,
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn value_at(format: Format, body: &[u8], location: &str) -> Result<f6
         Format::Json => json(body, location),
         Format::Yaml => yaml(text()?, location),
         Format::Prometheus => prometheus(text()?, location),
-        Format::Xml => Err("no value can be read from XML".to_owned()),
+        Format::Xml => xml(body, location),
     }
 }
 
@@ -110,6 +110,24 @@ fn yaml(text: &str, location: &str) -> Result<f64, String> {
         })?;
     }
     number(value, location)
+}
+
+fn xml(body: &[u8], location: &str) -> Result<f64, String> {
+    let elements = neap_connect::xml::parse(body)
+        .ok_or_else(|| format!("it is not XML, or it has more than {MAX_VALUES} elements"))?;
+    let (mut rest, mut depth, mut text) = (elements.iter(), 0, "");
+    let mut keys = location.split('.').peekable();
+    while let Some(name) = keys.next() {
+        let position = keys.next_if_map(|key| key.parse().map_err(|_| key));
+        let element = rest
+            .by_ref()
+            .take_while(|element| element.depth >= depth)
+            .filter(|element| element.depth == depth && element.name == name)
+            .nth(position.unwrap_or(0));
+        text = element.ok_or_else(|| wrong_type(location, "nothing"))?.text;
+        depth += 1;
+    }
+    quantity(text, location)
 }
 
 fn number(value: &Value, location: &str) -> Result<f64, String> {
@@ -358,7 +376,7 @@ mod tests {
             location in "\\PC{0,12}|[a-c0-9.#*?|@(){}\\[\\]\"=<>!%~:,\\\\-]{0,24}",
         ) {
             let fixed = r#"{"a":[{"b":1,"c":"x"},{"b":[1,2,{"a":3}],"c":null}],"b":"2k"}"#;
-            for format in [Format::Json, Format::Yaml, Format::Prometheus] {
+            for format in [Format::Json, Format::Yaml, Format::Prometheus, Format::Xml] {
                 for text in [body.as_str(), fixed] {
                     if let Err(reason) = value_at(format, text.as_bytes(), &location) {
                         proptest::prop_assert!(!reason.is_empty());

@@ -118,10 +118,6 @@ fn check_supported(settings: &Settings, format: Format) -> Result<(), FieldError
             allowed,
         ));
     }
-    if format == Format::Xml {
-        let allowed = "values in XML are not supported, as in KEDA; use json, yaml or prometheus";
-        return Err(FieldError::invalid("format", "xml", allowed));
-    }
     let location = settings.text("valueLocation");
     check_location(format, location)
         .map_err(|allowed| FieldError::invalid("valueLocation", location, allowed))

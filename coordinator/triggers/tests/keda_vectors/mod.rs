@@ -3,7 +3,9 @@
 //! The records are lines of JSON in files `keda_triggers*.jsonl` or `.jsonl.gz`, in the directory that
 //! `NEAP_VECTORS` names, or else in `../shared/vectors` beside the checkout. Their inputs come from the unit
 //! tests of kedacore/keda (Apache-2.0). Lines of trigger types that Neap does not have count as not passed,
-//! but do not fail the test. The same holds where KEDA's result came from a server, because Neap builds without I/O.
+//! but do not fail the test.
+
+mod replay;
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -17,6 +19,8 @@ use neap_triggers::{
 use neap_units::{MilliValue, Quantity};
 use serde::Deserialize;
 use serde_json::{Map, Value};
+
+use self::replay::{Exchange, Replay};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,7 +42,7 @@ struct Record {
     context: Context,
     /// The requests that KEDA made while it parsed.
     #[serde(default)]
-    http: Vec<Value>,
+    http: Vec<Exchange>,
     expect: Expect,
 }
 
@@ -116,14 +120,9 @@ impl Record {
         config
     }
 
-    /// Whether a server has refused the trigger, or has told KEDA the ID of a pool.
-    fn depends_on_server(&self) -> bool {
-        !self.http.is_empty() && (self.expect.error || self.metadata.contains_key("poolName"))
-    }
-
     /// Returns the differences between KEDA and Neap.
-    fn differences(&self, context: &TriggerContext) -> Vec<String> {
-        let built = match build(&self.config(context)) {
+    fn differences(&self, built: Result<BuiltTrigger, String>) -> Vec<String> {
+        let built = match built {
             Ok(_) if self.expect.error => {
                 return vec![format!(
                     "accepted; KEDA: {}",
@@ -132,7 +131,7 @@ impl Record {
             }
             Err(error) if !self.expect.error => return vec![format!("refused: {error}")],
             Err(error) => {
-                assert!(error.to_string().len() > 20, "{error}");
+                assert!(error.len() > 20, "{error}");
                 return Vec::new();
             }
             Ok(built) => built,
@@ -159,10 +158,24 @@ impl Record {
             }
         }
         if let Some(expected) = &self.expect.parsed {
-            differences.extend(parsed_differences(expected, &built));
+            differences.extend(parsed_differences(expected, &built, &self.auth_params));
         }
         differences
     }
+}
+
+/// Builds the trigger of a record. Where KEDA asked a server while it parsed, Neap does so in its first poll.
+fn differences_of(line: &str, context: &TriggerContext) -> Vec<String> {
+    let record: Record = serde_json::from_str(line).expect(line);
+    if record.http.is_empty() {
+        return record
+            .differences(build(&record.config(context)).map_err(|error| error.to_string()));
+    }
+    let replay = Replay::start(record.http);
+    let record: Record = serde_json::from_str(&replay.redirect(line)).expect(line);
+    let mut differences = record.differences(replay.build_and_poll(record.config(context)));
+    differences.extend(replay.missed_requests());
+    differences
 }
 
 impl Metric {
@@ -212,42 +225,30 @@ fn milli(quantity: &str) -> MilliValue {
     quantity.parse::<Quantity>().expect(quantity).milli()
 }
 
-/// Returns the fields that the records lack: Neap's own, those of a later KEDA, and those that KEDA keeps elsewhere.
-fn unrecorded_fields(trigger_type: &str) -> &[&str] {
-    match trigger_type {
-        "cpu" | "memory" => &["window"],
-        "azure-pipelines" => &["scaleOnInFlight"],
-        "huawei-cloudeye" => &[
-            "IdentityEndpoint",
-            "ProjectID",
-            "DomainID",
-            "Region",
-            "Domain",
-            "Cloud",
-            "AccessKey",
-            "SecretKey",
-        ],
-        "openstack-metric" => &[
-            "authURL",
-            "userID",
-            "password",
-            "projectID",
-            "appCredentialID",
-            "appCredentialSecret",
-        ],
-        _ => &[],
+/// Returns whether a record would show a value of Neap's if KEDA had the same. `parameter` is that of the same name.
+fn would_be_recorded(value: &Value, parameter: Option<&String>) -> bool {
+    match value {
+        // Records show these even if they are zero. So a missing one is a field of Neap, or of a later KEDA.
+        Value::Bool(_) => false,
+        Value::Object(duration) if duration.contains_key("durationMs") => false,
+        // KEDA keeps some credentials outside of what was recorded. They have to be what was given.
+        Value::String(text) => parameter.is_none_or(|given| given.trim() != text),
+        _ => true,
     }
 }
 
-fn parsed_differences(expected: &Map<String, Value>, built: &BuiltTrigger) -> Vec<String> {
-    let unrecorded = unrecorded_fields(built.trigger_type);
+fn parsed_differences(
+    expected: &Map<String, Value>,
+    built: &BuiltTrigger,
+    parameters: &BTreeMap<String, String>,
+) -> Vec<String> {
     let ours = built.settings.to_json();
     let missing = expected
         .iter()
         .filter(|(name, value)| !ours.get(*name).is_some_and(|ours| same(ours, value)));
-    let unexpected = ours
-        .iter()
-        .filter(|(name, _)| !expected.contains_key(*name) && !unrecorded.contains(&name.as_str()));
+    let unexpected = ours.iter().filter(|(name, value)| {
+        !expected.contains_key(*name) && would_be_recorded(value, parameters.get(*name))
+    });
     missing
         .map(|(name, value)| {
             format!(
@@ -329,13 +330,12 @@ pub(crate) fn assert_matches_keda(context: &TriggerContext) {
         for line in text.lines() {
             let record: Record = serde_json::from_str(line).expect(line);
             let is_implemented = implemented.contains(&record.trigger.as_str());
-            let found = is_implemented.then(|| record.differences(context));
+            let found = is_implemented.then(|| differences_of(line, context));
             let has_passed = found.as_ref().is_some_and(Vec::is_empty);
             differences.extend(
                 found
                     .iter()
                     .flatten()
-                    .filter(|_| !record.depends_on_server())
                     .map(|text| format!("{}: {text}", record.id)),
             );
             results.entry(record.trigger).or_default().push(has_passed);

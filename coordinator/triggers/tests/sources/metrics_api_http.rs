@@ -147,6 +147,5 @@ fn a_configuration_that_cannot_work_is_a_warning() {
         warning("http://a", &[("aggregateFromKubeServiceEndpoints", "true")])
             .contains("endpoints of a Service")
     );
-    assert!(warning("http://a", &[("format", "xml")]).contains("json, yaml or prometheus"));
     assert_eq!(warning("http://a", &[]), "");
 }

@@ -19,6 +19,12 @@ async fn row_of_artemis() {
     let trigger = world
         .example("artemis-queue")
         .with(json!({"restApiTemplate": url}));
+    let with_login =
+        trigger.with(json!({"restApiTemplate": url.replace("//", "//user:password@")}));
+    assert_eq!(
+        with_login.built.lock().settings.text("corsHeader"),
+        "http://artemis.example.com"
+    );
     Row::new(&trigger, &world.proxy, "activationQueueLength", "@password")
         .check()
         .await;
@@ -35,6 +41,26 @@ async fn row_of_ibm_mq() {
     Row::new(&trigger, &world.proxy, "activationQueueDepth", "@password")
         .check()
         .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn row_of_liiklus() {
+    let (world, address) = (World::start().await, unused_address());
+    let _server = start(python("fake_liiklus.py").arg(address.to_string()), address).await;
+    let relay = Relay::start(Front::Plain, address).await;
+    let trigger = world
+        .example("liiklus")
+        .with(json!({"address": relay.address}));
+    trigger.reads(json!({"groupVersion": 1}), 20.0).await;
+    trigger.reads(json!({"lagThreshold": 1}), 3.0).await;
+    trigger.is_empty(json!({"topic": "other"})).await;
+    Row {
+        tls: Value::Null,
+        ..Row::new(&trigger, &relay, "activationLagThreshold", "")
+    }
+    .check()
+    .await;
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! The triggers on build and test services against fakes.
 
+use neap_triggers::testing::polled;
 use serde_json::json;
 
 use crate::fakes::SECRET;
@@ -64,6 +65,12 @@ async fn row_of_selenium() {
     let world = World::start().await;
     let trigger = world.example("selenium-grid");
     trigger.reads(json!({"nodeMaxSessions": 4}), 3.0).await;
+    trigger
+        .reads(
+            json!({"@password": "", "@accessToken": format!("Bearer {SECRET}")}),
+            7.0,
+        )
+        .await;
     let edge = trigger.with(
         json!({"browserName": "edge", "platformName": "Windows 11", "browserVersion": "91.0"}),
     );
@@ -79,4 +86,35 @@ async fn row_of_selenium() {
         )
         .check()
         .await;
+}
+
+#[tokio::test]
+async fn a_pool_is_looked_up_once_and_names_the_metric() {
+    let world = World::start().await;
+    let trigger = world.example("azure-pipelines");
+    let other = trigger.with(json!({"targetPipelinesQueueLength": 2}));
+    for trigger in [&trigger, &other] {
+        let key = || polled(&trigger.built.lock()).query_key();
+        let first_key = key();
+        assert_eq!(trigger.value().await, 7.0);
+        assert_eq!(trigger.built.lock().metrics[0].name, "s0-azure-pipelines-3");
+        assert_ne!(
+            key(),
+            first_key,
+            "the old trigger must not poll for the new one"
+        );
+    }
+    assert_eq!(world.fakes.count("poolName=linux"), 1);
+}
+
+#[tokio::test]
+async fn a_pool_that_has_gone_is_looked_up_again() {
+    let world = World::start().await;
+    let trigger = world
+        .example("azure-pipelines")
+        .with(json!({"poolName": "just deleted"}));
+    for lookups in [1, 2] {
+        assert!(trigger.poll().await.is_err());
+        assert_eq!(world.fakes.count("poolName=just+deleted"), lookups);
+    }
 }

@@ -60,6 +60,10 @@ async fn fields_of_google_shape_the_query() {
         .reads(json!({"maxBucketItemsToScan": 3}), 3.0)
         .await;
     world
+        .example("gcp-storage")
+        .is_empty(json!({"bucketName": "missing"}))
+        .await;
+    world
         .example("gcp-spanner")
         .is_empty(json!({"query": "SELECT NULL"}))
         .await;

@@ -197,6 +197,8 @@ async fn row_of_mongodb() {
     for query in [
         r#"{"size": {"w": 1, "h": 2.5}}"#,
         r#"{"_id": {"$in": [null, true, {"$oid": "aaaaaaaaaaaaaaaaaaaaaaaa"}]}}"#,
+        r#"{"version": {"$timestamp": {"t": 5, "i": 2}}}"#,
+        r#"{"key": {"$uuid": "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"}}"#,
         r#"{"at": {"$date": "2026-01-01T00:00:00Z"}}"#,
         r#"{"state": {"$regularExpression": {"pattern": "^D", "options": "i"}}}"#,
     ] {
@@ -222,6 +224,41 @@ async fn row_of_mongodb() {
     }
     .check()
     .await;
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn external_logins_of_mongodb() {
+    let fake = async |sts: &str| {
+        let address = unused_address();
+        let arguments = [&address.ip().to_string(), &address.port().to_string(), sts];
+        (
+            start(python("fake_mongodb.py").args(arguments), address).await,
+            address,
+        )
+    };
+    let (_regional, regional) = fake("sts.eu-west-1.amazonaws.com").await;
+    let (_global, global) = fake("sts.amazonaws.com").await;
+    let (_hostile, hostile) = fake("sts.eu-west-1.example.com").await;
+    let url = |login, server, mechanism| json!({"@connectionString": format!("mongodb://{login}{server}/?authMechanism={mechanism}")});
+    let aws = "MONGODB-AWS&authMechanismProperties=AWS_SESSION_TOKEN:session";
+    let world = World::start().await.trusting(&regional.to_string());
+    let trigger = world.example("mongodb");
+    for fields in [
+        url("neap:s3cret@", global, "plain"),
+        url("neap:s@", global, aws),
+        url("", regional, "MONGODB-AWS"),
+    ] {
+        trigger.reads(fields, 7.0).await;
+    }
+    for (fields, error) in [
+        (url("neap:mistaken@", global, "PLAIN"), "login: "),
+        (url("neap:mistaken@", global, aws), "login: "),
+        (url("neap:s@", hostile, aws), "no host of AWS STS"),
+        (url("", global, "MONGODB-AWS"), "own identity"),
+    ] {
+        trigger.fails(fields, error).await;
+    }
 }
 
 #[tokio::test]
@@ -261,6 +298,7 @@ async fn row_of_mssql() {
             .reads(json!({"query": query}), constant.parse().unwrap())
             .await;
     }
+    trigger.reads(json!({"query": "SELECT $1.5"}), 1.5).await;
     trigger.is_empty(json!({"query": "SELECT NULL"})).await;
     trigger
         .fails(json!({"query": "SELECT x"}), "error 208")

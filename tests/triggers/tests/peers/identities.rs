@@ -50,6 +50,23 @@ async fn without_irsa_the_keys_come_from_the_agent_of_eks() {
 }
 
 #[tokio::test]
+async fn the_role_of_the_node_is_used_only_if_an_administrator_allows_it() {
+    let mut world = World::start().await;
+    world.variables.remove("AWS_ROLE_ARN");
+    let service = format!("http://{}", world.fakes.address);
+    world
+        .variables
+        .insert("AWS_EC2_METADATA_SERVICE_ENDPOINT", service);
+    prometheus(&world, "aws", AT_AWS)
+        .fails(json!({}), "podIdentity.aws.nodeRole")
+        .await;
+    world.variables.insert("NEAP_AWS_NODE_ROLE", "true".into());
+    let trigger = prometheus(&world, "aws", &format!("{AT_AWS}/neap"));
+    assert_eq!(trigger.value().await, 7.0);
+    trigger.reads(role("chained", "shop"), 7.0).await;
+}
+
+#[tokio::test]
 async fn no_identity_of_the_coordinator_goes_to_a_host_of_a_tenant() {
     let world = World::start().await;
     let (thief, azure) = ("https://thief.example.com", "azure-workload");

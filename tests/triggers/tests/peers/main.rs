@@ -20,6 +20,7 @@ mod clouds;
 mod databases;
 mod datadog;
 mod external;
+mod forecasts;
 mod github;
 mod http;
 mod identities;

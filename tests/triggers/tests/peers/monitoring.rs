@@ -111,3 +111,61 @@ async fn sumo_logic_aggregates_rows_and_logs() {
         .reads(json!({"queryType": "logs", "resultField": "_count"}), 3.0)
         .await;
 }
+
+#[tokio::test]
+async fn a_fraction_does_not_activate_splunk() {
+    let world = World::start().await;
+    let trigger = world
+        .example("splunk")
+        .with(json!({"savedSearchName": "fraction"}));
+    let reading = trigger.poll().await.unwrap();
+    assert_eq!((reading.values[0].as_f64(), reading.active), (0.5, false));
+}
+
+#[tokio::test]
+async fn row_of_splunk_observability() {
+    let world = World::start().await;
+    let trigger = world.example("splunk-observability");
+    trigger
+        .reads(json!({"query": "endless", "duration": 1}), 7.0)
+        .await;
+    trigger.reads(json!({"queryAggregator": "min"}), 5.0).await;
+    trigger
+        .reads(json!({"queryAggregator": "max", "duration": 60}), 9.0)
+        .await;
+    assert_eq!(world.fakes.count("?start="), 1);
+    for (field, value, error) in [
+        ("query", "nothing", "no value"),
+        ("query", "aborted", "has failed"),
+        ("queryAggregator", "sum", "avg, max or min"),
+        ("@realm", "example.com/", "such as us1"),
+    ] {
+        trigger.fails(json!({field: value}), error).await;
+    }
+    Row::new(
+        &trigger,
+        &world.proxy,
+        "activationTargetValue",
+        "@accessToken",
+    )
+    .check()
+    .await;
+}
+
+#[tokio::test]
+async fn slow_queries_outlast_the_default_timeout() {
+    let mut world = World::start().await;
+    world.config.settings.http_timeout = std::time::Duration::from_nanos(1);
+    for name in [
+        "arangodb",
+        "azure-log-analytics",
+        "couchdb",
+        "elasticsearch",
+        "gcp-pubsub",
+        "huawei-cloudeye",
+        "influxdb",
+        "new-relic",
+    ] {
+        assert_eq!(world.example(name).value().await, 7.0);
+    }
+}

@@ -35,6 +35,7 @@ pub struct Http {
     client: Arc<HttpClient>,
     timeout: Duration,
     max_body: usize,
+    listening_time: Option<Duration>,
     headers: HeaderMap,
     pub(crate) authorizer: Option<Box<dyn Authorizer>>,
     allowed_hosts: Option<AllowedHosts>,
@@ -52,6 +53,7 @@ impl Http {
             client,
             timeout,
             max_body: MAX_BODY,
+            listening_time: None,
             headers: HeaderMap::new(),
             authorizer: None,
             allowed_hosts: None,
@@ -72,6 +74,14 @@ impl Http {
     #[must_use]
     pub fn with_max_body(mut self, bytes: usize) -> Self {
         self.max_body = bytes;
+        self
+    }
+
+    /// Ends each response after `time`, for a server that streams without an end. The timeout grows by this time.
+    #[must_use]
+    pub fn with_listening_time(mut self, time: Duration) -> Self {
+        self.listening_time = Some(time);
+        self.timeout = self.timeout.saturating_add(time);
         self
     }
 
@@ -127,6 +137,11 @@ impl Http {
     /// Begins a HEAD request for [`Http::send`].
     pub fn head(&self, url: impl IntoUrl) -> RequestBuilder {
         self.client.client.head(url)
+    }
+
+    /// Begins a PUT request for [`Http::send`].
+    pub fn put(&self, url: impl IntoUrl) -> RequestBuilder {
+        self.client.client.put(url)
     }
 
     /// Begins a DELETE request for [`Http::send`].
@@ -241,7 +256,15 @@ impl Http {
             let response = response.map_err(|error| connection_error(source_name, &error))?;
             match sent.and_then(|sent| redirected(sent, &response)) {
                 Some(next) => request = next,
-                None => return Response::read(source_name, response, self.max_body).await,
+                None => {
+                    return Response::read(
+                        source_name,
+                        response,
+                        self.max_body,
+                        self.listening_time,
+                    )
+                    .await;
+                }
             }
         }
         Err(PollError::refused(

@@ -1,6 +1,7 @@
 //! Complete responses.
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, SET_COOKIE};
@@ -21,11 +22,12 @@ pub struct Response {
 }
 
 impl Response {
-    /// Reads a body of at most `limit` bytes.
+    /// Reads a body of at most `limit` bytes, or the part of it that arrives within `listening_time`.
     pub(super) async fn read(
         source_name: &'static str,
         mut response: reqwest::Response,
         limit: usize,
+        listening_time: Option<Duration>,
     ) -> Result<Self, PollError> {
         let too_large =
             || PollError::invalid(source_name, format!("it is longer than {limit} bytes"));
@@ -34,11 +36,20 @@ impl Response {
         }
         let broken = |error: reqwest::Error| connection_error(source_name, &error);
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(broken)? {
-            if chunk.len() > limit - body.len() {
-                return Err(too_large());
+        let reading = async {
+            while let Some(chunk) = response.chunk().await.map_err(broken)? {
+                if chunk.len() > limit - body.len() {
+                    return Err(too_large());
+                }
+                body.extend_from_slice(&chunk);
             }
-            body.extend_from_slice(&chunk);
+            Ok(())
+        };
+        match listening_time {
+            Some(time) => tokio::time::timeout(time, reading)
+                .await
+                .unwrap_or(Ok(()))?,
+            None => reading.await?,
         }
         Ok(Self {
             source_name,

@@ -50,7 +50,8 @@ impl Template {
         let url = unescape(trigger.text(self.field), false)?;
         let (host, path) = url.split_once("://")?.1.split_once('/')?;
         let properties = path.split_once(':')?.1.split('/').next()?;
-        trigger.set_text("managementEndpoint", host);
+        // A login in the URL must not get into the header `Origin`.
+        trigger.set_text("managementEndpoint", host.rsplit('@').next()?);
         for (field, key) in self.keys {
             let value = properties
                 .split(',')

@@ -5,6 +5,7 @@ mod artemis;
 mod beanstalkd;
 mod ibmmq;
 mod jolokia;
+mod liiklus;
 mod nats_jetstream;
 mod nsq;
 mod pulsar;
@@ -21,6 +22,7 @@ pub fn triggers() -> Vec<TriggerType> {
         TriggerType::new(artemis::NAME, artemis::build),
         TriggerType::pooled(beanstalkd::NAME, beanstalkd::build),
         TriggerType::new(ibmmq::NAME, ibmmq::build),
+        TriggerType::pooled(liiklus::NAME, liiklus::build),
         TriggerType::new(nats_jetstream::NAME, nats_jetstream::build),
         TriggerType::new(nsq::NAME, nsq::build),
         TriggerType::new(pulsar::NAME, pulsar::build),

@@ -3,11 +3,11 @@
 use jiff::Timestamp;
 use neap_connect::encoding::escape_path;
 use neap_connect::{Http, PollError};
-use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{
     AUTH_FIELDS, BuildResult, HttpAuth, Measured, Metric, Query, TriggerBuilder,
 };
 use neap_triggers::metadata::{Field, Origin};
+use neap_triggers::{ExternalKind, TriggerConfig};
 use reqwest::header::HeaderValue;
 use serde_json::Value;
 
@@ -44,7 +44,7 @@ pub(crate) fn build(given: &TriggerConfig) -> BuildResult {
     let config = &without_old_spellings(given);
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, AUTH_FIELDS]);
     let auth = HttpAuth::check(&mut trigger);
-    trigger.use_average_value();
+    trigger.fix_metric_type(ExternalKind::AverageValue);
     if given.parameter("oauthTokenURI").is_none() {
         // Here the metadata chooses who gets the client secret.
         trigger.check_result(&config.check_url("oauthTokenURI", trigger.text("oauthTokenURI")));

@@ -1,19 +1,19 @@
 //! The `azure-pipelines` trigger: the jobs of an agent pool that these agents can take.
 
 use std::collections::BTreeSet;
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 use jiff::Timestamp;
-use neap_connect::encoding::escape;
 use neap_connect::json::elements;
-use neap_connect::{Http, PollError};
+use neap_connect::{Http, PollError, Response, SharedTable};
 use neap_triggers::TriggerConfig;
-use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
-use neap_triggers::metadata::{Field, Origin, Settings};
+use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder, TriggerType};
+use neap_triggers::metadata::{Field, Origin, Settings, query_escape};
+use parking_lot::Mutex;
 use reqwest::StatusCode;
 use serde_json::Value;
 
-pub(crate) const NAME: &str = "azure-pipelines";
+const NAME: &str = "azure-pipelines";
 
 const FIELDS: &[Field] = &[
     Field::text("organizationURL")
@@ -36,8 +36,33 @@ const FIELDS: &[Field] = &[
 
 /// The ID of Azure DevOps in Entra ID.
 const RESOURCE: &str = "499b84ac-1321-427f-aa17-267ca6975798";
+const MAX_POOLS: usize = 10_000;
 
-pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+/// The ID of a pool, once the server has named or confirmed it.
+type KnownId = Mutex<Option<i64>>;
+
+/// The name of the metric ends with the ID of the pool, but a trigger is built without I/O. So its first poll looks the
+/// pool up, and it is built again with the right `poolID`.
+pub(crate) fn trigger_type() -> TriggerType {
+    let ids = SharedTable::new(MAX_POOLS, "agent pool");
+    TriggerType::new(NAME, move |given| {
+        // Triggers that share their polls have to share the ID too. Beside a name, the given ID is replaced.
+        let has_name = given.metadata_value("poolName").is_some();
+        let key = given.digest(|field| {
+            field != "targetPipelinesQueueLength" && !(has_name && field == "poolID")
+        });
+        let known_id = ids
+            .get_or_create(&given.object.namespace, key, || Ok(KnownId::default()))
+            .map_err(|error| vec![error])?;
+        let mut config = given.clone();
+        if let Some(id) = *known_id.lock() {
+            config.metadata.insert("poolID".to_owned(), id.to_string());
+        }
+        build(&config, known_id)
+    })
+}
+
+fn build(config: &TriggerConfig, known_id: Arc<KnownId>) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
     trigger.check(
         "organizationURL",
@@ -61,10 +86,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     }
     let id = trigger.settings.integer("poolID");
     let metric = Metric {
-        name: config.metric_name(&format!(
-            "{NAME}-{}",
-            trigger.settings.text_or("poolName", &id.to_string())
-        )),
+        name: config.metric_name(&format!("{NAME}-{id}")),
         target: "targetPipelinesQueueLength",
         activation: Some("activationTargetPipelinesQueueLength"),
     };
@@ -86,11 +108,8 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
                 settings.text("organizationURL")
             ),
             name: settings.text("poolName").to_owned(),
-            id: if settings.has("poolName") {
-                OnceLock::new()
-            } else {
-                id.into()
-            },
+            id,
+            known_id,
             query,
             agents: Agents::new(settings),
         })
@@ -101,50 +120,63 @@ struct Pool {
     http: Http,
     url: String,
     name: String,
-    id: OnceLock<i64>,
+    /// The ID in the name of the metric.
+    id: i64,
+    known_id: Arc<KnownId>,
     query: String,
     agents: Agents,
 }
 
 impl Pool {
-    async fn list(&self, suffix: &str) -> Result<Vec<Value>, PollError> {
+    async fn fetch(&self, suffix: &str) -> Result<Response, PollError> {
         let response = self.http.fetch(&format!("{}{suffix}", self.url)).await?;
         if response.status() == StatusCode::NON_AUTHORITATIVE_INFORMATION {
             return Err(PollError::login(NAME, "it shows its sign-in page"));
         }
-        response.json_at("/value")
+        Ok(response)
     }
 
-    async fn id(&self) -> Result<i64, PollError> {
-        if let Some(id) = self.id.get() {
-            return Ok(*id);
+    async fn look_up(&self) -> Result<i64, PollError> {
+        if self.name.is_empty() {
+            let response = self.fetch(&format!("?poolID={}", self.id)).await?;
+            return response.json::<Value>().map(|_| self.id);
         }
-        let pools = self
-            .list(&format!("?poolName={}", escape(&self.name)))
+        let response = self
+            .fetch(&format!("?poolName={}", query_escape(&self.name)))
             .await?;
-        if let [pool] = &pools[..]
-            && let Some(id) = pool["id"].as_i64()
-        {
-            return Ok(*self.id.get_or_init(|| id));
+        match response.json_at::<Vec<Value>>("/value")?.len() {
+            1 => response.json_at("/value/0/id"),
+            count => Err(PollError::refused(
+                NAME,
+                format!("{count} pools have this poolName"),
+            )),
         }
-        Err(PollError::refused(
-            NAME,
-            format!("{} pools have this poolName", pools.len()),
-        ))
     }
 }
 
 impl Query for Pool {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let id = self.id().await?;
-        let jobs = self
-            .list(&format!("/{id}/jobrequests?{}", self.query))
+        if self.known_id.lock().is_none() {
+            let id = self.look_up().await?;
+            *self.known_id.lock() = Some(id);
+        }
+        if self.needs_rebuild() {
+            return Err(PollError::invalid(NAME, "the pool has another ID now"));
+        }
+        let response = self
+            .fetch(&format!("/{}/jobrequests?{}", self.id, self.query))
             .await?;
-        Ok(Measured::count(
-            jobs.iter()
-                .filter(|job| self.agents.are_needed_for(job))
-                .count() as u64,
-        ))
+        if response.status() == StatusCode::NOT_FOUND {
+            // A pool that is created again gets a new ID.
+            *self.known_id.lock() = None;
+        }
+        let mut jobs: Vec<Value> = response.json_at("/value")?;
+        jobs.retain(|job| self.agents.are_needed_for(job));
+        Ok(Measured::count(jobs.len() as u64))
+    }
+
+    fn needs_rebuild(&self) -> bool {
+        self.known_id.lock().is_some_and(|id| id != self.id)
     }
 }
 

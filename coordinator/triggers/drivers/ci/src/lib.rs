@@ -11,7 +11,7 @@ use neap_triggers::driver::TriggerType;
 #[must_use]
 pub fn triggers() -> Vec<TriggerType> {
     vec![
-        TriggerType::new(azure_pipelines::NAME, azure_pipelines::build),
+        azure_pipelines::trigger_type(),
         TriggerType::new(forgejo_runner::NAME, forgejo_runner::build),
         TriggerType::new(selenium_grid::NAME, selenium_grid::build),
     ]

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use neap_connect::json::{elements, parse_json};
-use neap_connect::{Http, PollError};
+use neap_connect::{Http, PollError, secret_header};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
@@ -53,11 +53,17 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     };
     trigger.polled(metric, |settings| {
         let http = config.http(NAME, &settings.tls_options())?;
-        let scheme = settings.text_or("authType", "Basic");
-        let http = if scheme.eq_ignore_ascii_case("Basic") {
+        let [scheme, token] = ["authType", "accessToken"].map(|field| settings.text(field));
+        let http = if scheme.eq_ignore_ascii_case("Basic")
+            || (scheme.is_empty() && settings.has("password"))
+        {
             http.with_password(settings.text("username"), settings.text("password"))?
+        } else if token.is_empty() {
+            http
         } else {
-            http.with_token(scheme, "accessToken", settings.text("accessToken"))?
+            // Without `authType`, the token is the whole header.
+            let login = secret_header("accessToken", format!("{scheme} {token}").trim_start())?;
+            http.with_header("authorization", login)
         };
         Ok(Grid {
             http,

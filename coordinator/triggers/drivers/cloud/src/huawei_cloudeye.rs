@@ -39,9 +39,7 @@ const LOGIN_FIELDS: &[Field] = &[
     Field::text("DomainID").from(AUTH).required(),
     Field::text("Region").from(AUTH).required(),
     Field::text("Domain").from(AUTH).required(),
-    Field::text("Cloud")
-        .from(AUTH)
-        .or_default("myhuaweicloud.com"),
+    Field::text("Cloud").from(AUTH),
     Field::text("AccessKey").from(AUTH).required(),
     Field::text("SecretKey").from(AUTH).required(),
 ];
@@ -65,7 +63,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         let [name, value] = ["dimensionName", "dimensionValue"].map(|field| settings.text(field));
         Ok(Series {
             http: config
-                .http(NAME, &settings.tls_options())?
+                .http_for_slow_queries(NAME, &settings.tls_options())?
                 .with_header(
                     "x-project-id",
                     secret_header("ProjectID", settings.text("ProjectID"))?,
@@ -74,7 +72,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             url: format!(
                 "https://ces.{}.{}/V1.0/{}/batch-query-metric-data",
                 settings.text("Region"),
-                settings.text("Cloud"),
+                settings.text_or("Cloud", "myhuaweicloud.com"),
                 escape(settings.text("ProjectID"))
             ),
             metric: json!({

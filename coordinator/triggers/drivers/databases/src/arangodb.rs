@@ -37,7 +37,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         activation: Some("activationQueryValue"),
     };
     trigger.polled(metric, |settings| {
-        let http = config.http(NAME, &settings.tls_options())?;
+        let http = config.http_for_slow_queries(NAME, &settings.tls_options())?;
         Ok(Aql {
             http: auth.apply(http, config, settings)?,
             servers: settings

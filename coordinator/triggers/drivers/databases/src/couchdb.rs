@@ -50,7 +50,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             "" => format!("http://{}:{}", settings.text("host"), settings.text("port")),
             url => url.to_owned(),
         };
-        let mut http = config.http(NAME, &settings.tls_options())?;
+        let mut http = config.http_for_slow_queries(NAME, &settings.tls_options())?;
         // Otherwise the login is part of the URL.
         if settings.has("password") {
             http = http.with_password(

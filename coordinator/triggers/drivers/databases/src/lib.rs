@@ -25,6 +25,7 @@ pub fn triggers() -> Vec<TriggerType> {
         TriggerType::pooled(etcd::NAME, etcd::build),
         TriggerType::pooled(mongodb::NAME, mongodb::build),
         TriggerType::pooled(mssql::NAME, mssql::build),
+        search::elastic_forecast::trigger_type(),
         TriggerType::new(search::elasticsearch::NAME, search::elasticsearch::build),
         TriggerType::new(search::opensearch::NAME, search::opensearch::build),
         TriggerType::new(solr::NAME, solr::build),

@@ -74,11 +74,9 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             Language::Sql => ("Bearer", "api/v3/query_sql?format=json&db"),
         };
         Ok(Influx {
-            http: config.http(NAME, &settings.tls_options())?.with_token(
-                scheme,
-                "authToken",
-                settings.text("authToken"),
-            )?,
+            http: config
+                .http_for_slow_queries(NAME, &settings.tls_options())?
+                .with_token(scheme, "authToken", settings.text("authToken"))?,
             url: format!(
                 "{}/{path}={}",
                 settings.base_url("serverURL"),

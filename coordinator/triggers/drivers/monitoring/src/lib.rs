@@ -6,8 +6,10 @@ mod influxdb;
 mod loki;
 mod new_relic;
 mod pause;
+mod predictkube;
 mod solarwinds;
 mod splunk;
+mod splunk_observability;
 mod sumologic;
 
 use neap_triggers::driver::TriggerType;
@@ -21,8 +23,10 @@ pub fn triggers() -> Vec<TriggerType> {
         TriggerType::new(influxdb::NAME, influxdb::build),
         TriggerType::new(loki::NAME, loki::build),
         TriggerType::new(new_relic::NAME, new_relic::build),
+        TriggerType::new(predictkube::NAME, predictkube::build),
         TriggerType::new(solarwinds::NAME, solarwinds::build),
         TriggerType::new(splunk::NAME, splunk::build),
+        TriggerType::new(splunk_observability::NAME, splunk_observability::build),
         TriggerType::new(sumologic::NAME, sumologic::build),
     ]
 }

@@ -51,10 +51,12 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         let variables =
             json!({"accountId": settings.integer("account"), "query": settings.text("nrql")});
         Ok(Nrql {
-            http: config.http(NAME, &settings.tls_options())?.with_header(
-                "api-key",
-                secret_header("queryKey", settings.text("queryKey"))?,
-            ),
+            http: config
+                .http_for_slow_queries(NAME, &settings.tls_options())?
+                .with_header(
+                    "api-key",
+                    secret_header("queryKey", settings.text("queryKey"))?,
+                ),
             url,
             body: json!({"query": GRAPHQL, "variables": variables}),
             if_empty: (!settings.boolean("noDataError")).then_some(0.0),

@@ -8,6 +8,7 @@ use neap_connect::{Http, PollError};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TimeRange, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
+use serde_json::Value;
 
 pub(crate) const NAME: &str = "solarwinds";
 
@@ -40,11 +41,9 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         ];
         query.retain(|(_, value)| !value.is_empty());
         Ok(Measurements {
-            http: config.http(NAME, &settings.tls_options())?.with_token(
-                "Bearer",
-                "apiToken",
-                settings.text("apiToken"),
-            )?,
+            http: config
+                .http_for_slow_queries(NAME, &settings.tls_options())?
+                .with_token("Bearer", "apiToken", settings.text("apiToken"))?,
             url: format!(
                 "{}/v1/metrics/{}/measurements?{}",
                 settings.base_url("host"),
@@ -69,8 +68,11 @@ impl Query for Measurements {
             .http
             .fetch(&format!("{}&startTime={start}&endTime={end}", self.url))
             .await?;
-        response
-            .number_at("/groupings/0/measurements/0/value")
+        let groups: Vec<Value> = response.json_at("/groupings")?;
+        groups
+            .iter()
+            .find_map(|group| group["measurements"][0]["value"].as_f64())
             .map(Measured::value)
+            .ok_or_else(|| response.invalid("it has no measurement"))
     }
 }

@@ -48,6 +48,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             ),
             search: format!("savedsearch {}", settings.text("savedSearchName")),
             field: settings.text("valueField").to_owned(),
+            activation: settings.float("activationValue"),
         })
     })
 }
@@ -57,6 +58,7 @@ struct SavedSearch {
     url: String,
     search: String,
     field: String,
+    activation: f64,
 }
 
 impl Query for SavedSearch {
@@ -72,7 +74,8 @@ impl Query for SavedSearch {
             .find(|line| line["preview"] != true);
         first
             .and_then(|line| number(&line["result"][&self.field]))
-            .map(Measured::value)
+            // As in KEDA, a fraction does not activate.
+            .map(|value| Measured::value(value).active_if(value.trunc() > self.activation))
             .ok_or_else(|| response.invalid("it has no result with a number in valueField"))
     }
 }

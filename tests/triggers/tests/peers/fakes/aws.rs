@@ -38,6 +38,28 @@ pub(super) fn sts(request: &Request) -> Reply {
 
 pub(super) fn pod_identity_agent(request: &Request) -> Reply {
     admit(request.header("authorization") == POD_TOKEN)?;
+    own_keys()
+}
+
+/// Has only version 2, which needs a session.
+pub(super) fn instance_metadata(request: &Request) -> Reply {
+    if request.head.method == "PUT"
+        && !request
+            .header("x-aws-ec2-metadata-token-ttl-seconds")
+            .is_empty()
+    {
+        request.require_path("/latest/api/token")?;
+        return Ok("session".into_response());
+    }
+    admit(request.header("x-aws-ec2-metadata-token") == "session")?;
+    if request.decoded_path() == "/latest/meta-data/iam/security-credentials/" {
+        return Ok("nodes".into_response());
+    }
+    request.require_path("/latest/meta-data/iam/security-credentials/nodes")?;
+    own_keys()
+}
+
+fn own_keys() -> Reply {
     reply(
         json!({"AccessKeyId": "neap", "SecretAccessKey": "s", "Token": "session", "Expiration": EXPIRY}),
     )

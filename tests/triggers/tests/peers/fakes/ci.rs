@@ -16,7 +16,9 @@ pub(super) fn azure_pipelines(request: &Request) -> Reply {
         .strip_prefix("/shop/_apis/distributedtask/pools")
     {
         Some("") if request.query("poolName") == "linux" => json!([{"id": 3}]),
-        Some("") => json!([]),
+        Some("") if request.query("poolName") == "just deleted" => json!([{"id": 4}]),
+        Some("") if request.query("poolID") == "3" => return reply(json!({"id": 3})),
+        Some("") if request.query("poolID").is_empty() => json!([]),
         Some("/3/jobrequests") => json!([
             {"result": "succeeded"}, {"receiveTime": "2026-01-01T00:00:00Z"}, {}, {"matchedAgents": [{"name": "template"}]},
             {"demands": ["java", "Agent.Version -gtVersion 2"]}, {"demands": ["java", "go"]},

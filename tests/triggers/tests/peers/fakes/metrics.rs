@@ -7,6 +7,12 @@ use serde_json::json;
 
 use super::{Reply, Request, SECRET, admit, reply};
 
+const XML: &str = "<?xml version='1.0'?>
+<shop>
+  <queue><old><length>99</length></old><length>7</length></queue>
+  <queue><length> <![CDATA[1k]]> </length><age>3</age></queue>
+</shop>";
+
 /// A token without a signature, which Kafka's default validator accepts.
 pub(super) fn access_token() -> String {
     let parts = [
@@ -36,6 +42,7 @@ pub(super) fn token(request: &Request) -> Reply {
 pub(super) fn api(request: &Request) -> Reply {
     admit(match request.path()[1] {
         "open" => true,
+        "xml" => return Ok(XML.into_response()),
         "basic" => {
             request.header("authorization")
                 == format!("Basic {}", BASE64_STANDARD.encode(format!("neap:{SECRET}")))

@@ -8,6 +8,7 @@ mod brokers;
 mod ci;
 mod databases;
 mod datadog;
+mod forecasts;
 mod github;
 mod google;
 mod huawei;
@@ -80,6 +81,7 @@ fn respond(request: &Request) -> Reply {
     match (request.header("host"), &request.path()[..]) {
         ("sts.eu-west-1.amazonaws.com", _) => aws::sts(request),
         ("aps-workspaces.eu-west-1.amazonaws.com", _) => aws::prometheus(request),
+        (_, ["latest", ..]) => aws::instance_metadata(request),
         (_, ["v1", "credentials"]) => aws::pod_identity_agent(request),
         ("login.microsoftonline.com", ["tenant", "oauth2", "v2.0", "token"]) => {
             azure::entra(request)
@@ -130,6 +132,9 @@ fn respond(request: &Request) -> Reply {
         ("loki.example.com", _) => monitoring::loki(request),
         ("solarwinds.example.com", _) => monitoring::solarwinds(request),
         ("splunk.example.com", _) => monitoring::splunk(request),
+        ("stream.us1.signalfx.com", _) => monitoring::signalflow(request),
+        ("forecast.example.com", _) => forecasts::elasticsearch(request),
+        ("history.example.com", _) => forecasts::prometheus(request),
         ("sumo.example.com", ["api", "v1", ..]) => monitoring::sumo_logic(request),
         ("openstack.example.com", _) => openstack::api(request),
         ("vault.example.com", _) => vault::api(request),

@@ -39,6 +39,7 @@ pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
         "api.newrelic.com",
         "ces.cn-north-4.myhuaweicloud.com",
         "dev.azure.com",
+        "stream.us1.signalfx.com",
         "management.azure.com",
         "streams.dynamodb.eu-west-1.amazonaws.com",
         "login.microsoftonline.com",

@@ -8,7 +8,7 @@ mod signer;
 
 pub use api::AwsApi;
 pub use region::Region;
-pub use roles::Role;
+pub use roles::{Role, STS};
 pub use signer::{AwsIdentity, AwsService, AwsSigner};
 
 pub use crate::credentials::AwsKeys;

@@ -1,9 +1,9 @@
-//! Temporary keys for the coordinator: IRSA, EKS Pod Identity, and assumed roles.
+//! Temporary keys for the coordinator: IRSA, EKS Pod Identity, the role of its node, and assumed roles.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
-use reqwest::header::AUTHORIZATION;
+use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH};
 use serde_json::Value;
 
 use super::{AwsApi, AwsIdentity, AwsService, AwsSigner, Region};
@@ -15,12 +15,14 @@ use crate::poll_error::PollError;
 use crate::tls::TlsOptions;
 use crate::xml::text_of;
 
-const STS: AwsService = AwsService {
+/// The Security Token Service.
+pub const STS: AwsService = AwsService {
     name: "sts",
     host_prefixes: &["sts"],
 };
 const WEB_TOKEN_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
 const CHART_VALUE: &str = "podIdentity.aws.irsa";
+const INSTANCE_METADATA_URL: &str = "http://169.254.169.254";
 
 /// Keys with their lifetime.
 type IssuedKeys = Result<(AwsKeys, Duration), PollError>;
@@ -61,7 +63,7 @@ impl RoleLogin {
         }
     }
 
-    /// Searches in the order of AWS's SDKs, but never uses the role of the node.
+    /// Searches in the order of AWS's SDKs.
     async fn own_keys(&self) -> IssuedKeys {
         let variable = |name| self.network.environment().get(name);
         if let (Some(id), Some(secret)) = (
@@ -84,8 +86,12 @@ impl RoleLogin {
         if let Some(url) = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
             return self.keys_from_agent(url).await;
         }
+        // Every node has a role, so an administrator has to decide that tenants may use it.
+        if variable("NEAP_AWS_NODE_ROLE") == Some("true") {
+            return self.keys_of_node().await;
+        }
         let allowed = format!(
-            "set the chart value {CHART_VALUE}, or create an association for EKS Pod Identity"
+            "set the chart value {CHART_VALUE} or podIdentity.aws.nodeRole, or create an association for EKS Pod Identity"
         );
         Err(FieldError::missing("the coordinator's identity at AWS", allowed).into())
     }
@@ -101,10 +107,30 @@ impl RoleLogin {
             .network
             .metadata_service("the EKS Pod Identity agent")?;
         let http = http.with_header(AUTHORIZATION, secret_header(file, &token)?);
-        let response = http.fetch(url).await?;
-        let body: Value = response.json()?;
-        read_keys(|name| body[name].as_str(), "Token")
-            .ok_or_else(|| response.invalid("it has no keys"))
+        fetch_keys(&http, url).await
+    }
+
+    /// Asks the instance metadata service of EC2, in version 2.
+    async fn keys_of_node(&self) -> IssuedKeys {
+        let url = self
+            .network
+            .environment()
+            .get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+        let url = url.unwrap_or(INSTANCE_METADATA_URL).trim_end_matches('/');
+        let http = self
+            .network
+            .metadata_service("the metadata service of EC2")?;
+        let login = http
+            .put(format!("{url}/latest/api/token"))
+            .header("x-aws-ec2-metadata-token-ttl-seconds", 60)
+            .header(CONTENT_LENGTH, 0);
+        let session = http.send(login).await?;
+        let token = secret_header("token", &String::from_utf8_lossy(session.success()?))?;
+        let http = http.with_header("x-aws-ec2-metadata-token", token);
+        let roles_url = format!("{url}/latest/meta-data/iam/security-credentials/");
+        let roles = http.fetch(&roles_url).await?;
+        let role = String::from_utf8_lossy(roles.success()?);
+        fetch_keys(&http, &(roles_url + role.trim())).await
     }
 
     async fn assume_with_pod_token(&self, arn: &str) -> IssuedKeys {
@@ -157,6 +183,12 @@ impl RoleLogin {
     fn sts(&self) -> Result<Http, FieldError> {
         self.network.issuer("AWS STS", &TlsOptions::default())
     }
+}
+
+async fn fetch_keys(http: &Http, url: &str) -> IssuedKeys {
+    let response = http.fetch(url).await?;
+    let body: Value = response.json()?;
+    read_keys(|name| body[name].as_str(), "Token").ok_or_else(|| response.invalid("it has no keys"))
 }
 
 fn read_keys<'a>(

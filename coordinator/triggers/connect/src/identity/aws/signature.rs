@@ -13,6 +13,8 @@ use crate::field_error::FieldError;
 use crate::http::secret_header;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+/// A proxy may change other headers.
+const SIGNED_PREFIXES: [&str; 3] = ["content-", "x-amz-", "x-mongodb-"];
 
 /// Who signs, for which service, and when.
 pub(super) struct Signature<'a> {
@@ -39,7 +41,10 @@ impl Signature<'_> {
 
         let mut signed = BTreeMap::from([("host", request.url().authority())]);
         for (name, value) in request.headers() {
-            if name == "content-type" || name.as_str().starts_with("x-amz-") {
+            if SIGNED_PREFIXES
+                .iter()
+                .any(|prefix| name.as_str().starts_with(prefix))
+            {
                 signed.insert(name.as_str(), value.to_str().unwrap_or_default());
             }
         }

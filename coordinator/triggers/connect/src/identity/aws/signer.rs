@@ -103,6 +103,14 @@ impl AwsSigner {
         Ok(self.signature(&keys, signing_time()).presign(&host, action))
     }
 
+    /// Signs a request that another server sends to AWS. The caller must check that this server may have it.
+    ///
+    /// # Errors
+    /// If the coordinator gets no keys.
+    pub async fn sign(&self, request: &mut Request) -> Result<(), PollError> {
+        self.authorize(request, signing_time()).await
+    }
+
     async fn keys(&self) -> Result<AwsKeys, PollError> {
         match &self.keys {
             KeySource::Fixed(keys) => Ok(keys.clone()),

@@ -39,6 +39,6 @@ fn api(
 ) -> Result<AwsApi, FieldError> {
     let region = settings.text("awsRegion");
     let signer = AwsSigner::new(&config.network(), config.aws_identity()?, service, region)?;
-    let http = config.http(name, &TlsOptions::default())?;
+    let http = config.http_for_slow_queries(name, &TlsOptions::default())?;
     Ok(AwsApi::new(http, signer, settings.text("awsEndpoint")))
 }

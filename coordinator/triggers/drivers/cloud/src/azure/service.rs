@@ -33,7 +33,7 @@ impl Service {
             .login
             .tokens(config, settings, &url, &self.hosts.join(","))?;
         let http = config
-            .http(self.name, &settings.tls_options())?
+            .http_for_slow_queries(self.name, &settings.tls_options())?
             .with_timeout(settings.duration("timeout"))
             .with_authorizer(tokens);
         Ok(Endpoint { http, url })

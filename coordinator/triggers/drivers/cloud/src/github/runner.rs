@@ -68,7 +68,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
 }
 
 fn client(config: &TriggerConfig, settings: &Settings, api: &str) -> Result<Http, FieldError> {
-    let anonymous = || config.http(NAME, &TlsOptions::default());
+    let anonymous = || config.http_for_slow_queries(NAME, &TlsOptions::default());
     let http = anonymous()?
         .with_header(
             ACCEPT,

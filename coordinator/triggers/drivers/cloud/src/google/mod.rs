@@ -46,6 +46,6 @@ fn identity(config: &TriggerConfig) -> Result<GoogleIdentity, FieldError> {
 fn client(name: &'static str, api: &GoogleApi, config: &TriggerConfig) -> Result<Http, FieldError> {
     let tokens = identity(config)?.tokens(&config.network(), api)?;
     Ok(config
-        .http(name, &TlsOptions::default())?
+        .http_for_slow_queries(name, &TlsOptions::default())?
         .with_authorizer(tokens))
 }

@@ -8,6 +8,7 @@ use neap_connect::{Http, PollError};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query};
 use neap_triggers::metadata::Field;
+use reqwest::StatusCode;
 use serde_json::Value;
 
 use crate::pages::{MAX_PAGES, too_many_pages};
@@ -60,7 +61,11 @@ impl Query for Bucket {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
         let (mut objects, mut url) = (0, self.url.clone());
         for _ in 0..MAX_PAGES {
-            let page: Value = self.http.fetch(&url).await?.json()?;
+            let response = self.http.fetch(&url).await?;
+            if response.status() == StatusCode::NOT_FOUND {
+                return Ok(Measured::value_or_empty(None));
+            }
+            let page: Value = response.json()?;
             // Folders are empty objects.
             objects += elements(&page["items"])
                 .iter()

@@ -26,6 +26,7 @@ const INT32: u8 = 16;
 const TIMESTAMP: u8 = 17;
 const INT64: u8 = 18;
 
+const UUID_SUBTYPE: u8 = 4;
 const MAX_DEPTH: usize = 32;
 
 /// An encoded value.
@@ -140,6 +141,18 @@ impl Bson {
                 REGEX,
                 &[without_nul("pattern")?, &[0], without_nul("options")?, &[0]],
             ),
+            "$timestamp" => {
+                let part = |key| {
+                    u32::try_from(value[key].as_u64()?)
+                        .ok()
+                        .map(u32::to_le_bytes)
+                };
+                Self::new(TIMESTAMP, &[&part("i")?, &part("t")?])
+            }
+            "$uuid" => Self::binary(
+                UUID_SUBTYPE,
+                &hex::decode(value.as_str()?.replace('-', "")).ok()?,
+            ),
             "$binary" => Self::binary(
                 u8::from_str_radix(value["subType"].as_str()?, 16).ok()?,
                 &BASE64_STANDARD.decode(value["base64"].as_str()?).ok()?,
@@ -220,13 +233,16 @@ impl Reply {
         self.number(key) == Some(1.0)
     }
 
+    pub(super) fn bytes(&self, key: &str) -> Option<&[u8]> {
+        match self.get(key)? {
+            (TEXT, bytes) => bytes.get(4..)?.strip_suffix(&[0]),
+            (BINARY, bytes) => bytes.get(5..),
+            _ => None,
+        }
+    }
+
     pub(super) fn text(&self, key: &str) -> Option<&str> {
-        let bytes = match self.get(key)? {
-            (TEXT, bytes) => bytes.get(4..)?.strip_suffix(&[0])?,
-            (BINARY, bytes) => bytes.get(5..)?,
-            _ => return None,
-        };
-        std::str::from_utf8(bytes).ok()
+        std::str::from_utf8(self.bytes(key)?).ok()
     }
 
     /// Returns whether a list of texts has `text`.

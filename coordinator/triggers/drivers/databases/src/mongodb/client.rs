@@ -4,6 +4,7 @@ use md5::{Digest, Md5};
 use neap_connect::{PollError, SaslExchange, Scram, Server, ServerStream};
 
 use super::NAME;
+use super::aws_login::AwsLogin;
 use super::bson::{Bson, Reply};
 
 const OP_MSG: u32 = 2_013;
@@ -11,6 +12,8 @@ const OP_MSG: u32 = 2_013;
 /// Length, two IDs, operation, flags, and the kind of the only section.
 const HEADER_BYTES: usize = 21;
 
+/// The database of users whom another system knows.
+pub(super) const EXTERNAL: &str = "$external";
 const UNAUTHORIZED: i32 = 13;
 
 pub(super) type Command = Vec<(&'static str, Bson)>;
@@ -45,15 +48,17 @@ pub(super) async fn run(
     }
 }
 
-#[derive(Clone, Copy)]
 pub(super) enum Mechanism {
     /// `None` for the best variant that the user has.
     Scram(Option<Scram>),
     Certificate,
+    /// For LDAP.
+    Plain,
+    Aws(AwsLogin),
 }
 
 pub(super) struct Login<'a> {
-    pub(super) mechanism: Mechanism,
+    pub(super) mechanism: &'a Mechanism,
     pub(super) database: &'a str,
     pub(super) user: &'a str,
     pub(super) password: &'a str,
@@ -77,6 +82,7 @@ impl Login<'_> {
     pub(super) async fn prove(
         &self,
         stream: &mut ServerStream,
+        server: &Server,
         greeting: &Reply,
     ) -> Result<(), PollError> {
         let scram = match self.mechanism {
@@ -85,10 +91,22 @@ impl Login<'_> {
                     ("authenticate", Bson::integer(1)),
                     ("mechanism", Bson::text("MONGODB-X509")),
                 ];
-                return run(stream, "$external", command).await.map(drop);
+                return run(stream, EXTERNAL, command).await.map(drop);
+            }
+            Mechanism::Plain => {
+                let login = format!("\0{}\0{}", self.user, self.password);
+                let mut conversation = Conversation::new(stream, self.database, "PLAIN");
+                return conversation.send(login.as_bytes()).await.map(drop);
+            }
+            Mechanism::Aws(login) => {
+                let (nonce, first) = login.begin(server)?;
+                let mut conversation = Conversation::new(stream, EXTERNAL, "MONGODB-AWS");
+                let challenge = Reply(conversation.send(&first.bytes).await?);
+                let proof = login.answer(&nonce, &challenge).await?;
+                return conversation.send(&proof.bytes).await.map(drop);
             }
             _ if self.user.is_empty() => return Ok(()),
-            Mechanism::Scram(Some(scram)) => scram,
+            Mechanism::Scram(Some(scram)) => *scram,
             _ if greeting.lists("saslSupportedMechs", Scram::Sha256.mechanism()) => Scram::Sha256,
             _ => Scram::Sha1,
         };
@@ -100,15 +118,7 @@ impl Login<'_> {
             .into(),
             _ => stringprep::saslprep(self.password).unwrap_or(self.password.into()),
         };
-        let mut conversation = Conversation {
-            stream,
-            database: self.database,
-            next: vec![
-                ("saslStart", Bson::integer(1)),
-                ("mechanism", Bson::text(scram.mechanism())),
-            ],
-            is_done: false,
-        };
+        let mut conversation = Conversation::new(stream, self.database, scram.mechanism());
         scram
             .log_in(&mut conversation, self.user, &password)
             .await?;
@@ -130,8 +140,26 @@ impl SaslExchange for Conversation<'_> {
     const SOURCE_NAME: &'static str = NAME;
 
     async fn exchange(&mut self, message: &str) -> Result<String, PollError> {
+        Ok(String::from_utf8(self.send(message.as_bytes()).await?).unwrap_or_default())
+    }
+}
+
+impl<'a> Conversation<'a> {
+    fn new(stream: &'a mut ServerStream, database: &'a str, mechanism: &str) -> Self {
+        Self {
+            stream,
+            database,
+            next: vec![
+                ("saslStart", Bson::integer(1)),
+                ("mechanism", Bson::text(mechanism)),
+            ],
+            is_done: false,
+        }
+    }
+
+    async fn send(&mut self, message: &[u8]) -> Result<Vec<u8>, PollError> {
         let mut command = std::mem::take(&mut self.next);
-        command.push(("payload", Bson::binary(0, message.as_bytes())));
+        command.push(("payload", Bson::binary(0, message)));
         let reply = run(self.stream, self.database, command).await?;
         let id = reply.number("conversationId").unwrap_or_default() as i32;
         self.next = vec![
@@ -139,6 +167,6 @@ impl SaslExchange for Conversation<'_> {
             ("conversationId", Bson::integer(id)),
         ];
         self.is_done = reply.is_true("done");
-        Ok(reply.text("payload").unwrap_or_default().to_owned())
+        Ok(reply.bytes("payload").unwrap_or_default().to_owned())
     }
 }

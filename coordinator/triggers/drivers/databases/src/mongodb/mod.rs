@@ -1,5 +1,6 @@
 //! The `mongodb` trigger: the number of documents that match a filter.
 
+mod aws_login;
 mod bson;
 mod client;
 mod seed_list;
@@ -13,8 +14,9 @@ use neap_triggers::driver::{
 };
 use neap_triggers::metadata::{Field, Origin, Settings};
 
+use self::aws_login::AwsLogin;
 use self::bson::Bson;
-use self::client::{Command, Login, Mechanism, run};
+use self::client::{Command, EXTERNAL, Login, Mechanism, run};
 use self::seed_list::SeedList;
 use crate::cell;
 use crate::connection_url::{ConnectionUrl, FIELD};
@@ -89,12 +91,19 @@ fn tls(url: &ConnectionUrl, settings: &Settings) -> Result<Option<TlsOptions>, F
     Ok(has_tls.then(|| TlsOptions::insecure_if(is_insecure)))
 }
 
-fn mechanism(url: &ConnectionUrl) -> Result<Mechanism, FieldError> {
-    let allowed = "its authMechanism must be SCRAM-SHA-256, SCRAM-SHA-1 or MONGODB-X509";
-    match url.option(&["authmechanism"]) {
+fn mechanism(config: &TriggerConfig, url: &ConnectionUrl) -> Result<Mechanism, FieldError> {
+    let allowed =
+        "its authMechanism must be SCRAM-SHA-256, SCRAM-SHA-1, PLAIN, MONGODB-AWS or MONGODB-X509";
+    match url
+        .option(&["authmechanism"])
+        .map(str::to_uppercase)
+        .as_deref()
+    {
         None | Some("DEFAULT") => Ok(Mechanism::Scram(None)),
         Some("SCRAM-SHA-1") => Ok(Mechanism::Scram(Some(Scram::Sha1))),
         Some("SCRAM-SHA-256") => Ok(Mechanism::Scram(Some(Scram::Sha256))),
+        Some("PLAIN") => Ok(Mechanism::Plain),
+        Some("MONGODB-AWS") => Ok(Mechanism::Aws(AwsLogin::new(config, url))),
         Some("MONGODB-X509") => Ok(Mechanism::Certificate),
         Some(_) => Err(FieldError::redacted(FIELD, allowed)),
     }
@@ -130,7 +139,7 @@ impl Collection {
         });
         Ok(Self {
             seeds: url.servers(NAME, config, DEFAULT_PORT, tls(&url, settings)?)?,
-            mechanism: mechanism(&url)?,
+            mechanism: mechanism(config, &url)?,
             needs_primary: !is_direct && preference == "primary",
             database: settings.text("dbName").to_owned(),
             count: vec![
@@ -154,16 +163,16 @@ impl Collection {
         let (mut stream, mut greeting) = login.greet(seed).await?;
         let can_answer =
             greeting.is_true("ismaster") || (greeting.is_true("secondary") && !self.needs_primary);
+        let mut server = seed.clone();
         if !can_answer {
             let primary = greeting
                 .text("primary")
                 .and_then(|address| seed.at(address));
-            let primary =
-                primary.ok_or_else(|| stream.invalid("its replica set has no primary"))?;
-            (stream, greeting) = login.greet(&primary).await?;
+            server = primary.ok_or_else(|| stream.invalid("its replica set has no primary"))?;
+            (stream, greeting) = login.greet(&server).await?;
         }
         login
-            .prove(&mut stream, &greeting)
+            .prove(&mut stream, &server, &greeting)
             .await
             .map_err(PollError::at_login)?;
         Ok(stream)
@@ -189,13 +198,13 @@ impl Connector for Collection {
             }
             seeds => (seeds.to_vec(), None),
         };
-        let default = if url.database.is_empty() {
-            "admin"
-        } else {
-            &url.database
+        let default = match (url.database.as_str(), &self.mechanism) {
+            ("", Mechanism::Plain) => EXTERNAL,
+            ("", _) => "admin",
+            (database, _) => database,
         };
         let login = Login {
-            mechanism: self.mechanism,
+            mechanism: &self.mechanism,
             database: url
                 .option(&["authsource"])
                 .or(database.as_deref())

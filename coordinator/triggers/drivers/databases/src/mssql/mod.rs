@@ -55,6 +55,8 @@ struct Database {
     url: ConnectionUrl,
     servers: Vec<Server>,
     needs_tls: bool,
+    /// `encrypt=strict`: TLS begins before the first packet, as in TDS 8.
+    is_strict: bool,
     tokens: Option<Tokens>,
     batch: Vec<u8>,
 }
@@ -70,12 +72,14 @@ impl Database {
         let needs_tls = tokens.is_some()
             || match encrypt.as_deref() {
                 Some("disable" | "optional") => false,
-                Some("mandatory") => true,
+                Some("mandatory" | "strict") => true,
                 _ => url.flag(&["encrypt"])? == Some(true),
             };
-        let trusts_anybody = url
-            .flag(&["trustservercertificate", "trust server certificate"])?
-            .unwrap_or(!needs_tls);
+        let is_strict = encrypt.as_deref() == Some("strict");
+        let trusts_anybody = !is_strict
+            && url
+                .flag(&["trustservercertificate", "trust server certificate"])?
+                .unwrap_or(!needs_tls);
         let tls = (encrypt.as_deref() != Some("disable"))
             .then(|| TlsOptions::insecure_if(trusts_anybody));
         let port = match settings.integer("port") {
@@ -88,9 +92,38 @@ impl Database {
             servers: url.servers(NAME, config, port, tls)?,
             url,
             needs_tls,
+            is_strict,
             tokens,
             batch: requests::batch(settings.text("query")),
         })
+    }
+
+    /// Returns the name that the certificate must have. One with a wildcard only repeats the domain of the host.
+    fn certified_name<'a>(&'a self, server: &'a Server) -> &'a str {
+        self.url
+            .option(&["hostnameincertificate", "host name in certificate"])
+            .filter(|name| !name.is_empty() && !name.starts_with('*'))
+            .unwrap_or(&server.host)
+    }
+
+    /// Connects and agrees on TLS. Returns the options of the server too.
+    async fn greet(&self, server: &Server) -> Result<(ServerStream, Vec<u8>), PollError> {
+        let name = self.certified_name(server);
+        let mut stream = server.connect_without_tls().await?;
+        let mut tls = server.tls.as_deref();
+        if let Some(tls) = tls.take_if(|_| self.is_strict) {
+            stream = stream.start_tls(name, tls, true).await?;
+        }
+        let request = requests::prelogin(tls.is_some(), self.tokens.is_some());
+        let offer = exchange(&mut stream, PRELOGIN, &request).await?;
+        match tls.filter(|_| option(&offer, ENCRYPTION) != Some(NO_ENCRYPTION)) {
+            Some(tls) => Ok((packets::start_tls(stream, name, tls).await?, offer)),
+            None if self.needs_tls && !self.is_strict => Err(PollError::Tls {
+                source_name: NAME,
+                reason: "one side has no TLS; check the option encrypt",
+            }),
+            None => Ok((stream, offer)),
+        }
     }
 
     /// `name` is the host, and after a redirect perhaps an instance.
@@ -99,35 +132,17 @@ impl Database {
         server: &Server,
         name: &str,
     ) -> Result<(ServerStream, Outcome), PollError> {
-        let mut stream = server.connect_without_tls().await?;
-        let offer = exchange(
-            &mut stream,
-            PRELOGIN,
-            &requests::prelogin(server.tls.is_some(), self.tokens.is_some()),
-        )
-        .await?;
-        let tls = server
-            .tls
-            .as_deref()
-            .filter(|_| option(&offer, ENCRYPTION) != Some(NO_ENCRYPTION));
-        match tls {
-            Some(tls) => stream = packets::start_tls(stream, &server.host, tls).await?,
-            None if self.needs_tls => {
-                return Err(PollError::Tls {
-                    source_name: NAME,
-                    reason: "one side has no TLS; check the option encrypt",
-                });
-            }
-            None => {}
-        }
+        let (mut stream, offer) = self.greet(server).await?;
         let mut extension = None;
         if let Some(tokens) = &self.tokens {
+            // With tokens, `greet` insists on TLS.
+            let is_verified = self.certified_name(server) == server.host
+                && server
+                    .tls
+                    .as_deref()
+                    .is_some_and(TlsOptions::trusts_only_system);
             let token = tokens
-                .token_for(
-                    &server.host,
-                    server.port,
-                    tls.is_some_and(TlsOptions::trusts_only_system),
-                )
+                .token_for(&server.host, server.port, is_verified)
                 .await?;
             extension = Some(requests::token_extension(
                 &token,

@@ -100,6 +100,7 @@ impl Outcome {
 enum Number {
     Whole,
     Float,
+    Money,
     Decimal { scale: u8 },
 }
 
@@ -122,6 +123,9 @@ impl Column {
             0x7f => (Number::Whole, Some(8)),
             0x3b => (Number::Float, Some(4)),
             0x3e => (Number::Float, Some(8)),
+            0x7a => (Number::Money, Some(4)),
+            0x3c => (Number::Money, Some(8)),
+            0x6e => rest.u8().map(|_max_length| (Number::Money, None))?,
             0x26 | 0x68 => rest.u8().map(|_max_length| (Number::Whole, None))?,
             0x6d => rest.u8().map(|_max_length| (Number::Float, None))?,
             0x6a | 0x6c => rest
@@ -140,6 +144,8 @@ impl Column {
             (_, []) => return Ok(None),
             (Number::Whole, [tiny]) => f64::from(*tiny),
             (Number::Whole, bytes) => signed(bytes),
+            // Ten-thousandths, with the higher four bytes first.
+            (Number::Money, bytes) => signed(&bytes.rchunks(4).collect::<Vec<_>>().concat()) / 1e4,
             (Number::Float, bytes) => float(bytes),
             (Number::Decimal { scale }, [sign, digits @ ..]) => {
                 let size = unsigned(digits) / 10_f64.powi((*scale).into());

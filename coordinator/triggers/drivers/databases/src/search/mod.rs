@@ -1,5 +1,6 @@
 //! What the triggers of Elasticsearch and OpenSearch have in common: a number in the result of a search.
 
+pub(crate) mod elastic_forecast;
 pub(crate) mod elasticsearch;
 pub(crate) mod opensearch;
 
@@ -17,12 +18,15 @@ use serde_json::json;
 
 const AUTH_OR_METADATA: &[Origin] = &[Origin::Auth, Origin::Metadata];
 
-const SEARCH_FIELDS: &[Field] = &[
+const LOGIN_FIELDS: &[Field] = &[
     Field::text("username").from(AUTH_OR_METADATA),
     Field::text("password")
         .from(&[Origin::Auth, Origin::Env, Origin::Metadata])
         .secret(),
     Field::boolean("unsafeSsl"),
+];
+
+const SEARCH_FIELDS: &[Field] = &[
     Field::list("index")
         .from(AUTH_OR_METADATA)
         .separated_by(';')

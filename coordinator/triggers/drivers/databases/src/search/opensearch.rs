@@ -5,7 +5,7 @@ use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
 
-use super::{Cluster, SEARCH_FIELDS};
+use super::{Cluster, LOGIN_FIELDS, SEARCH_FIELDS};
 
 pub(crate) const NAME: &str = "opensearch";
 
@@ -22,7 +22,7 @@ const FIELDS: &[Field] = &[
 ];
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
-    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, SEARCH_FIELDS]);
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, LOGIN_FIELDS, SEARCH_FIELDS]);
     let uses_certificate = trigger.has("enableTLS");
     if uses_certificate {
         trigger.require(&["clientCert", "clientKey"], "enableTLS requires it");
@@ -38,7 +38,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             ..settings.tls_options()
         };
         let http = if uses_certificate {
-            config.http(
+            config.http_for_slow_queries(
                 NAME,
                 &TlsOptions {
                     cert: settings.text("clientCert").to_owned(),
@@ -48,7 +48,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             )?
         } else {
             config
-                .http(NAME, &tls)?
+                .http_for_slow_queries(NAME, &tls)?
                 .with_password(settings.text("username"), settings.text("password"))?
         };
         Ok(Cluster {
