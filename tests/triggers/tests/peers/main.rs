@@ -26,6 +26,7 @@ mod http;
 mod identities;
 mod kafka;
 mod monitoring;
+mod outside_ci;
 mod rabbitmq;
 mod redis;
 mod sql;
