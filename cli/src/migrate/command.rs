@@ -177,7 +177,7 @@ fn unscaled_objects(backup: &Backup, targets: Result<Vec<TargetSummary>, CliErro
             .into_iter()
             .flatten();
         let mut types = triggers.filter_map(|trigger| trigger["type"].as_str());
-        if let Some(missing) = types.find(|name| !neap_triggers::is_supported(name)) {
+        if let Some(missing) = types.find(|name| !neap_triggers::KEDA_TYPES.contains(name)) {
             problems.push(format!(
                 "{}: Neap does not support the trigger type {missing:?}",
                 full_name(object)

@@ -14,14 +14,6 @@ pub enum ConfigError {
         /// The available types.
         available: Vec<&'static str>,
     },
-    /// KEDA has the trigger type and Neap does not have it yet.
-    #[error("trigger type {trigger_type:?} of KEDA is not supported yet; type must be one of {}", available.join(", "))]
-    NotSupported {
-        /// `spec.triggers[].type`.
-        trigger_type: String,
-        /// The available types.
-        available: Vec<&'static str>,
-    },
     /// The trigger type is in a driver crate that was left out of this build.
     #[error(
         "trigger type {trigger_type:?} needs a driver that this program was built without; build it with cargo's --features drivers"

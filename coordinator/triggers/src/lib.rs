@@ -53,7 +53,7 @@ pub use neap_api::Selector as LabelSelector;
 pub use neap_api::http::{RequestMetric, RouteId, RouteKind};
 pub use neap_connect::identity::PodIdentity;
 pub use neap_connect::{AllowedHosts, FieldError, PollError, Step};
-pub use registry::{KEDA_TYPES, build, fields, is_supported};
+pub use registry::{KEDA_TYPES, build, fields};
 pub use triggers::resource::RESOURCE_WINDOW;
 
 #[cfg(doctest)]

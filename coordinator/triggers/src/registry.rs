@@ -40,15 +40,7 @@ impl fmt::Debug for TriggerType {
     }
 }
 
-/// The types of KEDA that Neap lacks. All others are in this crate, or in a driver that a program may leave out.
-const UNSUPPORTED_TYPES: &[&str] = &[
-    "elastic-forecast",
-    "liiklus",
-    "predictkube",
-    "splunk-observability",
-];
-
-/// The trigger types of KEDA 2.21, in alphabetical order.
+/// The trigger types of KEDA 2.21, in alphabetical order. Each is in this crate, or in a driver that a program may leave out.
 pub const KEDA_TYPES: &[&str] = &[
     "activemq",
     "apache-kafka",
@@ -149,28 +141,16 @@ impl Registry {
     fn get(&self, name: &str) -> Result<&TriggerType, ConfigError> {
         self.0.get(name).ok_or_else(|| {
             let trigger_type = name.to_owned();
-            let available = self.names();
-            if UNSUPPORTED_TYPES.contains(&name) {
-                ConfigError::NotSupported {
-                    trigger_type,
-                    available,
-                }
-            } else if KEDA_TYPES.contains(&name) {
+            if KEDA_TYPES.contains(&name) {
                 ConfigError::DriverNotIncluded { trigger_type }
             } else {
                 ConfigError::UnknownType {
                     trigger_type,
-                    available,
+                    available: self.names(),
                 }
             }
         })
     }
-}
-
-/// Returns whether this is a trigger type of KEDA that a coordinator with all drivers has.
-#[must_use]
-pub fn is_supported(trigger_type: &str) -> bool {
-    KEDA_TYPES.contains(&trigger_type) && !UNSUPPORTED_TYPES.contains(&trigger_type)
 }
 
 /// Builds a trigger from `config`, with the trigger types of its context. Does no I/O.
@@ -218,13 +198,6 @@ mod tests {
             ),
             "{unknown}"
         );
-        let later = build_error("predictkube");
-        assert!(
-            later.starts_with(
-                "trigger type \"predictkube\" of KEDA is not supported yet; type must be one of cpu, "
-            ),
-            "{later}"
-        );
     }
 
     #[test]
@@ -240,8 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_sorted() {
-        assert!(UNSUPPORTED_TYPES.is_sorted());
+    fn the_list_is_sorted() {
         assert!(KEDA_TYPES.is_sorted());
     }
 }

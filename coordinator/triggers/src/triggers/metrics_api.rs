@@ -70,7 +70,9 @@ impl MetricsApi {
             "xml" => Format::Xml,
             _ => Format::Json,
         };
-        check_supported(settings, format)?;
+        let location = settings.text("valueLocation");
+        check_location(format, location)
+            .map_err(|allowed| FieldError::invalid("valueLocation", location, allowed))?;
         let mut url = Url::parse(settings.text("url")).map_err(|_| {
             FieldError::redacted("url", "it must be a URL such as http://host:port/path")
         })?;
@@ -101,7 +103,7 @@ impl MetricsApi {
             url,
             endpoints: endpoints.transpose()?,
             format,
-            location: settings.text("valueLocation").to_owned(),
+            location: location.to_owned(),
         })
     }
 
@@ -123,17 +125,6 @@ impl Query for MetricsApi {
             None => self.value_from(self.url.clone()).await?,
         }))
     }
-}
-
-/// Refuses settings that KEDA accepts and that cannot work.
-fn check_supported(settings: &Settings, format: Format) -> Result<(), FieldError> {
-    if format == Format::Xml {
-        let allowed = "values in XML are not supported, as in KEDA; use json, yaml or prometheus";
-        return Err(FieldError::invalid("format", "xml", allowed));
-    }
-    let location = settings.text("valueLocation");
-    check_location(format, location)
-        .map_err(|allowed| FieldError::invalid("valueLocation", location, allowed))
 }
 
 fn non_empty_or<'a>(name: &'a str, default: &'a str) -> &'a str {
