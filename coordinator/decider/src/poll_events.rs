@@ -1,7 +1,9 @@
 //! Processes the results of polled event sources.
 
+use kube_core::ResourceExt;
+use neap_cluster::{EventRecord, EventSeverity};
 use neap_engine::ScalingSpec;
-use neap_triggers::QueryKey;
+use neap_triggers::{PollError, QueryKey};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
@@ -23,8 +25,24 @@ impl Decider {
                 result,
             } => self.on_polled(&key, trigger, query, result),
             PollEvent::ReferencesChanged { key } => self.compile(&key),
+            PollEvent::PushFailed { key, error } => self.on_push_failed(key, &error),
             PollEvent::Restarted => self.discard_polled_readings(),
         }
+    }
+
+    fn on_push_failed(&self, key: ObjectKey, error: &PollError) {
+        let Some(target) = self.targets.get(&key) else {
+            return;
+        };
+        let note = format!("an event source cannot report changes, and is only polled: {error}");
+        tracing::warn!(target = %key, "{note}");
+        self.parts.status_reporter.record_event(EventRecord {
+            regarding: key,
+            uid: target.object.uid().unwrap_or_default(),
+            severity: EventSeverity::Warning,
+            reason: "PushFailed".to_owned(),
+            note,
+        });
     }
 
     fn on_polled(&mut self, key: &ObjectKey, trigger: usize, query: QueryKey, result: PollResult) {

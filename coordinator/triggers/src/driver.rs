@@ -10,6 +10,7 @@ pub use crate::http_auth::{AUTH_FIELDS, CERTIFICATE_FIELDS, HttpAuth};
 pub use crate::pooled::{Pooled, Pools};
 pub use crate::query::{Measured, Query};
 pub use crate::registry::{BuildResult, TriggerType};
+pub use crate::subscriber::{Subscriber, SubscriptionRequest};
 pub use crate::time_range::TimeRange;
 pub use crate::triggers::external_push::http_requests_trigger;
 pub use crate::triggers::http_value::json_value_at;

@@ -23,6 +23,7 @@ mod pooled;
 mod query;
 mod registry;
 mod settings;
+mod subscriber;
 mod time_range;
 
 pub mod cron;

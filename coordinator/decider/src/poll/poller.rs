@@ -68,6 +68,13 @@ pub enum PollEvent {
         /// The target.
         key: ObjectKey,
     },
+    /// An event source cannot report changes. It is still polled.
+    PushFailed {
+        /// The target.
+        key: ObjectKey,
+        /// The reason.
+        error: PollError,
+    },
     /// Polling stopped or started again. All earlier results are outdated.
     Restarted,
 }
@@ -256,7 +263,19 @@ impl Poller {
             self.jobs.lock().poll_soon(key, self.clock.boottime());
             self.jobs_changed.notify_one();
         };
-        stream.follow(self.clock.as_ref(), &on_change).await;
+        let on_error = |error| self.report_push_failure(key, error);
+        stream
+            .follow(self.clock.as_ref(), &on_change, on_error)
+            .await;
+    }
+
+    async fn report_push_failure(&self, job: JobKey, error: PollError) {
+        let targets = self.jobs.lock().targets(&job);
+        for key in targets {
+            let error = error.clone();
+            // Fails only while the decider is stopping.
+            let _ = self.events.send(PollEvent::PushFailed { key, error }).await;
+        }
     }
 
     /// Polls one query and sends the result to all its subscribers. Returns the error, if there is one.

@@ -155,7 +155,7 @@ impl TestPoller {
                     return (key, result.reading.unwrap().values[0].get() / 1000);
                 }
                 PollEvent::ReferencesChanged { key } => return (key, -1),
-                PollEvent::Restarted => {}
+                PollEvent::PushFailed { .. } | PollEvent::Restarted => {}
             }
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_connect::{Digest, SharedTable};
-use neap_triggers::{OnChange, PushSource};
+use neap_triggers::{OnChange, PollError, PushSource};
 use neap_units::clock::Clock;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -14,6 +14,8 @@ const MAX_STREAMS: usize = 2_000;
 /// Time until a stream that has ended is opened again. It doubles with each failure in a row.
 const MIN_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// Minimum time between two reports about a stream that fails.
+const REPORT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Shares the streams between namespaces.
 pub(super) struct StreamSlots(SharedTable<()>);
@@ -59,10 +61,16 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    /// Keeps the stream open until its guard is dropped.
-    pub(super) async fn follow(self, clock: &dyn Clock, on_change: OnChange<'_>) {
+    /// Keeps the stream open until its guard is dropped. An error that repeats is reported only now and then.
+    pub(super) async fn follow<F: Future>(
+        self,
+        clock: &dyn Clock,
+        on_change: OnChange<'_>,
+        on_error: impl Fn(PollError) -> F,
+    ) {
         let reopening = async {
             let mut backoff = MIN_BACKOFF;
+            let mut next_report = clock.boottime();
             loop {
                 let opened = clock.boottime();
                 let result = self.source.watch(on_change).await;
@@ -71,6 +79,14 @@ impl Stream {
                     backoff = MIN_BACKOFF;
                 }
                 tracing::debug!(?result, ?backoff, "the stream of an event source has ended");
+                // A stream that had worked may just have lost its connection.
+                if let Err(error) = result
+                    && now.since(opened) < MAX_BACKOFF
+                    && now >= next_report
+                {
+                    next_report = now + REPORT_INTERVAL;
+                    on_error(error).await;
+                }
                 clock.sleep_until(now + backoff).await;
                 backoff = (backoff * 2).min(MAX_BACKOFF);
             }

@@ -4,14 +4,13 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use neap_triggers::testing::{polled, program};
+use neap_triggers::testing::program;
 use serde_json::json;
-use tokio::sync::Notify;
 
 use crate::fakes::SECRET;
 use crate::support::{
-    AUTHORITY, DEADLINE, Front, Relay, Row, World, installed, java, python, run, start,
-    unused_address, with_certificate,
+    AUTHORITY, Front, Relay, Row, World, installed, java, python, run, start, unused_address,
+    with_certificate,
 };
 
 #[tokio::test]
@@ -147,19 +146,8 @@ async fn row_of_etcd() {
     etcdctl("auth enable");
     assert_eq!(trigger.value().await, 7.0);
 
-    let source = polled(&trigger.built.lock()).push_source().unwrap();
-    let changed = Notify::new();
-    let on_change = || changed.notify_one();
-    let changing = async {
-        changed.notified().await;
-        etcdctl("--user=root:s3cret put orders 9");
-        changed.notified().await;
-    };
-    tokio::select! {
-        result = source.watch(&on_change) => panic!("the watch ended: {result:?}"),
-        result = tokio::time::timeout(DEADLINE, changing) => result.expect("a change"),
-    }
-    assert_eq!(trigger.value().await, 9.0);
+    let put = async |value| drop(etcdctl(&format!("--user=root:s3cret put orders {value}")));
+    trigger.follow(json!({})).await.reacts("etcd", put).await;
 }
 
 /// Copies a file in `servers` with the address filled in, and returns the path of the copy.

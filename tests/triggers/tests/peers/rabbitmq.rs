@@ -62,34 +62,86 @@ async fn start_rabbitmq(world: &World, [amqp, amqps, http]: [SocketAddr; 3]) -> 
             "RABBITMQ_ENABLED_PLUGINS_FILE",
             world.write(
                 "plugins",
-                "[rabbitmq_management,rabbitmq_auth_mechanism_ssl].",
+                "[rabbitmq_management,rabbitmq_auth_mechanism_ssl,rabbitmq_random_exchange].",
             ),
         );
     [start(&mut command, amqps).await, epmd]
 }
 
-async fn fill(world: &World, api: SocketAddr) {
+async fn post(world: &World, api: SocketAddr, path: &str, body: &Value) -> bool {
     let http = world
         .network()
         .http("RabbitMQ", &neap_connect::TlsOptions::default())
         .unwrap();
-    let post = async |path: &str, body: Value| {
-        let request = http
-            .post(format!("http://neap:{SECRET}@{api}/api/{path}"))
-            .json(&body);
-        http.send(request)
-            .await
-            .is_ok_and(|response| response.status().is_success())
-    };
-    let queue = json!({"name": "orders", "vhost": "/", "durable": true, "auto_delete": false, "arguments": {}});
+    let request = http
+        .post(format!("http://neap:{SECRET}@{api}/api/{path}"))
+        .json(body);
+    http.send(request)
+        .await
+        .is_ok_and(|response| response.status().is_success())
+}
+
+async fn publish(world: &World, api: SocketAddr) {
+    let message = json!({"properties": {}, "routing_key": "orders", "payload": "work", "payload_encoding": "string"});
+    assert!(post(world, api, "exchanges/%2F/shop/publish", &message).await);
+}
+
+async fn fill(world: &World, api: SocketAddr) {
+    let exchange = |name, kind| json!({"name": name, "type": kind, "durable": false, "auto_delete": false, "arguments": {}});
+    let definitions = json!({
+        "queues": [{"name": "orders", "durable": true, "auto_delete": false, "arguments": {}}],
+        "exchanges": [exchange("shop", "direct"), exchange("lottery", "x-random")],
+        "bindings": [{"source": "shop", "destination": "orders", "destination_type": "queue", "routing_key": "orders", "arguments": {}}],
+        // If this applied to Neap's queue, it would reject messages, or add its copies to the orders.
+        "policies": [{"name": "all", "pattern": ".*", "apply-to": "queues", "priority": 0, "definition": {
+            "overflow": "reject-publish-dlx", "dead-letter-exchange": "", "dead-letter-routing-key": "orders",
+        }}],
+    });
     eventually("the queue is created", async || {
-        post("definitions", json!({"queues": [queue]})).await
+        post(world, api, "definitions/%2F", &definitions).await
     })
     .await;
-    let message = json!({"properties": {}, "routing_key": "orders", "payload": "work", "payload_encoding": "string"});
     for _ in 0..7 {
-        assert!(post("exchanges/%2F/amq.default/publish", message.clone()).await);
+        publish(world, api).await;
     }
+}
+
+async fn check_push(world: &World, amqp: SocketAddr, api: SocketAddr) {
+    let fields = json!({"host": format!("amqp://neap:{SECRET}@{amqp}/"), "queueName": "orders"});
+    let trigger = world
+        .trigger("rabbitmq", fields)
+        .with_push(json!({"pushExchange": "shop"}));
+    // The second attempt shows that the first one has not created it.
+    for _ in 0..2 {
+        trigger
+            .push_fails(
+                json!({"pushExchange": "missing"}),
+                "an exchange that exists",
+            )
+            .await;
+    }
+    trigger
+        .push_fails(
+            json!({"pushExchange": "lottery"}),
+            "must have the type direct",
+        )
+        .await;
+    trigger
+        .follow(json!({"pushExchange": "amq.topic", "pushExchangeType": "topic"}))
+        .await;
+    let mut following = trigger.follow(json!({})).await;
+    following
+        .reacts("rabbitmq", async |_| publish(world, api).await)
+        .await;
+    let before = trigger.value().await;
+    for _ in 0..20 {
+        publish(world, api).await;
+    }
+    assert_eq!(
+        following.next_value().await,
+        before + 20.0,
+        "none is lost or doubled"
+    );
 }
 
 #[tokio::test]
@@ -143,4 +195,5 @@ async fn rows_of_rabbitmq() {
         .check()
         .await;
     }
+    check_push(&world, amqp, http).await;
 }

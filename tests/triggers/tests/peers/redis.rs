@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
-use neap_triggers::testing::{Process, free_port};
+use neap_triggers::testing::{Process, free_port, host};
 use serde_json::json;
 
 use crate::fakes::SECRET;
@@ -97,4 +97,70 @@ async fn rows_of_redis() {
             .await;
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn rows_of_redis_with_push() {
+    let world = World::start().await;
+    let (_server, server) = start_redis(&world, "", &[]).await;
+    let fields = json!({"address": server, "databaseIndex": 3, "listName": "list", "stream": "stream", "@password": SECRET});
+    for (name, events, command) in [
+        ("redis", "Kl", "-n 3 RPUSH list work"),
+        ("redis-streams", "Kt", "-n 3 XADD stream * job work"),
+    ] {
+        let trigger = world
+            .trigger(name, fields.clone())
+            .with_push(json!({"pushKeyspaceEvents": true}));
+        trigger
+            .push_fails(json!({}), "notify-keyspace-events must have K and one of")
+            .await;
+        call(
+            server,
+            &format!("CONFIG SET notify-keyspace-events {events}"),
+        );
+        call(
+            server,
+            "ACL SETUSER reader on >other ~* resetchannels +@all -config",
+        );
+        let reader = json!({"@username": "reader", "@password": "other"});
+        trigger.push_fails(reader.clone(), "NOPERM").await;
+        call(server, "ACL SETUSER reader allchannels");
+        trigger
+            .follow(reader)
+            .await
+            .reacts(name, async |_| drop(call(server, command)))
+            .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn rows_of_redis_with_push_from_the_node_that_has_the_key() {
+    let (world, host, bus) = (World::start().await, host(), free_port());
+    let config = |bus| {
+        format!(
+            "notify-keyspace-events KA
+            cluster-enabled yes
+            cluster-port {bus}
+            cluster-config-file {bus}.nodes
+            cluster-announce-ip {host}"
+        )
+    };
+    let (_owner, owner) = start_redis(&world, &config(bus), &[]).await;
+    let (_other, other) = start_redis(&world, &config(free_port()), &[]).await;
+    call(owner, "CLUSTER ADDSLOTSRANGE 0 16383");
+    call(
+        other,
+        &format!("CLUSTER MEET {host} {} {bus}", owner.port()),
+    );
+    let fields = json!({"address": other, "listName": "list", "@password": SECRET, "pushKeyspaceEvents": true});
+    let trigger = world.trigger("redis-cluster", fields);
+    trigger.comes_to(0.0).await;
+    let add = async |_| drop(call(owner, "RPUSH list work"));
+    trigger
+        .follow(json!({}))
+        .await
+        .reacts("redis-cluster", add)
+        .await;
 }

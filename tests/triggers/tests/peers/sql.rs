@@ -4,7 +4,7 @@ use neap_driver_sql::testing::{mariadb, postgres};
 use neap_triggers::testing::host;
 use serde_json::json;
 
-use crate::support::{Front, Relay, Row, World};
+use crate::support::{Front, Relay, Row, Trigger, World};
 
 #[tokio::test]
 #[ignore = "triggers"]
@@ -72,4 +72,28 @@ async fn row_of_postgresql() {
     }
     .check()
     .await;
+    check_push(&server, &trigger).await;
+}
+
+async fn check_push(server: &postgres::Postgres, trigger: &Trigger) {
+    server
+        .run("CREATE TABLE jobs (id int); GRANT SELECT ON jobs TO reader")
+        .await;
+    let trigger = trigger
+        .with(json!({"query": "SELECT count(*) FROM jobs", "sslmode": "require", "port": server.port}))
+        .with_push(json!({"pushChannel": r#"New "jobs"#}));
+    trigger
+        .push_fails(json!({"@password": "wrong"}), "login: ")
+        .await;
+    let mut listeners = Vec::new();
+    for _ in 0..8 {
+        listeners.push(trigger.follow(json!({})).await);
+    }
+    trigger
+        .push_fails(json!({}), "at most 8 queries of a namespace")
+        .await;
+    let insert = r#"INSERT INTO jobs VALUES (1); SELECT pg_notify('New "jobs', '')"#;
+    listeners[0]
+        .reacts("postgresql", async |_| server.run(insert).await)
+        .await;
 }

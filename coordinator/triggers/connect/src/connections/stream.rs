@@ -183,6 +183,17 @@ impl ServerStream {
         sent.map_err(|error| connection_error(self.source_name, &error))
     }
 
+    /// Waits until there is something to read, or the server has closed the connection. Cancelling it loses nothing.
+    ///
+    /// # Errors
+    /// If the connection broke.
+    pub async fn readable(&mut self) -> Result<(), PollError> {
+        let filled = self.io.fill_buf().await;
+        filled
+            .map(drop)
+            .map_err(|error| connection_error(self.source_name, &error))
+    }
+
     /// Reads `length` bytes, a number that the server may have chosen.
     ///
     /// # Errors

@@ -136,6 +136,16 @@ impl RedisClient {
         Err(self.node.stream.refused(reason))
     }
 
+    /// The connection to the node that got the last command.
+    pub(crate) fn stream(&mut self) -> &mut ServerStream {
+        &mut self.node.stream
+    }
+
+    /// Reads a further reply of that node.
+    pub(crate) async fn next_reply(&mut self) -> Result<Reply, PollError> {
+        self.node.read_reply(0).await
+    }
+
     /// Sends a command that returns an integer.
     pub(crate) async fn call_for_integer(&mut self, words: &[&str]) -> Result<i64, PollError> {
         match self.call(words).await? {

@@ -7,13 +7,14 @@ use neap_connect::Digest;
 use neap_triggers::driver::{BuildResult, external_kind, external_metric};
 use neap_triggers::metadata::{self, Field};
 use neap_triggers::{
-    Activation, BuiltTrigger, FieldError, PollCall, PollError, PollFuture, PolledTrigger, QueryKey,
-    Reading, Source, TriggerConfig,
+    Activation, BuiltTrigger, FieldError, PollCall, PollError, PollFuture, PolledTrigger,
+    PushSource, QueryKey, Reading, Source, TriggerConfig,
 };
 use neap_units::MilliValue;
 
 use crate::client::{RedisClient, Reply, response_error, unexpected};
 use crate::fields::{CONNECTION_FIELDS, find_link, normalize_connection};
+use crate::keyspace_events::{COLLECTION_EVENTS, KeyspaceEvents, PUSH_FIELD};
 use crate::link::{Count, RedisLink, RedisLinks};
 use crate::settings::Deployment;
 
@@ -24,6 +25,7 @@ const FIELDS: &[Field] = &[
     Field::integer("databaseIndex"),
     Field::text("enableTLS"),
     Field::text("tls").from(&[metadata::Origin::Auth]),
+    Field::boolean(PUSH_FIELD).without_zero_value(),
 ];
 
 pub(crate) fn build(
@@ -47,17 +49,19 @@ pub(crate) fn build(
         MilliValue::from_units(settings.integer("listLength")),
     );
     let (link, identity) = find_link(&settings, config, deployment, links);
+    let has_push = settings.boolean(PUSH_FIELD);
     let warnings = link.as_ref().err().cloned();
     let key = Digest::of([
         trigger_type.to_owned(),
         name.clone(),
         activation_value.to_string(),
-        format!("{identity:x}"),
+        format!("{has_push}{identity:x}"),
     ]);
     let trigger = Length {
         link,
         name,
         activation: activation_value,
+        has_push,
         key,
     };
     let activation = Activation::Above(activation_value as f64);
@@ -81,6 +85,7 @@ struct Length {
     name: String,
     /// `activationListLength`.
     activation: i64,
+    has_push: bool,
     key: Digest,
 }
 
@@ -129,6 +134,15 @@ impl PolledTrigger for Length {
 
     fn query_key(&self) -> QueryKey {
         QueryKey(self.key.0)
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        let link = self.link.as_ref().ok().filter(|_| self.has_push)?;
+        Some(Arc::new(KeyspaceEvents {
+            settings: link.settings.clone(),
+            key: self.name.clone(),
+            classes: COLLECTION_EVENTS,
+        }))
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod client;
 mod fields;
+mod keyspace_events;
 mod length;
 mod link;
 mod settings;

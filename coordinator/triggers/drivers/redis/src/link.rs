@@ -44,7 +44,7 @@ impl RedisLinks {
 
 /// The connections to one deployment.
 pub(crate) struct RedisLink {
-    settings: Arc<RedisSettings>,
+    pub(crate) settings: Arc<RedisSettings>,
     pool: Arc<ConnectionPool<RedisClient>>,
 }
 

@@ -7,13 +7,14 @@ use neap_connect::Digest;
 use neap_triggers::driver::{BuildResult, external_kind, external_metric};
 use neap_triggers::metadata::{self, Field, Settings, Value};
 use neap_triggers::{
-    Activation, BuiltTrigger, FieldError, PollCall, PollError, PollFuture, PolledTrigger, QueryKey,
-    Reading, Source, TriggerConfig,
+    Activation, BuiltTrigger, FieldError, PollCall, PollError, PollFuture, PolledTrigger,
+    PushSource, QueryKey, Reading, Source, TriggerConfig,
 };
 use neap_units::MilliValue;
 
 use crate::client::{RedisClient, Reply, response_error, unexpected};
 use crate::fields::{CONNECTION_FIELDS, find_link, normalize_connection};
+use crate::keyspace_events::{KeyspaceEvents, PUSH_FIELD, STREAM_EVENTS};
 use crate::link::{Count, RedisLink, RedisLinks};
 use crate::settings::Deployment;
 
@@ -27,6 +28,7 @@ const FIELDS: &[Field] = &[
     Field::integer("activationLagCount").or_default("0"),
     Field::text("enableTLS"),
     Field::text("tls").from(&[metadata::Origin::Auth]),
+    Field::boolean(PUSH_FIELD).without_zero_value(),
 ];
 
 /// Number that the trigger reads.
@@ -62,8 +64,9 @@ pub(crate) fn build(
         MilliValue::from_units(target),
     );
     let (link, identity) = find_link(&settings, config, deployment, links);
+    let has_push = settings.boolean(PUSH_FIELD);
     let warnings = link.as_ref().err().cloned();
-    let numbers = format!("{measure:?}{activation_value}{identity:x}");
+    let numbers = format!("{measure:?}{activation_value}{has_push}{identity:x}");
     let key = Digest::of([trigger_type, &stream, &group, &numbers]);
     let trigger = Stream {
         link,
@@ -71,6 +74,7 @@ pub(crate) fn build(
         group,
         measure,
         activation: activation_value,
+        has_push,
         key,
     };
     let activation = Activation::Above(activation_value as f64);
@@ -113,6 +117,7 @@ struct Stream {
     measure: Measure,
     /// `activationLagCount`. It applies to every kind of count.
     activation: i64,
+    has_push: bool,
     key: Digest,
 }
 
@@ -201,6 +206,15 @@ impl PolledTrigger for Stream {
 
     fn query_key(&self) -> QueryKey {
         QueryKey(self.key.0)
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        let link = self.link.as_ref().ok().filter(|_| self.has_push)?;
+        Some(Arc::new(KeyspaceEvents {
+            settings: link.settings.clone(),
+            key: self.stream.clone(),
+            classes: STREAM_EVENTS,
+        }))
     }
 }
 

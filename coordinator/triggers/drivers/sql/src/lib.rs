@@ -8,6 +8,7 @@ mod mysql_dsn;
 mod mysql_login;
 mod postgres_client;
 mod postgres_dsn;
+mod postgres_listener;
 mod postgres_login;
 mod postgresql;
 mod query;
@@ -21,10 +22,11 @@ use neap_triggers::driver::TriggerType;
 pub fn triggers() -> [TriggerType; 2] {
     let mysql_pools = query::new_pool_table();
     let postgres_pools = query::new_pool_table();
+    let listeners = postgres_listener::Listeners::default();
     [
         TriggerType::new("mysql", move |config| mysql::build(config, &mysql_pools)),
         TriggerType::new("postgresql", move |config| {
-            postgresql::build(config, &postgres_pools)
+            postgresql::build(config, &postgres_pools, &listeners)
         }),
     ]
 }

@@ -157,9 +157,16 @@ impl PostgresClient {
         FirstValue::text(value, &self.stream)
     }
 
-    /// Reads the response to a query, and keeps the first value in `value`.
-    async fn read_result(&mut self, value: &mut Option<FirstValue>) -> Result<(), PollError> {
-        let mut result = Ok(());
+    /// Runs a statement. Returns whether a notification came before its end.
+    pub(crate) async fn execute(&mut self, statement: &str) -> Result<bool, PollError> {
+        self.send(|buffer| frontend::query(statement, buffer))
+            .await?;
+        self.read_result(&mut None).await
+    }
+
+    /// Reads the response to a query, and keeps the first value in `value`. Returns whether it had a notification.
+    async fn read_result(&mut self, value: &mut Option<FirstValue>) -> Result<bool, PollError> {
+        let mut result = Ok(false);
         loop {
             let received = self.receive().await;
             // After some errors, the server closes the connection.
@@ -168,6 +175,7 @@ impl PostgresClient {
                 Err(error) => return result.and(Err(error)),
             };
             match tag {
+                b'A' => result = result.and(Ok(true)),
                 b'D' if value.is_none() => *value = Some(self.first_column(&body)?),
                 b'E' => result = Err(self.stream.refused(describe_fields(&body))),
                 b'G' => return Err(self.stream.invalid("the query copies data to the server")),

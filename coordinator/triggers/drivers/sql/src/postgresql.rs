@@ -8,10 +8,11 @@ use neap_triggers::{FieldError, PollError, TriggerConfig};
 use crate::first_value::parse_number;
 use crate::postgres_client::PostgresClient;
 use crate::postgres_dsn::{PostgresDsn, Role};
+use crate::postgres_listener::{Listeners, PUSH_FIELD};
 use crate::postgres_login::PostgresLogin;
 use crate::query::{PoolTable, Server, SqlQuery, connect_within};
 
-const NAME: &str = "postgresql";
+pub(crate) const NAME: &str = "postgresql";
 const AUTH_OR_ENV: &[Origin] = &[Origin::Auth, Origin::Env];
 const AUTH_OR_METADATA: &[Origin] = &[Origin::Auth, Origin::Metadata];
 
@@ -26,6 +27,7 @@ const FIELDS: &[Field] = &[
     Field::text("dbName").from(AUTH_OR_METADATA),
     Field::text("sslmode").from(AUTH_OR_METADATA),
     Field::text("password").from(AUTH_OR_ENV).secret(),
+    Field::text(PUSH_FIELD),
 ];
 
 /// Keys of a connection string with the fields that can replace it.
@@ -37,7 +39,11 @@ const CONNECTION_KEYS: [(&str, &str); 5] = [
     ("sslmode", "sslmode"),
 ];
 
-pub(crate) fn build(config: &TriggerConfig, pools: &PoolTable<PostgresClient>) -> BuildResult {
+pub(crate) fn build(
+    config: &TriggerConfig,
+    pools: &PoolTable<PostgresClient>,
+    listeners: &Listeners,
+) -> BuildResult {
     let (mut settings, mut errors) = metadata::read(&[FIELDS], config);
     let kind = external_kind(config, &mut errors);
     if settings.text("connection").is_empty() {
@@ -68,7 +74,7 @@ pub(crate) fn build(config: &TriggerConfig, pools: &PoolTable<PostgresClient>) -
         allowed.map_err(|error| vec![settings.redact_error(error)])?;
     }
     let activation = settings.float("activationTargetQueryValue");
-    let query = SqlQuery::new(
+    let mut query = SqlQuery::new(
         NAME,
         config,
         settings.text("query"),
@@ -76,6 +82,12 @@ pub(crate) fn build(config: &TriggerConfig, pools: &PoolTable<PostgresClient>) -
         login,
         pools,
     );
+    let channel = settings.text(PUSH_FIELD);
+    if !channel.is_empty() {
+        query = query.with_push(channel, |server| {
+            listeners.listener(&config.object.namespace, server, channel)
+        });
+    }
     Ok(query.into_trigger(config, kind, NAME, target_value, settings))
 }
 

@@ -9,7 +9,7 @@ use neap_triggers::driver::{external_metric, reading};
 use neap_triggers::metadata::Settings;
 use neap_triggers::{
     Activation, BuiltTrigger, ExternalKind, FieldError, PollCall, PollError, PollFuture,
-    PolledTrigger, QueryKey, Reading, Source, TriggerConfig,
+    PolledTrigger, PushSource, QueryKey, Reading, Source, TriggerConfig,
 };
 use neap_units::MilliValue;
 
@@ -50,11 +50,12 @@ where
     key: Digest,
     /// The trigger is active if the value is greater.
     activation: f64,
+    push_source: Option<Arc<dyn PushSource>>,
 }
 
 /// A server and the connections to it.
 type Database<D> = (
-    Server<D>,
+    Arc<Server<D>>,
     Arc<ConnectionPool<<Server<D> as Connector>::Connection>>,
 );
 
@@ -86,7 +87,7 @@ where
                 query: query.to_owned(),
                 network: config.network().settings(),
             };
-            Ok((server, pool))
+            Ok((Arc::new(server), pool))
         });
         // A trigger that cannot work must not share its polls with one that does, or that has another error.
         parts.extend(database.as_ref().err().map(ToString::to_string));
@@ -95,7 +96,21 @@ where
             database,
             key: Digest::of(parts),
             activation,
+            push_source: None,
         }
+    }
+
+    /// Adds what reports the changes on `channel`.
+    pub(crate) fn with_push<P: PushSource + 'static>(
+        mut self,
+        channel: &str,
+        source: impl FnOnce(Arc<Server<D>>) -> P,
+    ) -> Self {
+        if let Ok((server, _)) = &self.database {
+            self.push_source = Some(Arc::new(source(server.clone())));
+            self.key = Digest::of([&self.key.0.to_string(), channel]);
+        }
+        self
     }
 
     /// Builds the trigger. A configuration that cannot work becomes a warning, as KEDA accepts it.
@@ -128,7 +143,7 @@ where
             .database
             .as_ref()
             .map_err(|error| PollError::Config(error.clone()))?;
-        let value = within(self.source_name, call.timeout, pool.run_query(server)).await;
+        let value = within(self.source_name, call.timeout, pool.run_query(&**server)).await;
         Ok(reading(value?, self.activation))
     }
 }
@@ -144,6 +159,10 @@ where
 
     fn query_key(&self) -> QueryKey {
         QueryKey(self.key.0)
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        self.push_source.clone()
     }
 }
 

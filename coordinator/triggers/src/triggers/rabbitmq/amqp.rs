@@ -9,7 +9,9 @@ use neap_connect::{
 use reqwest::Url;
 
 use super::amqp_client::{AmqpClient, Login, ShortString};
+use super::exchange_tap::ExchangeTap;
 use super::{NAME, tls_options};
+use crate::built::PushSource;
 use crate::config::TriggerConfig;
 use crate::metadata::{Settings, unescape};
 use crate::query::{Measured, Query};
@@ -27,13 +29,29 @@ impl Default for AmqpPools {
     }
 }
 
-pub(super) struct AmqpQueue {
+/// A virtual host, and the way to it.
+pub(super) struct Broker {
     network: NetworkSettings,
     host: String,
     port: u16,
     tls: Option<TlsOptions>,
     login: Login,
+}
+
+impl Broker {
+    pub(super) async fn connect(&self) -> Result<AmqpClient, PollError> {
+        let mut stream = ServerStream::connect(NAME, self.network, &self.host, self.port).await?;
+        if let Some(tls) = &self.tls {
+            stream = stream.start_tls(&self.host, tls, true).await?;
+        }
+        AmqpClient::open(stream, &self.login).await
+    }
+}
+
+pub(super) struct AmqpQueue {
+    broker: Arc<Broker>,
     queue: ShortString,
+    tap: Option<Arc<ExchangeTap>>,
     pool: Arc<ConnectionPool<AmqpClient>>,
 }
 
@@ -58,12 +76,16 @@ impl AmqpQueue {
             ["host", "vhostName", "username", "password"].map(|field| settings.text(field));
         let certificates = tls_options(settings).digest().0.to_string();
         let key = Digest::of([namespace, &certificates].into_iter().chain(fields));
-        Ok(Self {
+        let broker = Arc::new(Broker {
             network: config.network().settings(),
             host,
             port,
             tls,
             login: login(settings, &url)?,
+        });
+        Ok(Self {
+            tap: ExchangeTap::new(settings, &broker)?.map(Arc::new),
+            broker,
             queue: ShortString::new("queueName", settings.text("queueName"))?,
             pool: pools
                 .0
@@ -102,11 +124,7 @@ impl Connector for AmqpQueue {
     type Value = u32;
 
     async fn connect(&self) -> Result<AmqpClient, PollError> {
-        let mut stream = ServerStream::connect(NAME, self.network, &self.host, self.port).await?;
-        if let Some(tls) = &self.tls {
-            stream = stream.start_tls(&self.host, tls, true).await?;
-        }
-        AmqpClient::open(stream, &self.login).await
+        self.broker.connect().await
     }
 
     async fn query(&self, client: &mut AmqpClient) -> Result<u32, PollError> {
@@ -125,5 +143,9 @@ impl Query for AmqpQueue {
 
     fn has_pool(&self) -> bool {
         true
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        Some(self.tap.clone()?)
     }
 }

@@ -1,11 +1,11 @@
-//! As much of AMQP 0-9-1 as it takes to ask for the length of a queue.
+//! As much of AMQP 0-9-1 as it takes to log in, call methods and ask for the length of a queue.
 
 use neap_connect::{Decoder, FieldError, PollError, ServerStream};
 
 use super::NAME;
 
 /// Class and number of a method.
-type Method = (i16, i16);
+pub(super) type Method = (i16, i16);
 
 const START: Method = (10, 10);
 const START_OK: Method = (10, 11);
@@ -18,17 +18,19 @@ const OPEN_CHANNEL: Method = (20, 10);
 const OPEN_CHANNEL_OK: Method = (20, 11);
 const CLOSE_CHANNEL: Method = (20, 40);
 const CLOSE_CHANNEL_OK: Method = (20, 41);
-const DECLARE_QUEUE: Method = (50, 10);
-const DECLARE_QUEUE_OK: Method = (50, 11);
+pub(super) const DECLARE_QUEUE: Method = (50, 10);
+const DELIVER: Method = (60, 60);
 
 const PROTOCOL_HEADER: &[u8] = b"AMQP\0\0\x09\x01";
 const METHOD_FRAME: u8 = 1;
+const HEADER_FRAME: u8 = 2;
+const BODY_FRAME: u8 = 3;
 const FRAME_END: u8 = 0xce;
-/// Makes a declaration fail if the queue does not exist, instead of creating it.
-const PASSIVE: u8 = 1;
+/// Makes a declaration fail if its object does not exist, instead of creating it.
+pub(super) const PASSIVE: u8 = 1;
 
 /// Text of at most 255 bytes, after its length.
-pub(super) struct ShortString(Vec<u8>);
+pub(super) struct ShortString(pub(super) Vec<u8>);
 
 impl ShortString {
     pub(super) fn new(field: &str, text: &str) -> Result<Self, FieldError> {
@@ -49,8 +51,10 @@ pub(super) struct Login {
 
 /// A connection with at most one channel.
 pub(super) struct AmqpClient {
-    stream: ServerStream,
+    pub(super) stream: ServerStream,
     has_channel: bool,
+    /// Set when a message for a consumer was discarded.
+    pub(super) has_delivery: bool,
 }
 
 impl AmqpClient {
@@ -60,6 +64,7 @@ impl AmqpClient {
         let mut client = Self {
             stream,
             has_channel: false,
+            has_delivery: false,
         };
         let start = client.receive(START).await?;
         let (mechanism, proof) = if login.prefers_certificate && offers_external(&start)? {
@@ -90,14 +95,8 @@ impl AmqpClient {
     /// Returns the number of messages that wait for a consumer.
     pub(super) async fn ready_messages(&mut self, queue: &ShortString) -> Result<u32, PollError> {
         self.stream.begin_response();
-        if !self.has_channel {
-            self.send(OPEN_CHANNEL, &short("")).await?;
-            self.receive(OPEN_CHANNEL_OK).await?;
-            self.has_channel = true;
-        }
         let arguments = [&[0, 0], &queue.0[..], &[PASSIVE], &long(&[])].concat();
-        self.send(DECLARE_QUEUE, &arguments).await?;
-        let declared = self.receive(DECLARE_QUEUE_OK).await?;
+        let declared = self.call(DECLARE_QUEUE, &arguments).await?;
         self.stream.end_response();
         let mut fields = Decoder::new(NAME, &declared);
         let name_length = fields.u8()?;
@@ -109,7 +108,26 @@ impl AmqpClient {
         self.stream.is_reusable()
     }
 
-    async fn send(&mut self, (class, method): Method, arguments: &[u8]) -> Result<(), PollError> {
+    /// Calls a method of the channel, and returns the arguments of its confirmation.
+    pub(super) async fn call(
+        &mut self,
+        (class, method): Method,
+        arguments: &[u8],
+    ) -> Result<Vec<u8>, PollError> {
+        if !self.has_channel {
+            self.send(OPEN_CHANNEL, &short("")).await?;
+            self.receive(OPEN_CHANNEL_OK).await?;
+            self.has_channel = true;
+        }
+        self.send((class, method), arguments).await?;
+        self.receive((class, method + 1)).await
+    }
+
+    pub(super) async fn send(
+        &mut self,
+        (class, method): Method,
+        arguments: &[u8],
+    ) -> Result<(), PollError> {
         // Channel 0 is for the methods of the connection.
         let channel = u8::from(class != START.0);
         let payload = long(&[&class.to_be_bytes(), &method.to_be_bytes(), arguments].concat());
@@ -118,19 +136,32 @@ impl AmqpClient {
             .await
     }
 
+    /// Returns the next frame with a method. Discards deliveries and their content.
+    async fn next_method(&mut self) -> Result<Vec<u8>, PollError> {
+        loop {
+            let [kind, _, _, length @ ..] = self.stream.read_array::<7>().await?;
+            if !matches!(kind, METHOD_FRAME | HEADER_FRAME | BODY_FRAME) {
+                return Err(self.stream.invalid("it is not AMQP 0-9-1"));
+            }
+            let payload = self
+                .stream
+                .read(u32::from_be_bytes(length) as usize)
+                .await?;
+            let mut fields = Decoder::new(NAME, &payload);
+            if self.stream.read_array().await? != [FRAME_END] {
+                return Err(fields.malformed());
+            }
+            if kind == METHOD_FRAME && (fields.i16()?, fields.i16()?) != DELIVER {
+                return Ok(payload);
+            }
+            self.has_delivery = true;
+        }
+    }
+
     /// Returns the arguments of the next method, which must be `expected`.
     async fn receive(&mut self, expected: Method) -> Result<Vec<u8>, PollError> {
-        let [METHOD_FRAME, _, _, length @ ..] = self.stream.read_array::<7>().await? else {
-            return Err(self.stream.invalid("it is not AMQP 0-9-1"));
-        };
-        let payload = self
-            .stream
-            .read(u32::from_be_bytes(length) as usize)
-            .await?;
+        let payload = self.next_method().await?;
         let mut fields = Decoder::new(NAME, &payload);
-        if self.stream.read_array().await? != [FRAME_END] {
-            return Err(fields.malformed());
-        }
         match (fields.i16()?, fields.i16()?) {
             method if method == expected => Ok(payload[size_of::<Method>()..].to_vec()),
             CLOSE => Err(refusal(fields.i16()?)),
@@ -153,7 +184,6 @@ fn offers_external(start: &[u8]) -> Result<bool, PollError> {
 }
 
 fn client_properties() -> Vec<u8> {
-    let entry = |name, kind, value: &[u8]| [&short(name)[..], &[kind], value].concat();
     // Otherwise RabbitMQ answers a wrong password by closing the socket.
     let capabilities = entry("authentication_failure_close", b't', &[1]);
     long(
@@ -174,10 +204,15 @@ fn refusal(code: i16) -> PollError {
     }
 }
 
-fn short(text: &str) -> Vec<u8> {
+/// Returns an entry of a table.
+pub(super) fn entry(name: &str, kind: u8, value: &[u8]) -> Vec<u8> {
+    [&short(name)[..], &[kind], value].concat()
+}
+
+pub(super) fn short(text: &str) -> Vec<u8> {
     [&[text.len() as u8], text.as_bytes()].concat()
 }
 
-fn long(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn long(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }

@@ -2,6 +2,7 @@
 
 mod amqp;
 mod amqp_client;
+mod exchange_tap;
 mod fields;
 mod management;
 mod mode;
@@ -24,7 +25,7 @@ pub(crate) fn trigger_type() -> TriggerType {
 }
 
 fn build(config: &TriggerConfig, pools: &AmqpPools) -> BuildResult {
-    let mut trigger = TriggerBuilder::new(NAME, config, &[fields::FIELDS]);
+    let mut trigger = TriggerBuilder::new(NAME, config, &[fields::FIELDS, exchange_tap::FIELDS]);
     fields::check(&mut trigger.settings, &mut trigger.errors);
     let Some(mode) = Mode::from_name(trigger.settings.text("mode")) else {
         return Err(trigger.errors);
@@ -38,6 +39,10 @@ fn build(config: &TriggerConfig, pools: &AmqpPools) -> BuildResult {
     if trigger.settings.text("protocol") == "amqp" {
         return trigger.polled(metric, |settings| AmqpQueue::new(settings, config, pools));
     }
+    trigger.forbid(
+        &["pushExchange"],
+        "it needs the AMQP protocol, because the statistics over HTTP are seconds old",
+    );
     trigger.check_result(&config.check_url("host", trigger.settings.text("host")));
     trigger.polled(metric, |settings| Management::new(settings, config, mode))
 }

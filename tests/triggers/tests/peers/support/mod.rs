@@ -1,5 +1,6 @@
 //! What the tests have in common.
 
+mod push;
 mod relay;
 mod row;
 mod servers;

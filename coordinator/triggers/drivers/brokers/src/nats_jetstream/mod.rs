@@ -1,14 +1,21 @@
 //! The `nats-jetstream` trigger: the messages that a consumer has not acknowledged.
 
+mod subject_tap;
+mod subjects;
+
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use neap_connect::encoding::escape;
 use neap_connect::json::elements;
 use neap_connect::{Http, PollError, first_available, split_host_port};
-use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
+use neap_triggers::{PushSource, TriggerConfig};
 use parking_lot::Mutex;
 use serde_json::Value;
+
+use self::subject_tap::SubjectTap;
 
 pub(crate) const NAME: &str = "nats-jetstream";
 
@@ -29,7 +36,7 @@ const FIELDS: &[Field] = &[
 const MAX_PEERS: usize = 64;
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
-    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, subject_tap::FIELDS]);
     trigger.require_either("account", "accountID");
     trigger.inherit("accountID", "account");
     let metric = Metric {
@@ -46,7 +53,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         let field = "natsServerMonitoringEndpoint";
         let (host, port) = split_host_port(settings.text(field), default_port)
             .ok_or_else(|| settings.invalid(field, "it must be host:port"))?;
-        Ok(Consumer {
+        let consumer = Arc::new(Consumer {
             http: config.http(NAME, &settings.tls_options())?,
             scheme,
             port,
@@ -55,8 +62,31 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             account: settings.text("accountID").to_owned(),
             stream: settings.text("stream").to_owned(),
             name: settings.text("consumer").to_owned(),
+        });
+        Ok(Lag {
+            tap: SubjectTap::new(config, settings, &consumer)?.map(Arc::new),
+            consumer,
         })
     })
+}
+
+struct Lag {
+    consumer: Arc<Consumer>,
+    tap: Option<Arc<SubjectTap>>,
+}
+
+impl Query for Lag {
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        self.consumer.lag().await
+    }
+
+    fn has_pool(&self) -> bool {
+        self.tap.is_some()
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        Some(self.tap.clone()?)
+    }
 }
 
 struct Consumer {
@@ -79,6 +109,23 @@ impl Consumer {
             .json()
     }
 
+    /// Returns the parts of a report about the stream and the consumer.
+    fn find_in<'a>(&self, report: &'a Value) -> Result<(&'a Value, &'a Value), PollError> {
+        elements(&report["account_details"])
+            .iter()
+            .filter(|account| account["id"] == self.account || account["name"] == self.account)
+            .flat_map(|account| elements(&account["stream_detail"]))
+            .filter(|stream| stream["name"] == self.stream)
+            .find_map(|stream| {
+                let mut consumers = elements(&stream["consumer_detail"]).iter();
+                Some((
+                    stream,
+                    consumers.find(|consumer| consumer["name"] == self.name)?,
+                ))
+            })
+            .ok_or_else(|| PollError::refused(NAME, "it has no such account, stream or consumer"))
+    }
+
     /// Fails unless `host` leads the consumer. Its followers do not know the pending messages.
     async fn lag_at(&self, host: &str) -> Result<Measured, PollError> {
         let report = self
@@ -87,16 +134,7 @@ impl Consumer {
                 &format!("jsz?consumers=true&acc={}", escape(&self.account)),
             )
             .await?;
-        let consumer = elements(&report["account_details"])
-            .iter()
-            .filter(|account| account["id"] == self.account || account["name"] == self.account)
-            .flat_map(|account| elements(&account["stream_detail"]))
-            .filter(|stream| stream["name"] == self.stream)
-            .flat_map(|stream| elements(&stream["consumer_detail"]))
-            .find(|consumer| consumer["name"] == self.name)
-            .ok_or_else(|| {
-                PollError::refused(NAME, "it has no such account, stream or consumer")
-            })?;
+        let (_, consumer) = self.find_in(&report)?;
         if report["meta_cluster"]["cluster_size"].as_u64() > Some(1) {
             // Behind a Service, two requests can reach different servers.
             let server = self.fetch(host, "varz").await?;
@@ -139,10 +177,22 @@ impl Consumer {
         peers.push(self.host.clone());
         Ok(peers)
     }
-}
 
-impl Query for Consumer {
-    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+    /// Returns the subjects on which the consumer's messages are published.
+    async fn subjects(&self) -> Result<Vec<String>, PollError> {
+        // This finds the leader. Other servers may not have the stream.
+        self.lag().await?;
+        let leader = self.leader.lock().clone();
+        let path = format!(
+            "jsz?consumers=true&config=true&acc={}",
+            escape(&self.account)
+        );
+        let report = self.fetch(&leader, &path).await?;
+        let (stream, consumer) = self.find_in(&report)?;
+        Ok(subjects::of(&stream["config"], &consumer["config"]))
+    }
+
+    async fn lag(&self) -> Result<Measured, PollError> {
         let leader = self.leader.lock().clone();
         match self.lag_at(&leader).await {
             Ok(lag) => Ok(lag),
