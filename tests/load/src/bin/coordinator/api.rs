@@ -115,9 +115,9 @@ impl Changed {
             .unwrap_or(LIST_VERSION)
     }
 
-    fn scaled_object(&self, target: usize, version: u64) -> Value {
+    fn scaled_object(&self, cluster: &Cluster, target: usize, version: u64) -> Value {
         let status = self.statuses.get(&target).unwrap_or(&Value::Null);
-        scaled_object(target, status, version)
+        scaled_object(cluster, target, status, version)
     }
 }
 
@@ -171,7 +171,10 @@ impl Api {
             ),
             (
                 Kind::ScaledObjects,
-                pages(targets.map(|target| scaled_object(target, &Value::Null, LIST_VERSION)))?,
+                pages(
+                    targets
+                        .map(|target| scaled_object(&cluster, target, &Value::Null, LIST_VERSION)),
+                )?,
             ),
         ]);
         let changed = Changed {
@@ -243,7 +246,9 @@ impl Api {
         let replicas = self.cluster.replicas(target);
         let version = changed.deployment_version(target);
         Json(match (path.kind, path.subresource) {
-            (Kind::ScaledObjects, _) => changed.scaled_object(target, changed.version),
+            (Kind::ScaledObjects, _) => {
+                changed.scaled_object(&self.cluster, target, changed.version)
+            }
             (_, Some(_)) => scale(target, replicas, version),
             (_, None) => deployment(target, replicas, version),
         })
@@ -287,7 +292,7 @@ impl Api {
         let mut changed = self.changed();
         let version = changed.next_version();
         changed.statuses.insert(target, sent["status"].take());
-        let object = changed.scaled_object(target, version);
+        let object = changed.scaled_object(&self.cluster, target, version);
         changed.send(Kind::ScaledObjects, "MODIFIED", &object);
         Json(object).into_response()
     }

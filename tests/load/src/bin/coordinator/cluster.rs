@@ -28,7 +28,7 @@ const FULL_QUEUE: u64 = 2_000;
 /// Distance between the nodes of two replicas.
 const NODE_DISTANCE: usize = 7;
 /// Targets per namespace.
-const TARGETS_PER_NAMESPACE: usize = 50;
+pub(crate) const TARGETS_PER_NAMESPACE: usize = 50;
 
 /// A pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,6 +110,8 @@ pub(crate) fn has_queue(target: usize) -> bool {
 /// The state that changes, by target.
 pub(crate) struct Cluster {
     pub(crate) nodes: usize,
+    /// Whether the targets have polled triggers instead. Then there are no other pods than theirs.
+    pub(crate) is_polled: bool,
     replicas: Vec<AtomicUsize>,
     /// Connections in the accept queue of the first replica.
     connections: Vec<AtomicU64>,
@@ -133,6 +135,7 @@ impl Cluster {
         let targets = nodes * TARGETS_PER_NODE;
         Self {
             nodes,
+            is_polled: false,
             replicas: (0..targets).map(|_| MIN_REPLICAS.into()).collect(),
             connections: (0..targets).map(|_| 0.into()).collect(),
             filled: Mutex::default(),
@@ -161,7 +164,7 @@ impl Cluster {
     pub(crate) fn exists(&self, pod: Pod) -> bool {
         match pod {
             Pod::Replica { target, replica } => replica < self.replicas(target),
-            Pod::Other { .. } => true,
+            Pod::Other { .. } => !self.is_polled,
         }
     }
 

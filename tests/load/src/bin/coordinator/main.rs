@@ -7,11 +7,14 @@
 //!
 //! The coordinator is a real process. This process has the API server and the agents, which use the real agent's streams,
 //! so their CPU time does not count. [`cluster`] describes the objects and the load.
+//!
+//! `load-coordinator run ROOT COORDINATOR triggers SCALEDOBJECTS` measures polled triggers instead; see [`triggers`].
 
 mod agents;
 mod api;
 mod cluster;
 mod objects;
+mod triggers;
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -38,8 +41,13 @@ use tokio_util::sync::CancellationToken;
 
 /// Sizes that are compared, in nodes. The budgets apply to the larger one.
 const SIZES: [usize; 2] = [500, 5_000];
-/// Budgets in cores and MiB.
-const BUDGETS: [(&str, f64); 2] = [("coordinator_cpu", 1.0), ("coordinator_rss", 1_024.0)];
+/// Budgets, in the units of their figures.
+const BUDGETS: [(&str, f64); 4] = [
+    ("coordinator_cpu", 1.0),
+    ("coordinator_rss", 1_024.0),
+    ("queries_per_interval", 500.0),
+    ("rss_per_object", 50.0),
+];
 
 /// Time limit for the start.
 const START_TIMEOUT: Duration = Duration::from_secs(240);
@@ -69,6 +77,11 @@ async fn main() -> Result<()> {
             Ok(())
         }
         ["run", root, program] => compare_sizes(Path::new(root), Path::new(program)).await,
+        ["run", root, program, "triggers", targets] => {
+            let targets = parse_count(targets)?;
+            print_figures(&triggers::measure(Path::new(root), Path::new(program), targets).await?);
+            Ok(())
+        }
         ["run", root, program, nodes, rest @ ..] if rest.len() < 2 => {
             let nodes = parse_count(nodes)?;
             let duration = match rest.first() {
@@ -79,7 +92,9 @@ async fn main() -> Result<()> {
             print_figures(&figures);
             Ok(())
         }
-        _ => bail!("usage: load-coordinator run ROOT COORDINATOR [NODES [SECONDS]]"),
+        _ => bail!(
+            "usage: load-coordinator run ROOT COORDINATOR [NODES [SECONDS] | triggers SCALEDOBJECTS]"
+        ),
     }
 }
 
@@ -159,6 +174,18 @@ impl Agents {
     }
 }
 
+/// Starts the fake API server, and writes its kubeconfig and this number of tokens into `root`.
+async fn start_api(root: &Path, cluster: &Arc<Cluster>, agents: usize) -> Result<ApiServer> {
+    let tokens = Tokens::new()?;
+    tokens.write(root, agents)?;
+    let rest = ApiServer::new(Vec::new(), &tokens)?.with_replicas(1);
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let kubeconfig = api_server::kubeconfig(listener.local_addr()?)?;
+    std::fs::write(root.join("kubeconfig"), kubeconfig)?;
+    Api::start(listener, cluster.clone(), rest.clone())?;
+    Ok(rest)
+}
+
 /// Starts a cluster of `nodes`, and measures its coordinator for `duration`.
 async fn measure(
     root: &Path,
@@ -171,13 +198,7 @@ async fn measure(
     let cluster = Arc::new(Cluster::new(nodes));
     let (targets, pods) = (cluster.targets(), nodes * PODS_PER_NODE);
     println!("{nodes} nodes, {pods} pods, {targets} ScaledObjects");
-    let tokens = Tokens::new()?;
-    tokens.write(&root, nodes)?;
-    let rest = ApiServer::new(Vec::new(), &tokens)?.with_replicas(1);
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let kubeconfig = api_server::kubeconfig(listener.local_addr()?)?;
-    std::fs::write(root.join("kubeconfig"), kubeconfig)?;
-    Api::start(listener, cluster.clone(), rest.clone())?;
+    let rest = start_api(&root, &cluster, nodes).await?;
     let agents = Agents::start(&cluster)?;
 
     let started = monotonic();

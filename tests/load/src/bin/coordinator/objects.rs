@@ -4,9 +4,10 @@ use neap_load::replicas::names::node as node_name;
 use serde_json::{Value, json};
 
 use crate::cluster::{
-    CONNECTIONS_PER_REPLICA, MAX_REPLICAS, MIN_REPLICAS, PORT, Pod, has_queue, namespace,
+    CONNECTIONS_PER_REPLICA, Cluster, MAX_REPLICAS, MIN_REPLICAS, PORT, Pod, has_queue, namespace,
     target_name,
 };
+use crate::triggers::polled_trigger;
 
 const CREATED: &str = "2026-01-01T00:00:00Z";
 const READY: &str = "2026-01-01T00:00:10Z";
@@ -119,9 +120,16 @@ pub(crate) fn scale(target: usize, replicas: usize, version: u64) -> Value {
 }
 
 /// Returns the ScaledObject of a target.
-pub(crate) fn scaled_object(target: usize, status: &Value, version: u64) -> Value {
+pub(crate) fn scaled_object(
+    cluster: &Cluster,
+    target: usize,
+    status: &Value,
+    version: u64,
+) -> Value {
     let name = target_name(target);
-    let trigger = if has_queue(target) {
+    let trigger = if cluster.is_polled {
+        polled_trigger(target)
+    } else if has_queue(target) {
         json!({"type": "node-accept-queue", "metadata": {
             "port": PORT.to_string(), "value": CONNECTIONS_PER_REPLICA.to_string(), "window": "200ms",
         }})
@@ -134,7 +142,7 @@ pub(crate) fn scaled_object(target: usize, status: &Value, version: u64) -> Valu
                      "resourceVersion": version.to_string(), "creationTimestamp": CREATED},
         "spec": {
             "scaleTargetRef": {"name": name},
-            "minReplicaCount": MIN_REPLICAS, "maxReplicaCount": MAX_REPLICAS,
+            "minReplicaCount": if cluster.is_polled { 1 } else { MIN_REPLICAS }, "maxReplicaCount": MAX_REPLICAS,
             // So that a queue can be filled again soon.
             "advanced": {"horizontalPodAutoscalerConfig": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}}}},
             "triggers": [trigger],

@@ -1,0 +1,30 @@
+# Installs servers of event sources into the cache. Sourced after build.sh.
+# shellcheck shell=bash
+
+servers=$neap_root/tests/triggers/servers
+downloads=${NEAP_CACHE:-$HOME/.cache/neap}/triggers
+python=$downloads/python-$(cksum <"$servers/requirements.txt" | cut -d' ' -f1)
+
+# install_once FOLDER COMMAND...: runs a command that fills the folder, unless it has succeeded before.
+install_once() {
+  local folder=$1
+  shift
+  [ ! -e "$folder/installed" ] || return 0
+  echo "installing $(basename "$folder")"
+  mkdir -p "$folder" && timeout 150 "$@" && touch "$folder/installed"
+}
+
+# from_maven NAME: installs the libraries in servers/NAME.pom.xml, and puts their folder into NEAP_NAME.
+from_maven() {
+  local pom=$servers/$1.pom.xml folder
+  folder=$downloads/$1-$(cksum <"$pom" | cut -d' ' -f1)
+  export "NEAP_${1^^}=$folder"
+  install_once "$folder" mvn --quiet --batch-mode --file "$pom" -DoutputDirectory="$folder" -DincludeScope=runtime \
+    org.apache.maven.plugins:maven-dependency-plugin:3.6.0:copy-dependencies
+}
+
+# install_python: installs the packages in servers/requirements.txt into $python.
+install_python() {
+  install_once "$python" sh -c 'python3 -m venv "$0" && "$0/bin/pip" install --quiet --no-compile --requirement "$1"' \
+    "$python" "$servers/requirements.txt"
+}
