@@ -61,12 +61,14 @@ pub(crate) async fn measure(root: &Path, program: &Path, targets: usize) -> Resu
     sleep(INTERVAL).await;
 
     let (before, counted_before) = (coordinators.usage(0)?, relay.counts());
-    let duration = INTERVAL * MEASURED_INTERVALS;
-    sleep(duration).await;
+    let measured_from = Instant::now();
+    sleep(INTERVAL * MEASURED_INTERVALS).await;
     let (after, counted) = (coordinators.usage(0)?, relay.counts());
+    let duration = measured_from.elapsed();
     ensure!(all_scaled(), "a target was scaled under steady load");
     // A poll at the edge of the measurement may be counted or not.
-    let per_interval = |count: u32| (f64::from(count) / f64::from(MEASURED_INTERVALS)).round();
+    let per_interval =
+        |count: u32| (f64::from(count) / duration.div_duration_f64(INTERVAL)).round();
     Ok(vec![
         (
             "queries_per_interval",
