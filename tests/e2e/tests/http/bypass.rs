@@ -42,9 +42,19 @@ async fn is_intercepted(client: &reqwest::Client, url: &str) -> Result<bool> {
     Ok(is_intercepted)
 }
 
-/// Keeps one request in flight on one connection to a pod.
-async fn keep_busy(url: &str) -> Result<()> {
-    let client = client()?;
+/// Returns a client that has a connection to a pod.
+async fn connect_directly(url: &str) -> Result<reqwest::Client> {
+    let (client, _) = until("a direct answer", PATIENCE, || async {
+        let client = client()?;
+        let is_intercepted = is_intercepted(&client, url).await?;
+        ready_if((client, is_intercepted), |(_, is)| !is)
+    })
+    .await?;
+    Ok(client)
+}
+
+/// Keeps one request in flight on the connection of `client`.
+async fn keep_busy(client: reqwest::Client, url: &str) -> Result<()> {
     loop {
         ensure!(!is_intercepted(&client, url).await?);
     }
@@ -69,14 +79,15 @@ async fn interceptors_leave_warm_pods_and_return_before_the_last_one_goes() -> R
         "http://{}",
         bed.cluster_address(NS, "warm-bypass").await?.ip()
     );
-    until("a direct answer", PATIENCE, || async {
-        ready_if(is_intercepted(&client()?, &url).await?, |is| !is)
-    })
-    .await?;
+    // All connect before the load begins, because it brings the interceptors back for new connections.
+    let mut clients = Vec::new();
+    for _ in 0..28 {
+        clients.push(connect_directly(&url).await?);
+    }
 
     // Only the agent can count these requests.
     tokio::select! {
-        failed = try_join_all((0..28).map(|_| keep_busy(&url))) => drop(failed?),
+        failed = try_join_all(clients.into_iter().map(|client| keep_busy(client, &url))) => drop(failed?),
         scaled = bed.await_replicas("Deployment", NS, "warm", PATIENCE, |n| n == 3) => { scaled?; }
     }
 
