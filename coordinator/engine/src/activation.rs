@@ -138,7 +138,7 @@ fn set_ready(builder: &mut EvaluationBuilder<'_>) {
     );
 }
 
-/// Reports that triggers failed, or, if none has failed, that some have not been read yet.
+/// Reports the first trigger that failed, or, if none has failed, that some have not been read yet.
 fn set_not_ready(
     builder: &mut EvaluationBuilder<'_>,
     inputs: &TriggerInputs<'_, '_>,
@@ -146,10 +146,16 @@ fn set_not_ready(
     reason: &'static str,
     message: &'static str,
 ) {
-    let has_failed_trigger = inputs.triggers.iter().any(
-        |input| matches!(input, TriggerInput::Failed { failure, .. } if failure.counts_for_fallback),
-    );
-    if has_failed_trigger {
+    let mut triggers = builder.spec.triggers.iter().zip(inputs.triggers);
+    // At zero replicas, no other condition has the error.
+    let message = triggers.find_map(|(trigger, input)| match input {
+        TriggerInput::Failed { failure, .. } if failure.counts_for_fallback => Some(format!(
+            "{message}: {}: {}",
+            trigger.metric_name, failure.message
+        )),
+        _ => None,
+    });
+    if let Some(message) = message {
         builder.set_condition(ConditionType::Ready, status, reason, message);
     } else {
         builder.set_condition(

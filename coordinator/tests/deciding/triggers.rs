@@ -130,10 +130,11 @@ async fn a_failing_trigger_prevents_scaling_down_but_not_up() {
         "web",
         json!({"minReplicaCount": 1, "advanced": unlimited_behavior(), "triggers": [workload("app=producer"), failing]}),
     );
-    let (reason, _) = coordinator
+    let (reason, message) = coordinator
         .advance_until(coordinator.status_writer.condition("web", "Ready", "False"))
         .await;
     assert_eq!(reason, "TriggerError", "no other trigger is active");
+    assert!(message.contains("s1-prometheus: connect: "), "{message}");
     for n in 0..3 {
         coordinator
             .cache

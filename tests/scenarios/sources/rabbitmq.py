@@ -69,7 +69,7 @@ def wrong(target, field, protocol):
     queue.add(5)
     # The Secret overrides the valid login in the URL.
     target.create(trigger("rabbitmq", host=url(protocol), queueName=queue.name, **LENGTH), login=login | {field: "wrong"})
-    target.eventually(lambda: "TriggerError" in str(target.conditions()))
+    target.eventually(lambda: "refused the login" in str(target.conditions()))
     target.has(0)
     target.log_in(**login)
     target.has(2, value=5)
