@@ -12,6 +12,7 @@ use crate::triggers::prometheus::parse_response;
 pub fn read_response(parser: &str, location: &str, body: &[u8]) -> Result<Option<f64>, String> {
     let format = match parser {
         "json" => Format::Json,
+        "xml" => Format::Xml,
         "yaml" => Format::Yaml,
         "prometheus" => Format::Prometheus,
         _ => return parse_response(body),

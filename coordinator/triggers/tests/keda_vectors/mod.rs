@@ -2,8 +2,7 @@
 //!
 //! The records are lines of JSON in files `keda_triggers*.jsonl` or `.jsonl.gz`, in the directory that
 //! `NEAP_VECTORS` names, or else in `../shared/vectors` beside the checkout. Their inputs come from the unit
-//! tests of kedacore/keda (Apache-2.0). Lines of trigger types that Neap does not have count as not passed,
-//! but do not fail the test.
+//! tests of kedacore/keda (Apache-2.0).
 
 mod replay;
 
@@ -323,33 +322,23 @@ pub(crate) fn assert_matches_keda(context: &TriggerContext) {
         );
         return;
     }
-    let implemented = context.trigger_types();
     let mut results = BTreeMap::<String, Vec<bool>>::new();
     let mut differences = Vec::new();
     for text in files.iter().map(|path| read(path)) {
         for line in text.lines() {
             let record: Record = serde_json::from_str(line).expect(line);
-            let is_implemented = implemented.contains(&record.trigger.as_str());
-            let found = is_implemented.then(|| differences_of(line, context));
-            let has_passed = found.as_ref().is_some_and(Vec::is_empty);
-            differences.extend(
-                found
-                    .iter()
-                    .flatten()
-                    .map(|text| format!("{}: {text}", record.id)),
-            );
-            results.entry(record.trigger).or_default().push(has_passed);
+            let found = differences_of(line, context);
+            differences.extend(found.iter().map(|text| format!("{}: {text}", record.id)));
+            results
+                .entry(record.trigger)
+                .or_default()
+                .push(found.is_empty());
         }
     }
     let mut report = String::from("\n");
     for (name, cases) in &results {
         let passed = cases.iter().filter(|has_passed| **has_passed).count();
-        let note = if implemented.contains(&name.as_str()) {
-            ""
-        } else {
-            " (not implemented)"
-        };
-        report += &format!("{name}: passed {passed} of {}{note}\n", cases.len());
+        report += &format!("{name}: passed {passed} of {}\n", cases.len());
     }
     // The test harness would hide what `print!` writes.
     std::io::stdout()
