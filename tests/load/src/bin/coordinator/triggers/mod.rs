@@ -25,7 +25,8 @@ use crate::{Figure, poll, start_api};
 
 /// The default for a target that has replicas.
 const INTERVAL: Duration = Duration::from_secs(15);
-const MEASURED_INTERVALS: u32 = 4;
+/// Memory grows during the first two minutes.
+const MEASURED_INTERVALS: u32 = 16;
 
 pub(crate) async fn measure(root: &Path, program: &Path, targets: usize) -> Result<Vec<Figure>> {
     ensure!(
