@@ -124,7 +124,7 @@ impl Decider {
         self.retry_references_after(async {}, key, compile_id, delay, self.stop.clone());
     }
 
-    /// Reads the references again once `event` has happened, and `delay` has passed since now.
+    /// Reads the references again after `event`, but not before `delay` has passed.
     fn retry_references_after(
         &self,
         event: impl Future<Output = ()> + Send + 'static,

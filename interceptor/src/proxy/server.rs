@@ -211,7 +211,7 @@ async fn serve(
     let stream = shared.informational.insert_into(stream);
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-    // The connection wakes this task several times for each request. The set polls the others only when they are woken.
+    // The connection wakes this task several times for each request. A set polls only the futures that were woken.
     let mut endings = FuturesUnordered::from_iter([
         stop.cancelled().map(|()| Ending::AfterRequests).boxed(),
         abort.cancelled().map(|()| Ending::Now).boxed(),

@@ -20,8 +20,7 @@ use serde_json::{Value, json};
 /// Timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reads from the API server at each call, without a cache. So a changed Secret applies to the next poll of an event
-/// source, and secrets stay in memory only during the poll that needs them.
+/// Reads from the API server at each call, without a cache.
 #[derive(Clone)]
 pub struct KubeReader {
     client: Client,

@@ -270,7 +270,7 @@ where
             self.confirm_objects();
         }
         // An API server sends a bookmark only if its cache has advanced. For a kind without changes, that can take as long
-        // as etcd's interval of progress notifications. A list tells this from a stuck server before the objects are too old.
+        // as etcd's interval of progress notifications. So the objects are listed again before they are too old.
         if self.clock.boottime() + Duration::from_secs(seconds) > self.deadline {
             self.version = None;
         }
