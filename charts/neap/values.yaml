@@ -172,6 +172,10 @@ webhook:
   # Refuses invalid objects when they are applied. Without it, their status shows the same errors.
   enabled: true
 
+resourceMetrics:
+  # Serves metrics.k8s.io for HPAs, VPAs and kubectl top. Uninstall metrics-server first. See docs/resource-metrics.md.
+  enabled: false
+
 # Seconds between two polls for objects without pollingInterval.
 polling:
   # While a target that can go to zero has replicas.

@@ -91,6 +91,9 @@ pub struct Config {
     /// Address of the admission webhook. Without it, there is none.
     #[arg(long, env = "NEAP_WEBHOOK_LISTEN")]
     pub webhook_listen: Option<SocketAddr>,
+    /// Address for the API metrics.k8s.io. Without it, that API is not served.
+    #[arg(long, env = "NEAP_RESOURCE_METRICS_LISTEN")]
+    pub resource_metrics_listen: Option<SocketAddr>,
     /// Default of pollingInterval, in seconds, while a target that can go to zero has replicas.
     #[arg(long, env = "NEAP_POLLING_ACTIVE", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     pub polling_active: u32,

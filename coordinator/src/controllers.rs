@@ -1,4 +1,5 @@
-//! Starts the parts that exist only in a cluster: ScaledJobs, CloudEvents, the bypass of interceptors, and the admission webhook.
+//! Starts the parts that exist only in a cluster: ScaledJobs, CloudEvents, the bypass of interceptors, the admission webhook,
+//! and the resource metrics API.
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use neap_kube::{
     AuthenticationController, Client, KubeStatusWriter, LifecycleEvents, ObjectWatcher, ScaledJobs,
     Scope,
 };
+use neap_resource_metrics::{ResourceMetricsServer, Usage};
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -155,6 +157,40 @@ impl Controllers<'_> {
             clock: self.clock.clone(),
         };
         service.spawn_until_stopped("bypass controller", controller.run());
+    }
+
+    pub(crate) fn start_resource_metrics(
+        &self,
+        service: &mut Service,
+        listener: TcpListener,
+        port: u16,
+        identity: Arc<Identity>,
+    ) {
+        let nodes = watch::Sender::default();
+        let server = ResourceMetricsServer {
+            usage: Usage {
+                cache: service.cache.clone(),
+                nodes: nodes.subscribe(),
+                store: service.store.clone(),
+                clock: self.clock.clone(),
+            },
+            leader_view: service.leader_view.clone(),
+            api: self.api(),
+            identity,
+            service: (self.config.namespace.clone(), self.config.service.clone()),
+            port,
+        };
+        service.spawn(
+            "node label watch",
+            self.watcher(service).watch_node_labels(nodes),
+        );
+        let serving = service
+            .stop
+            .clone()
+            .run_until_cancelled_owned(Box::pin(server.serve(listener)));
+        service.try_spawn("resource metrics API", async {
+            serving.await.unwrap_or(Ok(()))
+        });
     }
 
     pub(crate) fn start_webhook(

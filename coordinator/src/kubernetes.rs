@@ -48,7 +48,7 @@ pub enum RunError {
     /// The requested recovery of the cluster failed.
     #[error("cannot recover the cluster")]
     Recover(#[from] RecoverError),
-    /// The port for agents or that of the webhook cannot be bound.
+    /// The port for agents, or one for the API server, cannot be bound.
     #[error("cannot listen on {address}")]
     Listen {
         /// The configured address.
@@ -163,6 +163,14 @@ async fn serve(
     }
     if let Some(address) = config.webhook_listen {
         controllers.start_webhook(&mut service, listen(address).await?, identity.clone());
+    }
+    if let Some(address) = config.resource_metrics_listen {
+        controllers.start_resource_metrics(
+            &mut service,
+            listen(address).await?,
+            address.port(),
+            identity.clone(),
+        );
     }
     capacity.start(&mut service);
     export_metrics(&mut service, config);

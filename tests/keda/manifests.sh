@@ -11,26 +11,20 @@ add_worker() {
   apply "/apis/apps/v1/namespaces/users/deployments/$1" <<YAML
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: $1}, spec: {replicas: 0, selector: {matchLabels: {app: $1}},
   template: {metadata: {labels: {app: $1}}, spec: {containers: [{name: main, image: "localhost/pause:1", env: [
-    {name: AWS_KEY, value: secret},
+    {name: AWS_ACCESS_KEY_ID, value: id}, {name: AWS_SECRET_ACCESS_KEY, value: secret},
     {name: CONNECTION_STRING,
       value: "Endpoint=sb://$(host_address):8900;SharedAccessKeyName=a;SharedAccessKey=b;UseDevelopmentEmulator=true"}]}]}}}}
 YAML
 }
 
 cloud_manifests() {
-  local add='"op": "add", "path": "/spec/triggers/0/metadata'
   echo 1000 >"$BED/messages"
   in_background nsenter --net="$NETNS" python3 "$neap_root/tests/keda/fake_cloud.py" "$BED/messages" 2>/dev/null
   add_worker keda-servicebus
   add_worker worker
   apply_manifest servicebus.yaml
   apply_manifest cloudwatch-sqs.yaml
-  # KEDA cannot use this manifest either.
-  check "its status names the missing credentials" eventually "$USERS_OBJECTS/cloudwatch-queue" \
-    'any(.status.conditions[]; .message // "" | contains("awsAccessKeyID"))'
-  k -n users patch so cloudwatch-queue --type json --patch "[{$add/awsAccessKeyID\", \"value\": \"id\"},
-    {$add/awsSecretAccessKeyFromEnv\", \"value\": \"AWS_KEY\"}, {$add/awsEndpoint\", \"value\": \"http://$(host_address):8900\"}]" >/dev/null
-  check "with credentials, a fake CloudWatch scales to the maximum" gets_replicas worker 5
+  check "with the keys of the workload, a fake CloudWatch scales to the maximum" gets_replicas worker 5
   check "1,000 messages in a fake Service Bus scale to the maximum" gets_replicas keda-servicebus 5
   check "kubectl get so has KEDA's columns" prints 'SCALETARGETKIND +SCALETARGETNAME +MIN +MAX +READY +ACTIVE' k -n users get so
   echo 0 >"$BED/messages"
@@ -50,14 +44,29 @@ http_manifest() {
     nsenter --net="$NETNS" curl -fsSi --max-time 120 -H 'Host: example.com' "http://$address:8080"
 }
 
+# The first pod gets 100 ms of work per second, which is all that it requests.
+hpa_manifest() {
+  local hpa=/apis/autoscaling/v2/namespaces/users/horizontalpodautoscalers/php-apache address
+  apply /apis/apps/v1/namespaces/users/deployments/php-apache <<YAML
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: php-apache}, spec: {selector: {matchLabels: {app: php-apache}},
+  template: {metadata: {labels: {app: php-apache}}, spec: {containers: [{name: main, image: "localhost/neap-workload:test",
+    imagePullPolicy: Never, args: [serve, --cpu-ms=20], resources: {requests: {cpu: 100m}}}]}}}}
+YAML
+  apply_manifest native-hpa.yaml
+  check "the HPA controller finds the pod idle" eventually $hpa '.status.currentMetrics[0].resource.current.averageUtilization | numbers < 10'
+  address=$(api '/api/v1/namespaces/users/pods?labelSelector=app=php-apache' | jq -r '.items[0].status.podIP')
+  k -n users run load --image localhost/neap-workload:test --image-pull-policy Never -- drive "--to=$address:8080" --rate=5 --seconds=300 >/dev/null
+  check "under load, it scales up" eventually /apis/apps/v1/namespaces/users/deployments/php-apache '.spec.replicas | . == 2 or . == 3'
+  k -n users delete --wait=false pod/load deployment/php-apache >/dev/null
+}
+
 part_manifests() {
   [ -d "$manifests" ] || { echo "skipped: $manifests does not exist (NEAP_MANIFESTS sets the folder)"; return; }
   need_packages mariadbd:mariadb-server
   build_programs --test workloads
   cloud_manifests
   http_manifest
-  # It needs metrics-server to scale, because Neap does not serve metrics.k8s.io.
-  apply_manifest native-hpa.yaml
+  hpa_manifest
   check "3 and 8 rows in MySQL give 1 and 2 replicas, and cpu works beside cron" \
     cargo_in_bed --test workloads -- --ignored manifests::
   check "the empty queue scales to zero after the default cooldown" \

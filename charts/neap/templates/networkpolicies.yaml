@@ -44,6 +44,10 @@ spec:
     - ports:
         - port: webhook
     {{- end }}
+    {{- if .Values.resourceMetrics.enabled }}
+    - ports:
+        - port: metrics-api
+    {{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

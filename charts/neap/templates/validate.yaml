@@ -14,6 +14,9 @@
 {{- if and .Values.interceptor.bypass .Values.watchNamespaces (not (has .Release.Namespace .Values.watchNamespaces)) }}
 {{- fail (printf "watchNamespaces: %v: with interceptor.bypass, add %s, where the pods of the interceptors are" .Values.watchNamespaces .Release.Namespace) }}
 {{- end }}
+{{- if and .Values.resourceMetrics.enabled .Values.watchNamespaces }}
+{{- fail (printf "watchNamespaces: %v: must be empty with resourceMetrics.enabled, because metrics.k8s.io has the pods of all namespaces" .Values.watchNamespaces) }}
+{{- end }}
 {{- $ofKeda := list }}
 {{- range $key, $instead := .Files.Get "files/keda-values.yaml" | fromYaml }}
 {{- if hasKey $.Values $key }}

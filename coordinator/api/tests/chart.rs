@@ -14,6 +14,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use k8s_openapi::api::scheduling::v1::PriorityClass;
+use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use rendered::{MATRIX, find, helm, kind, render, typed};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -49,6 +50,7 @@ fn every_object_has_only_known_fields_and_the_common_labels() {
                 "ValidatingAdmissionPolicyBinding" => {
                     parse_and_serialize::<ValidatingAdmissionPolicyBinding>(object)
                 }
+                "APIService" => parse_and_serialize::<APIService>(object),
                 "ValidatingWebhookConfiguration" => {
                     parse_and_serialize::<ValidatingWebhookConfiguration>(object)
                 }

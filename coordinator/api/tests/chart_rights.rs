@@ -181,10 +181,12 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
             return vec![];
         }
         "coordinator.tls.secretName empty" => false,
-        "interceptor.enabled" | "interceptor.bypass" if value(when) != Some("true") => {
+        "interceptor.enabled" | "interceptor.bypass" | "resourceMetrics.enabled"
+            if value(when) != Some("true") =>
+        {
             return vec![];
         }
-        "interceptor.enabled" | "interceptor.bypass" => false,
+        "interceptor.enabled" | "interceptor.bypass" | "resourceMetrics.enabled" => false,
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes"
             if value(when).is_none() =>
         {
@@ -257,6 +259,7 @@ fn rules(object: &Value) -> Vec<Rule> {
         (("Role", "neap-coordinator-capacity"), "capacity"),
         (("Role", "neap-coordinator"), "own"),
         (("ClusterRole", "neap-viewer"), "viewer"),
+        (("ClusterRole", "neap-resource-metrics-reader"), "users"),
     ]);
     let name = object["metadata"]["name"].as_str().unwrap();
     let role = roles

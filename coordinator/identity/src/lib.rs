@@ -8,6 +8,7 @@
 
 mod authority;
 mod authority_store;
+mod ca_bundle;
 mod caller;
 mod credentials;
 mod files;

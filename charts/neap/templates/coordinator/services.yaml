@@ -18,6 +18,11 @@ spec:
     - name: http
       port: 9702
       targetPort: http
+    {{- if .Values.resourceMetrics.enabled }}
+    - name: metrics-api
+      port: 9444
+      targetPort: metrics-api
+    {{- end }}
     {{- if .Values.webhook.enabled }}
     - name: webhook
       port: 443

@@ -123,6 +123,10 @@ spec:
             - name: NEAP_HTTP_BYPASS
               value: "true"
             {{- end }}
+            {{- if .Values.resourceMetrics.enabled }}
+            - name: NEAP_RESOURCE_METRICS_LISTEN
+              value: {{ printf "%s:9444" .Values.listenAddress | quote }}
+            {{- end }}
             {{- if .Values.webhook.enabled }}
             - name: NEAP_WEBHOOK_LISTEN
               value: {{ printf "%s:9443" .Values.listenAddress | quote }}
@@ -168,6 +172,10 @@ spec:
               containerPort: 9701
             - name: http
               containerPort: 9702
+            {{- if .Values.resourceMetrics.enabled }}
+            - name: metrics-api
+              containerPort: 9444
+            {{- end }}
             {{- if .Values.webhook.enabled }}
             - name: webhook
               containerPort: 9443

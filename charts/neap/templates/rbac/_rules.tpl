@@ -41,6 +41,16 @@
   resourceNames: [neap-admission]
   verbs: [get, patch]
 {{- end }}
+{{- if .Values.resourceMetrics.enabled }}
+- apiGroups: [apiregistration.k8s.io]
+  resources: [apiservices]
+  resourceNames: [v1.metrics.k8s.io, v1beta1.metrics.k8s.io]
+  verbs: [get, patch]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [extension-apiserver-authentication]
+  verbs: [get]
+{{- end }}
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
   verbs: [get]

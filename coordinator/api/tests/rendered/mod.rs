@@ -89,6 +89,7 @@ pub(crate) const MATRIX: &[&[&str]] = &[
     &[
         "coordinator.replicas=5",
         "coordinator.podAntiAffinity=required",
+        "resourceMetrics.enabled=true",
     ],
     &["agent.profile=restricted", "rbac.watchSecrets=false"],
     AUTHENTICATION,

@@ -1,0 +1,58 @@
+//! Watches the names and labels of nodes.
+
+use std::collections::{BTreeMap, HashSet};
+
+use k8s_openapi::api::core::v1::Node;
+use kube::api::PartialObjectMeta;
+use kube::{Api, ResourceExt};
+use neap_cluster::{Labels, MAX_WATCH_AGE};
+use neap_units::NodeName;
+use tokio::sync::watch;
+
+use crate::ObjectWatcher;
+use crate::source::{Watch, WatchHandler, run_watch};
+
+/// The labels of all nodes.
+pub type NodeLabels = BTreeMap<NodeName, Labels>;
+
+impl ObjectWatcher {
+    /// Watches only the metadata of nodes.
+    pub async fn watch_node_labels(self, nodes: watch::Sender<NodeLabels>) {
+        let watch = Watch {
+            api: Api::all(self.client),
+            object_name: None,
+            age: self
+                .cache
+                .add_watch("node labels".into(), None, self.clock.boottime()),
+            max_age: MAX_WATCH_AGE,
+            is_optional: true,
+        };
+        run_watch(watch, &mut Handler(nodes), self.clock.as_ref(), &self.stop).await;
+    }
+}
+
+struct Handler(watch::Sender<NodeLabels>);
+
+impl WatchHandler for Handler {
+    type Object = PartialObjectMeta<Node>;
+    type Key = NodeName;
+
+    fn apply(&mut self, node: Self::Object) -> Option<NodeName> {
+        let name = NodeName::new(&node.name_any()).ok()?;
+        let labels = node.metadata.labels.into_iter().flatten().collect();
+        self.0
+            .send_modify(|all| drop(all.insert(name.clone(), labels)));
+        Some(name)
+    }
+
+    fn remove(&mut self, node: Self::Object) {
+        if let Ok(name) = NodeName::new(&node.name_any()) {
+            self.0.send_modify(|all| drop(all.remove(&name)));
+        }
+    }
+
+    fn list_completed(&mut self, listed: &HashSet<NodeName>) {
+        self.0
+            .send_modify(|all| all.retain(|name, _| listed.contains(name)));
+    }
+}
