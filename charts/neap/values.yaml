@@ -113,6 +113,9 @@ authentication:
   fileVolume: {}
   # Directory of these files. Needed only if something else mounts them.
   fileRoot: ""
+  # Directories in coordinator.extraVolumeMounts whose files triggers may name, such as sslrootcert of PostgreSQL. The
+  # triggers of all namespaces can log in with the keys in them.
+  sharedDirectories: []
 
 capacity:
   # Namespace of the CapacityBuffers or placeholder pods. It must exist, and nothing else should run in it,
@@ -254,6 +257,9 @@ coordinator:
   podAnnotations: {}
   # Additional environment variables of the container, as EnvVars.
   extraEnv: []
+  # Sidecars, such as one that runs kinit.
+  extraContainers: []
+  extraInitContainers: []
   extraVolumes: []
   extraVolumeMounts: []
   # A podAntiAffinity in it replaces that of the setting above.

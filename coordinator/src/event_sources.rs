@@ -53,6 +53,9 @@ pub(crate) struct EventSourceFlags {
     /// Directory in which the `filePath` of a ClusterTriggerAuthentication names a file.
     #[arg(long, env = "NEAP_AUTH_FILE_ROOT")]
     auth_file_root: Option<PathBuf>,
+    /// Directories whose certificates and keys the triggers of all namespaces may use, separated by commas.
+    #[arg(long, env = "NEAP_SHARED_DIRECTORIES", value_delimiter = ',')]
+    shared_directories: Vec<PathBuf>,
 }
 
 impl EventSourceFlags {
@@ -66,6 +69,7 @@ impl EventSourceFlags {
                     http_keep_alive: !self.http_disable_keep_alive,
                 },
                 identity_hosts: AllowedHosts::parse(&self.identity_hosts),
+                shared_directories: self.shared_directories.clone(),
                 environment: Environment::of_process(),
             },
             stores: StoreSettings {

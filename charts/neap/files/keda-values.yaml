@@ -14,7 +14,7 @@ logging: use logFormat, and NEAP_LOG in coordinator.extraEnv
 metricsServer: remove it; Neap needs no metrics adapter
 nodeSelector: use coordinator.nodeSelector
 opentelemetry: use otlp.endpoint
-operator: use coordinator, with replicas, affinity, dnsConfig, livenessProbe and readinessProbe
+operator: use coordinator, with replicas, affinity, dnsConfig, extraContainers, extraInitContainers, livenessProbe and readinessProbe
 permissions: use rbac.secrets and rbac.secretNamespaces
 podAnnotations: use coordinator.podAnnotations
 podDisruptionBudget: remove it; the chart has one that keeps a majority of the coordinators

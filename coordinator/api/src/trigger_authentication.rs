@@ -6,6 +6,7 @@
 
 mod aws_secret_manager;
 mod azure_key_vault;
+mod azure_service_principal;
 mod gcp_secret_manager;
 mod hashicorp_vault;
 mod oauth2;
@@ -20,6 +21,7 @@ pub use azure_key_vault::{
     AzureKeyVault, AzureKeyVaultClientSecret, AzureKeyVaultCloudInfo, AzureKeyVaultCredentials,
     AzureKeyVaultSecret,
 };
+pub use azure_service_principal::{AzureServicePrincipal, AzureServicePrincipalSecret};
 pub use gcp_secret_manager::{
     GcpCredentials, GcpSecretManager, GcpSecretManagerClientSecret, GcpSecretManagerSecret,
 };
@@ -109,6 +111,9 @@ pub struct TriggerAuthenticationSpec {
     /// Secrets in Azure Key Vault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub azure_key_vault: Option<AzureKeyVault>,
+    /// An application in Microsoft Entra ID, for the trigger azure-pipelines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub azure_service_principal: Option<AzureServicePrincipal>,
     /// Secrets in GCP Secret Manager.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gcp_secret_manager: Option<GcpSecretManager>,

@@ -8,6 +8,14 @@ use neap_connect::identity::google::GoogleIdentity;
 
 use crate::config::TriggerConfig;
 
+/// The workload's variables with the ID, secret and token for a trigger of AWS that names no credentials. KEDA refuses
+/// such a trigger.
+pub const AWS_KEY_VARIABLES: [&str; 3] = [
+    "AWS_ACCESS_KEY_ID",
+    "AWS_SECRET_ACCESS_KEY",
+    "AWS_SESSION_TOKEN",
+];
+
 impl TriggerConfig {
     /// Returns who calls AWS.
     ///
@@ -33,6 +41,11 @@ impl TriggerConfig {
         self.aws_keys().map(AwsIdentity::Keys)
     }
 
+    pub(crate) fn uses_keys_of_workload(&self) -> bool {
+        self.resolved_env.get(AWS_KEY_VARIABLES[0]).is_some()
+            && !self.metadata.contains_key("awsSecretAccessKeyFromEnv")
+    }
+
     fn aws_keys(&self) -> Result<AwsKeys, FieldError> {
         let [id, secret, token] = match self
             .parameter("awsAccessKeyID")
@@ -43,6 +56,9 @@ impl TriggerConfig {
                 self.parameter("awsSecretAccessKey"),
                 self.parameter("awsSessionToken"),
             ],
+            None if self.uses_keys_of_workload() => {
+                AWS_KEY_VARIABLES.map(|name| not_blank(self.resolved_env.get(name)?))
+            }
             None => [
                 self.metadata_value("awsAccessKeyID")
                     .or(self.variable("awsAccessKeyIDFromEnv")),
@@ -118,17 +134,20 @@ impl TriggerConfig {
     /// Returns who calls Google Cloud, if the trigger names anybody.
     ///
     /// # Errors
-    /// If the key is invalid, or in a file.
+    /// If the key is invalid, or in a file that is not shared.
     pub fn google_identity(&self) -> Result<Option<GoogleIdentity>, FieldError> {
+        const KEY_FILE: &str = "credentialsFromEnvFile";
         if self.pod_identity.provider == "gcp" {
-            return Ok(Some(GoogleIdentity::Coordinator));
+            return Ok(Some(GoogleIdentity::Coordinator(None)));
         }
         let key = self
             .parameter("GoogleApplicationCredentials")
             .or(self.variable("credentialsFromEnv"));
-        if let (None, Some(file)) = (key, self.metadata_value("credentialsFromEnvFile")) {
-            let allowed = "triggers may not read files of the coordinator; use credentialsFromEnv";
-            return Err(FieldError::invalid("credentialsFromEnvFile", file, allowed));
+        if key.is_none() && self.metadata_value(KEY_FILE).is_some() {
+            let file = self
+                .network()
+                .shared_file(KEY_FILE, self.variable(KEY_FILE).unwrap_or_default())?;
+            return Ok(Some(GoogleIdentity::Coordinator(Some(file))));
         }
         key.map(GoogleIdentity::from_key).transpose()
     }

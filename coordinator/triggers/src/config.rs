@@ -184,6 +184,13 @@ impl TriggerConfig {
         for (name, value) in &self.auth_params.0 {
             parts.extend(["parameter", name, value]);
         }
+        if self.uses_keys_of_workload() {
+            parts.push("workload");
+            parts.extend(
+                crate::AWS_KEY_VARIABLES
+                    .map(|name| self.resolved_env.get(name).unwrap_or_default()),
+            );
+        }
         Digest::of(parts)
     }
 

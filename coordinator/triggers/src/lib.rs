@@ -44,6 +44,7 @@ pub use built::{
     PushSource, QueryKey, Reading, Requests, ResourceKind, ResourceSource, ResourceTarget, Source,
     Spool, Target, TriggerLabels, Workload,
 };
+pub use cloud_identity::AWS_KEY_VARIABLES;
 pub use cluster_objects::{ClusterObjects, DataKey};
 pub use config::{AuthParams, ScalableObject, TriggerConfig};
 pub use context::TriggerContext;

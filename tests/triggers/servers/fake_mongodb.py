@@ -41,6 +41,8 @@ class Connection(socketserver.StreamRequestHandler):
                 return {"ok": 1, "ismaster": True}
             case {"mechanism": "PLAIN", "$db": "$external", "payload": payload}:
                 self.is_logged_in = payload == b"\0neap\0s3cret"
+            case {"mechanism": "MONGODB-OIDC", "$db": "$external", "payload": payload}:
+                self.is_logged_in = bson.decode(payload)["jwt"].removesuffix("/.default") == "api://atlas"
             case {"mechanism": "MONGODB-AWS", "$db": "$external", "payload": payload}:
                 self.nonce = bson.decode(payload)["r"] + os.urandom(32)
                 return {"ok": 1, "conversationId": 5, "payload": bson.encode({"s": self.nonce, "h": STS})}

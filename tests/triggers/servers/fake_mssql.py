@@ -1,9 +1,15 @@
-"""A fake of SQL Server, written from the specification of TDS. The arguments are host, port, and certificate with key."""
+"""A fake of SQL Server, written from the specification of TDS. The arguments are host, port, and certificate with key.
+
+pyspnego checks the logins of Windows against NTLM_USER_FILE.
+"""
 
 import socketserver
 import ssl
 import sys
 from struct import pack, unpack_from
+from threading import Thread
+
+import spnego
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -12,6 +18,7 @@ TLS.load_cert_chain(sys.argv[3])
 
 RESPONSE, PRELOGIN = 4, 18
 DONE = b"\xfd" + bytes(12)
+LOGGED_IN = b"\xad\x0a\0\x01\x74\0\0\x04" + bytes(5)
 # The type of the column, and the row.
 RESULTS = {
     "SELECT COUNT(*) FROM orders": (b"\x26\x04", b"\xd1\x04" + pack("<i", 7)),
@@ -46,7 +53,7 @@ def answer_login(message):
     if database == "moved" and not part(52).decode("utf-16le").endswith("\\worker"):
         name = f"{HOST}\\worker"
         return b"\xe3" + sized(b"\x14" + sized(pack("<BHH", 0, PORT, len(name)) + name.encode("utf-16le")) + bytes(2))
-    return b"\xad" + sized(b"\x01\x74\0\0\x04" + bytes(5)) if is_known and database else error(18456)
+    return LOGGED_IN if is_known and database else error(18456)
 
 
 def answer_batch(message):
@@ -85,6 +92,16 @@ class Connection(socketserver.StreamRequestHandler):
             self.send(self.outgoing.read(), PRELOGIN)
         self.tls = tls
 
+    def answer_windows_login(self, message):
+        offset, length = unpack_from("<HH", message, 78)
+        ntlm = spnego.server(protocol="ntlm", options=spnego.NegotiateOptions.use_ntlm)
+        self.send(b"\xed" + sized(ntlm.step(message[offset : offset + length])))
+        try:
+            ntlm.step(self.receive())
+        except spnego.exceptions.SpnegoError:
+            return error(18452)
+        return LOGGED_IN
+
     def handle(self):
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         prelogin = self.receive()
@@ -92,9 +109,17 @@ class Connection(socketserver.StreamRequestHandler):
         self.send(pack(">BHHBB", 1, 6, 1, 0xFF, encryption))
         if encryption == 1:
             self.shake_hands()
-        self.send(answer_login(self.receive()) + DONE)
+        login = self.receive()
+        self.send((self.answer_windows_login if login[25] & 0x80 else answer_login)(login) + DONE)
         while True:
             self.send(answer_batch(self.receive()) + DONE)
 
 
+class Browser(socketserver.DatagramRequestHandler):
+    def handle(self):
+        if self.rfile.read() == b"\x04SHOP\0":
+            self.wfile.write(b"\x05" + sized(f"ServerName;DB;InstanceName;SHOP;IsClustered;No;Version;16;tcp;{PORT};;".encode()))
+
+
+Thread(target=socketserver.UDPServer((HOST, 1434), Browser).serve_forever).start()
 socketserver.ThreadingTCPServer((HOST, PORT), Connection).serve_forever()

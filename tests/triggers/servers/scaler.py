@@ -17,6 +17,8 @@ class Scaler(services.ExternalScalerServicer):
         return messages.GetMetricSpecResponse(metricSpecs=specs)
 
     def GetMetrics(self, request, context):
+        if "empty" in request.scaledObjectRef.scalerMetadata:
+            return messages.GetMetricsResponse()
         values = {"jobs": [{"metricValue": 3}, {"metricValue": 4}], "load": [{"metricValueFloat": 0.25}]}
         return messages.GetMetricsResponse(metricValues=values[request.metricName])
 

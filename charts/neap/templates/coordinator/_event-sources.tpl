@@ -16,6 +16,7 @@
   "NEAP_AWS_NODE_ROLE" .Values.podIdentity.aws.nodeRole
   "NEAP_VAULT_TOKEN_FILE" (and .Values.podIdentity.vault.audience "/var/run/neap-vault/token")
   "NEAP_BOUND_TOKENS" (join "," $accounts)
+  "NEAP_SHARED_DIRECTORIES" (join "," .Values.authentication.sharedDirectories)
   "NEAP_AUTH_FILE_ROOT" (or .Values.authentication.fileRoot (and .Values.authentication.fileVolume "/var/run/neap-auth"))
 }}
 {{- range $name, $value := $variables }}

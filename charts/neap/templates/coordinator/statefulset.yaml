@@ -227,6 +227,13 @@ spec:
             {{- with include "neap.eventSources.mounts" . }}
             {{- . | trim | nindent 12 }}
             {{- end }}
+        {{- with .Values.coordinator.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.coordinator.extraInitContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- if or .Values.coordinator.extraVolumes (include "neap.eventSources.volumes" .) (not .Values.coordinator.persistence.enabled) (.Values.coordinator.tls).secretName (.Values.coordinator.extraCaBundle).configMapName }}
       volumes:
         {{- with .Values.coordinator.extraVolumes }}

@@ -2,13 +2,17 @@
 
 use super::{Reason, Refusal};
 use crate::trigger_authentication::{
-    AuthPodIdentity, IdentityOwner, OAuth2, OAuth2GrantType, PodIdentityProvider,
-    TriggerAuthenticationSpec,
+    AuthPodIdentity, AzureServicePrincipal, IdentityOwner, OAuth2, OAuth2GrantType,
+    PodIdentityProvider, TriggerAuthenticationSpec,
 };
 
 /// Returns all violations. Empty if the credentials can be used.
 pub fn trigger_authentication(spec: &TriggerAuthenticationSpec) -> Vec<Refusal> {
-    let mut refusals = Vec::new();
+    let mut refusals: Vec<_> = spec
+        .azure_service_principal
+        .iter()
+        .flat_map(azure_service_principal)
+        .collect();
     match &spec.pod_identity {
         Some(identity) if identity.provider == PodIdentityProvider::AzureWorkload => {
             azure(identity, &mut refusals);
@@ -25,6 +29,68 @@ pub fn trigger_authentication(spec: &TriggerAuthenticationSpec) -> Vec<Refusal> 
         oauth2(section, &mut refusals);
     }
     refusals
+}
+
+/// Returns the violations in `spec.azureServicePrincipal`.
+pub fn azure_service_principal(principal: &AzureServicePrincipal) -> impl Iterator<Item = Refusal> {
+    let is_private = principal
+        .cloud
+        .as_ref()
+        .is_some_and(|cloud| cloud.eq_ignore_ascii_case("Private"));
+    let (has_secret, has_certificate) = (
+        principal.client_secret.is_some(),
+        principal.client_certificate.is_some(),
+    );
+    let has_password = principal.client_certificate_password.is_some();
+    // The field, whether it is set, whether it should be, and what is allowed.
+    let rules = [
+        (
+            "tenantId",
+            !principal.tenant_id.is_empty(),
+            true,
+            "a tenant ID",
+        ),
+        (
+            "clientId",
+            !principal.client_id.is_empty(),
+            true,
+            "a client ID",
+        ),
+        (
+            "clientSecret",
+            has_secret,
+            !has_certificate,
+            "exactly one of clientSecret and clientCertificate",
+        ),
+        (
+            "clientCertificatePassword",
+            has_password,
+            has_password && has_certificate,
+            "only with clientCertificate",
+        ),
+        (
+            "activeDirectoryEndpoint",
+            is_set(&principal.active_directory_endpoint),
+            is_private,
+            "a URL with the cloud Private, otherwise absent",
+        ),
+    ];
+    let broken = rules
+        .into_iter()
+        .filter(|(_, is_set, should_be, _)| is_set != should_be);
+    broken.map(|(field, is_set, _, allowed)| {
+        let (problem, value) = if is_set {
+            ("cannot be set", "<redacted>")
+        } else {
+            ("is required", "")
+        };
+        refusal(
+            &format!("azureServicePrincipal.{field} {problem}"),
+            &format!("spec.azureServicePrincipal.{field}"),
+            value,
+            allowed,
+        )
+    })
 }
 
 /// Returns a violation for each field that a later version of KEDA has added, or that is misspelt.

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use neap_api::keys::ALLOWED_HOSTS;
-use neap_api::trigger_authentication::OAuth2;
+use neap_api::trigger_authentication::{AzureServicePrincipal, OAuth2};
 use neap_api::{AuthenticationKind, AuthenticationRef, ScaleTrigger, TriggerAuthenticationSpec};
 use neap_cluster::{ClusterCache, ConfigData, ConfigReader, PodTemplate, ReadError};
 use neap_connect::encoding::form;
 use neap_secret_stores::{
     Lease, Scope, SecretStores, SourceError, StoreError, secret_refs, uses_workload_role,
 };
-use neap_triggers::{AllowedHosts, AuthParams, FieldError, PodIdentity};
+use neap_triggers::{AWS_KEY_VARIABLES, AllowedHosts, AuthParams, FieldError, PodIdentity};
 
 use super::config_digests::{ConfigDigests, RecordingReader};
 use super::container_env::{ContainerEnv, text};
@@ -63,7 +63,7 @@ pub enum AuthError {
         /// TriggerAuthentication or ClusterTriggerAuthentication.
         kind: String,
     },
-    /// The TriggerAuthentication is too large, or has unknown fields.
+    /// The TriggerAuthentication is invalid, too large, or has unknown fields.
     #[error("{kind} {name:?} is refused: {reason}")]
     Refused {
         /// TriggerAuthentication or ClusterTriggerAuthentication.
@@ -100,16 +100,36 @@ impl AuthError {
     }
 }
 
-/// Metadata keys with this suffix have the name of an environment variable as their value.
-const FROM_ENV: &str = "FromEnv";
+/// Metadata keys with these suffixes have the name of an environment variable as their value.
+const FROM_ENV: [&str; 2] = ["FromEnv", "FromEnvFile"];
 
 /// The annotation of a ServiceAccount with its role at AWS.
 const AWS_ROLE: &str = "eks.amazonaws.com/role-arn";
 
 /// Whether the trigger refers to other objects or to environment variables.
 pub fn has_references(trigger: &ScaleTrigger) -> bool {
-    trigger.authentication_ref.is_some()
-        || trigger.metadata.keys().any(|key| key.ends_with(FROM_ENV))
+    trigger.authentication_ref.is_some() || !variables(trigger).is_empty()
+}
+
+/// Returns the names of the workload's environment variables that the trigger uses.
+fn variables(trigger: &ScaleTrigger) -> BTreeSet<&str> {
+    let metadata = &trigger.metadata;
+    let named = metadata
+        .iter()
+        .filter(|(key, _)| FROM_ENV.iter().any(|suffix| key.ends_with(suffix)));
+    let mut variables: BTreeSet<_> = named
+        .map(|(_, variable)| variable.trim())
+        .filter(|variable| !variable.is_empty())
+        .collect();
+    let names_credentials = trigger.authentication_ref.is_some()
+        || metadata.contains_key("awsSecretAccessKeyFromEnv")
+        || metadata
+            .get("identityOwner")
+            .is_some_and(|owner| owner == "operator");
+    if trigger.type_.starts_with("aws-") && !names_credentials {
+        variables.extend(AWS_KEY_VARIABLES);
+    }
+    variables
 }
 
 /// Reads everything that `trigger` of an object in `namespace` refers to.
@@ -133,13 +153,8 @@ pub async fn resolve(
         secrets: &reader,
         namespace,
     };
-    let metadata = trigger.metadata.iter();
-    let variables: BTreeSet<&str> = metadata
-        .filter(|(key, variable)| key.ends_with(FROM_ENV) && !variable.trim().is_empty())
-        .map(|(_, variable)| variable.trim())
-        .collect();
     if let Some(container) = template.and_then(|template| template.container(container)) {
-        for variable in variables {
+        for variable in variables(trigger) {
             if let Some(value) = env.variable(container, variable).await? {
                 resolved.env.insert(variable, value);
             }
@@ -198,6 +213,10 @@ impl<'a> Authentication<'a> {
         }
         if let Some(oauth) = spec.oauth2.as_ref().filter(|_| !has_file) {
             add_oauth(oauth, &scope, params).map_err(|error| self.failed("oauth2", error))?;
+        }
+        if let Some(principal) = spec.azure_service_principal.as_ref().filter(|_| !has_file) {
+            add_service_principal(principal, &scope, params)
+                .map_err(|error| self.failed("azureServicePrincipal", error))?;
         }
         if let Some(identity) = &spec.pod_identity {
             resolved.identity = scope
@@ -318,6 +337,20 @@ fn add_oauth(oauth: &OAuth2, scope: &Scope<'_>, params: &mut AuthParams) -> Resu
     Ok(())
 }
 
+fn add_service_principal(
+    principal: &AzureServicePrincipal,
+    scope: &Scope<'_>,
+    params: &mut AuthParams,
+) -> Result<(), FieldError> {
+    for (name, value) in principal.parameters() {
+        params.insert(name, value);
+    }
+    for (name, value) in principal.secrets() {
+        params.insert(name, scope.secret(value)?);
+    }
+    Ok(())
+}
+
 /// Reads an object from the first of `namespaces` that has it. It is missing in namespaces other than the first if they may
 /// not be read.
 async fn first_found<'a>(
@@ -367,6 +400,15 @@ fn authentication(
         return Err(refused(
             format!("this version of Neap does not know {fields}").into(),
         ));
+    }
+    let principal = found
+        .iter()
+        .flat_map(|(spec, _)| &spec.azure_service_principal);
+    if let Some(refusal) = principal
+        .flat_map(neap_api::validate::azure_service_principal)
+        .next()
+    {
+        return Err(refused(refusal.to_string().into()));
     }
     found.ok_or_else(|| AuthError::NoSuchAuthentication {
         name: name.clone(),

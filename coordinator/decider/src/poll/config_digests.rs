@@ -60,12 +60,10 @@ impl ConfigDigests {
         }))
     }
 
-    /// Whether a secret store has other parameters by now. `error` is that of the last poll. A refused login makes the
-    /// stores be read again.
+    /// Whether a secret store has other parameters by now. `error` is that of the last poll.
     pub async fn has_store_changed(&self, error: Option<&PollError>) -> bool {
-        let were_refused = error.is_some_and(PollError::suggests_rotation);
         for lease in &self.leases {
-            if lease.has_changed(were_refused).await {
+            if lease.has_changed(error).await {
                 return true;
             }
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource};
 use neap_cluster::{ConfigData, ConfigReader, ReadError, TemplateContainer, expand_references};
 
@@ -125,9 +126,12 @@ fn expand(value: &str, values: &BTreeMap<String, String>) -> String {
     })
 }
 
-/// Converts a value of a Secret or ConfigMap to text.
+/// Converts a value of a Secret or ConfigMap to text. A binary file, such as a keytab, becomes Base64.
 pub(super) fn text(value: &[u8]) -> String {
-    String::from_utf8_lossy(value).into_owned()
+    match str::from_utf8(value) {
+        Ok(text) if !text.contains('\0') => text.to_owned(),
+        _ => BASE64_STANDARD.encode(value),
+    }
 }
 
 #[cfg(test)]

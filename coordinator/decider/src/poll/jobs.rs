@@ -358,6 +358,16 @@ impl PollJobs {
         self.schedule.insert((job.due, key));
     }
 
+    /// Returns whether the last poll of a job has succeeded, and forgets its result.
+    pub(super) fn take_success(&mut self, key: &JobKey) -> bool {
+        let job = self.jobs.get_mut(key);
+        job.is_some_and(|job| {
+            job.last_result
+                .take_if(|last| last.reading.is_ok())
+                .is_some()
+        })
+    }
+
     /// Returns the targets of a job.
     pub(super) fn targets(&self, key: &JobKey) -> BTreeSet<ObjectKey> {
         let subscribers = self

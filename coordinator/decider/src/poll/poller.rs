@@ -134,6 +134,8 @@ const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
 const CONFIG_MAX_AGE: Duration = Duration::from_secs(45);
 /// The same if the event source refused the request, perhaps because the credentials have changed.
 const CONFIG_MAX_AGE_AFTER_REFUSAL: Duration = Duration::from_secs(5);
+/// Maximum time for which a failed poll waits for its secret stores.
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of queries whose Secrets and ConfigMaps are read again at the same time. Further ones wait until their
 /// next poll.
 const MAX_CONFIG_CHECKS: usize = 32;
@@ -235,7 +237,10 @@ impl Poller {
                 tasks.spawn(async move {
                     let key = poll.key;
                     let poll_and_check = async {
-                        let error = poller.clone().poll(poll).await;
+                        let Some(result) = poller.clone().poll(poll).await else {
+                            return;
+                        };
+                        let error = result.err();
                         poller
                             .report_changed_references(&key, config.as_ref(), error.as_ref())
                             .await;
@@ -278,8 +283,9 @@ impl Poller {
         }
     }
 
-    /// Polls one query and sends the result to all its subscribers. Returns the error, if there is one.
-    async fn poll(self: Arc<Self>, poll: StartedPoll) -> Option<PollError> {
+    /// Polls one query and sends the result to all its subscribers. Returns `None` if they have to be built again
+    /// instead.
+    async fn poll(self: Arc<Self>, poll: StartedPoll) -> Option<Result<Reading, PollError>> {
         let slot = Slot { poller: self, poll };
         let (poller, poll) = (&slot.poller, &slot.poll);
         let started = poller.clock.boottime();
@@ -294,6 +300,11 @@ impl Poller {
         let at = poller.clock.boottime();
         let duration = at.since(started);
         poller.metrics.record_poll(duration, reading.is_ok());
+        if let Err(error) = &reading
+            && poller.report_rotation(&poll.key, error).await
+        {
+            return None;
+        }
         let result = PollResult {
             reading,
             at,
@@ -306,7 +317,7 @@ impl Poller {
             // Fails only while the decider is stopping.
             let _ = poller.events.send(event).await;
         }
-        result.reading.err()
+        Some(result.reading)
     }
 
     async fn query(&self, source: &dyn PolledTrigger) -> Result<Reading, PollError> {
@@ -349,15 +360,30 @@ impl Poller {
         }
     }
 
-    /// The same for secret stores. It takes no permit, because a tenant's slow Vault could hold all of them.
-    async fn report_changed_leases(&self, key: &JobKey, error: Option<&PollError>) {
+    /// Returns whether a query has stopped working because a secret store has newer credentials. Its triggers are then
+    /// built and polled again, and the failure does not count.
+    async fn report_rotation(&self, key: &JobKey, error: &PollError) -> bool {
+        if !self.jobs.lock().take_success(key) {
+            return false;
+        }
+        let checking = self.report_changed_leases(key, Some(error));
+        tokio::time::timeout(ROTATION_TIMEOUT, checking)
+            .await
+            .unwrap_or(false)
+    }
+
+    /// Reports the targets of a query whose secret stores have changed, and returns whether there are any. It takes no
+    /// permit, because a tenant's slow Vault could hold all of them.
+    async fn report_changed_leases(&self, key: &JobKey, error: Option<&PollError>) -> bool {
         let references = self.jobs.lock().references(key);
         let checks = references.into_iter().map(|(target, used)| async move {
-            if used.has_store_changed(error).await {
+            let has_changed = used.has_store_changed(error).await;
+            if has_changed {
                 self.report_change(target).await;
             }
+            has_changed
         });
-        futures::future::join_all(checks).await;
+        futures::future::join_all(checks).await.contains(&true)
     }
 
     async fn report_change(&self, key: ObjectKey) {

@@ -9,7 +9,9 @@ use neap_api::{
     TriggerAuthentication,
 };
 use neap_cluster::{ClusterCache, ConfigData, ConfigReader, PodTemplate, ReadError};
+use neap_connect::Network;
 use neap_reporting::metrics::Metrics;
+use neap_secret_stores::{SecretStores, StoreSettings};
 use neap_secret_stores::{SecretStores, StoreSettings};
 use neap_triggers::{
     AllowedHosts, OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey,
@@ -439,7 +441,7 @@ async fn resolve_spec(
 #[tokio::test]
 async fn fields_of_a_later_keda_are_refused_by_name() {
     let spec = json!({
-        "azureServicePrincipal": {"clientId": "a"},
+        "oracleVault": {"clientId": "a"},
         "env": [],
         "secretTargetRef": [{"parameter": "a", "name": "b", "key": "c", "optional": false}],
     });
@@ -447,9 +449,7 @@ async fn fields_of_a_later_keda_are_refused_by_name() {
         .await
         .unwrap_err();
     assert!(
-        error.ends_with(
-            "does not know spec.azureServicePrincipal, spec.secretTargetRef[0].optional"
-        ),
+        error.ends_with("does not know spec.oracleVault, spec.secretTargetRef[0].optional"),
         "{error}"
     );
 }
@@ -589,4 +589,76 @@ async fn a_source_that_pushes_is_polled_early_and_only_the_leader_has_its_stream
         .await
         .expect("the stream ends");
     assert!(opened.is_empty(), "one stream served all polls");
+}
+
+#[tokio::test]
+async fn a_service_principal_is_validated_and_its_binary_certificate_is_base64() {
+    let test = TestPoller::start();
+    *test.secret.value.lock().unwrap() = "\0\0\0".to_owned();
+    let secret = json!({"valueFrom": {"secretKeyRef": {"name": "secret", "key": "key"}}});
+    let spec = json!({"azureServicePrincipal": {"tenantId": "t", "clientId": "c", "clientCertificate": secret}});
+    let params = resolve_spec(&test, spec.clone(), None)
+        .await
+        .unwrap()
+        .params;
+    assert_eq!(
+        params.get("azureServicePrincipalClientCertificate"),
+        Some("AAAA")
+    );
+    for (field, value, expected) in [
+        ("clientSecret", secret, "clientSecret cannot be set"),
+        ("clientCertificate", json!(null), "clientSecret is required"),
+        (
+            "cloud",
+            json!("Private"),
+            "activeDirectoryEndpoint is required",
+        ),
+    ] {
+        let mut spec = spec.clone();
+        spec["azureServicePrincipal"][field] = value;
+        let error = resolve_spec(&test, spec, None).await.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotation_in_a_secret_store_is_no_failure_unless_it_does_not_help() {
+    let (mut test, source) = (TestPoller::start(), source(0));
+    let directory = tempfile::tempdir().unwrap();
+    let store = |password: &str| {
+        std::fs::write(
+            directory.path().join("login"),
+            json!({"password": password}).to_string(),
+        )
+        .unwrap()
+    };
+    let settings = StoreSettings {
+        file_root: Some(directory.path().into()),
+        ..StoreSettings::default()
+    };
+    test.auth.stores = Arc::new(SecretStores::new(Network::default(), settings));
+    store("old");
+    let resolved = resolve_spec(&test, json!({"filePath": "login"}), None).await;
+    test.poller.set(
+        &key("a"),
+        vec![PollSpec {
+            digests: resolved.unwrap().digests.into(),
+            ..plain(&source)
+        }],
+    );
+    test.poller.set_polling(true);
+    assert_eq!(test.value().await, (key("a"), 1));
+
+    store("new");
+    source.refuses.store(true, Ordering::SeqCst);
+    tokio::time::advance(INTERVAL).await;
+    test.clock.advance(INTERVAL);
+    assert!(matches!(
+        test.event().await,
+        PollEvent::ReferencesChanged { .. }
+    ));
+    test.clock.advance(INTERVAL);
+    assert!(
+        matches!(test.event().await, PollEvent::Polled { result, .. } if result.reading.is_err())
+    );
 }

@@ -12,7 +12,8 @@ use crate::poll_error::PollError;
 const MAX_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// Returns the time for signatures. It is never simulated, because real servers compare it with their own.
-pub(crate) fn signing_time() -> jiff::Timestamp {
+#[must_use]
+pub fn signing_time() -> jiff::Timestamp {
     SystemClock.wall()
 }
 
@@ -28,17 +29,28 @@ pub struct AwsKeys {
 }
 
 /// Caches a credential for three quarters of its lifetime.
-#[derive(Default)]
-pub(crate) struct Expiring<T> {
+pub struct Expiring<T> {
     /// The credential, and when to replace it.
     cached: Mutex<Option<(T, Instant)>>,
     /// Lets concurrent polls wait for one request.
     issuing: tokio::sync::Mutex<()>,
 }
 
+impl<T> Default for Expiring<T> {
+    fn default() -> Self {
+        Self {
+            cached: Mutex::default(),
+            issuing: tokio::sync::Mutex::default(),
+        }
+    }
+}
+
 impl<T: Clone> Expiring<T> {
     /// Returns the cached credential, or awaits `issue` for a new one and its lifetime.
-    pub(crate) async fn get(
+    ///
+    /// # Errors
+    /// That of `issue`.
+    pub async fn get(
         &self,
         issue: impl Future<Output = Result<(T, Duration), PollError>>,
     ) -> Result<T, PollError> {
@@ -54,7 +66,8 @@ impl<T: Clone> Expiring<T> {
         Ok(credential)
     }
 
-    pub(crate) fn discard(&self) {
+    /// Forgets a credential that a server has refused.
+    pub fn discard(&self) {
         *self.cached.lock() = None;
     }
 }

@@ -20,10 +20,12 @@ mod recipients;
 mod scram;
 mod settings;
 mod shared;
+mod shared_file;
 mod step;
 mod timeout;
 mod tls;
 
+pub mod dns;
 pub mod encoding;
 pub mod identity;
 pub mod json;
@@ -35,6 +37,7 @@ pub use allowed_hosts::AllowedHosts;
 pub use connections::{
     ConnectionPool, Connector, Decoder, Duplex, MAX_RESPONSE, Server, ServerStream,
 };
+pub use credentials::{Expiring, signing_time};
 pub use digest::Digest;
 pub use environment::Environment;
 pub use failover::first_available;
@@ -47,6 +50,7 @@ pub use recipients::Recipients;
 pub use scram::{SaslExchange, Scram};
 pub use settings::NetworkSettings;
 pub use shared::SharedTable;
+pub use shared_file::SharedFile;
 pub use step::Step;
 pub use timeout::within;
-pub use tls::{TlsOptions, TlsVersion};
+pub use tls::{TlsFiles, TlsOptions, TlsVersion};

@@ -1,6 +1,7 @@
 //! The clients and credentials that all triggers of a process share.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use crate::http::{Http, HttpClient};
 use crate::recipients::Recipients;
 use crate::settings::NetworkSettings;
 use crate::shared::SharedTable;
+use crate::shared_file::SharedFile;
 use crate::tls::TlsOptions;
 
 /// Maximum number of HTTP clients, one per TLS configuration.
@@ -32,6 +34,8 @@ pub struct NetworkConfig {
     pub settings: NetworkSettings,
     /// Hosts that may receive the coordinator's own credentials, besides the APIs of the cloud providers.
     pub identity_hosts: AllowedHosts,
+    /// Directories whose files all triggers may name.
+    pub shared_directories: Vec<PathBuf>,
     /// Proxies and cloud identities.
     pub environment: Environment,
 }
@@ -96,6 +100,14 @@ impl Network {
     #[must_use]
     pub fn environment(&self) -> &Environment {
         &self.shared.config.environment
+    }
+
+    /// Returns the file at `path`, which `field` contains.
+    ///
+    /// # Errors
+    /// If triggers may not use it.
+    pub fn shared_file(&self, field: &'static str, path: &str) -> Result<SharedFile, FieldError> {
+        SharedFile::within(&self.shared.config.shared_directories, field, path)
     }
 
     /// Returns who may receive a credential of the coordinator's own. `provider_hosts` has the syntax of

@@ -76,6 +76,7 @@ impl Store for BoundTokens {
     fn fetch(&self) -> Fetch<'_> {
         Box::pin(async {
             let mut fetched = Fetched::new(LIFETIME / 2);
+            fetched.is_dynamic = true;
             for (parameter, account) in &self.0 {
                 fetched.add(parameter, Some(&account.token().await?))?;
             }

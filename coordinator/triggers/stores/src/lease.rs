@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_connect::within;
+use neap_connect::{PollError, within};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -27,6 +27,16 @@ struct LastRead {
     result: Result<Parameters, StoreError>,
     at: Instant,
     max_age: Duration,
+    is_dynamic: bool,
+}
+
+impl LastRead {
+    /// A stored secret may have an address too, so its rotation can explain any error.
+    fn is_due(&self, error: Option<&PollError>) -> bool {
+        let is_suspect = error.is_some_and(|error| error.suggests_rotation() || !self.is_dynamic);
+        let age = self.at.elapsed();
+        age >= MIN_AGE && (is_suspect || age >= self.max_age)
+    }
 }
 
 impl CachedStore {
@@ -39,7 +49,7 @@ impl CachedStore {
     }
 
     pub(crate) async fn lease(self: Arc<Self>) -> Result<Lease, StoreError> {
-        let parameters = self.current(&mut *self.last.lock().await, false).await?;
+        let parameters = self.current(&mut *self.last.lock().await, None).await?;
         Ok(Lease {
             source: self,
             parameters,
@@ -50,35 +60,30 @@ impl CachedStore {
     async fn current(
         &self,
         last: &mut Option<LastRead>,
-        is_suspect: bool,
+        error: Option<&PollError>,
     ) -> Result<Parameters, StoreError> {
-        if let Some(LastRead {
-            result,
-            at,
-            max_age,
-        }) = last
-            && (at.elapsed() < MIN_AGE || (at.elapsed() < *max_age && !is_suspect))
-        {
-            return result.clone();
+        if let Some(last) = last.as_ref().filter(|last| !last.is_due(error)) {
+            return last.result.clone();
         }
         let fetched = within(self.field, TIMEOUT, async { Ok(self.store.fetch().await) }).await;
-        let (result, max_age) = match fetched.unwrap_or_else(|timeout| Err(timeout.into())) {
-            Ok(fetched) => (Ok(fetched.parameters.into()), fetched.max_age),
+        let read = match fetched.unwrap_or_else(|timeout| Err(timeout.into())) {
+            Ok(fetched) => LastRead {
+                result: Ok(fetched.parameters.into()),
+                at: Instant::now(),
+                max_age: fetched.max_age,
+                is_dynamic: fetched.is_dynamic,
+            },
             Err(error) => {
                 tracing::warn!(source = self.field, %error, "cannot read parameters");
-                (
-                    last.take().and_then(|last| last.result.ok()).ok_or(error),
-                    MIN_AGE,
-                )
+                LastRead {
+                    result: last.take().and_then(|last| last.result.ok()).ok_or(error),
+                    at: Instant::now(),
+                    max_age: MIN_AGE,
+                    is_dynamic: false,
+                }
             }
         };
-        last.insert(LastRead {
-            result,
-            at: Instant::now(),
-            max_age,
-        })
-        .result
-        .clone()
+        last.insert(read).result.clone()
     }
 }
 
@@ -96,14 +101,15 @@ impl Lease {
         &self.parameters
     }
 
-    /// Returns whether the source has other parameters by now. Reads them if they are old, or `were_refused`.
+    /// Returns whether the source has other parameters by now. Reads them if they are old, or could have caused the
+    /// `error` of the last poll.
     ///
     /// Returns false while another caller reads them, so that callers do not pile up at a slow source.
-    pub async fn has_changed(&self, were_refused: bool) -> bool {
+    pub async fn has_changed(&self, error: Option<&PollError>) -> bool {
         let Ok(mut last) = self.source.last.try_lock() else {
             return false;
         };
-        let current = self.source.current(&mut last, were_refused).await;
+        let current = self.source.current(&mut last, error).await;
         current.is_ok_and(|current| current != self.parameters)
     }
 }
@@ -129,6 +135,10 @@ mod tests {
     use super::*;
     use crate::store::{Fetch, Fetched, MAX_AGE};
 
+    const MOVED: PollError = PollError::Unresolved {
+        source_name: "test",
+    };
+
     /// Returns one password after the other. `None` is a failure.
     struct Passwords(parking_lot::Mutex<std::slice::Iter<'static, Option<&'static str>>>);
 
@@ -148,13 +158,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn refused_parameters_are_read_again_early_and_once_for_all_triggers() {
+    async fn failing_parameters_are_read_again_early_and_once_for_all_triggers() {
         let lease = lease(&[Some("old"), Some("new")]).await;
-        assert!(!lease.has_changed(true).await);
+        assert!(!lease.has_changed(Some(&MOVED)).await);
         advance(MIN_AGE).await;
-        assert!(!lease.has_changed(false).await);
-        assert!(lease.has_changed(true).await);
-        assert!(lease.has_changed(false).await);
+        assert!(!lease.has_changed(None).await);
+        assert!(lease.has_changed(Some(&MOVED)).await);
+        assert!(lease.has_changed(None).await);
         assert_eq!(lease.source.lease().await.unwrap().parameters[0].1, "new");
     }
 
@@ -164,6 +174,6 @@ mod tests {
         advance(MAX_AGE).await;
         assert_eq!(lease.source.clone().lease().await.unwrap(), lease);
         advance(MIN_AGE).await;
-        assert!(lease.has_changed(false).await);
+        assert!(lease.has_changed(None).await);
     }
 }

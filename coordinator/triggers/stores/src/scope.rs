@@ -50,6 +50,9 @@ pub fn secret_refs(spec: &TriggerAuthenticationSpec) -> Vec<&SecretKeyRef> {
     values.extend(google.map(|login| &login.client_secret.value_from));
     let oauth = spec.oauth2.iter().flat_map(|oauth| &oauth.client_secret);
     values.extend(oauth.map(|secret| &secret.value_from));
+    if let Some(principal) = &spec.azure_service_principal {
+        values.extend(principal.secrets().map(|(_, value)| value));
+    }
     values.iter().map(|value| &value.secret_key_ref).collect()
 }
 

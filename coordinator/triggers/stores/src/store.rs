@@ -23,6 +23,8 @@ pub(crate) struct Fetched {
     pub(crate) parameters: Vec<(String, String)>,
     /// Time after which they have to be read again.
     pub(crate) max_age: Duration,
+    /// Whether each read creates new ones, such as a user in a database.
+    pub(crate) is_dynamic: bool,
     bytes: usize,
 }
 
@@ -31,6 +33,7 @@ impl Fetched {
         Self {
             parameters: Vec::new(),
             max_age,
+            is_dynamic: false,
             bytes: 0,
         }
     }

@@ -86,6 +86,10 @@ async fn row_of_cosmos_db() {
         .reads(json!({"changeFeedLagThreshold": 2}), 2.0)
         .await;
     trigger.reads(json!({"processorName": "split"}), 1.0).await;
+    trigger
+        .reads(json!({"processorName": "fresh"}), 100.0)
+        .await;
+    trigger.reads(json!({"processorName": "java"}), 7.0).await;
     trigger.is_empty(json!({"processorName": "new"})).await;
     let connection = "AccountEndpoint=https://shop.documents.azure.com:443/;AccountKey=czNjcmV0";
     let application = json!({"@cosmosDBKey": "", "@tenantId": "tenant", "@clientId": "neap", "@clientSecret": SECRET});

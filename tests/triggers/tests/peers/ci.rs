@@ -45,6 +45,13 @@ async fn row_of_azure_pipelines() {
         "@personalAccessToken",
     )
     .login("azure-workload", identity)
+    .login(
+        "azureServicePrincipal",
+        json!({
+            "@personalAccessToken": "", "@azureServicePrincipalTenantId": "tenant",
+            "@azureServicePrincipalClientId": "neap", "@azureServicePrincipalClientSecret": SECRET,
+        }),
+    )
     .check()
     .await;
 }

@@ -20,7 +20,7 @@ async fn rows_of_google() {
         trigger
             .fails(
                 json!({"@provider": "", "credentialsFromEnvFile": "KEY"}),
-                "may not read files",
+                "sharedDirectories",
             )
             .await;
         Row {

@@ -197,8 +197,20 @@ async fn row_of_mongodb() {
     trigger
         .fails(
             json!({"@connectionString": "mongodb://h/?tlsCAFile=/ca"}),
-            "may not read files",
+            "sharedDirectories",
         )
+        .await;
+    let pair = world.write(
+        "pair",
+        &(AUTHORITY.client.key.clone() + &AUTHORITY.client.cert),
+    );
+    let with_files = format!(
+        "mongodb://neap:s3cret@{}/shop?tlsCAFile={}&tlsCertificateKeyFile={pair}",
+        tls.address,
+        world.path("ca")
+    );
+    trigger
+        .reads(json!({"@connectionString": with_files}), 7.0)
         .await;
     let url = format!(
         "mongodb://old:s3cr%65t@{},{address}/?authSource=shop",
@@ -228,7 +240,12 @@ async fn external_logins_of_mongodb() {
     let (_regional, regional) = fake("sts.eu-west-1.amazonaws.com").await;
     let (_global, global) = fake("sts.amazonaws.com").await;
     let (_hostile, hostile) = fake("sts.eu-west-1.example.com").await;
-    let url = |login, server, mechanism| json!({"@connectionString": format!("mongodb://{login}{server}/?authMechanism={mechanism}")});
+    let url = |login, server, mechanism: &str| json!({"@connectionString": format!("mongodb://{login}{server}/shop?authMechanism={mechanism}")});
+    let [azure, gcp] = ["azure", "gcp"].map(|cloud| {
+        format!(
+            "MONGODB-OIDC&authMechanismProperties=ENVIRONMENT:{cloud},TOKEN_RESOURCE:api://atlas"
+        )
+    });
     let aws = "MONGODB-AWS&authMechanismProperties=AWS_SESSION_TOKEN:session";
     let world = World::start().await.trusting(&regional.to_string());
     let trigger = world.example("mongodb");
@@ -236,6 +253,8 @@ async fn external_logins_of_mongodb() {
         url("neap:s3cret@", global, "plain"),
         url("neap:s@", global, aws),
         url("", regional, "MONGODB-AWS"),
+        url("neap@", regional, &azure),
+        url("", regional, &gcp),
     ] {
         trigger.reads(fields, 7.0).await;
     }
@@ -243,6 +262,9 @@ async fn external_logins_of_mongodb() {
         (url("neap:mistaken@", global, "PLAIN"), "login: "),
         (url("neap:mistaken@", global, aws), "login: "),
         (url("neap:s@", hostile, aws), "no host of AWS STS"),
+        (url("", global, &azure), "own identity"),
+        (url("", global, &gcp), "own identity"),
+        (url("", regional, "MONGODB-OIDC"), "TOKEN_RESOURCE"),
         (url("", global, "MONGODB-AWS"), "own identity"),
     ] {
         trigger.fails(fields, error).await;
@@ -259,7 +281,9 @@ async fn row_of_mssql() {
         &(AUTHORITY.server.cert.clone() + &AUTHORITY.server.key),
     );
     let _server = start(
-        python("fake_mssql.py").args([&host, &address.port().to_string(), &certificate]),
+        python("fake_mssql.py")
+            .env("NTLM_USER_FILE", world.write("users", "Office:ann:s3cret"))
+            .args([&host, &address.port().to_string(), &certificate]),
         address,
     )
     .await;
@@ -295,13 +319,30 @@ async fn row_of_mssql() {
         .fails(json!({"@connectionString": pairs}), "TLS: ")
         .await;
     let redirected = format!("sqlserver://neap:s3cret@{address}?database=moved&encrypt=disable");
+    let login = "Database=shop;User ID=neap;Password=s3cret";
+    for connection in [
+        redirected,
+        format!("{pairs};certificate={}", world.path("ca")),
+        format!(r"Server={host}\SHOP;{login}"),
+        format!(
+            "Server={host},1;Failover Partner={host};failoverport={};{login}",
+            address.port()
+        ),
+    ] {
+        trigger
+            .reads(json!({"@connectionString": connection}), 7.0)
+            .await;
+    }
+    let windows = json!({"@username": r"Office\ann"});
     trigger
-        .reads(json!({"@connectionString": redirected}), 7.0)
+        .with(windows.clone())
+        .fails(json!({"@password": "wrong"}), "error 18452")
         .await;
     Row {
         tls: json!({"@connectionString": unverified}),
         ..Row::new(&trigger, &relay, "activationTargetValue", "@password")
     }
+    .login("NTLM", windows)
     .login("azure-workload", identity)
     .check()
     .await;
@@ -363,6 +404,8 @@ async fn row_of_clickhouse() {
         "--config-file={}",
         configure(&world, "clickhouse.xml", address)
     ));
+    let http = unused_address();
+    command.args(["--", &format!("--http_port={}", http.port())]);
     let _server = start(&mut command, address).await;
     let (relay, tls) = (
         Relay::start(Front::Plain, address).await,
@@ -373,16 +416,21 @@ async fn row_of_clickhouse() {
         .example("clickhouse")
         .with(select("count() FROM numbers(7)"))
         .with(json!({"host": address.ip(), "port": relay.address.port()}));
-    for (what, value) in [
-        ("toNullable(2.5)", 2.5),
-        ("300 - number FROM numbers(500)", 300.0),
-    ] {
-        trigger.reads(select(what), value).await;
+    let over_http =
+        |password| json!({"@connectionString": format!("http://neap:{password}@{http}/default")});
+    trigger.fails(over_http("wrong"), "login: ").await;
+    for trigger in [&trigger, &trigger.with(over_http("s3cret"))] {
+        for (what, value) in [
+            ("toNullable(2.5)", 2.5),
+            ("300 - number FROM numbers(500)", 300.0),
+        ] {
+            trigger.reads(select(what), value).await;
+        }
+        for what in ["nullIf(1, 1)", "1 WHERE 0"] {
+            trigger.is_empty(select(what)).await;
+        }
+        trigger.fails(select("'a'"), "with a number").await;
     }
-    for what in ["nullIf(1, 1)", "1 WHERE 0"] {
-        trigger.is_empty(select(what)).await;
-    }
-    trigger.fails(select("'a'"), "with a number").await;
     let url = format!(
         "clickhouse://neap:s3cret@{}/default?secure=true",
         tls.address

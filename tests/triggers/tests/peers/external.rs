@@ -33,6 +33,13 @@ async fn rows_of_a_scaler() {
     assert_eq!(targets(&polling), ["s0-jobs=5", "s0-load=0.5"]);
     assert!(polled(&polling.built.lock()).push_source().is_none());
 
+    let empty = polling.with(json!({"empty": true}));
+    assert!(
+        empty.poll().await.unwrap().active,
+        "no value is needed to start"
+    );
+    assert!(empty.poll().await.is_err(), "after that, none is not zero");
+
     let woken = pushing.with(json!({"idle": true, "wake": true}));
     wait_for_push(&woken).await;
     assert!(

@@ -1,7 +1,10 @@
 //! Pod identities against fakes, and tenants who try to get hold of them.
 
+use neap_connect::TlsOptions;
+use neap_triggers::testing::polled;
 use serde_json::{Value, json};
 
+use crate::fakes::key_file;
 use crate::support::{Trigger, World};
 
 const AT_AWS: &str = "https://aps-workspaces.eu-west-1.amazonaws.com";
@@ -146,4 +149,72 @@ async fn an_authentication_limits_the_hosts_of_every_kind_of_client() {
             .fails(json!({"@allowedHosts": "db"}), "only for db")
             .await;
     }
+}
+
+#[tokio::test]
+async fn outside_gke_the_identity_is_in_a_file() {
+    let mut world = World::start().await;
+    let address = "https://monitoring.googleapis.com";
+    let federated = |impersonation: Option<&str>| {
+        json!({
+            "type": "external_account", "audience": "pool", "subject_token_type": "jwt",
+            "token_url": "https://sts.googleapis.com/v1/token", "credential_source": {"file": world.path("token")},
+            "service_account_impersonation_url": impersonation,
+        }).to_string()
+    };
+    for file in [
+        federated(None),
+        federated(Some("https://iamcredentials.googleapis.com")),
+        key_file(),
+    ] {
+        let path = world.write("google", &file);
+        let named = prometheus(&world, "none", address)
+            .with(json!({"credentialsFromEnvFile": "KEY", "$KEY": path}));
+        assert_eq!(named.value().await, 7.0);
+        named
+            .fails(
+                json!({"serverAddress": "https://thief.example.com"}),
+                "own identity",
+            )
+            .await;
+    }
+    world
+        .variables
+        .insert("GOOGLE_APPLICATION_CREDENTIALS", world.path("google"));
+    assert_eq!(prometheus(&world, "gcp", address).value().await, 7.0);
+    assert_eq!(
+        ["computeMetadata", "iamcredentials"].map(|server| world.fakes.count(server)),
+        [0, 1]
+    );
+}
+
+#[tokio::test]
+async fn workloads_with_different_keys_share_no_polls() {
+    let world = World::start().await;
+    let [first, same, other] = ["a", "a", "b"].map(|secret| {
+        let fields = json!({"queueURL": "q", "awsRegion": "eu-west-1", "$AWS_ACCESS_KEY_ID": "id", "$AWS_SECRET_ACCESS_KEY": secret});
+        polled(&world.trigger("aws-sqs-queue", fields).built.lock()).query_key()
+    });
+    assert!(first == same && first != other);
+}
+
+#[tokio::test]
+async fn a_body_is_redirected_only_on_its_own_server() {
+    let world = World::start().await;
+    let http = world
+        .network()
+        .http("a fake", &TlsOptions::default())
+        .unwrap();
+    for target in ["/here", "https://thief.example.com/away"] {
+        http.send_json(
+            &format!("https://old.example.com/moved?to={target}"),
+            &json!("secret"),
+        )
+        .await
+        .unwrap();
+    }
+    assert_eq!(
+        ["/here", "/away"].map(|path| world.fakes.count(path)),
+        [2, 1]
+    );
 }

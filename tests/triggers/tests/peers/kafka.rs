@@ -1,7 +1,6 @@
 //! `kafka` and `apache-kafka` against two real brokers, and the login to MSK against a fake.
 
 use std::net::SocketAddr;
-use std::process::Command;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use neap_triggers::testing::{Process, host};
@@ -10,6 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use crate::fakes::SECRET;
+use crate::kerberos::Kdc;
 use crate::support::{
     AUTHORITY, Front, Relay, Row, Trigger, World, java, run, start, unused_address,
 };
@@ -32,6 +32,7 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
         _ => ("broker", String::new()),
     };
     let (relayed, data) = (relay.address, world.path(&format!("data{id}")));
+    let (keytab, host) = (world.path("keytab"), host());
     let module = "sasl.jaas.config=org.apache.kafka.common.security";
     let config = format!(
         r#"node.id={id}
@@ -47,7 +48,11 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
         listeners=OPEN://{open},SASL://{sasl},TLS://{behind_tls}{listener}
         advertised.listeners=OPEN://{open},SASL://{relayed},TLS://{mutual_tls}
         listener.security.protocol.map=OPEN:PLAINTEXT,SASL:SASL_PLAINTEXT,TLS:PLAINTEXT,CONTROLLER:PLAINTEXT
-        sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER
+        sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER,GSSAPI
+        sasl.kerberos.service.name=kafka
+        sasl.kerberos.principal.to.local.rules=RULE:[1:$1],DEFAULT
+        listener.name.sasl.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required \
+            isInitiator=false useKeyTab=true storeKey=true keyTab="{keytab}" principal="kafka/{host}@SHOP";
         listener.name.sasl.plain.{module}.plain.PlainLoginModule required user_neap="{SECRET}";
         listener.name.sasl.scram-sha-256.{module}.scram.ScramLoginModule required;
         listener.name.sasl.scram-sha-512.{module}.scram.ScramLoginModule required;
@@ -66,7 +71,12 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
             &config,
         ])
         .args(users));
-    let process = start(java("NEAP_KAFKA").args(["kafka.Kafka", &config]), open).await;
+    let kerberos = format!("-Djava.security.krb5.conf={}", world.path("krb5.conf"));
+    let process = start(
+        java("NEAP_KAFKA").args([&kerberos, "kafka.Kafka", &config]),
+        open,
+    )
+    .await;
     Broker {
         _process: process,
         open,
@@ -78,19 +88,13 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
 #[tokio::test]
 #[ignore = "triggers"]
 async fn rows_of_kafka() {
-    let (world, controller) = (World::start().await, unused_address());
+    let (mut world, controller) = (World::start().await, unused_address());
+    let kdc = Kdc::start(&mut world).await;
     let broker = start_broker(&world, 1, controller).await;
     let _second = start_broker(&world, 2, controller).await;
     run(java("NEAP_KAFKA").args(["servers/FillKafka.java", &broker.open.to_string()]));
-    let key = world.write("key", &AUTHORITY.client.key);
-    let encrypted = run(Command::new("openssl").args([
-        "pkcs8",
-        "-topk8",
-        "-passout",
-        "pass:open",
-        "-in",
-        &key,
-    ]));
+    world.write("key", &AUTHORITY.client.key);
+    let encrypted = world.openssl("pkcs8 -topk8 -passout pass:open -in key");
     let fields = json!({
         "bootstrapServers": broker.relay.address, "consumerGroup": "shop", "topic": "orders",
         "sasl": "plaintext", "@username": "neap", "@password": SECRET,
@@ -121,6 +125,8 @@ async fn rows_of_kafka() {
             "certificate": tls,
         });
         if name == "kafka" {
+            kdc.check_logins(&trigger).await;
+            logins["GSSAPI"] = kdc.login();
             logins["OAUTHBEARER"] =
                 json!({"sasl": "oauthbearer", "@oauthExtensions": "pool=a,cluster=b"});
             trigger
@@ -130,7 +136,9 @@ async fn rows_of_kafka() {
                 )
                 .await;
         } else {
-            trigger.reads(json!({"topic": "orders,mails"}), 11.0).await;
+            trigger
+                .reads(json!({"topic": "orders,missing,mails"}), 11.0)
+                .await;
         }
         Row {
             peer: "real",

@@ -1,7 +1,7 @@
 //! `mysql` and `postgresql` against the servers of the driver's own tests.
 
 use neap_driver_sql::testing::{mariadb, postgres};
-use neap_triggers::testing::host;
+use neap_triggers::testing::{Authority, host};
 use serde_json::json;
 
 use crate::support::{Front, Relay, Row, Trigger, World};
@@ -14,6 +14,7 @@ async fn row_of_mariadb() {
         mariadb::MariaDb::start().await.unwrap(),
     );
     server.run("CREATE USER neap IDENTIFIED BY 's3cret'").await;
+    server.run("INSTALL SONAME 'auth_ed25519'; CREATE USER ed IDENTIFIED VIA ed25519 USING PASSWORD('s3cret')").await;
     let relay = Relay::start(Front::Plain, (host(), server.port).into()).await;
     let fields = json!({
         "query": "SELECT 7", "queryValue": 5, "host": host(), "port": relay.address.port(),
@@ -28,7 +29,7 @@ async fn row_of_mariadb() {
         relay: &relay,
         value: 7.0,
         inactive: json!({"activationQueryValue": 7}),
-        logins: json!({"fields": {}, "connection string": connection("false")}),
+        logins: json!({"fields": {}, "connection string": connection("false"), "ed25519": {"username": "ed"}}),
         wrong_login: json!({"@password": "wrong"}),
         tls: connection("skip-verify"),
     }
@@ -55,7 +56,39 @@ async fn row_of_postgresql() {
     trigger
         .fails(json!({"sslmode": "verify-full"}), "TLS: ")
         .await;
+    server
+        .run("ALTER USER reader SET TimeZone = 'Asia/Tokyo'")
+        .await;
+    trigger
+        .reads(
+            json!({"query": "SELECT extract(timezone_hour FROM now())"}),
+            9.0,
+        )
+        .await;
+    let url = |rest: &str| json!({"@connection": format!("postgres://{}/postgres?{rest}", relay.address)});
+    let bound = "user=reader&password=s3cret&channel_binding=require";
+    trigger
+        .fails(url(&format!("{bound}&sslmode=disable")), "needs TLS")
+        .await;
+    trigger
+        .fails(
+            url(&format!(
+                "{bound}&sslmode=require&sslrootcert={}",
+                world.path("ca")
+            )),
+            "TLS: ",
+        )
+        .await;
+    let Authority { ca, client, .. } = &server.authority;
+    let files = [
+        ("sslrootcert", ca),
+        ("sslcert", &client.cert),
+        ("sslkey", &client.key),
+    ]
+    .map(|(key, pem)| format!("{key}={}", world.write(key, pem)));
     let logins = json!({
+        "certificate": url(&format!("user=neap&dbname=template1&sslmode=verify-full&{}", files.join("&"))),
+        "channel binding": url(bound),
         "fields": {},
         "connection string": {"@connection": format!("postgres://reader:s3cret@{}/postgres", relay.address)},
         "azure-workload (fake)": {"userName": "entra", "@provider": "azure-workload"},

@@ -189,7 +189,11 @@ async fn a_dynamic_secret_is_replaced_after_half_of_its_lifetime() {
         tokio::time::pause();
         tokio::time::advance(Duration::from_secs(1_800)).await;
         tokio::time::resume();
-        assert_eq!(lease.has_changed(false).await, is_due);
+        // An outage of the event source must not create a user with each poll.
+        let outage = neap_connect::PollError::Unresolved {
+            source_name: "test",
+        };
+        assert_eq!(lease.has_changed(Some(&outage)).await, is_due);
     }
     assert_eq!(
         [world.fakes.count("login"), world.fakes.count("renew-self")],

@@ -343,6 +343,110 @@ spec:
                 - vaultUri
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              azureServicePrincipal:
+                description: An application in Microsoft Entra ID, for the trigger azure-pipelines.
+                properties:
+                  activeDirectoryEndpoint:
+                    description: URL of Entra ID in the cloud Private.
+                    type: string
+                  clientCertificate:
+                    description: "A certificate with its key, in PEM or PKCS #12."
+                    properties:
+                      valueFrom:
+                        description: Where the value is stored.
+                        properties:
+                          secretKeyRef:
+                            description: The key of the Secret.
+                            properties:
+                              key:
+                                description: Key in the Secret or ConfigMap.
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        required:
+                        - secretKeyRef
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    required:
+                    - valueFrom
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  clientCertificatePassword:
+                    description: Password of the certificate.
+                    properties:
+                      valueFrom:
+                        description: Where the value is stored.
+                        properties:
+                          secretKeyRef:
+                            description: The key of the Secret.
+                            properties:
+                              key:
+                                description: Key in the Secret or ConfigMap.
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        required:
+                        - secretKeyRef
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    required:
+                    - valueFrom
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  clientId:
+                    description: Client ID.
+                    type: string
+                  clientSecret:
+                    description: Client secret.
+                    properties:
+                      valueFrom:
+                        description: Where the value is stored.
+                        properties:
+                          secretKeyRef:
+                            description: The key of the Secret.
+                            properties:
+                              key:
+                                description: Key in the Secret or ConfigMap.
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        required:
+                        - secretKeyRef
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    required:
+                    - valueFrom
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  cloud:
+                    description: Name of the cloud. AzurePublicCloud by default.
+                    type: string
+                  tenantId:
+                    description: Tenant ID.
+                    type: string
+                required:
+                - clientId
+                - tenantId
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               boundServiceAccountToken:
                 description: Tokens of ServiceAccounts.
                 items:

@@ -13,7 +13,7 @@ use crate::failure::connection_error;
 use crate::poll_error::PollError;
 use crate::settings::NetworkSettings;
 use crate::step::Step;
-use crate::tls::{Handshake, TlsOptions, TlsVersion, client_config};
+use crate::tls::{Handshake, TlsOptions, TlsVersion, client_config, server_end_point};
 
 /// Maximum number of bytes in a response, and in the greeting and login before the first one.
 pub const MAX_RESPONSE: usize = 256 * 1024;
@@ -30,6 +30,7 @@ pub struct ServerStream {
     source_name: &'static str,
     io: BufReader<Box<dyn Duplex>>,
     min_tls_version: TlsVersion,
+    channel_binding: Option<Box<[u8]>>,
     max_response: usize,
     /// Number of bytes of the response that were read.
     received: usize,
@@ -70,6 +71,7 @@ impl ServerStream {
         Ok(Self {
             source_name,
             min_tls_version: network.min_tls_version,
+            channel_binding: None,
             max_response: MAX_RESPONSE,
             io: BufReader::with_capacity(BUFFER, io),
             received: 0,
@@ -126,17 +128,25 @@ impl ServerStream {
         if !self.io.buffer().is_empty() {
             return Err(self.invalid("it begins before the TLS handshake"));
         }
-        let config = client_config(tls, handshake)?;
+        let config = client_config(&*tls.read_files().await?, handshake)?;
         let name = ServerName::try_from(without_brackets(host).to_owned());
         let name = name.map_err(|error| connection_error(self.source_name, &error))?;
         let connector = TlsConnector::from(config);
         let io = connector.connect(name, self.io.into_inner()).await;
         let io = io.map_err(|error| connection_error(self.source_name, &error))?;
         Step::Login.begin();
+        let certificates = io.get_ref().1.peer_certificates().unwrap_or_default();
         Ok(Self {
+            channel_binding: certificates.first().and_then(server_end_point),
             io: BufReader::with_capacity(BUFFER, Box::new(io)),
             ..self
         })
+    }
+
+    /// Returns the hash of the server's certificate for `tls-server-end-point`, or `None` without TLS.
+    #[must_use]
+    pub fn channel_binding(&self) -> Option<&[u8]> {
+        self.channel_binding.as_deref()
     }
 
     /// Puts a layer between the connection and what is read and sent. Unread bytes are discarded.

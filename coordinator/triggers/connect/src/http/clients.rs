@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{NoProxy, Proxy, redirect};
-use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
+use rustls::ClientConfig;
 use tower::ServiceBuilder;
 
 use crate::addresses::{AddressError, AddressFilter};
@@ -15,7 +13,7 @@ use crate::environment::Environment;
 use crate::field_error::FieldError;
 use crate::settings::NetworkSettings;
 use crate::step::Step;
-use crate::tls::{TlsOptions, TlsVersion};
+use crate::tls::{TlsOptions, http_config};
 
 /// Maximum number of idle connections that a client keeps to one host.
 const MAX_IDLE_PER_HOST: usize = 4;
@@ -41,10 +39,13 @@ impl HttpClient {
         environment: &Environment,
     ) -> Result<Self, FieldError> {
         let proxies = proxies(environment)?;
-        let mut authorities = parse_authorities(&tls.ca)?;
-        authorities.extend(extra_authorities(environment).unwrap_or_default());
+        let config = http_config(
+            tls,
+            settings.min_tls_version,
+            environment.get("SSL_CERT_FILE"),
+        )?;
         Ok(Self {
-            client: new_client(tls, authorities, settings, &proxies)?,
+            client: new_client(config, settings, &proxies)?,
             addresses: settings.addresses,
             has_proxy: !proxies.is_empty(),
             trusts_only_system: tls.trusts_only_system(),
@@ -85,16 +86,6 @@ fn proxies(environment: &Environment) -> Result<Vec<Proxy>, FieldError> {
         })
 }
 
-/// Skips unusable certificates, so that one of them in a company's bundle does not stop all triggers.
-fn extra_authorities(environment: &Environment) -> Option<Vec<reqwest::Certificate>> {
-    let bundle = CertificateDer::pem_file_iter(environment.get("SSL_CERT_FILE")?).ok()?;
-    bundle
-        .map_while(Result::ok)
-        .filter(|der| RootCertStore::empty().add(der.clone()).is_ok())
-        .map(|der| reqwest::Certificate::from_der(&der).ok())
-        .collect()
-}
-
 impl Resolve for AddressFilter {
     fn resolve(&self, name: Name) -> Resolving {
         let filter = *self;
@@ -109,86 +100,34 @@ impl Resolve for AddressFilter {
 }
 
 fn new_client(
-    tls: &TlsOptions,
-    authorities: Vec<reqwest::Certificate>,
+    tls: ClientConfig,
     settings: NetworkSettings,
     proxies: &[Proxy],
 ) -> Result<reqwest::Client, FieldError> {
-    if rustls::crypto::CryptoProvider::get_default().is_none() {
-        // Fails only if another thread has just installed a provider.
-        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    }
-    let identity = if tls.cert.is_empty() || tls.key.is_empty() {
-        None
-    } else {
-        let pem = format!("{}\n{}", tls.cert.trim_end(), tls.plain_key()?);
-        let identity = reqwest::Identity::from_pem(pem.as_bytes()).map_err(|_| {
-            FieldError::redacted(
-                "cert and key",
-                "they must be a certificate and its key in PEM",
-            )
-        })?;
-        Some(identity)
-    };
-    let builder = || {
-        let steps = ServiceBuilder::new()
-            .map_request(beginning(Step::Connect))
-            .map_response(beginning(Step::Query));
-        let mut builder = reqwest::Client::builder()
-            .user_agent(USER_AGENT)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(if settings.http_keep_alive {
-                MAX_IDLE_PER_HOST
-            } else {
-                0
-            })
-            .dns_resolver(Arc::new(settings.addresses))
-            .connector_layer(steps)
-            .no_proxy()
-            .tls_version_min(match settings.min_tls_version {
-                TlsVersion::Tls12 => reqwest::tls::Version::TLS_1_2,
-                TlsVersion::Tls13 => reqwest::tls::Version::TLS_1_3,
-            })
-            // `Http::send` follows redirects, and checks where they lead.
-            .redirect(redirect::Policy::none())
-            .tls_danger_accept_invalid_certs(tls.insecure);
-        for proxy in proxies {
-            builder = builder.proxy(proxy.clone());
-        }
-        if let Some(identity) = identity.clone() {
-            builder = builder.identity(identity);
-        }
-        builder
-    };
-    let with_system_authorities = if authorities.is_empty() {
-        builder()
-    } else {
-        builder().tls_certs_merge(authorities.clone())
-    };
-    // A container image may lack system certificates. Plain HTTP and the given certificates must work without them.
-    with_system_authorities
-        .build()
-        .or_else(|_| builder().tls_certs_only(authorities).build())
-        .map_err(|_| {
-            FieldError::redacted(
-                "ca, cert and key",
-                "they must be valid certificates, and the key that belongs to cert",
-            )
+    let steps = ServiceBuilder::new()
+        .map_request(beginning(Step::Connect))
+        .map_response(beginning(Step::Query));
+    let mut builder = reqwest::Client::builder()
+        .user_agent(USER_AGENT)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .pool_max_idle_per_host(if settings.http_keep_alive {
+            MAX_IDLE_PER_HOST
+        } else {
+            0
         })
-}
-
-fn parse_authorities(pem: &str) -> Result<Vec<reqwest::Certificate>, FieldError> {
-    if pem.is_empty() {
-        return Ok(Vec::new());
+        .dns_resolver(Arc::new(settings.addresses))
+        .connector_layer(steps)
+        .no_proxy()
+        .tls_backend_preconfigured(tls)
+        // `Http::send` follows redirects, and checks where they lead.
+        .redirect(redirect::Policy::none());
+    for proxy in proxies {
+        builder = builder.proxy(proxy.clone());
     }
-    match reqwest::Certificate::from_pem_bundle(pem.as_bytes()) {
-        Ok(bundle) if !bundle.is_empty() => Ok(bundle),
-        _ => Err(FieldError::redacted(
-            "ca",
-            "it must be one or more certificates in PEM",
-        )),
-    }
+    builder
+        .build()
+        .map_err(|error| FieldError::missing("HTTP client", error.to_string()))
 }
 
 /// Returns a function that begins `step` and passes its argument on.

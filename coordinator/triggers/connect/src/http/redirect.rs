@@ -4,18 +4,13 @@ use reqwest::header::LOCATION;
 use reqwest::{Method, Request, Response, StatusCode, Url};
 
 /// Returns the request that `response` redirects to. Headers are kept only on the same server, because they may contain
-/// credentials. Requests with a body are not redirected, for the same reason.
+/// credentials. Only a GET goes to another server, for the same reason.
 pub(super) fn redirected(mut request: Request, response: &Response) -> Option<Request> {
-    let is_redirect = matches!(
-        response.status(),
-        StatusCode::MOVED_PERMANENTLY
-            | StatusCode::FOUND
-            | StatusCode::SEE_OTHER
-            | StatusCode::TEMPORARY_REDIRECT
-            | StatusCode::PERMANENT_REDIRECT
-    );
-    if !is_redirect || request.method() != Method::GET {
-        return None;
+    let is_get = request.method() == Method::GET;
+    match response.status() {
+        StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND | StatusCode::SEE_OTHER if is_get => {}
+        StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => {}
+        _ => return None,
     }
     let location = response.headers().get(LOCATION)?.to_str().ok()?;
     let url = request.url().join(location).ok()?;
@@ -23,6 +18,9 @@ pub(super) fn redirected(mut request: Request, response: &Response) -> Option<Re
         return None;
     }
     if !is_same_server(request.url(), &url) {
+        if !is_get {
+            return None;
+        }
         request.headers_mut().clear();
     }
     *request.url_mut() = url;

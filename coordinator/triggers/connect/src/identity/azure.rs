@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 
 use super::oauth::access_token;
-use super::{Issued, PodIdentity, TokenIssuer, Tokens};
+use super::{ClientCertificate, Issued, PodIdentity, TokenIssuer, Tokens};
 use crate::encoding::escape;
 use crate::field_error::FieldError;
 use crate::http::Http;
@@ -117,6 +117,20 @@ impl Application<'_> {
             .map(Tokens::new)
     }
 
+    /// Like [`tokens`](Self::tokens), with a certificate.
+    ///
+    /// # Errors
+    /// As [`Network::issuer`].
+    pub fn tokens_for_certificate(
+        &self,
+        network: &Network,
+        certificate: ClientCertificate,
+        resource: &str,
+    ) -> Result<Tokens, FieldError> {
+        self.login(network, Proof::Certificate(certificate), resource)
+            .map(Tokens::new)
+    }
+
     fn login(&self, network: &Network, proof: Proof, resource: &str) -> Result<Login, FieldError> {
         let authority = self.authority.trim_end_matches('/');
         let resource = resource.trim_end_matches("/.default").trim_end_matches('/');
@@ -187,31 +201,38 @@ struct Login {
 
 enum Proof {
     Secret(String),
+    Certificate(ClientCertificate),
     PodToken(Network),
 }
 
 impl TokenIssuer for Login {
-    fn issue(&self, _: Timestamp) -> BoxFuture<'_, Issued> {
-        Box::pin(async {
-            let pod_token;
+    fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued> {
+        Box::pin(async move {
+            let proof = match &self.proof {
+                Proof::Secret(secret) => secret.clone(),
+                Proof::Certificate(certificate) => {
+                    certificate.assertion(&self.client, &self.url, now)?
+                }
+                Proof::PodToken(network) => {
+                    network
+                        .environment()
+                        .read_token("AZURE_FEDERATED_TOKEN_FILE", CHART_VALUE)
+                        .await?
+                }
+            };
             let mut form = vec![
                 ("grant_type", "client_credentials"),
                 ("client_id", &self.client),
                 ("scope", &self.scope),
             ];
-            match &self.proof {
-                Proof::Secret(secret) => form.push(("client_secret", secret)),
-                Proof::PodToken(network) => {
-                    pod_token = network
-                        .environment()
-                        .read_token("AZURE_FEDERATED_TOKEN_FILE", CHART_VALUE)
-                        .await?;
-                    let kind = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
-                    form.extend([
-                        ("client_assertion_type", kind),
-                        ("client_assertion", &pod_token),
-                    ]);
-                }
+            if let Proof::Secret(_) = self.proof {
+                form.push(("client_secret", &proof));
+            } else {
+                let kind = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
+                form.extend([
+                    ("client_assertion_type", kind),
+                    ("client_assertion", &proof),
+                ]);
             }
             access_token(
                 &self

@@ -1,10 +1,13 @@
 //! Access tokens of Google Cloud.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::google_federation::ExternalAccount;
 use super::oauth::access_token;
 use super::{Issued, JwtSigner, TokenIssuer, Tokens};
 use crate::encoding::escape;
@@ -12,11 +15,14 @@ use crate::field_error::FieldError;
 use crate::http::{Http, Response};
 use crate::network::Network;
 use crate::poll_error::PollError;
+use crate::shared_file::SharedFile;
 use crate::tls::TlsOptions;
 
 const TOKEN_URL: &str = "https://oauth2.googleapis.com/token";
 /// Name of the key file in errors.
 const KEY_FIELD: &str = "the key of the Google service account";
+/// Lifetime of a token that only proves an identity.
+const ID_TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Lifetime in seconds of the token that requests an access token.
 const ASSERTION_LIFETIME: i64 = 600;
 
@@ -33,8 +39,9 @@ pub struct GoogleApi {
 pub enum GoogleIdentity {
     /// A service account of the tenant.
     Key(ServiceAccountKey),
-    /// The workload identity of the coordinator.
-    Coordinator,
+    /// The coordinator: with this credential file, with that in `GOOGLE_APPLICATION_CREDENTIALS`, or else with its
+    /// workload identity.
+    Coordinator(Option<SharedFile>),
 }
 
 /// The key file of a service account. Other kinds of credential files name files and URLs to read, and are refused.
@@ -64,28 +71,22 @@ impl GoogleIdentity {
     /// If the namespace has too many identities.
     pub fn tokens(&self, network: &Network, api: &GoogleApi) -> Result<Tokens, FieldError> {
         let scope = api.scope;
-        let Self::Key(key) = self else {
-            let login = WorkloadLogin {
-                network: network.clone(),
-                scope,
-            };
-            let cache = network.token_cache(&[scope])?;
-            return Ok(Tokens::of_coordinator(
-                login,
-                cache,
-                network.recipients(api.host),
-            ));
-        };
-        Ok(Tokens::new(KeyLogin {
-            http: network.issuer("Google's token endpoint", &TlsOptions::default())?,
-            url: key.token_uri.as_deref().unwrap_or(TOKEN_URL).to_owned(),
-            email: key.client_email.clone(),
-            signer: JwtSigner {
-                field: KEY_FIELD,
-                key: key.private_key.clone(),
-            },
-            scope,
-        }))
+        match self {
+            Self::Key(key) => KeyLogin::new(key.clone(), network, scope).map(Tokens::new),
+            Self::Coordinator(file) => {
+                let cache = network.token_cache(&[scope, &format!("{file:?}")])?;
+                let login = CoordinatorLogin {
+                    network: network.clone(),
+                    file: file.clone(),
+                    scope,
+                };
+                Ok(Tokens::of_coordinator(
+                    login,
+                    cache,
+                    network.recipients(api.host),
+                ))
+            }
+        }
     }
 
     /// Returns the ID of the identity's project.
@@ -95,12 +96,62 @@ impl GoogleIdentity {
     pub async fn project(&self, network: &Network) -> Result<String, PollError> {
         match (self, network.environment().get("CLOUDSDK_CORE_PROJECT")) {
             (Self::Key(key), _) => Ok(key.project_id.clone()),
-            (Self::Coordinator, Some(project)) => Ok(project.to_owned()),
-            (Self::Coordinator, None) => {
-                let response = read_metadata(network, "project/project-id").await?;
-                Ok(String::from_utf8_lossy(response.success()?).into_owned())
-            }
+            (Self::Coordinator(_), Some(project)) => Ok(project.to_owned()),
+            (Self::Coordinator(file), None) => match CredentialFile::read(file, network).await? {
+                Some(CredentialFile::ServiceAccount(key)) => Ok(key.project_id),
+                Some(CredentialFile::ExternalAccount(_)) => Err(FieldError::missing("CLOUDSDK_CORE_PROJECT", "with federation, the coordinator needs this variable unless the trigger names a project").into()),
+                None => read_metadata_text(network, "project/project-id").await,
+            },
         }
+    }
+}
+
+/// Returns OpenID Connect tokens of the coordinator's workload identity. They go only to hosts that an administrator has
+/// listed.
+///
+/// # Errors
+/// If the namespace has too many identities.
+pub fn id_tokens(network: &Network, audience: &str) -> Result<Tokens, FieldError> {
+    let path = format!(
+        "instance/service-accounts/default/identity?audience={}",
+        escape(audience)
+    );
+    let cache = network.token_cache(&[&path])?;
+    Ok(Tokens::of_coordinator(
+        IdTokenLogin {
+            network: network.clone(),
+            path,
+        },
+        cache,
+        network.recipients(""),
+    ))
+}
+
+/// A file that an administrator has mounted.
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum CredentialFile {
+    ServiceAccount(ServiceAccountKey),
+    ExternalAccount(ExternalAccount),
+}
+
+impl CredentialFile {
+    async fn read(
+        named: &Option<SharedFile>,
+        network: &Network,
+    ) -> Result<Option<Self>, FieldError> {
+        let field = "GOOGLE_APPLICATION_CREDENTIALS";
+        let default = network.environment().get(field).map(|path| SharedFile {
+            field,
+            path: path.into(),
+        });
+        let Some(file) = named.clone().or(default) else {
+            return Ok(None);
+        };
+        let allowed = "its file must be a service_account, or an external_account with credential_source.file";
+        serde_json::from_slice(&file.read().await?)
+            .map(Some)
+            .map_err(|_| FieldError::redacted(file.field, allowed))
     }
 }
 
@@ -110,6 +161,25 @@ struct KeyLogin {
     email: String,
     signer: JwtSigner,
     scope: &'static str,
+}
+
+impl KeyLogin {
+    fn new(
+        key: ServiceAccountKey,
+        network: &Network,
+        scope: &'static str,
+    ) -> Result<Self, FieldError> {
+        Ok(Self {
+            http: token_client(network)?,
+            url: key.token_uri.unwrap_or_else(|| TOKEN_URL.to_owned()),
+            email: key.client_email,
+            signer: JwtSigner {
+                field: KEY_FIELD,
+                key: key.private_key,
+            },
+            scope,
+        })
+    }
 }
 
 impl TokenIssuer for KeyLogin {
@@ -136,21 +206,61 @@ impl TokenIssuer for KeyLogin {
     }
 }
 
-struct WorkloadLogin {
+struct CoordinatorLogin {
     network: Network,
+    file: Option<SharedFile>,
     scope: &'static str,
 }
 
-impl TokenIssuer for WorkloadLogin {
-    fn issue(&self, _: Timestamp) -> BoxFuture<'_, Issued> {
-        Box::pin(async {
-            let path = format!(
-                "instance/service-accounts/default/token?scopes={}",
-                escape(self.scope)
-            );
-            access_token(&read_metadata(&self.network, &path).await?)
+impl TokenIssuer for CoordinatorLogin {
+    fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued> {
+        let Self {
+            network,
+            file,
+            scope,
+        } = self;
+        Box::pin(async move {
+            match CredentialFile::read(file, network).await? {
+                Some(CredentialFile::ServiceAccount(key)) => {
+                    KeyLogin::new(key, network, scope)?.issue(now).await
+                }
+                Some(CredentialFile::ExternalAccount(account)) => {
+                    account.request_token(&token_client(network)?, scope).await
+                }
+                None => {
+                    let path = format!(
+                        "instance/service-accounts/default/token?scopes={}",
+                        escape(scope)
+                    );
+                    access_token(&read_metadata(network, &path).await?)
+                }
+            }
         })
     }
+}
+
+struct IdTokenLogin {
+    network: Network,
+    path: String,
+}
+
+impl TokenIssuer for IdTokenLogin {
+    fn issue(&self, _: Timestamp) -> BoxFuture<'_, Issued> {
+        Box::pin(async {
+            Ok((
+                read_metadata_text(&self.network, &self.path).await?,
+                ID_TOKEN_LIFETIME,
+            ))
+        })
+    }
+}
+
+fn token_client(network: &Network) -> Result<Http, FieldError> {
+    network.issuer("Google's token endpoint", &TlsOptions::default())
+}
+
+async fn read_metadata_text(network: &Network, path: &str) -> Result<String, PollError> {
+    Ok(String::from_utf8_lossy(read_metadata(network, path).await?.success()?).into_owned())
 }
 
 async fn read_metadata(network: &Network, path: &str) -> Result<Response, PollError> {

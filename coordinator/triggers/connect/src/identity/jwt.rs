@@ -5,7 +5,7 @@ use aws_lc_rs::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::field_error::FieldError;
 
@@ -23,7 +23,18 @@ impl JwtSigner {
     /// # Errors
     /// If the key is invalid.
     pub fn sign(&self, claims: &Value) -> Result<String, FieldError> {
-        let header = BASE64_URL_SAFE_NO_PAD.encode(r#"{"alg":"RS256","typ":"JWT"}"#);
+        self.sign_with_header(json!({}), claims)
+    }
+
+    /// Like [`sign`](Self::sign), with further fields in the header.
+    pub(super) fn sign_with_header(
+        &self,
+        mut header: Value,
+        claims: &Value,
+    ) -> Result<String, FieldError> {
+        header["alg"] = "RS256".into();
+        header["typ"] = "JWT".into();
+        let header = BASE64_URL_SAFE_NO_PAD.encode(header.to_string());
         let message = format!(
             "{header}.{}",
             BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())
@@ -36,11 +47,15 @@ impl JwtSigner {
         ))
     }
 
+    pub(super) fn key_pair(&self) -> Option<RsaKeyPair> {
+        match PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok()? {
+            PrivateKeyDer::Pkcs1(key) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok(),
+            key => RsaKeyPair::from_pkcs8(key.secret_der()).ok(),
+        }
+    }
+
     fn signature(&self, message: &str) -> Option<Vec<u8>> {
-        let key = match PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok()? {
-            PrivateKeyDer::Pkcs1(key) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok()?,
-            key => RsaKeyPair::from_pkcs8(key.secret_der()).ok()?,
-        };
+        let key = self.key_pair()?;
         let mut signature = vec![0; key.public_modulus_len()];
         key.sign(
             &RSA_PKCS1_SHA256,

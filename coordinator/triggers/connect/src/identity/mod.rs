@@ -4,12 +4,15 @@
 
 pub mod aws;
 pub mod azure;
+mod client_certificate;
 pub mod google;
+mod google_federation;
 mod jwt;
 mod oauth;
 mod pod;
 mod tokens;
 
+pub use client_certificate::ClientCertificate;
 pub use jwt::JwtSigner;
 pub use oauth::ClientCredentials;
 pub use pod::PodIdentity;

@@ -35,7 +35,10 @@ impl ClientCredentials {
 
     async fn request_token(&self) -> Issued {
         let scope = self.scopes.join(" ");
-        let mut form = vec![("grant_type", "client_credentials")];
+        let mut form = Vec::new();
+        if self.parameters.iter().all(|(name, _)| name != "grant_type") {
+            form.push(("grant_type", "client_credentials"));
+        }
         if !scope.is_empty() {
             form.push(("scope", &scope));
         }

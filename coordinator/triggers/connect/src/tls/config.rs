@@ -4,15 +4,15 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Weak};
 
 use parking_lot::Mutex;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
+use rustls::client::Resumption;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, InconsistentKeys};
+use rustls_native_certs::load_native_certs;
 
+use super::verifier::{Authorities, Verifier};
 use super::{TlsOptions, TlsVersion};
 use crate::digest::Digest;
 use crate::field_error::FieldError;
@@ -42,137 +42,104 @@ pub(crate) fn client_config(
     if let Some(config) = shared {
         return Ok(config);
     }
-    let mut config = new_config(tls, handshake)?;
-    // A server could fill the memory with tickets.
-    config.resumption = Resumption::disabled();
-    if handshake.offers_http2 {
-        config.alpn_protocols = vec![b"h2".to_vec()];
-    }
-    let config = Arc::new(config);
+    let authorities = match &*tls.ca {
+        _ if tls.insecure => Vec::new(),
+        "" => load_native_certs().certs,
+        ca => parse_certificates("ca", ca)?,
+    };
+    let config = Arc::new(new_config(tls, authorities, handshake)?);
     let mut in_use = IN_USE.lock();
     in_use.retain(|_, config| config.strong_count() > 0);
     in_use.insert(key, Arc::downgrade(&config));
     Ok(config)
 }
 
-fn new_config(tls: &TlsOptions, handshake: Handshake) -> Result<ClientConfig, FieldError> {
-    let unusable = || {
-        FieldError::redacted(
-            "ca, cert and key",
-            "they must be valid certificates, and the key that belongs to cert",
-        )
-    };
+/// Returns the settings of an HTTP client. It trusts the authorities of the system, of `ca`, and of the file `bundle`.
+pub(crate) fn http_config(
+    tls: &TlsOptions,
+    min_version: TlsVersion,
+    bundle: Option<&str>,
+) -> Result<ClientConfig, FieldError> {
+    let mut authorities = load_native_certs().certs;
+    if !tls.ca.is_empty() {
+        authorities.extend(parse_certificates("ca", &tls.ca)?);
+    }
+    if let Some(Ok(bundle)) = bundle.map(CertificateDer::pem_file_iter) {
+        authorities.extend(bundle.map_while(Result::ok));
+    }
+    let mut config = new_config(
+        tls,
+        authorities,
+        Handshake {
+            min_version,
+            checks_name: true,
+            offers_http2: true,
+        },
+    )?;
+    config.alpn_protocols.push(b"http/1.1".into());
+    Ok(config)
+}
+
+fn new_config(
+    tls: &TlsOptions,
+    authorities: Vec<CertificateDer<'_>>,
+    handshake: Handshake,
+) -> Result<ClientConfig, FieldError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let chain = if tls.insecure {
-        None
-    } else {
-        let authorities = Arc::new(authorities(&tls.ca)?);
-        let verifier =
-            WebPkiServerVerifier::builder_with_provider(authorities, Arc::clone(&provider));
-        Some(verifier.build().map_err(|_| unusable())?)
-    };
     let verifier = Verifier {
-        chain,
+        authorities: (!tls.insecure).then(|| Authorities::new(authorities)),
         checks_name: handshake.checks_name,
-        provider: Arc::clone(&provider),
+        algorithms: provider.signature_verification_algorithms,
     };
     let versions: &[_] = match handshake.min_version {
         TlsVersion::Tls12 => rustls::ALL_VERSIONS,
         TlsVersion::Tls13 => &[&rustls::version::TLS13],
     };
-    let builder = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(versions)
-        .map_err(|_| unusable())?
+        .map_err(|error| FieldError::missing("a version of TLS", error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    if tls.cert.is_empty() || tls.key.is_empty() {
-        return Ok(builder.with_no_client_auth());
-    }
-    let certificates = parse_certificates(&tls.cert).ok_or_else(unusable)?;
-    let key = PrivateKeyDer::from_pem_slice(tls.plain_key()?.as_bytes()).map_err(|_| unusable())?;
-    let config = builder.with_client_auth_cert(certificates, key);
-    config.map_err(|_| unusable())
-}
-
-/// Returns the certificates in `ca`, or those of the system if it is empty.
-fn authorities(ca: &str) -> Result<RootCertStore, FieldError> {
-    let certificates = if ca.is_empty() {
-        rustls_native_certs::load_native_certs().certs
+    let mut config = if tls.cert.is_empty() || tls.key.is_empty() {
+        builder.with_no_client_auth()
     } else {
-        parse_certificates(ca).ok_or_else(|| {
-            FieldError::redacted("ca", "it must be one or more certificates in PEM")
-        })?
+        builder.with_client_cert_resolver(Arc::new(client_certificate(tls, &provider)?))
     };
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(certificates);
-    if store.is_empty() {
-        return Err(FieldError::missing(
-            "ca",
-            "there is no valid certificate authority; give that of the server's certificate",
-        ));
+    // A server could fill the memory with tickets.
+    config.resumption = Resumption::disabled();
+    if handshake.offers_http2 {
+        config.alpn_protocols.push(b"h2".into());
     }
-    Ok(store)
+    Ok(config)
 }
 
-fn parse_certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes())
-        .collect::<Result<_, _>>()
-        .ok()?;
-    (!certificates.is_empty()).then_some(certificates)
+/// Unlike the constructors of rustls, it accepts certificates of version 1, which OpenSSL created by default before 3.2.
+fn client_certificate(
+    tls: &TlsOptions,
+    provider: &CryptoProvider,
+) -> Result<SingleCertAndKey, FieldError> {
+    let invalid = || {
+        FieldError::redacted(
+            "cert and key",
+            "they must be a certificate and its key in PEM",
+        )
+    };
+    let key = PrivateKeyDer::from_pem_slice(tls.plain_key()?.as_bytes()).map_err(|_| invalid())?;
+    let key = provider
+        .key_provider
+        .load_private_key(key)
+        .map_err(|_| invalid())?;
+    let pair = CertifiedKey::new(parse_certificates("cert", &tls.cert)?, key);
+    if pair.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+        return Err(invalid());
+    }
+    Ok(pair.into())
 }
 
-/// Checks the certificate of a server as far as the trigger asks for it.
-#[derive(Debug)]
-struct Verifier {
-    /// Checks the authority and the name; `None` accepts any certificate.
-    chain: Option<Arc<WebPkiServerVerifier>>,
-    checks_name: bool,
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let Some(chain) = &self.chain else {
-            return Ok(ServerCertVerified::assertion());
-        };
-        match chain.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
-            // The name is checked last.
-            Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_name => Ok(ServerCertVerified::assertion()),
-            result => result,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        algorithms.supported_schemes()
-    }
+fn parse_certificates(field: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, FieldError> {
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    certificates
+        .ok()
+        .filter(|certificates| !certificates.is_empty())
+        .ok_or_else(|| FieldError::redacted(field, "it must be one or more certificates in PEM"))
 }

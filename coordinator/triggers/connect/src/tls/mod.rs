@@ -1,8 +1,13 @@
 //! TLS towards event sources.
 
+mod channel_binding;
 mod config;
 mod encrypted_key;
 mod options;
+pub(crate) mod pkcs12;
+mod pkcs12_cipher;
+mod verifier;
 
-pub(crate) use config::{Handshake, client_config};
-pub use options::{TlsOptions, TlsVersion};
+pub(crate) use channel_binding::server_end_point;
+pub(crate) use config::{Handshake, client_config, http_config};
+pub use options::{TlsFiles, TlsOptions, TlsVersion};

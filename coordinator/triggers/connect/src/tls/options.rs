@@ -1,10 +1,12 @@
 //! What triggers and administrators can choose.
 
+use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::encrypted_key::{MAX_ROUNDS, decrypt};
+use super::encrypted_key::{MAX_ROUNDS, decrypt_pem};
 use crate::digest::Digest;
 use crate::field_error::FieldError;
+use crate::shared_file::SharedFile;
 
 /// TLS settings of a trigger. Certificates and keys are PEM; empty means not given.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -19,6 +21,19 @@ pub struct TlsOptions {
     pub key: String,
     /// Password of an encrypted `key`.
     pub key_password: String,
+    /// Replace the texts above, except in HTTP clients.
+    pub files: Option<Box<TlsFiles>>,
+}
+
+/// The files that a connection string names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// Certificate authorities.
+    pub ca: Option<SharedFile>,
+    /// Client certificate chain.
+    pub cert: Option<SharedFile>,
+    /// Key of the client certificate.
+    pub key: Option<SharedFile>,
 }
 
 impl TlsOptions {
@@ -34,7 +49,9 @@ impl TlsOptions {
     /// Returns whether the trigger has no say in which servers are trusted.
     #[must_use]
     pub fn trusts_only_system(&self) -> bool {
-        !self.insecure && self.ca.is_empty()
+        !self.insecure
+            && self.ca.is_empty()
+            && self.files.as_ref().is_none_or(|files| files.ca.is_none())
     }
 
     /// Digest of all settings.
@@ -47,7 +64,27 @@ impl TlsOptions {
             &self.cert,
             &self.key,
             &self.key_password,
+            &format!("{:?}", self.files),
         ])
+    }
+
+    /// Returns the settings with the current content of their files.
+    pub(crate) async fn read_files(&self) -> Result<Cow<'_, Self>, FieldError> {
+        let Some(files) = &self.files else {
+            return Ok(Cow::Borrowed(self));
+        };
+        let mut tls = self.clone();
+        for (file, text) in [
+            (&files.ca, &mut tls.ca),
+            (&files.cert, &mut tls.cert),
+            (&files.key, &mut tls.key),
+        ] {
+            if let Some(file) = file {
+                // The line break keeps an empty file from counting as none.
+                *text = format!("{}\n", String::from_utf8_lossy(&file.read().await?));
+            }
+        }
+        Ok(Cow::Owned(tls))
     }
 
     /// Returns the key without encryption.
@@ -55,8 +92,8 @@ impl TlsOptions {
         if !self.key.contains("ENCRYPTED") {
             return Ok(self.key.clone());
         }
-        decrypt(&self.key, &self.key_password).ok_or_else(|| {
-            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES-CBC and at most {MAX_ROUNDS} rounds of PBKDF2");
+        decrypt_pem(&self.key, &self.key_password).ok_or_else(|| {
+            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES-CBC or 3DES, and at most {MAX_ROUNDS} rounds");
             FieldError::redacted("keyPassword", allowed)
         })
     }

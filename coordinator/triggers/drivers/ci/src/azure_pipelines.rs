@@ -13,6 +13,8 @@ use parking_lot::Mutex;
 use reqwest::StatusCode;
 use serde_json::Value;
 
+use crate::service_principal;
+
 const NAME: &str = "azure-pipelines";
 
 const FIELDS: &[Field] = &[
@@ -70,10 +72,10 @@ fn build(config: &TriggerConfig, known_id: Arc<KnownId>) -> BuildResult {
         "it must end with the name of the organization",
     );
     trigger.require_either("poolName", "poolID");
-    if config.uses_azure_identity() != Ok(true) {
+    if config.uses_azure_identity() != Ok(true) && !service_principal::is_given(config) {
         trigger.require(
             &["personalAccessToken"],
-            "give it, or use the podIdentity azure-workload",
+            "give it, or use azureServicePrincipal or the podIdentity azure-workload",
         );
     }
     let is_given = |field| config.metadata_value(field).is_some();
@@ -93,6 +95,9 @@ fn build(config: &TriggerConfig, known_id: Arc<KnownId>) -> BuildResult {
     trigger.polled(metric, |settings| {
         let http = config.http(NAME, &settings.tls_options())?;
         let http = match settings.text("personalAccessToken") {
+            "" if service_principal::is_given(config) => {
+                http.with_authorizer(service_principal::tokens(config, RESOURCE)?)
+            }
             "" => http.with_authorizer(config.azure_tokens(RESOURCE, "dev.azure.com")?),
             token => http.with_password("", token)?,
         };

@@ -4,6 +4,7 @@ mod azure_pipelines;
 mod forgejo_runner;
 mod selenium_browser;
 mod selenium_grid;
+mod service_principal;
 
 use neap_triggers::driver::TriggerType;
 

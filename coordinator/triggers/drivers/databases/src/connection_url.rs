@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use neap_connect::{FieldError, Server, TlsOptions};
+use neap_connect::{FieldError, Server, SharedFile, TlsOptions};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::{Settings, parse_bool, parse_query, unescape};
 
@@ -16,6 +16,8 @@ pub(crate) struct ConnectionUrl {
     pub(crate) password: String,
     pub(crate) hosts: String,
     pub(crate) database: String,
+    /// The instance of SQL Server whose port has to be looked up.
+    pub(crate) instance: Option<String>,
     /// The names are in lower case.
     pub(crate) options: BTreeMap<String, String>,
 }
@@ -46,7 +48,7 @@ impl ConnectionUrl {
             password: settings.text("password").to_owned(),
             hosts,
             database: settings.text(database_field).to_owned(),
-            options: BTreeMap::new(),
+            ..Self::default()
         })
     }
 
@@ -62,7 +64,7 @@ impl ConnectionUrl {
             password: unescape(password, false)?,
             hosts: hosts.to_owned(),
             database: unescape(database, false)?,
-            options: BTreeMap::new(),
+            ..Self::default()
         };
         for (name, mut values) in parse_query(query)? {
             url.options.insert(name.to_lowercase(), values.pop()?);
@@ -95,14 +97,15 @@ impl ConnectionUrl {
             .transpose()
     }
 
-    /// Refuses options that name files.
-    pub(crate) fn refuse_files(&self, names: &[&str]) -> Result<(), FieldError> {
-        let allowed = format!(
-            "triggers may not read files of the coordinator; remove {}",
-            names.join(", ")
-        );
+    /// Returns the file that an option names.
+    pub(crate) fn file(
+        &self,
+        config: &TriggerConfig,
+        names: &[&str],
+    ) -> Result<Option<SharedFile>, FieldError> {
         self.option(names)
-            .map_or(Ok(()), |_| Err(FieldError::redacted(FIELD, allowed)))
+            .map(|path| config.network().shared_file(FIELD, path))
+            .transpose()
     }
 
     pub(crate) fn servers(

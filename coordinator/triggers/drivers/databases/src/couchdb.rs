@@ -45,6 +45,8 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     trigger.polled(metric, |settings| {
         let mut query: BTreeMap<String, Value> = serde_json::from_str(settings.text("query"))
             .map_err(|_| settings.invalid("query", "it must be JSON with a selector"))?;
+        // KEDA drops skip and sort, so manifests may have them with any value.
+        query.retain(|key, _| ["selector", "limit", "use_index"].contains(&key.as_str()));
         query.insert("fields".to_owned(), json!(["_id"]));
         let server = match settings.base_url("connectionString") {
             "" => format!("http://{}:{}", settings.text("host"), settings.text("port")),

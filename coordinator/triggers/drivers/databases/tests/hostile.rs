@@ -7,7 +7,10 @@ use neap_triggers::{Reading, TriggerContext};
 async fn poll_recorded(name: &str, response: Vec<u8>) -> Result<Reading, PollError> {
     let context = TriggerContext::new(neap_driver_databases::triggers()).with_local_addresses(true);
     let address = format!("127.0.0.1:{}", serve_recorded(response).await);
-    let url = format!("{}://{address}", name.replace("mssql", "sqlserver"));
+    let url = match name {
+        "mssql" => format!("sqlserver://office%5Cann@{address}"),
+        _ => format!("{name}://{address}"),
+    };
     let mut metadata = vec![("query", "{}"), ("clusterIPAddress", &address)];
     metadata.extend(
         [
@@ -105,6 +108,7 @@ async fn mssql() {
     let packet = |body: &[u8]| [&[4, 1, 0, 8 + body.len() as u8, 0, 0, 0, 0], body].concat();
     let response = [
         packet(b"\x01\0\x06\0\x01\xff\x02"),
+        packet(&[&b"\xed\x30\0NTLMSSP\0\x02"[..], &[0; 39]].concat()),
         packet(b"\xad\0\0"),
         packet(b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07"),
     ];

@@ -141,18 +141,24 @@ impl Scaler {
                 .get_metrics(request)
                 .await
                 .map_err(failed("GetMetrics"))?;
-            values.push(metrics::value(response.get_ref())?);
+            values.push(metrics::value(response.get_ref()));
         }
         let response = client
             .is_active(self.object.clone())
             .await
             .map_err(failed("IsActive"))?;
         let mut state = self.state.lock();
-        state.was_active = std::mem::take(&mut state.has_activated) || response.get_ref().result;
+        let active = std::mem::take(&mut state.has_activated) || response.get_ref().result;
+        let was_active = std::mem::replace(&mut state.was_active, active);
+        // Some scalers have no values while the workload has no pods. That must not prevent its start.
+        let no_data = values.contains(&None);
+        if no_data && active && was_active {
+            return Err(PollError::invalid(SOURCE_NAME, "it has no finite value"));
+        }
         Ok(Reading {
-            values,
-            active: state.was_active,
-            no_data: false,
+            values: values.into_iter().map(Option::unwrap_or_default).collect(),
+            active,
+            no_data,
         })
     }
 

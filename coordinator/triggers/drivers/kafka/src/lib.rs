@@ -7,6 +7,7 @@ mod broker;
 mod client;
 mod cluster;
 mod fields;
+mod kerberos;
 mod lag;
 mod messages;
 mod sasl;

@@ -9,7 +9,7 @@ use neap_connect::{Decoder, PollError};
 
 use crate::SOURCE_NAME;
 use crate::broker::{Address, Broker};
-use crate::wire::{Request, name, no_error, text};
+use crate::wire::{Request, UNKNOWN_TOPIC, check_code, name, no_error, text};
 
 const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
@@ -50,7 +50,10 @@ impl Broker {
         }
         let (_cluster, _controller) = (text(fields)?, fields.i32()?);
         for _ in 0..fields.i32()? {
-            no_error(fields)?;
+            match fields.i16()? {
+                UNKNOWN_TOPIC => {}
+                code => check_code(code)?,
+            }
             let (topic, _is_internal) = (Arc::<str>::from(name(fields)?), fields.u8()?);
             for _ in 0..fields.i32()? {
                 // An error matters only if the partition counts and has no leader.
@@ -58,6 +61,10 @@ impl Broker {
                 let (_replicas, _in_sync) = (broker_ids(fields)?, broker_ids(fields)?);
                 metadata.leaders.insert((topic.clone(), index), leader);
             }
+        }
+        // As in KEDA, it is enough that one of the topics exists.
+        if metadata.leaders.is_empty() && !topics.is_empty() {
+            check_code(UNKNOWN_TOPIC)?;
         }
         Ok(metadata)
     }
@@ -126,14 +133,17 @@ impl Broker {
     }
 
     /// Sends one message of a SASL mechanism, and returns the answer.
-    pub(crate) async fn authenticate(&mut self, message: &str) -> Result<String, PollError> {
+    pub(crate) async fn authenticate(
+        &mut self,
+        message: impl AsRef<[u8]>,
+    ) -> Result<Vec<u8>, PollError> {
         let body = self
-            .call(Request::new(SASL_AUTHENTICATE, 0).bytes(message.as_bytes()))
+            .call(Request::new(SASL_AUTHENTICATE, 0).bytes(message.as_ref()))
             .await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         no_error(fields)?;
         let _message = text(fields)?;
-        Ok(String::from_utf8_lossy(fields.sized_bytes()?).into_owned())
+        Ok(fields.sized_bytes()?.to_vec())
     }
 }
 

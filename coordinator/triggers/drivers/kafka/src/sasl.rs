@@ -10,6 +10,7 @@ use neap_triggers::metadata::Settings;
 use crate::SOURCE_NAME;
 use crate::broker::Broker;
 use crate::fields::uses_msk_iam;
+use crate::kerberos::Kerberos;
 
 const MSK: AwsService = AwsService {
     name: "kafka-cluster",
@@ -32,6 +33,7 @@ pub(crate) enum Sasl {
         extensions: Vec<String>,
     },
     MskIam(AwsSigner),
+    Kerberos(Box<Kerberos>),
 }
 
 impl Sasl {
@@ -75,10 +77,13 @@ impl Sasl {
                 }),
                 extensions: list("oauthExtensions"),
             },
+            "gssapi" if config.trigger_type == "kafka" => {
+                Self::Kerberos(Box::new(Kerberos::new(config, settings)?))
+            }
             _ => {
                 return Err(settings.invalid(
                     "sasl",
-                    "it must be one mechanism other than gssapi; Kerberos is not supported",
+                    "it must be one mechanism; gssapi needs the type kafka",
                 ));
             }
         })
@@ -93,10 +98,11 @@ impl Sasl {
         let (host, port) = &broker.address;
         match self {
             Self::None => Ok(()),
+            Self::Kerberos(kerberos) => Box::pin(kerberos.log_in(broker)).await,
             Self::Plain { user, password } => {
                 broker.begin_sasl("PLAIN").await?;
                 broker
-                    .authenticate(&format!("\0{user}\0{password}"))
+                    .authenticate(format!("\0{user}\0{password}"))
                     .await
                     .map(drop)
             }
@@ -138,7 +144,7 @@ async fn send_token(
         .map(|pair| format!("{pair}\x01"))
         .collect();
     let answer = broker
-        .authenticate(&format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01"))
+        .authenticate(format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01"))
         .await?;
     if !answer.is_empty() {
         return Err(PollError::login(SOURCE_NAME, "the token is invalid"));
@@ -150,6 +156,6 @@ impl SaslExchange for Broker {
     const SOURCE_NAME: &str = crate::SOURCE_NAME;
 
     async fn exchange(&mut self, message: &str) -> Result<String, PollError> {
-        self.authenticate(message).await
+        Ok(String::from_utf8_lossy(&self.authenticate(message).await?).into_owned())
     }
 }

@@ -54,13 +54,19 @@ pub(crate) fn text<'a>(fields: &mut Decoder<'a>) -> Result<&'a [u8], PollError> 
     fields.bytes(length.max(0))
 }
 
+pub(crate) const UNKNOWN_TOPIC: i16 = 3;
+
 /// Reads an error code, and fails unless it is 0.
 pub(crate) fn no_error(fields: &mut Decoder<'_>) -> Result<(), PollError> {
+    check_code(fields.i16()?)
+}
+
+pub(crate) fn check_code(code: i16) -> Result<(), PollError> {
     let login = |name| Err(PollError::login(SOURCE_NAME, name));
     let refused = |name: &str| Err(PollError::refused(SOURCE_NAME, name));
-    match fields.i16()? {
+    match code {
         0 => Ok(()),
-        3 => refused("UNKNOWN_TOPIC_OR_PARTITION"),
+        UNKNOWN_TOPIC => refused("UNKNOWN_TOPIC_OR_PARTITION"),
         5 => refused("LEADER_NOT_AVAILABLE"),
         6 => refused("NOT_LEADER_OR_FOLLOWER"),
         14 => refused("COORDINATOR_LOAD_IN_PROGRESS"),

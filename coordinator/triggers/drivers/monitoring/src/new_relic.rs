@@ -46,7 +46,8 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         let url = match settings.text("region").to_uppercase().as_str() {
             "US" => "https://api.newrelic.com/graphql",
             "EU" => "https://api.eu.newrelic.com/graphql",
-            _ => return Err(settings.invalid("region", "it must be US or EU")),
+            "JP" => "https://api.jp.newrelic.com/graphql",
+            _ => return Err(settings.invalid("region", "it must be US, EU or JP")),
         };
         let variables =
             json!({"accountId": settings.integer("account"), "query": settings.text("nrql")});

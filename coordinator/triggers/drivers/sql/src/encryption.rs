@@ -24,10 +24,11 @@ impl Encryption {
         self,
         stream: ServerStream,
         host: &str,
+        certificates: TlsOptions,
     ) -> Result<ServerStream, PollError> {
         let tls = TlsOptions {
             insecure: matches!(self, Self::Preferred | Self::Required),
-            ..TlsOptions::default()
+            ..certificates
         };
         stream
             .start_tls(host, &tls, self == Self::TrustedName)

@@ -2,7 +2,7 @@
 //!
 //! General clients reserve the memory that a server asks for, such as for 2^60 columns.
 
-use neap_connect::{NetworkSettings, ServerStream};
+use neap_connect::{NetworkSettings, ServerStream, TlsOptions};
 use neap_triggers::PollError;
 
 use crate::encryption::Encryption;
@@ -81,7 +81,10 @@ impl MysqlClient {
         }
         self.send(&login_header(dsn, TLS)).await?;
         Ok(Self {
-            stream: dsn.encryption.start(self.stream, host).await?,
+            stream: dsn
+                .encryption
+                .start(self.stream, host, TlsOptions::default())
+                .await?,
             sequence: self.sequence,
             is_encrypted: true,
         })
@@ -96,8 +99,8 @@ impl MysqlClient {
         let tls = if self.is_encrypted { TLS } else { 0 };
         let mut login = login_header(dsn, tls);
         login.extend(with_zero(&dsn.user));
-        let response = method.respond(&dsn.password, &nonce, self.is_encrypted);
-        // It has at most 32 bytes, unless it is the password.
+        let response = self.respond(method, dsn, &nonce)?;
+        // It has at most 64 bytes, unless it is the password.
         let length = u8::try_from(response.len());
         login.push(length.map_err(|_| self.stream.refused("the password is too long"))?);
         login.extend(response);
@@ -119,7 +122,7 @@ impl MysqlClient {
                         let reason = "the account needs a login method that is not supported";
                         self.stream.refused(reason)
                     })?;
-                    let response = method.respond(&dsn.password, &nonce, self.is_encrypted);
+                    let response = self.respond(method, dsn, &nonce)?;
                     self.send(&response).await?;
                 }
                 // The server knows the account's password from an earlier login, and accepts the response.
@@ -136,6 +139,20 @@ impl MysqlClient {
                 _ => return Err(self.stream.invalid("its login is not that of MySQL")),
             }
         }
+    }
+
+    fn respond(
+        &self,
+        method: LoginMethod,
+        dsn: &MysqlDsn,
+        nonce: &[u8],
+    ) -> Result<Vec<u8>, PollError> {
+        if method == LoginMethod::Cleartext && !dsn.allows_cleartext {
+            return Err(self
+                .stream
+                .refused("the account needs allowCleartextPasswords=true"));
+        }
+        Ok(method.respond(&dsn.password, nonce, self.is_encrypted))
     }
 
     /// Runs `query` and returns the first column of the first row.
@@ -275,8 +292,11 @@ fn parse_greeting(packet: &[u8]) -> Option<Greeting> {
 /// Returns the method and the nonce in a request to use another login method.
 fn parse_switch(request: &[u8]) -> Option<(LoginMethod, Vec<u8>)> {
     let (name, nonce) = split_at_zero(request)?;
-    let nonce = nonce.strip_suffix(&[0]).unwrap_or(nonce);
-    Some((LoginMethod::from_name(name)?, nonce.to_vec()))
+    let method = LoginMethod::from_name(name)?;
+    let text = nonce
+        .strip_suffix(&[0])
+        .filter(|_| method != LoginMethod::Ed25519);
+    Some((method, text.unwrap_or(nonce).to_vec()))
 }
 
 fn split_at_zero(data: &[u8]) -> Option<(&[u8], &[u8])> {

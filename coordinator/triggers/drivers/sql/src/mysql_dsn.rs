@@ -17,6 +17,8 @@ pub(crate) struct MysqlDsn {
     pub(crate) address: Address,
     pub(crate) database: String,
     pub(crate) encryption: Encryption,
+    /// Whether the server may ask for the password itself, to check it with LDAP or PAM.
+    pub(crate) allows_cleartext: bool,
     /// Timeout for connecting; zero means none.
     pub(crate) timeout: Duration,
     /// System variables that are set for each new connection.
@@ -32,7 +34,6 @@ pub(crate) enum Address {
 /// Parameters that configure only the Go driver and are ignored.
 const IGNORED_PARAMETERS: &[&str] = &[
     "allowAllFiles",
-    "allowCleartextPasswords",
     "allowFallbackToPlaintext",
     "allowNativePasswords",
     "allowOldPasswords",
@@ -95,6 +96,7 @@ impl MysqlDsn {
             database: unescape(database, false)
                 .ok_or_else(|| invalid("its database has a bad percent escape"))?,
             encryption: Encryption::Off,
+            allows_cleartext: false,
             timeout: Duration::ZERO,
             variables: Vec::new(),
         };
@@ -140,6 +142,7 @@ impl MysqlDsn {
             },
             database: database.to_owned(),
             encryption: Encryption::Off,
+            allows_cleartext: false,
             timeout: Duration::ZERO,
             variables: Vec::new(),
         })
@@ -160,6 +163,10 @@ impl MysqlDsn {
                         );
                     }
                 }
+            }
+            "allowCleartextPasswords" => {
+                self.allows_cleartext =
+                    parse_bool(value).ok_or("its allowCleartextPasswords must be true or false")?
             }
             "timeout" => {
                 let (negative, nanos) =
@@ -211,7 +218,10 @@ impl Dsn for MysqlDsn {
             self.password.clone(),
             format!("{:?}", self.address),
             self.database.clone(),
-            format!("{:?}{:?}", self.encryption, self.timeout),
+            format!(
+                "{:?}",
+                (self.encryption, self.allows_cleartext, self.timeout)
+            ),
         ];
         parts.extend(
             self.variables

@@ -2,6 +2,8 @@
 
 use aws_lc_rs::digest::{Algorithm, Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use aws_lc_rs::rsa::{OAEP_SHA1_MGF1SHA1, OaepPublicEncryptingKey, PublicEncryptingKey};
+use ed25519_dalek::hazmat::{ExpandedSecretKey, raw_sign};
+use ed25519_dalek::{Digest, Sha512};
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 
@@ -14,17 +16,24 @@ pub(crate) enum LoginMethod {
     CachingSha2,
     /// `sha256_password`.
     Sha256,
+    /// `mysql_clear_password`.
+    Cleartext,
+    /// `client_ed25519` of MariaDB.
+    Ed25519,
 }
 
 impl LoginMethod {
     /// Returns the method with a name.
     pub(crate) fn from_name(name: &[u8]) -> Option<Self> {
-        match name {
-            b"mysql_native_password" => Some(Self::Native),
-            b"caching_sha2_password" => Some(Self::CachingSha2),
-            b"sha256_password" => Some(Self::Sha256),
-            _ => None,
-        }
+        let all = [
+            Self::Native,
+            Self::CachingSha2,
+            Self::Sha256,
+            Self::Cleartext,
+            Self::Ed25519,
+        ];
+        all.into_iter()
+            .find(|method| method.name().as_bytes() == name)
     }
 
     /// Name of the method in the protocol.
@@ -33,12 +42,22 @@ impl LoginMethod {
             Self::Native => "mysql_native_password",
             Self::CachingSha2 => "caching_sha2_password",
             Self::Sha256 => "sha256_password",
+            Self::Cleartext => "mysql_clear_password",
+            Self::Ed25519 => "client_ed25519",
         }
     }
 
     /// Returns the first response to the server's `nonce`.
     pub(crate) fn respond(self, password: &str, nonce: &[u8], is_encrypted: bool) -> Vec<u8> {
         match self {
+            Self::Cleartext => with_zero(password),
+            // The password takes the place of the secret key, although it may have any length.
+            Self::Ed25519 => {
+                let key = ExpandedSecretKey::from_bytes(&Sha512::digest(password).into());
+                raw_sign::<Sha512>(&key, nonce, &(&key).into())
+                    .to_bytes()
+                    .into()
+            }
             _ if password.is_empty() => Vec::new(),
             Self::Native => {
                 let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, &[password.as_bytes()]);

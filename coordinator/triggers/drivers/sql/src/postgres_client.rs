@@ -5,7 +5,9 @@
 use neap_connect::{NetworkSettings, ServerStream};
 use neap_triggers::PollError;
 use postgres_protocol::authentication::md5_hash;
-use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
+use postgres_protocol::authentication::sasl::{
+    ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256,
+};
 use postgres_protocol::message::frontend;
 
 use crate::encryption::Encryption;
@@ -52,7 +54,7 @@ impl PostgresClient {
         };
         let mut stream = ServerStream::connect(source_name, network, path, port).await?;
         if encryption != Encryption::Off {
-            stream = start_tls(stream, host, encryption).await?;
+            stream = start_tls(stream, host, dsn).await?;
         }
         let mut client = Self { stream };
         client.log_in(dsn).await?;
@@ -65,12 +67,10 @@ impl PostgresClient {
             ("database", &dsn.database),
             ("client_encoding", "UTF8"),
             ("DateStyle", "ISO, MDY"),
-            ("TimeZone", "UTC"),
         ];
         self.send(|buffer| frontend::startup_message(parameters, buffer))
             .await?;
-        let password = dsn.password.as_deref().unwrap_or_default();
-        self.authenticate(&dsn.user, password).await?;
+        self.authenticate(dsn).await?;
         loop {
             let Message { tag, body } = self.receive().await?;
             match tag {
@@ -85,9 +85,26 @@ impl PostgresClient {
     }
 
     /// Proves the identity of the user in the way that the server requests.
-    async fn authenticate(&mut self, user: &str, password: &str) -> Result<(), PollError> {
+    async fn authenticate(&mut self, dsn: &PostgresDsn) -> Result<(), PollError> {
+        let (user, password) = (&dsn.user, dsn.password.as_deref().unwrap_or_default());
         let (method, data) = self.receive_authentication().await?;
+        let offers = |mechanism: &str| {
+            method == SASL && names(&data).any(|name| name == mechanism.as_bytes())
+        };
         match method {
+            _ if dsn.needs_channel_binding => {
+                let binding = self
+                    .stream
+                    .channel_binding()
+                    .filter(|_| offers(SCRAM_SHA_256_PLUS));
+                let binding = binding.ok_or_else(|| {
+                    self.stream
+                        .refused("channel_binding=require needs TLS and SCRAM")
+                })?;
+                let binding = ChannelBinding::tls_server_end_point(binding.to_vec());
+                self.exchange_scram(SCRAM_SHA_256_PLUS, binding, password)
+                    .await?;
+            }
             LOGIN_COMPLETE => return Ok(()),
             PASSWORD => {
                 self.send(|buffer| frontend::password_message(password.as_bytes(), buffer))
@@ -99,8 +116,9 @@ impl PostgresClient {
                 self.send(|buffer| frontend::password_message(hash.as_bytes(), buffer))
                     .await?;
             }
-            SASL if names(&data).any(|name| name == SCRAM_SHA_256.as_bytes()) => {
-                self.exchange_scram(password).await?;
+            SASL if offers(SCRAM_SHA_256) => {
+                self.exchange_scram(SCRAM_SHA_256, ChannelBinding::unsupported(), password)
+                    .await?;
             }
             _ => {
                 let reason = "it requests a login method that is not supported";
@@ -111,9 +129,14 @@ impl PostgresClient {
     }
 
     /// Proves to the server that the password is known, and checks that the server knows it too.
-    async fn exchange_scram(&mut self, password: &str) -> Result<(), PollError> {
-        let scram = ScramSha256::new(password.as_bytes(), ChannelBinding::unsupported());
-        self.send(|buffer| frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), buffer))
+    async fn exchange_scram(
+        &mut self,
+        mechanism: &str,
+        binding: ChannelBinding,
+        password: &str,
+    ) -> Result<(), PollError> {
+        let scram = ScramSha256::new(password.as_bytes(), binding);
+        self.send(|buffer| frontend::sasl_initial_response(mechanism, scram.message(), buffer))
             .await?;
         let challenge = self.expect_authentication(SASL_CHALLENGE).await?;
         let mut scram = self.compute_scram(scram, challenge).await?;
@@ -251,14 +274,18 @@ impl PostgresClient {
 async fn start_tls(
     mut stream: ServerStream,
     host: &str,
-    encryption: Encryption,
+    dsn: &PostgresDsn,
 ) -> Result<ServerStream, PollError> {
     let mut buffer = bytes::BytesMut::new();
     frontend::ssl_request(&mut buffer);
     stream.send(&buffer).await?;
     match stream.read_array().await? {
-        [b'S'] => encryption.start(stream, host).await,
-        [b'N'] if encryption == Encryption::Preferred => Ok(stream),
+        [b'S'] => {
+            dsn.encryption
+                .start(stream, host, dsn.certificates.clone())
+                .await
+        }
+        [b'N'] if dsn.encryption == Encryption::Preferred => Ok(stream),
         [b'N'] => Err(stream.refused("it does not support TLS")),
         _ => Err(stream.invalid("it is not from PostgreSQL")),
     }

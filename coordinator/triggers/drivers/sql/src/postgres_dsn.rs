@@ -4,6 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use neap_connect::{Network, TlsFiles, TlsOptions};
 use neap_triggers::FieldError;
 use neap_triggers::metadata::unescape;
 
@@ -19,6 +20,8 @@ pub(crate) struct PostgresDsn {
     pub(crate) password: Option<String>,
     pub(crate) database: String,
     pub(crate) encryption: Encryption,
+    pub(crate) certificates: TlsOptions,
+    pub(crate) needs_channel_binding: bool,
     /// Timeout for connecting to one server; zero means none.
     pub(crate) timeout: Duration,
     /// Requested role of the server.
@@ -58,20 +61,9 @@ const IGNORED_KEYS: &[&str] = &[
     "statement_cache_capacity",
 ];
 
-/// Keys that refer to local files, which are not supported.
-const FILE_KEYS: &[&str] = &[
-    "passfile",
-    "service",
-    "servicefile",
-    "sslcert",
-    "sslkey",
-    "sslpassword",
-    "sslrootcert",
-];
-
 impl PostgresDsn {
     /// Parses a URL or a list of keys and values.
-    pub(crate) fn parse(text: &str) -> Result<Self, FieldError> {
+    pub(crate) fn parse(text: &str, network: &Network) -> Result<Self, FieldError> {
         let url = ["postgres://", "postgresql://"]
             .iter()
             .find_map(|scheme| text.strip_prefix(scheme));
@@ -80,23 +72,32 @@ impl PostgresDsn {
             None => keyword_pairs(text),
         };
         pairs
-            .and_then(|pairs| Self::from_pairs(&pairs))
+            .and_then(|pairs| Self::from_pairs(&pairs, network))
             .map_err(|allowed| FieldError::invalid("connection", "<redacted>", allowed))
     }
 
     /// Creates the settings from the keys and values of a connection string. The error describes what is allowed.
-    fn from_pairs(pairs: &[(String, String)]) -> Result<Self, String> {
+    fn from_pairs(pairs: &[(String, String)], network: &Network) -> Result<Self, String> {
         let mut dsn = Self {
             servers: Vec::new(),
             user: String::new(),
             password: None,
             database: String::new(),
             encryption: Encryption::Preferred,
+            certificates: TlsOptions::default(),
+            needs_channel_binding: false,
             timeout: Duration::ZERO,
             role: Role::Any,
             variables: Vec::new(),
         };
         let (mut hosts, mut ports) = ("localhost", "5432");
+        let (mut files, mut trusts_system) = (TlsFiles::default(), false);
+        let file = |key, path: &str| {
+            let file = (!path.is_empty())
+                .then(|| network.shared_file(key, path))
+                .transpose();
+            file.map_err(|error| format!("{key}: {}", error.allowed))
+        };
         for (key, value) in pairs {
             match key.as_str() {
                 "host" => hosts = value,
@@ -115,20 +116,26 @@ impl PostgresDsn {
                 }
                 "target_session_attrs" => dsn.role = parse_role(value)?,
                 "options" => dsn.variables.extend(parse_options(value)?),
-                key if FILE_KEYS.contains(&key) => {
-                    return Err(format!(
-                        "its {key} refers to a file, which is not supported"
-                    ));
-                }
-                // Channel binding is never used, as the values `disable` and `prefer` allow.
-                "channel_binding" if value != "require" => {}
-                "channel_binding" | "require_auth" => {
-                    return Err(format!("its {key}={value} is not supported"));
+                "sslrootcert" if value == "system" => trusts_system = true,
+                "sslrootcert" => files.ca = file("sslrootcert", value)?,
+                "sslcert" => files.cert = file("sslcert", value)?,
+                "sslkey" => files.key = file("sslkey", value)?,
+                "sslpassword" => dsn.certificates.key_password.clone_from(value),
+                "channel_binding" => dsn.needs_channel_binding = value == "require",
+                "passfile" | "require_auth" | "service" | "servicefile" => {
+                    return Err(format!("its {key} is not supported"));
                 }
                 key if IGNORED_KEYS.contains(&key) => {}
                 key => dsn.variables.push((key.to_owned(), value.clone())),
             }
         }
+        // As in libpq, naming authorities turns verification on.
+        if trusts_system {
+            dsn.encryption = Encryption::TrustedName;
+        } else if files.ca.is_some() && dsn.encryption == Encryption::Required {
+            dsn.encryption = Encryption::TrustedAuthority;
+        }
+        dsn.certificates.files = Some(files.into());
         dsn.servers = parse_servers(hosts, ports)?;
         if dsn.user.is_empty() {
             return Err("it must name a user".to_owned());
@@ -146,6 +153,11 @@ impl Dsn for PostgresDsn {
             self.user.clone(),
             self.password.clone().unwrap_or_default(),
             self.database.clone(),
+            format!(
+                "{:?}{}",
+                self.certificates.digest(),
+                self.needs_channel_binding
+            ),
             format!(
                 "{:?}{:?}{:?}{:?}",
                 self.servers, self.encryption, self.timeout, self.role
@@ -171,8 +183,8 @@ impl fmt::Debug for PostgresDsn {
 
 fn parse_ssl_mode(text: &str) -> Result<Encryption, String> {
     Ok(match text {
-        "disable" | "allow" => Encryption::Off,
-        "prefer" => Encryption::Preferred,
+        "disable" => Encryption::Off,
+        "allow" | "prefer" => Encryption::Preferred,
         "require" => Encryption::Required,
         "verify-ca" => Encryption::TrustedAuthority,
         "verify-full" => Encryption::TrustedName,
@@ -332,9 +344,13 @@ fn parse_value(text: &str) -> Option<(String, &str)> {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<PostgresDsn, FieldError> {
+        PostgresDsn::parse(text, &Network::default())
+    }
+
     #[test]
     fn urls_are_parsed() {
-        let dsn = PostgresDsn::parse("postgres://us%40er:p%3Ass@h1:5433,[::1],h3/db%2F1?sslmode=verify-full&connect_timeout=3&search_path=a,b")
+        let dsn = parse("postgres://us%40er:p%3Ass@h1:5433,[::1],h3/db%2F1?sslmode=verify-full&connect_timeout=3&search_path=a,b")
             .expect("valid");
         let servers =
             [("h1", 5433), ("::1", 5432), ("h3", 5432)].map(|(host, port)| (host.to_owned(), port));
@@ -355,7 +371,7 @@ mod tests {
             dsn.variables,
             [("search_path".to_owned(), "a,b".to_owned())]
         );
-        let dsn = PostgresDsn::parse("postgresql://test@localhost").expect("valid");
+        let dsn = parse("postgresql://test@localhost").expect("valid");
         assert_eq!(
             (dsn.database.as_str(), dsn.password, dsn.encryption),
             ("test", None, Encryption::Preferred)
@@ -364,7 +380,7 @@ mod tests {
 
     #[test]
     fn keys_and_values_are_parsed() {
-        let dsn = PostgresDsn::parse(
+        let dsn = parse(
             r"host=h1,h2 port=1234 user = 'us er' dbname=d\ b sslmode=require password='it\'s a \\secret' options='-c a.b=1 --c=2' target_session_attrs=read-write",
         )
         .expect("valid");
@@ -382,11 +398,9 @@ mod tests {
             dsn.variables,
             [("a.b", "1"), ("c", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()))
         );
-        let dsn = PostgresDsn::parse("host=h port=1 user=u dbname=d sslmode=disable password=")
-            .expect("valid");
+        let dsn = parse("host=h port=1 user=u dbname=d sslmode=disable password=").expect("valid");
         assert_eq!(dsn.password, None);
-        let dsn = PostgresDsn::parse("user=u channel_binding=prefer sslnegotiation=postgres")
-            .expect("valid");
+        let dsn = parse("user=u channel_binding=prefer sslnegotiation=postgres").expect("valid");
         assert!(
             dsn.variables.is_empty(),
             "the server does not know these keys"
@@ -400,20 +414,17 @@ mod tests {
             "host=h user=u password=s3cret sslmode=required",
             "host=h user=u password='s3cret",
             "host=h user=u password=s3cret sslrootcert=/etc/passwd",
-            "host=h user=u password=s3cret channel_binding=require",
+            "host=h user=u password=s3cret passfile=/etc/passwd",
             "host=h password=s3cret",
             "user=u password=s3cret words",
             "postgres://u:s3cret@h:0/db",
             "postgres://u:s3cret@h/db?target_session_attrs=some",
             "postgres://u:s3cret%@h/db",
         ] {
-            let error = PostgresDsn::parse(text).expect_err(text).to_string();
+            let error = parse(text).expect_err(text).to_string();
             assert!(!error.contains("s3cret"), "{error}");
         }
-        let shown = format!(
-            "{:?}",
-            PostgresDsn::parse("postgres://u:s3cret@h/d").expect("valid")
-        );
+        let shown = format!("{:?}", parse("postgres://u:s3cret@h/d").expect("valid"));
         assert!(!shown.contains("s3cret"), "{shown}");
     }
 }

@@ -94,13 +94,16 @@ pub(crate) fn build(
 /// Returns the settings of connections, and stores their connection string in the field `connection`.
 fn login(config: &TriggerConfig, settings: &mut Settings) -> Result<PostgresLogin, FieldError> {
     let from_fields = connection_string(settings);
-    if config.uses_azure_identity()? {
+    if config.uses_azure_identity() == Ok(true) {
         // The field shows KEDA's placeholder for the token.
         settings.replace(
             "connection",
             Value::Text(format!("{from_fields} %PASSWORD%")),
         );
-        return PostgresLogin::with_workload_identity(PostgresDsn::parse(&from_fields)?, config);
+        return PostgresLogin::with_workload_identity(
+            PostgresDsn::parse(&from_fields, &config.network())?,
+            config,
+        );
     }
     if !settings.has("connection") {
         let password = quote(settings.text("password"));
@@ -109,7 +112,8 @@ fn login(config: &TriggerConfig, settings: &mut Settings) -> Result<PostgresLogi
             Value::Text(format!("{from_fields} password={password}")),
         );
     }
-    PostgresDsn::parse(settings.text("connection")).map(PostgresLogin::with_password)
+    PostgresDsn::parse(settings.text("connection"), &config.network())
+        .map(PostgresLogin::with_password)
 }
 
 /// Returns a connection string without password from the separate fields.

@@ -108,7 +108,7 @@ fn login(settings: &Settings, url: &Url) -> Result<Login, FieldError> {
         vhost: ShortString::new("vhostName", &part("vhostName", path, "/")?)?,
         prefers_certificate: settings.has("cert")
             && !settings.has("username")
-            && url.username().is_empty(),
+            && url.password().is_none(),
     })
 }
 

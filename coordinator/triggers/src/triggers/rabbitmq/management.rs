@@ -64,10 +64,12 @@ impl Management {
         let items = response["items"]
             .as_array()
             .ok_or("it has no list of items")?;
-        let queues: Vec<QueueStats> = items
-            .iter()
-            .map(|item| parse_queue(item, self.only_ready))
-            .collect::<Result<_, _>>()?;
+        // Where queues come and go, one of them is always too new to have statistics.
+        let parse = |item| parse_queue(item, self.only_ready);
+        let queues: Vec<_> = items.iter().flat_map(parse).collect();
+        if let (Some(first), []) = (items.first(), &queues[..]) {
+            return parse(first);
+        }
         Ok(aggregate(&queues, operation))
     }
 }

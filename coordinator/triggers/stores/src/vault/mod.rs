@@ -90,7 +90,11 @@ impl Store for Vault {
                     &secret.parameter,
                     value(secret, &response["data"]).as_deref(),
                 )?;
-                fetched.max_age = fetched.max_age.min(max_age(secret, response));
+                let lifetime = lifetime(secret, response);
+                fetched.is_dynamic |= lifetime.is_some();
+                fetched.max_age = fetched
+                    .max_age
+                    .min(lifetime.map_or(MAX_AGE, |lifetime| lifetime / 2));
             }
             Ok(fetched)
         })
@@ -141,8 +145,8 @@ fn value(secret: &VaultSecret, data: &Value) -> Option<String> {
     }
 }
 
-/// What Vault creates for each request is kept for half of its lifetime.
-fn max_age(secret: &VaultSecret, response: &Value) -> Duration {
+/// Returns the lifetime of a secret that Vault has created for this request.
+fn lifetime(secret: &VaultSecret, response: &Value) -> Option<Duration> {
     let seconds = if secret.type_ == Some(VaultSecretType::Pki) {
         let expiry = response["data"]["expiration"].as_u64();
         expiry.map(|expiry| expiry.saturating_sub_signed(SystemClock.wall().as_second()))
@@ -152,5 +156,5 @@ fn max_age(secret: &VaultSecret, response: &Value) -> Duration {
             .is_some_and(|id| !id.is_empty());
         response["lease_duration"].as_u64().filter(|_| is_dynamic)
     };
-    seconds.map_or(MAX_AGE, |seconds| Duration::from_secs(seconds / 2))
+    seconds.map(Duration::from_secs)
 }

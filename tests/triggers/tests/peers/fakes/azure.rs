@@ -7,17 +7,27 @@ use neap_units::clock::{Clock, SystemClock};
 use serde_json::json;
 
 use super::metrics::instant_vector;
-use super::{POD_TOKEN, Reply, Request, SECRET, admit, parameter, reply};
+use super::{POD_TOKEN, Reply, Request, SECRET, admit, jwt, parameter, reply};
 
 pub(super) fn entra(request: &Request) -> Reply {
     let is_pod = request.form("client_assertion") == POD_TOKEN
         && request
             .form("client_assertion_type")
             .ends_with(":jwt-bearer");
-    admit(
-        request.form("client_id") == "neap" && (is_pod || request.form("client_secret") == SECRET),
-    )?;
+    admit(match request.form("client_id").as_str() {
+        "neap" => is_pod || request.form("client_secret") == SECRET,
+        client => has_certificate(client, &request.form("client_assertion")),
+    })?;
     reply(json!({"access_token": request.form("scope"), "expires_in": 3599}))
+}
+
+/// The ID of an application with a certificate is the thumbprint of that.
+fn has_certificate(client: &str, assertion: &str) -> bool {
+    jwt::verify(assertion).is_some_and(|claims| {
+        claims["aud"] == "https://login.microsoftonline.com/tenant/oauth2/v2.0/token"
+            && claims["sub"] == client
+            && jwt::header(assertion)["x5t"] == client
+    })
 }
 
 pub(super) fn key_vault(request: &Request) -> Reply {

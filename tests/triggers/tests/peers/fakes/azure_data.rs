@@ -52,6 +52,7 @@ pub(super) fn blobs(request: &Request) -> Reply {
         "/checkpoints/" | "/checkpoints/dapr-orders-$Default-" => {
             reply(json!({"checkpoint": {"sequenceNumber": 20}}))
         }
+        "/checkpoints/1" => reply(json!({"owner": "a", "checkpoint": null})),
         "/checkpoints/$Default/" => reply(json!({"sequence_number": 20})),
         _ => Err(StatusCode::NOT_FOUND),
     }
@@ -61,7 +62,8 @@ pub(super) fn cosmos_db(request: &Request) -> Reply {
     let [method, date] =
         [request.head.method.as_str(), request.header("x-ms-date")].map(str::to_lowercase);
     let text = format!(
-        "{method}\ndocs\n{}\n{date}\n\n",
+        "{method}\n{}\n{}\n{date}\n\n",
+        request.path()[4],
         request.path()[..4].join("/")
     );
     let signature = BASE64_STANDARD.encode(hmac_sha256(SECRET.as_bytes(), &text));
@@ -83,12 +85,29 @@ pub(super) fn cosmos_db(request: &Request) -> Reply {
             (Some("mailshop."), "") => page(("x-ms-continuation", "more"), lease("0")),
             (Some("mailshop."), _) => reply(json!({"Documents": [{"id": "info"}, lease("1")]})),
             (Some("splitshop."), _) => reply(json!({"Documents": [lease("2")]})),
+            (Some("freshshop."), _) => reply(
+                json!({"Documents": [{"LeaseToken": "0"}, {"LeaseToken": "1", "ContinuationToken": null}]}),
+            ),
+            (Some("javashop."), _) => {
+                let state = json!({"Continuation": {"Continuation": [{"token": "\"10\""}]}});
+                let of_java = json!({"LeaseToken": "80-FF", "ContinuationToken": BASE64_STANDARD.encode(state.to_string())});
+                reply(json!({"Documents": [lease("-40"), lease("40-80"), of_java]}))
+            }
             _ => reply(json!({"Documents": []})),
         };
+    }
+    if request.path()[4] == "pkranges" {
+        let ranges = [("0", "", "40"), ("1", "40", "FF")]
+            .map(|(id, min, max)| json!({"id": id, "minInclusive": min, "maxExclusive": max}));
+        return reply(json!({"PartitionKeyRanges": ranges}));
+    }
+    if request.header("if-none-match").is_empty() {
+        return page(("x-ms-session-token", "0:80"), json!({"_lsn": 1}));
     }
     found(request.header("if-none-match") == "\"10\"")?;
     match request.header("x-ms-documentdb-partitionkeyrangeid") {
         "0" => Err(StatusCode::NOT_MODIFIED),
+        "1" if request.header("x-ms-end-epk") == "80" => Err(StatusCode::NOT_MODIFIED),
         "1" => page(("x-ms-session-token", "1:-1#17#3=99"), json!({"_lsn": 11})),
         _ => Ok((StatusCode::GONE, [("x-ms-substatus", "1002")]).into_response()),
     }

@@ -6,11 +6,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 
 use super::metrics::instant_vector;
-use super::{Reply, Request, admit, found, jwt, reply};
+use super::{POD_TOKEN, Reply, Request, admit, found, jwt, reply};
 
 /// Returns the key file of a service account in the project `shop`.
 pub(crate) fn key_file() -> String {
-    json!({"project_id": "shop", "client_email": "neap@example.com", "private_key": jwt::rsa_key()})
+    json!({"type": "service_account", "project_id": "shop", "client_email": "neap@example.com", "private_key": jwt::rsa_key()})
         .to_string()
 }
 
@@ -23,9 +23,22 @@ pub(super) fn token(request: &Request) -> Reply {
     reply(json!({"access_token": claims["scope"], "expires_in": 3599}))
 }
 
+pub(super) fn token_exchange(request: &Request) -> Reply {
+    admit(request.form("subject_token") == POD_TOKEN && request.form("audience") == "pool")?;
+    reply(json!({"access_token": request.form("scope")}))
+}
+
+pub(super) fn impersonation(request: &Request) -> Reply {
+    admit(request.bearer() == "https://www.googleapis.com/auth/cloud-platform")?;
+    reply(json!({"accessToken": request.json()["scope"][0]}))
+}
+
 pub(super) fn metadata_server(request: &Request) -> Reply {
     admit(request.header("metadata-flavor") == "Google")?;
     match request.path()[2..] {
+        ["instance", "service-accounts", "default", "identity"] => {
+            Ok(request.query("audience").into_response())
+        }
         ["project", "project-id"] => Ok("cluster".into_response()),
         ["instance", "service-accounts", "default", "token"] => {
             reply(json!({"access_token": request.query("scopes")}))

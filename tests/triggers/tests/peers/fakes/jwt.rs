@@ -33,3 +33,8 @@ pub(super) fn verify(token: &str) -> Option<Value> {
         .contains(&SystemClock.wall().as_second())
         .then_some(claims)
 }
+
+pub(super) fn header(token: &str) -> Value {
+    let (header, _) = token.split_once('.').unwrap();
+    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(header).unwrap()).unwrap()
+}

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use neap_triggers::metadata::parse_query;
 use parking_lot::Mutex;
@@ -95,6 +95,8 @@ fn respond(request: &Request) -> Reply {
         ("agent.datadog:8443", _) => datadog::cluster_agent(request),
         ("api.github.com", _) => github::api(request),
         ("oauth2.googleapis.com", ["token"]) => google::token(request),
+        ("sts.googleapis.com", ["v1", "token"]) => google::token_exchange(request),
+        ("iamcredentials.googleapis.com", _) => google::impersonation(request),
         ("secretmanager.googleapis.com", _) => google::secret_manager(request),
         ("storage.googleapis.com", ["storage", "v1", "b", "orders", "o"]) => {
             google::storage(request)
@@ -139,6 +141,7 @@ fn respond(request: &Request) -> Reply {
         ("openstack.example.com", _) => openstack::api(request),
         ("vault.example.com", _) => vault::api(request),
         ("login.example.com", _) => metrics::token(request),
+        (_, ["moved"]) => Ok(Redirect::permanent(&request.query("to")).into_response()),
         (_, ["metrics", ..]) => metrics::api(request),
         _ => Err(StatusCode::NOT_FOUND),
     }

@@ -30,6 +30,7 @@ impl World {
             directory: tempfile::tempdir().unwrap(),
         };
         world.config.settings.http_timeout = DEADLINE;
+        world.config.shared_directories = vec![world.directory.path().into()];
         let token = world.write("token", POD_TOKEN);
         world.variables = BTreeMap::from([
             ("NO_PROXY", host().to_string()),
@@ -60,6 +61,15 @@ impl World {
     pub(crate) fn write(&self, name: &str, text: &str) -> String {
         std::fs::write(self.path(name), text).unwrap();
         self.path(name)
+    }
+
+    /// Runs `openssl` in the folder, and returns its output.
+    pub(crate) fn openssl(&self, arguments: &str) -> String {
+        super::run(
+            std::process::Command::new("openssl")
+                .args(arguments.split_whitespace())
+                .current_dir(&self.directory),
+        )
     }
 
     pub(crate) fn network(&self) -> Network {

@@ -38,7 +38,17 @@ fn api(
     settings: &Settings,
 ) -> Result<AwsApi, FieldError> {
     let region = settings.text("awsRegion");
-    let signer = AwsSigner::new(&config.network(), config.aws_identity()?, service, region)?;
+    let network = config.network();
+    let signer = AwsSigner::new(&network, config.aws_identity()?, service, region)?;
     let http = config.http_for_slow_queries(name, &TlsOptions::default())?;
-    Ok(AwsApi::new(http, signer, settings.text("awsEndpoint")))
+    // The SDK in KEDA reads this variable too.
+    let default = network
+        .environment()
+        .get("AWS_ENDPOINT_URL")
+        .unwrap_or_default();
+    Ok(AwsApi::new(
+        http,
+        signer,
+        settings.text_or("awsEndpoint", default),
+    ))
 }

@@ -5,7 +5,7 @@ use neap_connect::encoding::{escape, escape_path, form};
 use neap_connect::{Http, PollError};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
-use neap_triggers::metadata::{Field, Origin};
+use neap_triggers::metadata::{Field, Origin, unescape};
 use serde_json::Value;
 
 use super::Endpoint;
@@ -60,10 +60,14 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     trigger.polled(metric, |settings| {
         let Endpoint { http, url } = SERVICE.endpoint(config, settings)?;
         let window = window?.to_string();
+        // As in KEDA, it may be escaped already.
+        let filter = unescape(settings.text("metricFilter"), true).ok_or_else(|| {
+            settings.invalid("metricFilter", "a percent sign must be written as %25")
+        })?;
         let mut query = vec![
             ("aggregation", settings.text("metricAggregationType")),
             ("timespan", &window),
-            ("filter", settings.text("metricFilter")),
+            ("filter", &filter),
         ];
         query.retain(|(_, value)| !value.is_empty());
         let url = format!(

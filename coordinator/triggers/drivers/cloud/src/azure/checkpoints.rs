@@ -68,17 +68,19 @@ impl Checkpoints {
             return Ok(None);
         }
         response.success()?;
-        let sequence_number = if self.is_in_metadata {
-            response.header("x-ms-meta-sequencenumber")
-        } else {
+        if !self.is_in_metadata {
+            // The blob is a lease too, so it exists before the first checkpoint.
             let blob: Value = response.json()?;
-            POINTERS
+            return Ok(POINTERS
                 .iter()
-                .find_map(|pointer| blob.pointer(pointer)?.as_i64())
-        };
-        sequence_number.map(Some).ok_or_else(|| {
-            response.invalid("it has no sequence number for this checkpointStrategy")
-        })
+                .find_map(|pointer| blob.pointer(pointer)?.as_i64()));
+        }
+        response
+            .header("x-ms-meta-sequencenumber")
+            .map(Some)
+            .ok_or_else(|| {
+                response.invalid("it has no sequence number for this checkpointStrategy")
+            })
     }
 }
 

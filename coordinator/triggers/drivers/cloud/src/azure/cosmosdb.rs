@@ -1,17 +1,19 @@
 //! The `azure-cosmosdb` trigger: the changes that a change feed processor has not read.
 
 use jiff::Timestamp;
-use neap_connect::{PollError, Response};
+use neap_connect::{Http, PollError, Response};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, LagThresholds, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
-use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
+use reqwest::{RequestBuilder, StatusCode};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Endpoint;
 use super::application::CLIENT;
 use super::cosmosdb_account::AccountFields;
+use super::cosmosdb_lease::{Headers, Lease, Partition, Position};
 use crate::pages::{MAX_PAGES, too_many_pages};
 
 pub(crate) const NAME: &str = "azure-cosmosdb";
@@ -51,6 +53,9 @@ const LEASES: AccountFields = AccountFields {
     key: "leaseCosmosDBKey",
 };
 
+/// About a thousand leases, each of which costs a request.
+const MAX_LIST_BYTES: usize = 1 << 20;
+
 /// The substatus for a partition that was split or merged.
 const PARTITION_IS_GONE: u32 = 1002;
 
@@ -82,14 +87,14 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         activation: Some("activationChangeFeedLagThreshold"),
     };
     trigger.polled(metric, |settings| {
-        let data = DATA.documents(
+        let data = DATA.container(
             config,
             settings,
             settings.text("databaseId"),
             settings.text("containerId"),
         )?;
         Ok(Processor {
-            leases: leases.documents(
+            leases: leases.container(
                 config,
                 settings,
                 settings.text("leaseDatabaseId"),
@@ -120,35 +125,50 @@ struct Processor {
 }
 
 impl Processor {
-    async fn page_of_leases(&self, continuation: Option<String>) -> Result<Response, PollError> {
+    async fn leases(&self) -> Result<Vec<Lease>, PollError> {
         let Endpoint { http, url } = &self.leases;
-        let mut request = http
-            .post(url)
-            .header(CONTENT_TYPE, "application/query+json")
-            .header("x-ms-documentdb-isquery", "true")
-            .header("x-ms-documentdb-query-enablecrosspartition", "true")
-            .json(&self.lease_query);
-        if let Some(continuation) = continuation {
-            request = request.header("x-ms-continuation", continuation);
-        }
-        http.send(request).await
+        let mut leases: Vec<Lease> = list(http, "/Documents", || {
+            http.post(format!("{url}/docs"))
+                .header(CONTENT_TYPE, "application/query+json")
+                .header("x-ms-documentdb-isquery", "true")
+                .header("x-ms-documentdb-query-enablecrosspartition", "true")
+                .json(&self.lease_query)
+        })
+        .await?;
+        leases.retain(|lease| !lease.lease_token.is_empty());
+        Ok(leases)
     }
 
-    async fn lag(&self, partition: &str, position: &str) -> Result<u64, PollError> {
+    /// Only leases for ranges of keys need them.
+    async fn partitions(&self, leases: &[Lease]) -> Result<Vec<Partition>, PollError> {
+        if leases.iter().all(|lease| lease.range().is_none()) {
+            return Ok(Vec::new());
+        }
         let Endpoint { http, url } = &self.data;
-        let request = http
-            .get(url)
+        list(http, "/PartitionKeyRanges", || {
+            http.get(format!("{url}/pkranges"))
+        })
+        .await
+    }
+
+    /// Only a running processor can replace the lease of a partition that was split.
+    fn lag_after_split(&self) -> u64 {
+        self.thresholds.activation + 1
+    }
+
+    async fn lag(&self, location: Headers, position: &Position) -> Result<u64, PollError> {
+        let Endpoint { http, url } = &self.data;
+        let mut request = http
+            .get(format!("{url}/docs"))
             .header("a-im", "Incremental feed")
-            .header("if-none-match", position)
-            .header("x-ms-documentdb-partitionkeyrangeid", partition)
             .header("x-ms-max-item-count", "1");
+        for (name, value) in location.into_iter().chain(position.header()) {
+            request = request.header(name, value);
+        }
         let response = http.send(request).await?;
         match (response.status(), response.header("x-ms-substatus")) {
             (StatusCode::NOT_MODIFIED, _) => return Ok(0),
-            // Only a running processor can replace the lease.
-            (StatusCode::GONE, Some(PARTITION_IS_GONE)) => {
-                return Ok(self.thresholds.activation + 1);
-            }
+            (StatusCode::GONE, Some(PARTITION_IS_GONE)) => return Ok(self.lag_after_split()),
             _ => {}
         }
         let changes: Vec<Value> = response.json_at("/Documents")?;
@@ -171,27 +191,50 @@ impl Query for Processor {
     const USES_TARGET: bool = true;
 
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let (mut lags, mut continuation) = (Vec::new(), None);
-        for _ in 0..MAX_PAGES {
-            let page = self.page_of_leases(continuation).await?;
-            for lease in page.json_at::<Vec<Value>>("/Documents")? {
-                let text = |key| lease[key].as_str().filter(|text| !text.is_empty());
-                if let (Some(partition), Some(position)) =
-                    (text("LeaseToken"), text("ContinuationToken"))
-                {
-                    lags.push(self.lag(partition, position).await?);
-                }
-            }
-            continuation = page.header("x-ms-continuation");
-            if continuation.is_some() {
-                continue;
-            }
-            if lags.is_empty() {
-                return Ok(Measured::value_or_empty(None));
-            }
-            lags.retain(|lag| *lag > 0);
-            return Ok(self.thresholds.measure(&lags));
+        let leases = self.leases().await?;
+        if leases.is_empty() {
+            return Ok(Measured::value_or_empty(None));
         }
-        Err(too_many_pages(NAME))
+        let partitions = self.partitions(&leases).await?;
+        let (mut lags, mut without_checkpoint) = (Vec::new(), 0_u64);
+        for lease in leases {
+            let position = lease.position().ok_or_else(|| {
+                PollError::invalid(NAME, "a lease has an unknown kind of ContinuationToken")
+            })?;
+            let lag = match lease.locate(&partitions) {
+                Some(location) => self.lag(location, &position).await?,
+                None => self.lag_after_split(),
+            };
+            match position {
+                Position::After(_) => lags.push(lag),
+                _ => without_checkpoint = without_checkpoint.saturating_add(lag),
+            }
+        }
+        // As in KEDA, these get one replica together.
+        lags.push(without_checkpoint);
+        lags.retain(|lag| *lag > 0);
+        Ok(self.thresholds.measure(&lags))
     }
+}
+
+/// Returns the items at `pointer` of all pages.
+async fn list<T: DeserializeOwned>(
+    http: &Http,
+    pointer: &str,
+    request: impl Fn() -> RequestBuilder,
+) -> Result<Vec<T>, PollError> {
+    let (mut items, mut bytes, mut next) = (Vec::new(), 0, request());
+    for _ in 0..MAX_PAGES {
+        let page = http.send(next).await?;
+        bytes += page.success()?.len();
+        if bytes > MAX_LIST_BYTES {
+            return Err(page.invalid(format!("a list may have at most {MAX_LIST_BYTES} bytes")));
+        }
+        items.extend(page.json_at::<Vec<T>>(pointer)?);
+        match page.header::<String>("x-ms-continuation") {
+            Some(continuation) => next = request().header("x-ms-continuation", continuation),
+            None => return Ok(items),
+        }
+    }
+    Err(too_many_pages(NAME))
 }

@@ -1,4 +1,4 @@
-//! Access to the documents of a container in Cosmos DB: with a key, or a token of Entra ID.
+//! Access to a container in Cosmos DB: with a key, or a token of Entra ID.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::BoxFuture;
@@ -31,7 +31,7 @@ impl AccountFields {
         settings.has(self.connection) || settings.has(self.key)
     }
 
-    pub(super) fn documents(
+    pub(super) fn container(
         &self,
         config: &TriggerConfig,
         settings: &Settings,
@@ -77,7 +77,7 @@ impl AccountFields {
                 .with_header("x-ms-version", HeaderValue::from_static("2018-12-31"))
                 .with_authorizer(login),
             url: format!(
-                "{account}/dbs/{}/colls/{}/docs",
+                "{account}/dbs/{}/colls/{}",
                 escape(database),
                 escape(container)
             ),
@@ -110,7 +110,8 @@ impl Authorizer for Login {
                 Self::Tokens(tokens) => return tokens.authorize(request, now).await,
             };
             let [method, date] = [request.method().as_str(), &date].map(str::to_lowercase);
-            let signature = hmac_sha256(key, &format!("{method}\ndocs\n{resource}\n{date}\n\n"));
+            let (_, kind) = request.url().path().rsplit_once('/').unwrap_or_default();
+            let signature = hmac_sha256(key, &format!("{method}\n{kind}\n{resource}\n{date}\n\n"));
             let value = authorization("master", &BASE64_STANDARD.encode(signature));
             request
                 .headers_mut()

@@ -7,6 +7,7 @@ mod checkpoints;
 mod connection_string;
 pub(crate) mod cosmosdb;
 mod cosmosdb_account;
+mod cosmosdb_lease;
 pub(crate) mod data_explorer;
 pub(crate) mod eventhub;
 mod glob;

@@ -1,14 +1,16 @@
 //! The `clickhouse` trigger: the result of a query.
 
+mod http;
 mod protocol;
 
-use neap_connect::{Connector, FieldError, PollError, Server, first_available};
+use neap_connect::{Connector, FieldError, PollError, Server, TlsOptions, first_available};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{
     BuildResult, CERTIFICATE_FIELDS, Measured, Metric, Pools, TriggerBuilder,
 };
-use neap_triggers::metadata::{Field, Origin};
+use neap_triggers::metadata::{Field, Origin, Settings};
 
+use self::http::HttpStatement;
 use self::protocol::Session;
 use crate::cell;
 use crate::connection_url::{ConnectionUrl, FIELD};
@@ -53,16 +55,12 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Session>) -> BuildResu
         target: "targetQueryValue",
         activation: Some("activationTargetQueryValue"),
     };
+    if trigger.text(FIELD).starts_with("http") {
+        return trigger.polled(metric, |settings| HttpStatement::new(config, settings));
+    }
     trigger.polled(metric, |settings| {
         let url = ConnectionUrl::of(settings, NAME, "database")?;
-        if url.scheme.starts_with("http") {
-            return Err(FieldError::redacted(
-                FIELD,
-                "it must be clickhouse:// with the native port",
-            ));
-        }
-        let mut tls = settings.tls_options();
-        tls.insecure |= url.flag(&["skip_verify"])? == Some(true);
+        let tls = tls_options(&url, settings)?;
         let has_tls = settings.boolean("tls") || url.flag(&["secure"])? == Some(true);
         let statement = Statement {
             servers: url.servers(NAME, config, DEFAULT_PORT, has_tls.then_some(tls))?,
@@ -77,6 +75,27 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Session>) -> BuildResu
     })
 }
 
+fn tls_options(url: &ConnectionUrl, settings: &Settings) -> Result<TlsOptions, FieldError> {
+    let mut tls = settings.tls_options();
+    tls.insecure |= url.flag(&["skip_verify"])? == Some(true);
+    Ok(tls)
+}
+
+/// Returns database, user and password.
+fn login(url: &ConnectionUrl) -> [&str; 3] {
+    let [database, user, password] = [
+        ("database", &url.database),
+        ("username", &url.user),
+        ("password", &url.password),
+    ]
+    .map(|(option, part)| url.option(&[option]).unwrap_or(part));
+    [
+        database,
+        if user.is_empty() { DEFAULT_NAME } else { user },
+        password,
+    ]
+}
+
 struct Statement {
     servers: Vec<Server>,
     url: ConnectionUrl,
@@ -88,14 +107,7 @@ impl Connector for Statement {
     type Value = Measured;
 
     async fn connect(&self) -> Result<Session, PollError> {
-        let url = &self.url;
-        let [database, user, password] = [
-            ("database", &url.database),
-            ("username", &url.user),
-            ("password", &url.password),
-        ]
-        .map(|(option, part)| url.option(&[option]).unwrap_or(part));
-        let user = if user.is_empty() { DEFAULT_NAME } else { user };
+        let [database, user, password] = login(&self.url);
         let mut session = Session(first_available(&self.servers, Server::connect).await?);
         session.log_in(database, user, password).await?;
         Ok(session)

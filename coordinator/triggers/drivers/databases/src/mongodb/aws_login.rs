@@ -26,10 +26,7 @@ pub(super) struct AwsLogin {
 
 impl AwsLogin {
     pub(super) fn new(config: &TriggerConfig, url: &ConnectionUrl) -> Self {
-        let properties = url.option(&["authmechanismproperties"]).unwrap_or_default();
-        let token = properties
-            .split(',')
-            .find_map(|property| property.strip_prefix("AWS_SESSION_TOKEN:"));
+        let token = super::mechanism_property(url, "AWS_SESSION_TOKEN");
         let identity = match url.user.as_str() {
             "" => AwsIdentity::Coordinator(None),
             id => AwsIdentity::Keys(AwsKeys {

@@ -1,7 +1,8 @@
 //! The part of MongoDB's protocol that the trigger needs: commands and logins.
 
 use md5::{Digest, Md5};
-use neap_connect::{PollError, SaslExchange, Scram, Server, ServerStream};
+use neap_connect::identity::Tokens;
+use neap_connect::{Authorizer, PollError, SaslExchange, Scram, Server, ServerStream};
 
 use super::NAME;
 use super::aws_login::AwsLogin;
@@ -13,7 +14,7 @@ const OP_MSG: u32 = 2_013;
 const HEADER_BYTES: usize = 21;
 
 /// The database of users whom another system knows.
-pub(super) const EXTERNAL: &str = "$external";
+const EXTERNAL: &str = "$external";
 const UNAUTHORIZED: i32 = 13;
 
 pub(super) type Command = Vec<(&'static str, Bson)>;
@@ -55,6 +56,7 @@ pub(super) enum Mechanism {
     /// For LDAP.
     Plain,
     Aws(AwsLogin),
+    Oidc(Tokens),
 }
 
 pub(super) struct Login<'a> {
@@ -95,7 +97,7 @@ impl Login<'_> {
             }
             Mechanism::Plain => {
                 let login = format!("\0{}\0{}", self.user, self.password);
-                let mut conversation = Conversation::new(stream, self.database, "PLAIN");
+                let mut conversation = Conversation::new(stream, EXTERNAL, "PLAIN");
                 return conversation.send(login.as_bytes()).await.map(drop);
             }
             Mechanism::Aws(login) => {
@@ -104,6 +106,14 @@ impl Login<'_> {
                 let challenge = Reply(conversation.send(&first.bytes).await?);
                 let proof = login.answer(&nonce, &challenge).await?;
                 return conversation.send(&proof.bytes).await.map(drop);
+            }
+            Mechanism::Oidc(tokens) => {
+                let token = tokens.token_for(&server.host, server.port, false).await?;
+                let proof = Bson::document([("jwt", Bson::text(&token))]);
+                let sent = Conversation::new(stream, EXTERNAL, "MONGODB-OIDC")
+                    .send(&proof.bytes)
+                    .await;
+                return sent.map(drop).inspect_err(|_| tokens.discard());
             }
             _ if self.user.is_empty() => return Ok(()),
             Mechanism::Scram(Some(scram)) => *scram,

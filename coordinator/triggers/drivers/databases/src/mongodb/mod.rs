@@ -3,10 +3,12 @@
 mod aws_login;
 mod bson;
 mod client;
+mod oidc_login;
 mod seed_list;
 
 use neap_connect::{
-    Connector, FieldError, PollError, Scram, Server, ServerStream, TlsOptions, first_available,
+    Connector, FieldError, PollError, Scram, Server, ServerStream, TlsFiles, TlsOptions,
+    first_available,
 };
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{
@@ -16,7 +18,7 @@ use neap_triggers::metadata::{Field, Origin, Settings};
 
 use self::aws_login::AwsLogin;
 use self::bson::Bson;
-use self::client::{Command, EXTERNAL, Login, Mechanism, run};
+use self::client::{Command, Login, Mechanism, run};
 use self::seed_list::SeedList;
 use crate::cell;
 use crate::connection_url::{ConnectionUrl, FIELD};
@@ -79,21 +81,44 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<ServerStream>) -> Buil
     })
 }
 
-fn tls(url: &ConnectionUrl, settings: &Settings) -> Result<Option<TlsOptions>, FieldError> {
+fn tls(
+    config: &TriggerConfig,
+    url: &ConnectionUrl,
+    settings: &Settings,
+) -> Result<Option<TlsOptions>, FieldError> {
     if settings.text("tls") == "enable" {
         return Ok(Some(settings.tls_options()));
     }
-    url.refuse_files(&["tlscafile", "tlscertificatekeyfile"])?;
+    let both = url.file(
+        config,
+        &["tlscertificatekeyfile", "sslclientcertificatekeyfile"],
+    )?;
+    let files = TlsFiles {
+        ca: url.file(config, &["tlscafile", "sslcertificateauthorityfile"])?,
+        cert: url.file(config, &["tlscertificatefile"])?.or(both.clone()),
+        key: url.file(config, &["tlsprivatekeyfile"])?.or(both),
+    };
     let has_tls = url
         .flag(&["tls", "ssl"])?
-        .unwrap_or(url.scheme == SRV_SCHEME);
-    let is_insecure = url.flag(&["tlsinsecure", "sslinsecure"])? == Some(true);
-    Ok(has_tls.then(|| TlsOptions::insecure_if(is_insecure)))
+        .unwrap_or(url.scheme == SRV_SCHEME || files != TlsFiles::default());
+    Ok(has_tls.then_some(TlsOptions {
+        insecure: url.flag(&["tlsinsecure", "sslinsecure"])? == Some(true),
+        key_password: url
+            .option(&["tlscertificatekeyfilepassword"])
+            .unwrap_or_default()
+            .to_owned(),
+        files: Some(files.into()),
+        ..TlsOptions::default()
+    }))
+}
+
+fn mechanism_property<'a>(url: &'a ConnectionUrl, name: &str) -> Option<&'a str> {
+    let mut properties = url.option(&["authmechanismproperties"])?.split(',');
+    properties.find_map(|property| property.strip_prefix(name)?.strip_prefix(':'))
 }
 
 fn mechanism(config: &TriggerConfig, url: &ConnectionUrl) -> Result<Mechanism, FieldError> {
-    let allowed =
-        "its authMechanism must be SCRAM-SHA-256, SCRAM-SHA-1, PLAIN, MONGODB-AWS or MONGODB-X509";
+    let allowed = "its authMechanism must be SCRAM-SHA-256, SCRAM-SHA-1, PLAIN, MONGODB-AWS, MONGODB-OIDC or MONGODB-X509";
     match url
         .option(&["authmechanism"])
         .map(str::to_uppercase)
@@ -104,6 +129,7 @@ fn mechanism(config: &TriggerConfig, url: &ConnectionUrl) -> Result<Mechanism, F
         Some("SCRAM-SHA-256") => Ok(Mechanism::Scram(Some(Scram::Sha256))),
         Some("PLAIN") => Ok(Mechanism::Plain),
         Some("MONGODB-AWS") => Ok(Mechanism::Aws(AwsLogin::new(config, url))),
+        Some("MONGODB-OIDC") => oidc_login::tokens(config, url).map(Mechanism::Oidc),
         Some("MONGODB-X509") => Ok(Mechanism::Certificate),
         Some(_) => Err(FieldError::redacted(FIELD, allowed)),
     }
@@ -138,7 +164,7 @@ impl Collection {
             "primary"
         });
         Ok(Self {
-            seeds: url.servers(NAME, config, DEFAULT_PORT, tls(&url, settings)?)?,
+            seeds: url.servers(NAME, config, DEFAULT_PORT, tls(config, &url, settings)?)?,
             mechanism: mechanism(config, &url)?,
             needs_primary: !is_direct && preference == "primary",
             database: settings.text("dbName").to_owned(),
@@ -198,10 +224,9 @@ impl Connector for Collection {
             }
             seeds => (seeds.to_vec(), None),
         };
-        let default = match (url.database.as_str(), &self.mechanism) {
-            ("", Mechanism::Plain) => EXTERNAL,
-            ("", _) => "admin",
-            (database, _) => database,
+        let default = match url.database.as_str() {
+            "" => "admin",
+            database => database,
         };
         let login = Login {
             mechanism: &self.mechanism,

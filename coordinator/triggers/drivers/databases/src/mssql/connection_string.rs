@@ -19,17 +19,19 @@ pub(super) fn read(settings: &Settings) -> Result<ConnectionUrl, FieldError> {
         })?,
     };
     // Here, the path of a URL is the name of an instance.
-    if !url.database.is_empty() && !url.hosts.contains(':') {
-        return Err(FieldError::redacted(
-            FIELD,
-            "a named instance needs its port",
-        ));
-    }
+    let instance = std::mem::take(&mut url.database);
+    url.instance = (!instance.is_empty() && !url.hosts.contains(':')).then_some(instance);
     url.database = url
         .option(&["database", "initial catalog"])
         .unwrap_or_default()
         .to_owned();
-    url.refuse_files(&["certificate"])?;
+    if let Some(partner) = url.option(&["failoverpartner", "failover partner"]) {
+        let port = url
+            .option(&["failoverport"])
+            .or(url.hosts.rsplit_once(':').map(|(_, port)| port));
+        let host = partner.split(['\\', ',']).next().unwrap_or_default();
+        url.hosts = format!("{},{host}:{}", url.hosts, port.unwrap_or_default());
+    }
     Ok(url)
 }
 

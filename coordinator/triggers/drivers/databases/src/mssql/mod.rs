@@ -1,20 +1,22 @@
 //! The `mssql` trigger: the result of a query of SQL Server.
 
+mod browser;
 mod connection_string;
+mod ntlm;
 mod packets;
 mod requests;
 mod responses;
 
 use neap_connect::identity::Tokens;
 use neap_connect::{
-    Connector, FieldError, PollError, Server, ServerStream, TlsOptions, first_available,
+    Connector, FieldError, PollError, Server, ServerStream, TlsFiles, TlsOptions, first_available,
 };
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Pools, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin, Settings};
 
-use self::packets::{BATCH, LOGIN, PRELOGIN, exchange};
-use self::requests::{ENCRYPTION, FEDERATED_LOGIN, NO_ENCRYPTION};
+use self::packets::{BATCH, LOGIN, PRELOGIN, SSPI, exchange};
+use self::requests::{ENCRYPTION, FEDERATED_LOGIN, LoginMethod, NO_ENCRYPTION};
 use self::responses::{Outcome, option};
 use crate::cell;
 use crate::connection_url::{ConnectionUrl, FIELD};
@@ -80,8 +82,14 @@ impl Database {
             && url
                 .flag(&["trustservercertificate", "trust server certificate"])?
                 .unwrap_or(!needs_tls);
-        let tls = (encrypt.as_deref() != Some("disable"))
-            .then(|| TlsOptions::insecure_if(trusts_anybody));
+        let files = TlsFiles {
+            ca: url.file(config, &["certificate"])?,
+            ..TlsFiles::default()
+        };
+        let tls = (encrypt.as_deref() != Some("disable")).then(|| TlsOptions {
+            files: Some(files.into()),
+            ..TlsOptions::insecure_if(trusts_anybody)
+        });
         let port = match settings.integer("port") {
             0 => DEFAULT_PORT,
             port => port
@@ -133,8 +141,8 @@ impl Database {
         name: &str,
     ) -> Result<(ServerStream, Outcome), PollError> {
         let (mut stream, offer) = self.greet(server).await?;
-        let mut extension = None;
-        if let Some(tokens) = &self.tokens {
+        let account = ntlm::Account::new(&self.url.user, &self.url.password);
+        let method = if let Some(tokens) = &self.tokens {
             // With tokens, `greet` insists on TLS.
             let is_verified = self.certified_name(server) == server.host
                 && server
@@ -144,25 +152,32 @@ impl Database {
             let token = tokens
                 .token_for(&server.host, server.port, is_verified)
                 .await?;
-            extension = Some(requests::token_extension(
+            LoginMethod::Token(requests::token_extension(
                 &token,
                 option(&offer, FEDERATED_LOGIN) == Some(1),
-            ));
+            ))
+        } else if account.is_some() {
+            LoginMethod::Windows(ntlm::negotiate())
+        } else {
+            LoginMethod::Password
+        };
+        let request = requests::login(&self.url, name, method)?;
+        let mut outcome = Outcome::of(&exchange(&mut stream, LOGIN, &request).await?)?;
+        if let Some((account, challenge)) = account.zip(outcome.challenge.take()) {
+            outcome = Outcome::of(
+                &exchange(&mut stream, SSPI, &account.authenticate(&challenge)?).await?,
+            )?;
         }
-        let outcome = Outcome::of(
-            &exchange(
-                &mut stream,
-                LOGIN,
-                &requests::login(&self.url, name, extension)?,
-            )
-            .await?,
-        )?;
         Ok((stream, outcome))
     }
 
     /// The gateways of Azure refer a client to the server of its database.
     async fn connect_to(&self, server: &Server) -> Result<ServerStream, PollError> {
-        let (mut stream, mut outcome) = self.log_in(server, &server.host).await?;
+        let mut server = server.clone();
+        if let Some(instance) = &self.url.instance {
+            server.port = browser::port_of(&server, instance).await?;
+        }
+        let (mut stream, mut outcome) = self.log_in(&server, &server.host).await?;
         if let Some((name, port)) = outcome.redirect.take() {
             let next = name
                 .split('\\')

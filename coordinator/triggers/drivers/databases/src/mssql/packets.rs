@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub(super) const BATCH: u8 = 1;
 const RESPONSE: u8 = 4;
 pub(super) const LOGIN: u8 = 16;
+pub(super) const SSPI: u8 = 17;
 pub(super) const PRELOGIN: u8 = 18;
 
 pub(super) const PACKET_BYTES: usize = 4_096;

@@ -21,7 +21,7 @@ const FIXED_BYTES: usize = 94;
 /// The limit of the protocol for each text of a login.
 const MAX_CHARACTERS: usize = 128;
 
-fn utf16(text: &str) -> Vec<u8> {
+pub(super) fn utf16(text: &str) -> Vec<u8> {
     text.encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
@@ -65,24 +65,32 @@ pub(super) fn token_extension(token: &str, echo: bool) -> Vec<u8> {
     [vec![FEATURE], sized(&data), vec![END]].concat()
 }
 
+pub(super) enum LoginMethod {
+    Password,
+    /// With a [`token_extension`].
+    Token(Vec<u8>),
+    /// With the first message of NTLM.
+    Windows(Vec<u8>),
+}
+
 pub(super) fn login(
     url: &ConnectionUrl,
     server: &str,
-    extension: Option<Vec<u8>>,
+    method: LoginMethod,
 ) -> Result<Vec<u8>, FieldError> {
     const TDS_7_4: u32 = 0x7400_0004;
     // The database must exist, and the session has the settings of ODBC.
     const FLAGS: u32 = 0x03e0;
+    const INTEGRATED_SECURITY: u32 = 0x80 << 8;
     const READ_ONLY: u32 = 0x20 << 16;
     const HAS_EXTENSION: u32 = 0x10 << 24;
     // Positions among the texts.
     const PASSWORD: usize = 2;
     const EXTENSION: usize = 5;
 
-    let (user, password) = if extension.is_some() {
-        ("", "")
-    } else {
-        (&*url.user, &*url.password)
+    let (user, password, trailer) = match &method {
+        LoginMethod::Password => (&*url.user, &*url.password, &[][..]),
+        LoginMethod::Token(trailer) | LoginMethod::Windows(trailer) => ("", "", &trailer[..]),
     };
     let mut texts = [
         "neap",
@@ -112,13 +120,17 @@ pub(super) fn login(
     {
         flags |= READ_ONLY;
     }
-    if extension.is_some() {
-        flags |= HAS_EXTENSION;
-        texts[EXTENSION] = ((FIXED_BYTES + texts.concat().len() + 4) as u32)
-            .to_le_bytes()
-            .into();
+    match method {
+        LoginMethod::Password => {}
+        LoginMethod::Token(_) => {
+            flags |= HAS_EXTENSION;
+            texts[EXTENSION] = ((FIXED_BYTES + texts.concat().len() + 4) as u32)
+                .to_le_bytes()
+                .into();
+        }
+        LoginMethod::Windows(_) => flags |= INTEGRATED_SECURITY,
     }
-    let data = [texts.concat(), extension.unwrap_or_default()].concat();
+    let data = [&texts.concat(), trailer].concat();
     let mut message = [
         (FIXED_BYTES + data.len()) as u32,
         TDS_7_4,
@@ -145,6 +157,15 @@ pub(super) fn login(
                 .concat(),
         );
         offset += text.len();
+    }
+    if let LoginMethod::Windows(_) = method {
+        let no_hardware_address = [0; 6];
+        message.extend(no_hardware_address);
+        message.extend(
+            [offset as u16, trailer.len() as u16]
+                .map(u16::to_le_bytes)
+                .concat(),
+        );
     }
     message.resize(FIXED_BYTES, 0);
     Ok([message, data].concat())

@@ -15,6 +15,7 @@ const FEATURES: u8 = 0xae;
 const ROW: u8 = 0xd1;
 const ROW_WITH_NULLS: u8 = 0xd2;
 const ENVIRONMENT: u8 = 0xe3;
+const SSPI: u8 = 0xed;
 const DONE: u8 = 0xfd;
 
 /// The change of the environment that names another server.
@@ -39,6 +40,8 @@ pub(super) fn option(response: &[u8], wanted: u8) -> Option<u8> {
 pub(super) struct Outcome {
     pub(super) is_logged_in: bool,
     pub(super) redirect: Option<(String, u16)>,
+    /// The next step of a Windows login.
+    pub(super) challenge: Option<Vec<u8>>,
     pub(super) value: Option<f64>,
 }
 
@@ -67,6 +70,10 @@ impl Outcome {
                         let length = u32::from_le_bytes(rest.array()?);
                         rest.bytes(length)?;
                     }
+                }
+                SSPI => {
+                    let length = short(rest)?;
+                    outcome.challenge = Some(rest.bytes(length)?.to_vec());
                 }
                 token => {
                     let length = short(rest)?;

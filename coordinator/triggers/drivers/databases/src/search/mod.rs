@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use neap_connect::encoding::escape;
 use neap_connect::{FieldError, Http, PollError, first_available};
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder, json_value_at};
-use neap_triggers::metadata::{Field, Origin, Settings};
+use neap_triggers::metadata::{Field, Origin, Settings, unescape};
 use neap_triggers::{TriggerConfig, metadata};
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
@@ -76,10 +76,13 @@ fn polled(
             "" => ("_search/template", template(settings)?),
             query => ("_search", query.to_owned()),
         };
+        // For KEDA, date math has to be escaped already.
+        let indexes = settings.list("index").join(",");
+        let indexes = unescape(&indexes, false).unwrap_or(indexes);
         Ok(Search {
             name,
             cluster: cluster(settings)?,
-            path: format!("{}/{api}", escape(&settings.list("index").join(","))),
+            path: format!("{}/{api}", escape(&indexes)),
             body,
             location: settings.text("valueLocation").to_owned(),
             if_null: settings.boolean("ignoreNullValues").then_some(0.0),

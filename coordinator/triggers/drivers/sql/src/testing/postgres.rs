@@ -16,10 +16,16 @@ pub struct Postgres {
     _process: Process,
     directory: tempfile::TempDir,
     pub port: u16,
+    /// Its client certificate is the login to the database `template1`.
+    pub authority: Authority,
 }
 
 /// Password of the superuser.
 pub const PASSWORD: &str = r"s3cret/@: '\";
+
+const LOGIN_RULES: &str = "hostssl template1 all all cert
+host all all all scram-sha-256
+local all all scram-sha-256";
 
 impl Postgres {
     /// Starts a server. Returns `None` if PostgreSQL is not installed.
@@ -59,6 +65,8 @@ impl Postgres {
         );
         let authority = Authority::generate();
         for (name, text) in [
+            ("data/pg_hba.conf", LOGIN_RULES),
+            ("ca", &authority.ca),
             ("cert", &authority.server.cert),
             ("key", &authority.server.key),
         ] {
@@ -86,6 +94,7 @@ impl Postgres {
                 "-c",
                 "ssl=on",
             ])
+            .arg(format!("--ssl-ca-file={}", path("ca")))
             .arg(format!("--ssl-cert-file={}", path("cert")))
             .arg(format!("--ssl-key-file={}", path("key")))
             .uid(user)
@@ -100,6 +109,7 @@ impl Postgres {
             _process: Process(child),
             directory,
             port,
+            authority,
         };
         let ready = async {
             while server.connect().await.is_err() {

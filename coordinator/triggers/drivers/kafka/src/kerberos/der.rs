@@ -1,0 +1,131 @@
+//! The part of DER that Kerberos uses. A value is decoded one level at a time, so no input causes recursion.
+
+use jiff::Timestamp;
+use neap_connect::PollError;
+use yasna::models::TaggedDerValue;
+use yasna::tags::{TAG_BITSTRING, TAG_GENERALIZEDTIME, TAG_GENERALSTRING, TAG_OCTETSTRING};
+use yasna::{Tag, construct_der, parse_der};
+
+use super::malformed;
+
+const TIME_FORMAT: &str = "%Y%m%d%H%M%SZ";
+
+/// An encoded value. Reading it fails if it has another type.
+#[derive(Clone)]
+pub(super) struct Der(pub(super) Vec<u8>);
+
+impl Der {
+    pub(super) fn integer(value: impl Into<i64>) -> Self {
+        Self(yasna::encode_der(&value.into()))
+    }
+
+    pub(super) fn bytes(bytes: &[u8]) -> Self {
+        Self::primitive(TAG_OCTETSTRING, bytes)
+    }
+
+    pub(super) fn text(text: &str) -> Self {
+        Self::primitive(TAG_GENERALSTRING, text.as_bytes())
+    }
+
+    pub(super) fn time(time: Timestamp) -> Self {
+        Self::primitive(
+            TAG_GENERALIZEDTIME,
+            time.strftime(TIME_FORMAT).to_string().as_bytes(),
+        )
+    }
+
+    pub(super) fn flags(flags: u32) -> Self {
+        let unused_bits = [0];
+        Self::primitive(
+            TAG_BITSTRING,
+            &[&unused_bits[..], &flags.to_be_bytes()].concat(),
+        )
+    }
+
+    pub(super) fn list(items: impl IntoIterator<Item = Self>) -> Self {
+        Self(construct_der(|der| {
+            der.write_sequence(|list| {
+                items
+                    .into_iter()
+                    .for_each(|item| list.next().write_der(&item.0))
+            })
+        }))
+    }
+
+    /// A sequence of numbered fields.
+    pub(super) fn record(fields: impl IntoIterator<Item = (u64, Self)>) -> Self {
+        Self::list(
+            fields
+                .into_iter()
+                .map(|(number, value)| value.tagged(Tag::context(number))),
+        )
+    }
+
+    /// Wraps the value as a message of this type.
+    pub(super) fn into_message(self, kind: u8) -> Self {
+        self.tagged(Tag::application(kind.into()))
+    }
+
+    /// Returns the type and the content of a message.
+    pub(super) fn open_message(&self) -> Result<(u64, Self), PollError> {
+        Ok((self.decode()?.tag().tag_number, self.content()?))
+    }
+
+    pub(super) fn items(&self) -> Result<Vec<Self>, PollError> {
+        parse_der(&self.0, |der| {
+            der.collect_sequence_of(|item| item.read_der().map(Self))
+        })
+        .map_err(|_| malformed())
+    }
+
+    pub(super) fn field(&self, number: u64) -> Result<Self, PollError> {
+        let is_wanted = |item: &Self| {
+            item.decode()
+                .is_ok_and(|item| item.tag() == Tag::context(number))
+        };
+        self.items()?
+            .into_iter()
+            .find(is_wanted)
+            .ok_or_else(malformed)?
+            .content()
+    }
+
+    /// Returns the value that is encoded in the bytes of this one.
+    pub(super) fn content(&self) -> Result<Self, PollError> {
+        self.to_bytes().map(Self)
+    }
+
+    pub(super) fn to_bytes(&self) -> Result<Vec<u8>, PollError> {
+        Ok(self.decode()?.value().to_vec())
+    }
+
+    pub(super) fn to_integer(&self) -> Result<i64, PollError> {
+        yasna::decode_der(&self.0).map_err(|_| malformed())
+    }
+
+    pub(super) fn to_text(&self) -> Result<String, PollError> {
+        String::from_utf8(self.to_bytes()?).map_err(|_| malformed())
+    }
+
+    pub(super) fn to_time(&self) -> Result<Timestamp, PollError> {
+        let time = jiff::civil::DateTime::strptime(TIME_FORMAT, self.to_bytes()?);
+        time.and_then(|time| jiff::tz::Offset::UTC.to_timestamp(time))
+            .map_err(|_| malformed())
+    }
+
+    fn primitive(tag: Tag, bytes: &[u8]) -> Self {
+        Self(construct_der(|der| {
+            der.write_tagged_implicit(tag, |der| der.write_bytes(bytes))
+        }))
+    }
+
+    fn tagged(self, tag: Tag) -> Self {
+        Self(construct_der(|der| {
+            der.write_tagged(tag, |der| der.write_der(&self.0))
+        }))
+    }
+
+    fn decode(&self) -> Result<TaggedDerValue, PollError> {
+        parse_der(&self.0, |der| der.read_tagged_der()).map_err(|_| malformed())
+    }
+}

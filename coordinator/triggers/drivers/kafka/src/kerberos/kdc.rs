@@ -1,0 +1,119 @@
+//! Requests tickets, over TCP.
+
+use std::time::Duration;
+
+use neap_connect::dns::Resolver;
+use neap_connect::{FieldError, NetworkSettings, PollError, ServerStream, first_available, within};
+
+use super::cipher::{Cipher, Usage};
+use super::config::Config;
+use super::der::Der;
+use super::messages::{Reply, Request};
+use super::secret::Secret;
+use super::ticket::{Principal, Ticket};
+use super::{SOURCE_NAME, malformed};
+
+/// A login has three requests. It must succeed although the first KDC is silent each time.
+const TIMEOUT: Duration = Duration::from_millis(2_500);
+/// Active Directory limits tickets to this size.
+const MAX_RESPONSE: usize = 64 << 10;
+/// Maximum number of realms from the client to the service.
+const MAX_REALMS: usize = 6;
+
+/// The KDCs of all realms.
+pub(super) struct Kdc {
+    pub(super) config: Config,
+    pub(super) network: NetworkSettings,
+}
+
+impl Kdc {
+    /// Returns a ticket-granting ticket and its lifetime.
+    pub(super) async fn log_in(
+        &self,
+        client: &Principal,
+        secret: &Secret,
+    ) -> Result<(Ticket, Duration), PollError> {
+        let realm = &client.realm;
+        let request = Request::new(
+            Principal::granting(realm, realm),
+            &secret.preferred_ciphers(),
+        )?;
+        let (issued, proven) = match self.send(realm, request.for_login(client, None)?).await? {
+            Reply::Issued(issued) => (issued, None),
+            Reply::NeedsProof(info) => {
+                let key = secret.key(client, info.clone()).await?;
+                (
+                    self.send(realm, request.for_login(client, Some(&key))?)
+                        .await?
+                        .issued()?,
+                    Some(info),
+                )
+            }
+        };
+        let key = secret.key(client, issued.key_info(proven)?).await?;
+        issued.open(&request, &key, Usage::LoginReply)
+    }
+
+    /// Exchanges a ticket-granting ticket for that of a service. On the way, it may be exchanged for those of other realms.
+    pub(super) async fn service_ticket(
+        &self,
+        mut ticket: Ticket,
+        service: &str,
+        host: &str,
+    ) -> Result<Ticket, PollError> {
+        let mut destination = self.config.realm_of(host);
+        for _ in 0..MAX_REALMS {
+            let realm = ticket.server.granted_realm().ok_or_else(malformed)?;
+            destination = destination.filter(|destination| *destination != realm);
+            let server = match destination {
+                Some(destination) => Principal::granting(destination, realm),
+                None => Principal::new([service, host], realm),
+            };
+            let request = Request::new(server, &Cipher::ALL)?;
+            let issued = self
+                .send(realm, request.with_ticket(&ticket)?)
+                .await?
+                .issued()?;
+            (ticket, _) = issued.open(&request, &ticket.session_key, Usage::TicketReply)?;
+            if ticket.server.granted_realm().is_none() {
+                return Ok(ticket);
+            }
+        }
+        Err(PollError::invalid(
+            SOURCE_NAME,
+            format!("it refers to more than {MAX_REALMS} realms"),
+        ))
+    }
+
+    async fn send(&self, realm: &str, Der(request): Der) -> Result<Reply, PollError> {
+        let request = &[&(request.len() as u32).to_be_bytes(), &request[..]].concat();
+        let servers = self.servers(realm).await?;
+        first_available(&servers, |(host, port)| {
+            within(SOURCE_NAME, TIMEOUT, async move {
+                let mut stream =
+                    ServerStream::connect(SOURCE_NAME, self.network, host, *port).await?;
+                stream.set_max_response(MAX_RESPONSE);
+                stream.send(request).await?;
+                let length = u32::from_be_bytes(stream.read_array().await?);
+                Reply::parse(&Der(stream.read(length as usize).await?))
+            })
+        })
+        .await
+    }
+
+    async fn servers(&self, realm: &str) -> Result<Vec<(String, u16)>, PollError> {
+        let mut servers: Vec<_> = self.config.servers_of(realm).cloned().collect();
+        if servers.is_empty() && self.config.uses_dns {
+            servers = Resolver::of_system()
+                .await?
+                .servers(&format!("_kerberos._tcp.{realm}"))
+                .await?;
+        }
+        if servers.is_empty() {
+            let allowed =
+                "each realm needs a kdc in [realms], or dns_lookup_kdc = true and SRV records";
+            return Err(FieldError::redacted("kerberosConfig", allowed).into());
+        }
+        Ok(servers)
+    }
+}

@@ -1,0 +1,111 @@
+//! The SASL mechanism GSSAPI: a login with Kerberos 5 (RFC 4120).
+//!
+//! The client proves its key to a key distribution centre (KDC), and gets a ticket-granting ticket. With that, it requests
+//! a ticket for each broker. The usual libraries have one configuration per process and open their own connections. Here,
+//! each tenant has its own KDCs, and their addresses are checked.
+
+mod ccache;
+mod cipher;
+mod config;
+mod der;
+mod gssapi;
+mod kdc;
+mod keytab;
+mod messages;
+mod secret;
+mod ticket;
+
+use neap_connect::{Expiring, FieldError, PollError, SharedFile};
+use neap_triggers::TriggerConfig;
+use neap_triggers::metadata::Settings;
+
+use self::config::Config;
+use self::kdc::Kdc;
+use self::secret::Secret;
+use self::ticket::{Principal, Ticket};
+use crate::broker::Broker;
+
+const SOURCE_NAME: &str = "the Kerberos KDC";
+
+const MAX_FIELD_BYTES: usize = 32 << 10;
+
+/// The same directory as in KEDA.
+const CCACHE_DIRECTORY: &str = "/tmp/kerberos/ccache";
+
+pub(crate) struct Kerberos {
+    kdc: Kdc,
+    client: Principal,
+    credentials: Credentials,
+    /// The first part of the brokers' names.
+    service: String,
+    granting_ticket: Expiring<Ticket>,
+}
+
+enum Credentials {
+    Secret(Secret),
+    /// A sidecar runs `kinit`.
+    Ccache(SharedFile),
+}
+
+impl Kerberos {
+    pub(crate) fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+        let mut fields = ["kerberosConfig", "keytab", "username"].into_iter();
+        if let Some(field) = fields.find(|field| settings.text(field).len() > MAX_FIELD_BYTES) {
+            return Err(FieldError::redacted(
+                field,
+                format!("it may have at most {MAX_FIELD_BYTES} bytes"),
+            ));
+        }
+        let (network, realm) = (config.network(), settings.text("realm"));
+        let user = settings
+            .text("username")
+            .trim_end_matches(&format!("@{realm}"));
+        let client = Principal::new(user.split('/'), realm);
+        let credentials = match (settings.text("keytab"), settings.text("ccacheName")) {
+            ("", "") => Credentials::Secret(Secret::Password(settings.text("password").to_owned())),
+            ("", name) => Credentials::Ccache(
+                network.shared_file("ccacheName", &format!("{CCACHE_DIRECTORY}/{name}"))?,
+            ),
+            (keytab, _) => Credentials::Secret(Secret::Keys(keytab::keys_of(&client, keytab)?)),
+        };
+        Ok(Self {
+            kdc: Kdc {
+                config: Config::parse(settings.text("kerberosConfig")),
+                network: network.settings(),
+            },
+            client,
+            credentials,
+            service: settings.text_or("kerberosServiceName", "kafka").to_owned(),
+            granting_ticket: Expiring::default(),
+        })
+    }
+
+    pub(crate) async fn log_in(&self, broker: &mut Broker) -> Result<(), PollError> {
+        let granting = match &self.credentials {
+            Credentials::Ccache(file) => ccache::granting_ticket(&file.read().await?)?,
+            Credentials::Secret(secret) => {
+                self.granting_ticket
+                    .get(self.kdc.log_in(&self.client, secret))
+                    .await?
+            }
+        };
+        let (host, _) = &broker.address;
+        let ticket = self.kdc.service_ticket(granting, &self.service, host).await;
+        gssapi::log_in(
+            broker,
+            &ticket.inspect_err(|_| self.granting_ticket.discard())?,
+        )
+        .await
+    }
+}
+
+fn malformed() -> PollError {
+    PollError::invalid(SOURCE_NAME, "it does not follow the protocol")
+}
+
+fn random<const N: usize>() -> Result<[u8; N], PollError> {
+    let random = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
+    Ok(random
+        .map_err(|_| PollError::login(SOURCE_NAME, "the system has no random numbers"))?
+        .expose())
+}

@@ -1,0 +1,101 @@
+//! Certificates as OpenSSL creates them.
+
+use std::process::Command;
+
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use neap_connect::{Step, TlsOptions};
+use serde_json::json;
+
+use crate::fakes::rsa_key;
+use crate::support::{AUTHORITY, World, start, unused_address};
+
+/// Before OpenSSL 3.2, `x509 -req` creates certificates of version 1.
+#[tokio::test]
+#[ignore = "triggers"]
+async fn the_defaults_of_openssl_work_as_in_go() {
+    let world = World::start().await;
+    world.write("key", &rsa_key());
+    let host = unused_address().ip();
+    let ca = world.openssl(&format!(
+        "req -x509 -key key -subj /CN=self -addext subjectAltName=IP:{host}"
+    ));
+    world.write("self-signed", &ca);
+    world.openssl("req -new -key key -subj /CN=plain -out request");
+    let cert = world.openssl("x509 -req -in request -CA self-signed -CAkey key -set_serial 2");
+    world.write("plain", &cert);
+    let client = TlsOptions {
+        ca,
+        cert,
+        key: rsa_key(),
+        ..TlsOptions::default()
+    };
+    for (certificate, insecure, expected) in [
+        ("self-signed", false, Ok(200)),
+        ("plain", true, Ok(200)),
+        ("plain", false, Err(Some(Step::Tls))),
+    ] {
+        let (address, mut command) = (unused_address(), Command::new("openssl"));
+        let arguments = format!(
+            "s_server -www -accept {address} -cert {certificate} -key key -Verify 1 -CAfile self-signed"
+        );
+        let _server = start(
+            command
+                .args(arguments.split(' '))
+                .current_dir(&world.directory),
+            address,
+        )
+        .await;
+        let http = world
+            .network()
+            .http(
+                "OpenSSL",
+                &TlsOptions {
+                    insecure,
+                    ..client.clone()
+                },
+            )
+            .unwrap();
+        let result = http.fetch(&format!("https://{address}")).await;
+        assert_eq!(
+            result
+                .map(|response| response.status().as_u16())
+                .map_err(|error| error.step()),
+            expected,
+            "{certificate}"
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "triggers"]
+async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
+    let world = World::start().await;
+    let read = |name| std::fs::read(world.path(name)).unwrap();
+    world.write("key", &rsa_key());
+    world.openssl("req -x509 -key key -subj /CN=neap -outform der -out der");
+    world.openssl("sha1 -binary -out thumbprint der");
+    let pem = AUTHORITY.ca.clone() + &world.openssl("x509 -inform der -in der") + &rsa_key();
+    world.write("pem", &pem);
+    let trigger = world.example("azure-pipelines").with(json!({
+        "@personalAccessToken": "", "@azureServicePrincipalTenantId": "tenant",
+        "@azureServicePrincipalClientId": BASE64_URL_SAFE_NO_PAD.encode(read("thumbprint")),
+    }));
+    let login = |file: &str, password| json!({"@azureServicePrincipalClientCertificate": file, "@azureServicePrincipalClientCertificatePassword": password});
+    let pkcs12 = |options, password| {
+        world.openssl(&format!(
+            "pkcs12 -export -in pem -out pfx -passout pass:{password} {options}"
+        ));
+        BASE64_STANDARD.encode(read("pfx"))
+    };
+    trigger.reads(login(&pem, ""), 7.0).await;
+    for (options, password) in [("", "open"), ("-legacy", "open"), ("-legacy -descert", "")] {
+        let file = pkcs12(options, password);
+        trigger.reads(login(&file, password), 7.0).await;
+        trigger
+            .fails(login(&file, "wrong"), "clientCertificatePassword")
+            .await;
+    }
+    trigger
+        .fails(login(&pkcs12("-legacy -iter 10001", ""), ""), "PKCS #12")
+        .await;
+}
