@@ -2,7 +2,7 @@
 # docs/install.md describes the most important ones.
 
 global:
-  # Registry of all images. Overrides image.registry.
+  # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
   imageRegistry: ""
   # Names of pull secrets, added to image.pullSecrets.
   imagePullSecrets: []

@@ -12,7 +12,7 @@ use neap_identity::Identity;
 use neap_jobs::JobContext;
 use neap_kube::{
     AuthenticationController, Client, KubeStatusWriter, LifecycleEvents, ObjectWatcher, ScaledJobs,
-    Scope,
+    Scope, WatchedKind, WatchedObjects,
 };
 use neap_resource_metrics::{ResourceMetricsServer, Usage};
 use neap_units::clock::Clock;
@@ -65,12 +65,13 @@ impl Controllers<'_> {
             "ScaledJob watches",
             self.watcher(service).watch_namespaced(sender),
         );
+        count_watched(service, "scaled_job", objects.clone());
         let context = JobContext {
             api: self.api(),
             auth: service.auth.clone(),
             triggers: service.triggers.clone(),
             capacity,
-            polling_interval: self.config.polling().at_zero,
+            polling: self.config.polling(),
             metrics: service.metrics.clone(),
             clock: self.clock.clone(),
         };
@@ -84,6 +85,18 @@ impl Controllers<'_> {
         service: &mut Service,
         scaled_jobs: watch::Receiver<ScaledJobs>,
     ) {
+        let cache = service.cache.clone();
+        count_resource(service, "trigger_authentication", move || {
+            cache
+                .trigger_authentications()
+                .iter()
+                .filter_map(|object| object.metadata.namespace.as_deref().map(Arc::from))
+                .collect()
+        });
+        let cache = service.cache.clone();
+        count_resource(service, "cluster_trigger_authentication", move || {
+            vec!["".into(); cache.cluster_trigger_authentications().len()]
+        });
         let controller = AuthenticationController {
             api: self.api(),
             cache: service.cache.clone(),
@@ -125,6 +138,7 @@ impl Controllers<'_> {
             clock: self.clock.clone(),
         });
         let sources = watch::Sender::default();
+        count_watched(service, "cloudevent_source", sources.subscribe());
         let serving =
             neap_cloudevents::run::<CloudEventSource>(context.clone(), sources.subscribe());
         service.spawn_until_stopped("CloudEventSources", serving);
@@ -134,6 +148,7 @@ impl Controllers<'_> {
         );
 
         let sources = watch::Sender::default();
+        count_watched(service, "cloudevent_source", sources.subscribe());
         let serving =
             neap_cloudevents::run::<ClusterCloudEventSource>(context, sources.subscribe());
         service.spawn_until_stopped("ClusterCloudEventSources", serving);
@@ -217,4 +232,34 @@ impl Controllers<'_> {
             }
         });
     }
+}
+
+/// Only the leader counts, so that a sum over all replicas is right.
+fn count_resource(
+    service: &Service,
+    kind: &'static str,
+    namespaces: impl Fn() -> Vec<Arc<str>> + Send + 'static,
+) {
+    let view = service.leader_view.clone();
+    service.metrics.compat.add_resource(kind, move || {
+        if view.borrow().leadership.is_self {
+            namespaces()
+        } else {
+            Vec::new()
+        }
+    });
+}
+
+fn count_watched<K: WatchedKind>(
+    service: &Service,
+    kind: &'static str,
+    objects: watch::Receiver<WatchedObjects<K>>,
+) {
+    count_resource(service, kind, move || {
+        objects
+            .borrow()
+            .keys()
+            .map(|key| key.namespace.clone())
+            .collect()
+    });
 }

@@ -81,7 +81,8 @@ pub async fn run(
     clock: Arc<dyn Clock>,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
-    let Some(prerequisites) = obtain_prerequisites(config, clock, &shutdown).await? else {
+    let Some(prerequisites) = Box::pin(obtain_prerequisites(config, clock, &shutdown)).await?
+    else {
         return Ok(());
     };
     // The process continues after a recovery. Kubernetes may wait for minutes before it restarts a container, and without

@@ -57,5 +57,6 @@ YAML
   k -n objects delete scaledobject stored >/dev/null
   check "a deleted ScaledObject sends one" receives /all scaledobject.removed scaledobject/stored
   check "they are counted under KEDA's name" prints '^keda_cloudeventsource_events_emitted_total.*"own".*"emitted". [1-9]' leader_metrics
+  check "so are authentications" prints '^keda_resource_registered_total.*"trigger_authentication".*"objects". 1' leader_metrics
   k delete --wait=false clustercloudeventsource/all namespace/objects >/dev/null
 }

@@ -2,16 +2,30 @@
 additionalAnnotations: use commonAnnotations
 additionalLabels: use commonLabels
 affinity: use coordinator.affinity
+asciiArt: remove it
 certificates: Neap renews its own; for cert-manager use coordinator.tls.secretName, for authorities of event sources coordinator.extraCaBundle
 clusterDomain: remove it; Neap uses names that end in .svc
+crds.additionalAnnotations: use kubectl annotate; Helm installs the definitions as they are
+customManagedBy: remove it; the label is always Helm
+enableServiceLinks: remove it; Neap reads no variables of Services
 env: use coordinator.extraEnv
 extraArgs: use coordinator.extraEnv; each flag has a variable
 grpcTLSCertsSecret: use coordinator.extraVolumes, or a TriggerAuthentication
 hashiCorpVaultTLS: use coordinator.extraCaBundle
 hostAliases: use coordinator.hostAliases
+http.idleConnTimeout: remove it; it is 90 s, unless http.keepAlive.enabled is false
+http.maxIdleConns: remove it; Neap keeps four idle connections per host
+http.maxIdleConnsPerHost: remove it; Neap keeps four idle connections per host
+http.tlsCipherList: use http.minTlsVersion; Neap has only AEAD ciphers with forward secrecy
+image.keda: use coordinator.image
+image.metricsApiServer: remove it; Neap needs no metrics adapter
+image.webhooks: remove it; the coordinators serve the webhook
 imagePullSecrets: use image.pullSecrets
 logging: use logFormat, and NEAP_LOG in coordinator.extraEnv
 metricsServer: remove it; Neap needs no metrics adapter
+networkPolicy.cilium: use extraObjects
+networkPolicy.flavor: remove it; the policies are those of Kubernetes
+networkPolicy.kubernetes: use networkPolicy.metricsFrom, or extraObjects; egress is not limited
 nodeSelector: use coordinator.nodeSelector
 opentelemetry: use otlp.endpoint
 operator: use coordinator, with replicas, affinity, dnsConfig, extraContainers, extraInitContainers, livenessProbe and readinessProbe
@@ -23,6 +37,10 @@ podSecurityContext: remove it; coordinators meet the Pod Security Standard restr
 priorityClassName: use coordinator.priorityClassName
 profiling: remove it; Neap has no pprof port
 prometheus: use podMonitor, prometheusRule and dashboard
+rbac.aggregateToDefaultRoles: add such ClusterRoles to extraObjects
+rbac.controlPlaneServiceAccountsNamespace: remove it; it belongs to the metrics adapter
+rbac.enabledCustomScaledRefKinds: use rbac.scaleKinds
+rbac.scaledRefKinds: use rbac.scaleKinds
 resources: use coordinator.resources
 securityContext: remove it; coordinators meet the Pod Security Standard restricted
 service: remove it; it belongs to the metrics adapter

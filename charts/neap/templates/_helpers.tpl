@@ -42,7 +42,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- define "neap.image" -}}
 {{- $root := index . 0 -}}
 {{- $image := index . 1 -}}
-{{- $registry := $root.Values.global.imageRegistry | default $root.Values.image.registry -}}
+{{- $registry := $root.Values.global.imageRegistry | default ($root.Values.global.image).registry | default $root.Values.image.registry -}}
 {{- $name := $image.repository -}}
 {{- if $registry -}}{{- $name = printf "%s/%s" $registry $image.repository -}}{{- end -}}
 {{- if $image.digest -}}

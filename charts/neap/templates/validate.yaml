@@ -19,7 +19,8 @@
 {{- end }}
 {{- $ofKeda := list }}
 {{- range $key, $instead := .Files.Get "files/keda-values.yaml" | fromYaml }}
-{{- if hasKey $.Values $key }}
+{{- $path := splitList "." $key }}
+{{- if hasKey (contains "." $key | ternary (get $.Values (first $path)) $.Values) (last $path) }}
 {{- $ofKeda = append $ofKeda (printf "%s: %s" $key $instead) }}
 {{- end }}
 {{- end }}

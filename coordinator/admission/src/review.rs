@@ -8,11 +8,12 @@ use kube_core::{Resource, ResourceExt};
 use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_api::validate::{self, Refusal, Surroundings, Workload, is_object_name};
 use neap_api::{
-    ClusterTriggerAuthentication, ScaledJob, ScaledObject, TriggerAuthentication,
+    ClusterTriggerAuthentication, Extensions, ScaledJob, ScaledObject, TriggerAuthentication,
     TriggerAuthenticationSpec,
 };
 use neap_cluster::{ClusterCache, ConfigReader};
 use neap_kube::KubeStatusWriter;
+use neap_triggers::cron::times_of;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -155,12 +156,19 @@ impl Reviewer {
             self.read_workload(&namespace, object, &mut surroundings)
                 .await;
         }
-        let refusals = validate::scaled_object(
+        let mut refusals = validate::scaled_object(
             object,
             &surroundings,
             validate::Request {
                 dry_run: request.dry_run,
             },
+        );
+        let periods = Extensions::read(object, &mut Vec::new()).replica_schedule;
+        refusals.extend(
+            periods
+                .iter()
+                .enumerate()
+                .filter_map(|(index, period)| times_of(period, index).err()),
         );
         self.metrics
             .record(&namespace, request.old_object.is_some(), refusals.first());
@@ -249,7 +257,16 @@ mod tests {
     async fn refusals_have_the_messages_of_keda() {
         let identity = json!({"podIdentity": {"provider": "azure-workload", "identityId": ""}});
         let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});
+        let scheduled = |timezone, min| {
+            let periods = json!([{"start": "0 8 * * *", "end": "0 9 * * *", "timezone": timezone, "minReplicaCount": min}]);
+            let mut object = scaled_object("first", "cron");
+            object["metadata"]["annotations"][neap_api::keys::REPLICA_SCHEDULE] =
+                periods.to_string().into();
+            object
+        };
         for (object, expected) in [
+            (scheduled("Mars/Olympus", 1), "timezone"),
+            (scheduled("UTC", 101), "allowed: 0 to 100"),
             (
                 scaled_object("second", "cron"),
                 "is already managed by the ScaledObject 'first'",

@@ -41,6 +41,44 @@ pub struct ReplicaPeriod {
     pub max_replica_count: Option<i32>,
 }
 
+impl ReplicaPeriod {
+    /// Returns the minimum and the maximum that replace those of the spec.
+    pub fn limits(&self, min: i32, max: i32) -> (i32, i32) {
+        let max = self.max_replica_count.unwrap_or(max);
+        (self.min_replica_count.unwrap_or(min.min(max)), max)
+    }
+
+    /// Creates the violation for the period at `index`.
+    pub fn refusal(index: usize, message: &str, value: &str, allowed: &str) -> Refusal {
+        let field = format!("metadata.annotations[{}][{index}]", keys::REPLICA_SCHEDULE);
+        Refusal::new(Reason::Unlabelled, message, field, value, allowed)
+    }
+
+    fn check_limits(&self, index: usize, object: &ScaledObject) -> Option<Refusal> {
+        // Triggers on the target's own pods cannot activate it.
+        let lowest = i32::from(
+            object
+                .spec
+                .triggers
+                .iter()
+                .all(|trigger| trigger.is_pod_local()),
+        );
+        let (field, value, allowed) = match self.limits(lowest, object.spec.max_replicas()) {
+            (_, max @ ..1) => ("maxReplicaCount", max, "1 or more".to_owned()),
+            (min, max) if !(lowest..=max).contains(&min) => {
+                ("minReplicaCount", min, format!("{lowest} to {max}"))
+            }
+            _ => return None,
+        };
+        Some(Self::refusal(
+            index,
+            &format!("{field} of a period is invalid"),
+            &value.to_string(),
+            &allowed,
+        ))
+    }
+}
+
 impl Extensions {
     /// Reads the annotations of `object`. Invalid ones are added to `refusals`.
     pub fn read(object: &ScaledObject, refusals: &mut Vec<Refusal>) -> Self {
@@ -49,6 +87,13 @@ impl Extensions {
             Ok(seconds) => Ok(Some(Duration::from_secs(seconds.get().into()))),
             Err(_) => Err("a whole number of seconds, 1 or more".to_owned()),
         };
+        let replica_schedule = read(object, keys::REPLICA_SCHEDULE, schedule, refusals);
+        refusals.extend(
+            replica_schedule
+                .iter()
+                .enumerate()
+                .filter_map(|(index, period)| period.check_limits(index, object)),
+        );
         Self {
             polling_interval_at_zero: read(
                 object,
@@ -57,7 +102,7 @@ impl Extensions {
                 refusals,
             ),
             resources_in_formula: read(object, keys::RESOURCES_IN_FORMULA, flag, refusals),
-            replica_schedule: read(object, keys::REPLICA_SCHEDULE, schedule, refusals),
+            replica_schedule,
             gradual_scale_to_zero: read(object, keys::GRADUAL_SCALE_TO_ZERO, flag, refusals),
         }
     }

@@ -21,6 +21,16 @@ pub const DEFAULT_MAX_REPLICAS: i32 = 100;
 pub const HPA_NAME_PREFIX: &str = "keda-hpa-";
 
 impl ScaledObjectSpec {
+    /// Returns whether only the HPA would query the event sources, because the target is never inactive.
+    pub fn keda_ignores_polling_interval(&self) -> bool {
+        self.min_replicas() != 0
+            && self.idle_replica_count.is_none()
+            && !self
+                .triggers
+                .iter()
+                .any(|trigger| trigger.uses_cached_metrics())
+    }
+
     /// Returns the time between two polls of an event source.
     pub fn polling_interval(&self) -> Duration {
         seconds(self.polling_interval).unwrap_or(DEFAULT_POLLING_INTERVAL)

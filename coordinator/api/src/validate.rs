@@ -18,7 +18,7 @@ mod surroundings;
 mod triggers;
 mod warnings;
 
-pub use authentication::{azure_service_principal, trigger_authentication, unknown_fields};
+pub use authentication::{trigger_authentication, unknown_fields};
 pub use cloud_event_source::cloud_event_source;
 pub use names::{MAX_LABEL_VALUE_LENGTH, is_object_name};
 pub use refusal::{Reason, Refusal};

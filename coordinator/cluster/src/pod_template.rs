@@ -28,6 +28,10 @@ pub struct PodTemplate {
     pub containers: Vec<TemplateContainer>,
     /// Init containers with `restartPolicy: Always`.
     pub sidecars: Vec<TemplateContainer>,
+    /// Requests of the whole pod.
+    pub requests: Requests,
+    /// Limits of the whole pod.
+    pub limits: Requests,
     /// `serviceAccountName`, if it is set.
     pub service_account: Option<Arc<str>>,
     /// What decides on which nodes the pods fit. `None` if it is too large to be kept.

@@ -186,6 +186,9 @@ impl Decider {
             }
         };
         log_new_warnings(target, &compiled);
+        if compiled.trigger_errors.is_some() && self.leader_term.is_some() {
+            self.parts.metrics.compat.record_error(key);
+        }
         target.polled = still_valid_readings(target, &compiled);
         target.workload_selectors = workload_selectors(&compiled);
         let selectors: Vec<Selector> = target
@@ -267,6 +270,7 @@ fn poll_specs(compiled: &CompiledSpec, references: &References) -> Vec<PollSpec>
                 trigger: index,
                 source: source.clone(),
                 interval: Duration::MAX,
+                retry_interval: None,
                 digests: Arc::new(references.triggers[index].digests.clone()),
             })
         })

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube_core::ResourceExt;
-use neap_api::validate::{self, ContainerResources, Request, Surroundings, Workload};
+use neap_api::validate::{
+    self, ContainerResources, Reason, Refusal, Request, Surroundings, Workload,
+};
 use neap_api::{
     FallbackBehavior as ApiFallback, ModifiersMetricType, Pause as ApiPause, ScaledObject,
 };
-use neap_cluster::{ContainerRole, PodInfo, TargetInfo};
+use neap_cluster::{ContainerRole, PodInfo, Requests, TargetInfo};
 use neap_engine::{
     Fallback, FallbackBehavior, FirstStep, MetricTargets, ModifierMetricType, Pause,
     ScalingModifiers, ScalingSpec, Settings, ZeroHandling,
@@ -42,12 +44,13 @@ pub struct CompiledSpec {
     pub targets: Arc<MetricTargets>,
     /// Problems that do not prevent scaling.
     pub warnings: Vec<String>,
-    /// Why some triggers could not be built. The others scale the target.
+    /// Why some triggers cannot be built or measured. The others scale the target.
     pub trigger_errors: Option<InvalidSpec>,
     /// `spec.pollingInterval`.
     pub polling_interval: Option<Duration>,
     /// Replaces it at zero and at the idle count.
     pub polling_interval_at_zero: Option<Duration>,
+    pub(super) keda_ignores_polling_interval: bool,
     pub(super) replica_schedule: ReplicaSchedule,
     /// For each trigger of `spec`, the metrics server that it polls, as host and port.
     pub metrics_servers: Vec<Option<Arc<str>>>,
@@ -118,13 +121,13 @@ pub struct CompileInput<'a> {
 /// Returns all errors that were found.
 pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     let object = input.object;
-    let mut errors = validation_errors(input);
+    let (missing_requests, refusals): (Vec<_>, Vec<_>) = validation_errors(input)
+        .into_iter()
+        .partition(|refusal| refusal.reason == Reason::MissingRequests);
+    let mut errors: Vec<_> = refusals.iter().map(ToString::to_string).collect();
     // Validation has reported their errors.
     let extensions = neap_api::Extensions::read(object, &mut Vec::new());
     let triggers = build_triggers(input);
-    for (index, trigger) in triggers.iter().enumerate() {
-        errors.extend(trigger_specs::check_pods(input.pods, index, trigger));
-    }
     let behavior = behavior::convert(object).unwrap_or_else(|error| {
         errors.push(error);
         None
@@ -146,10 +149,11 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
             ));
         }
     }
-    let trigger_errors = invalid_triggers::errors(&triggers);
-    let has_valid_trigger = triggers
-        .iter()
-        .any(|trigger| !matches!(trigger.source, Source::Invalid(_)));
+    let trigger_errors = invalid_triggers::errors(&triggers, input.pods, &missing_requests);
+    let has_valid_trigger = trigger_errors
+        .as_ref()
+        .map_or(0, |invalid| invalid.errors.len())
+        < triggers.len();
     if !errors.is_empty() || !has_valid_trigger {
         errors.extend(
             trigger_errors
@@ -215,7 +219,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     // The schema has the same minimum. Without it, polls would follow each other without a pause.
     let polling_interval = object.spec.polling_interval().max(Duration::from_secs(1));
     Ok(CompiledSpec {
-        replica_schedule: ReplicaSchedule::new(&extensions.replica_schedule, &spec, input.context)?,
+        replica_schedule: ReplicaSchedule::new(&extensions.replica_schedule, &spec)?,
         targets: Arc::new(MetricTargets::of(&spec)),
         spec: Arc::new(spec),
         trigger_indexes: inputs
@@ -231,6 +235,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         warnings,
         trigger_errors,
         polling_interval: object.spec.polling_interval.and(Some(polling_interval)),
+        keda_ignores_polling_interval: object.spec.keda_ignores_polling_interval(),
         polling_interval_at_zero: extensions.polling_interval_at_zero,
     })
 }
@@ -240,7 +245,7 @@ pub(super) fn measures_requests(trigger: &BuiltTrigger) -> bool {
 }
 
 /// Returns the errors in the object itself, which do not depend on how its triggers are built.
-fn validation_errors(input: &CompileInput<'_>) -> Vec<String> {
+fn validation_errors(input: &CompileInput<'_>) -> Vec<Refusal> {
     let surroundings = Surroundings {
         workload: workload(input),
         defaults: input.references.defaults,
@@ -255,7 +260,7 @@ fn validation_errors(input: &CompileInput<'_>) -> Vec<String> {
     {
         errors.push(error);
     }
-    errors.iter().map(ToString::to_string).collect()
+    errors
 }
 
 /// Returns the minimum number of replicas. It is at least 1 with only cpu and memory triggers, which cannot activate a
@@ -344,18 +349,25 @@ fn workload(input: &CompileInput<'_>) -> Workload {
             .iter()
             .find(|in_pod| in_pod.role == ContainerRole::App && in_pod.name == container.name);
         let pod_requests = in_pod.map(|in_pod| in_pod.requests).unwrap_or_default();
-        let resources = [container.requests, container.limits, pod_requests];
-        ContainerResources {
-            name: container.name.to_string(),
-            cpu: resources
-                .iter()
-                .any(|resources| resources.cpu.is_some_and(|cpu| cpu > MilliValue::ZERO)),
-            memory: resources
-                .iter()
-                .any(|resources| resources.memory.is_some_and(|memory| memory.get() > 0)),
-        }
+        requested(
+            &container.name,
+            &[container.requests, container.limits, pod_requests],
+        )
     });
-    Workload::Containers(containers.collect())
+    Workload::Template {
+        pod: requested("", &[template.requests, template.limits]),
+        containers: containers.collect(),
+    }
+}
+
+fn requested(name: &str, lists: &[Requests]) -> ContainerResources {
+    ContainerResources {
+        name: name.to_owned(),
+        cpu: lists.iter().any(|list| list.cpu > Some(MilliValue::ZERO)),
+        memory: lists
+            .iter()
+            .any(|list| list.memory.is_some_and(|memory| memory.get() > 0)),
+    }
 }
 
 fn fallback(fallback: &neap_api::Fallback) -> Fallback {

@@ -1,6 +1,6 @@
 //! cpu and memory as variables of a formula. KEDA cannot offer that, because only the HPA reads them there.
 
-use neap_cluster::{PodInfo, Readiness};
+use neap_cluster::{PodInfo, Readiness, Requests};
 use neap_engine::{MetricSpec, Sample, TriggerSpec, ValueTarget};
 use neap_signals::pod_sample::measured_containers;
 use neap_triggers::{ResourceKind, ResourceSource, ResourceTarget, Target};
@@ -54,11 +54,16 @@ pub(super) fn average(
     (divisor > 0.0).then(|| MilliValue::from_metric_f64(usage / divisor))
 }
 
-/// Returns the request of the measured containers, in cores or bytes.
+/// Returns the request of the whole pod, or else of the measured containers, in cores or bytes.
 fn request(pod: &PodInfo, source: &ResourceSource) -> Option<f64> {
-    let requests = measured_containers(pod, source).map(|container| match source.resource {
-        ResourceKind::Cpu => container.requests.cpu.map(MilliValue::as_f64),
-        ResourceKind::Memory => container.requests.memory.map(|bytes| bytes.get() as f64),
-    });
-    requests.sum()
+    let amount = |requests: Requests| match source.resource {
+        ResourceKind::Cpu => requests.cpu.map(MilliValue::as_f64),
+        ResourceKind::Memory => requests.memory.map(|bytes| bytes.get() as f64),
+    };
+    let of_pod = pod.spec.pod_requests.filter(|_| source.container.is_none());
+    of_pod.and_then(amount).or_else(|| {
+        measured_containers(pod, source)
+            .map(|container| amount(container.requests))
+            .sum()
+    })
 }

@@ -1,12 +1,17 @@
 //! Triggers that cannot be built. Each counts as a trigger that always fails, so that the others still scale the target up.
 
+use std::sync::Arc;
+
 use neap_api::ScaleTrigger;
 use neap_api::condition::reason;
+use neap_api::validate::Refusal;
+use neap_cluster::PodInfo;
 use neap_engine::{ConditionStatus, ConditionType, Evaluation};
 use neap_triggers::{Activation, BuiltTrigger, ExternalKind, MetricSpec, Source, Target};
 use neap_units::MilliValue;
 
 use super::compiled_spec::InvalidSpec;
+use super::trigger_specs::check_pods;
 
 /// Returns what stands in for the trigger at `index`.
 pub(super) fn stand_in(trigger: &ScaleTrigger, index: usize, error: &str) -> BuiltTrigger {
@@ -29,11 +34,23 @@ pub(super) fn stand_in(trigger: &ScaleTrigger, index: usize, error: &str) -> Bui
     }
 }
 
-/// Returns the errors of those that stand in for invalid triggers, if there are any.
-pub(super) fn errors(triggers: &[BuiltTrigger]) -> Option<InvalidSpec> {
-    let errors = triggers.iter().filter_map(|trigger| match &trigger.source {
-        Source::Invalid(error) => Some(error.to_string()),
-        _ => None,
+/// Returns one error for each trigger that is invalid, or that cannot measure these pods. `None` if all work.
+pub(super) fn errors(
+    triggers: &[BuiltTrigger],
+    pods: &[Arc<PodInfo>],
+    missing_requests: &[Refusal],
+) -> Option<InvalidSpec> {
+    let errors = triggers.iter().enumerate().filter_map(|(index, trigger)| {
+        if let Source::Invalid(error) = &trigger.source {
+            return Some(error.to_string());
+        }
+        let field = format!("spec.triggers[{index}]");
+        let refusal = missing_requests
+            .iter()
+            .find(|refusal| refusal.field.starts_with(&field));
+        refusal
+            .map(ToString::to_string)
+            .or_else(|| check_pods(pods, index, trigger))
     });
     Some(InvalidSpec {
         errors: errors.collect(),

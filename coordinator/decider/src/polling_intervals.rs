@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neap_api::ScaleTrigger;
 use neap_triggers::BuiltTrigger;
 
 use super::compiled_spec::CompiledSpec;
@@ -49,10 +50,27 @@ impl PollingDefaults {
         trigger: &BuiltTrigger,
         replicas: i32,
     ) -> Duration {
+        let default = self.for_type(trigger.trigger_type, self.by_state(compiled, replicas));
         match own_interval(compiled, replicas) {
-            Some(interval) => interval,
-            None if METERED.contains(&trigger.trigger_type) => self.metered,
-            None => self.by_state(compiled, replicas),
+            // Such an object must not react later than with KEDA.
+            Some(interval) if compiled.keda_ignores_polling_interval => interval.min(default),
+            interval => interval.unwrap_or(default),
+        }
+    }
+
+    /// Returns the interval of a ScaledJob, whose triggers are polled together.
+    pub fn for_scaled_job(&self, triggers: &[ScaleTrigger]) -> Duration {
+        let intervals = triggers
+            .iter()
+            .map(|trigger| self.for_type(&trigger.type_, self.at_zero));
+        intervals.max().unwrap_or(self.at_zero)
+    }
+
+    fn for_type(&self, trigger_type: &str, unmetered: Duration) -> Duration {
+        if METERED.contains(&trigger_type) {
+            self.metered
+        } else {
+            unmetered
         }
     }
 
@@ -74,10 +92,15 @@ impl Target {
             return false;
         };
         let replicas = self.scale.as_ref().map_or(0, |scale| scale.replicas);
+        let retry_interval = compiled
+            .spec
+            .fallback
+            .map(|_| failure_interval(compiled, replicas));
         let mut has_changed = false;
         for poll in &mut self.polls {
             let interval = defaults.interval(compiled, &compiled.triggers[poll.trigger], replicas);
-            has_changed |= std::mem::replace(&mut poll.interval, interval) != interval;
+            has_changed |= (poll.interval, poll.retry_interval) != (interval, retry_interval);
+            (poll.interval, poll.retry_interval) = (interval, retry_interval);
         }
         has_changed
     }
@@ -86,9 +109,13 @@ impl Target {
 /// Returns how often a trigger that keeps failing counts towards `fallback.failureThreshold`. It does not depend on the
 /// settings, so that a fallback begins after the same time as in KEDA.
 pub(super) fn failure_interval(compiled: &CompiledSpec, replicas: i32) -> Duration {
-    compiled
-        .polling_interval
-        .unwrap_or_else(|| PollingDefaults::default().by_state(compiled, replicas))
+    let keda = PollingDefaults::default();
+    match compiled.polling_interval {
+        // The queries of the HPA count too.
+        Some(interval) if replicas > 0 => interval.min(keda.always_running),
+        Some(interval) => interval,
+        None => keda.by_state(compiled, replicas),
+    }
 }
 
 fn own_interval(compiled: &CompiledSpec, replicas: i32) -> Option<Duration> {
@@ -145,7 +172,9 @@ mod tests {
         let at_zero = json!({"neap.dev/polling-interval-at-zero": "2"});
         assert_eq!(
             seconds("datadog", json!({"pollingInterval": 60}), at_zero),
-            [2, 60, 60]
+            [2, 60, 15]
         );
+        let ignored_by_keda = json!({"pollingInterval": 300, "minReplicaCount": 1});
+        assert_eq!(seconds("kafka", ignored_by_keda, json!({})), [30, 15, 15]);
     }
 }

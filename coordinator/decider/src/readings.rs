@@ -248,7 +248,7 @@ pub(super) fn collect_readings(
                     result: Err(error),
                     interval: polled_every,
                     ..
-                }) if *polled_every != interval => collected.repeated_failure(error, interval, now),
+                }) if *polled_every < interval => collected.repeated_failure(error, interval, now),
                 Some(polled) => {
                     let next_change = polled.next_change(sources.now).since(sources.now);
                     collected.recheck_within(Some(next_change));

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use neap_api::{ReplicaPeriod, keys};
-use neap_engine::{MetricSpec, ScalingSpec};
-use neap_triggers::cron::CronTrigger;
-use neap_triggers::{Source, TriggerConfig, TriggerContext};
+use neap_api::ReplicaPeriod;
+use neap_engine::ScalingSpec;
+use neap_triggers::cron::{CronTrigger, times_of};
 
 use super::compiled_spec::InvalidSpec;
 
@@ -14,19 +13,12 @@ use super::compiled_spec::InvalidSpec;
 pub(super) struct ReplicaSchedule(Vec<(Arc<CronTrigger>, Arc<ScalingSpec>)>);
 
 impl ReplicaSchedule {
-    pub(super) fn new(
-        periods: &[ReplicaPeriod],
-        spec: &ScalingSpec,
-        context: &TriggerContext,
-    ) -> Result<Self, InvalidSpec> {
-        let compile = |period| Ok((times(period, context)?, Arc::new(limited(spec, period)?)));
+    pub(super) fn new(periods: &[ReplicaPeriod], spec: &ScalingSpec) -> Result<Self, InvalidSpec> {
         let periods = periods.iter().enumerate().map(|(index, period)| {
-            compile(period).map_err(|error: String| {
-                InvalidSpec::from_error(format!(
-                    "metadata.annotations[{}][{index}]: {error}",
-                    keys::REPLICA_SCHEDULE
-                ))
-            })
+            Ok((
+                times_of(period, index).map_err(InvalidSpec::from_error)?,
+                Arc::new(limited(spec, period)),
+            ))
         });
         periods.collect::<Result<_, _>>().map(Self)
     }
@@ -54,48 +46,12 @@ impl ReplicaSchedule {
     }
 }
 
-fn times(period: &ReplicaPeriod, context: &TriggerContext) -> Result<Arc<CronTrigger>, String> {
-    let mut config = TriggerConfig::new("cron", context.clone());
-    let metadata = [
-        ("start", &*period.start),
-        ("end", &period.end),
-        ("timezone", &period.timezone),
-        ("desiredReplicas", "1"),
-    ];
-    config.metadata = metadata
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into();
-    let trigger = neap_triggers::build(&config).map_err(|error| error.to_string())?;
-    match trigger.source {
-        Source::Schedule(times) => Ok(times),
-        // Some errors of a cron trigger are only warnings, as in KEDA.
-        _ => Err(trigger.warnings.iter().map(ToString::to_string).collect()),
-    }
-}
-
-fn limited(spec: &ScalingSpec, period: &ReplicaPeriod) -> Result<ScalingSpec, String> {
-    let max = period.max_replica_count.unwrap_or(spec.max_replicas);
-    let min = period
-        .min_replica_count
-        .unwrap_or(spec.min_replicas.min(max));
-    let mut triggers = spec.triggers.iter();
-    let can_activate =
-        triggers.any(|trigger| matches!(trigger.metric, MetricSpec::External { .. }));
-    let lowest = i32::from(!can_activate);
-    if max < 1 {
-        return Err(format!(
-            "maxReplicaCount: {max} is not allowed: it must be 1 or more"
-        ));
-    }
-    if !(lowest..=max).contains(&min) {
-        return Err(format!(
-            "minReplicaCount: {min} is not allowed: it must be {lowest} to {max}"
-        ));
-    }
-    Ok(ScalingSpec {
+fn limited(spec: &ScalingSpec, period: &ReplicaPeriod) -> ScalingSpec {
+    let (min, max) = period.limits(spec.min_replicas, spec.max_replicas);
+    ScalingSpec {
         min_replicas: min,
         max_replicas: max,
         idle_replicas: spec.idle_replicas.filter(|idle| *idle < min),
         ..spec.clone()
-    })
+    }
 }

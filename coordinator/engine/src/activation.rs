@@ -1,5 +1,6 @@
 //! KEDA's part of a decision: scaling to and from zero or the idle count.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use neap_units::MilliValue;
@@ -79,7 +80,7 @@ pub(crate) fn decide(
     inputs: &TriggerInputs<'_, '_>,
     activity: Activity,
 ) -> Option<Decision> {
-    set_fallback_condition(builder, activity);
+    set_fallback_condition(builder, inputs, activity);
     set_active_condition(builder, activity);
     if activity.active {
         decide_active(builder, inputs, activity)
@@ -88,22 +89,47 @@ pub(crate) fn decide(
     }
 }
 
-fn set_fallback_condition(builder: &mut EvaluationBuilder<'_>, activity: Activity) {
-    if activity.fallback {
-        builder.set_condition(
-            ConditionType::Fallback,
+fn set_fallback_condition(
+    builder: &mut EvaluationBuilder<'_>,
+    inputs: &TriggerInputs<'_, '_>,
+    activity: Activity,
+) {
+    let (status, reason, message) = if activity.fallback {
+        (
             ConditionStatus::True,
             "FallbackExists",
             "At least one trigger is falling back on this scaled object",
-        );
+        )
     } else {
-        builder.set_condition(
-            ConditionType::Fallback,
+        (
             ConditionStatus::False,
             "NoFallbackFound",
             "No fallbacks are active on this scaled object",
-        );
-    }
+        )
+    };
+    // With a fallback, the object stays ready, as in KEDA. So no other condition has the error.
+    let mut triggers = builder.spec.triggers.iter().zip(inputs.triggers);
+    let with_error = builder.spec.fallback.and_then(|_| {
+        triggers.find_map(|(trigger, input)| match input {
+            TriggerInput::Failed { failure, .. }
+            | TriggerInput::Fallback { failure, .. }
+            | TriggerInput::Nil { failure, .. }
+                if failure.counts_for_fallback =>
+            {
+                Some(format!(
+                    "{message}; {} fails: {}",
+                    trigger.metric_name, failure.message
+                ))
+            }
+            _ => None,
+        })
+    });
+    builder.set_condition(
+        ConditionType::Fallback,
+        status,
+        reason,
+        with_error.map_or(Cow::Borrowed(message), Cow::Owned),
+    );
 }
 
 fn set_active_condition(builder: &mut EvaluationBuilder<'_>, activity: Activity) {

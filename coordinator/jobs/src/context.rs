@@ -1,9 +1,9 @@
 //! What the tasks of all ScaledJobs share.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use neap_cluster::CapacityObjects;
+use neap_decider::PollingDefaults;
 use neap_decider::poll::AuthContext;
 use neap_kube::KubeStatusWriter;
 use neap_reporting::metrics::Metrics;
@@ -21,8 +21,8 @@ pub struct JobContext {
     pub triggers: TriggerContext,
     /// CapacityPolicies.
     pub capacity: Arc<CapacityObjects>,
-    /// Interval for ScaledJobs without `pollingInterval`.
-    pub polling_interval: Duration,
+    /// Intervals for ScaledJobs without `pollingInterval`.
+    pub polling: PollingDefaults,
     /// Metrics.
     pub metrics: Arc<Metrics>,
     /// The clock.

@@ -95,9 +95,11 @@ impl Runner {
             .spec
             .polling_interval
             .map(|seconds| seconds.max(1).unsigned_abs());
-        let interval = seconds.map_or(self.context.polling_interval, |seconds| {
-            Duration::from_secs(seconds.into())
-        });
+        let default = self
+            .context
+            .polling
+            .for_scaled_job(&watched.object.spec.triggers);
+        let interval = seconds.map_or(default, |seconds| Duration::from_secs(seconds.into()));
         if self.context.is_left_to_keda(&self.key.namespace) {
             return now + interval;
         }
@@ -134,7 +136,14 @@ impl Runner {
         report: &mut Report,
     ) -> Result<(), NotReady> {
         let object = &watched.object;
-        self.build_triggers(watched).await?;
+        let built = self.build_triggers(watched).await;
+        if built.is_err() || !self.triggers.errors.is_empty() {
+            self.context
+                .metrics
+                .compat
+                .record_invalid_scaled_job(&self.key, built.is_ok());
+        }
+        built?;
         let mut jobs: Vec<Job> = self.list(&jobs_path(&self.key.namespace)).await?;
         self.last_number = self.last_number.max(last_number(object, &jobs));
         self.has_waiting_jobs = jobs

@@ -1,5 +1,4 @@
 use std::sync::Arc;
-use std::time::Duration;
 
 use http::Method;
 use neap_cluster::CapacityObjects;
@@ -91,7 +90,7 @@ impl Test {
             },
             triggers: TriggerContext::new([late_trigger_type()]),
             capacity: Arc::new(CapacityObjects::new(0)),
-            polling_interval: Duration::from_secs(30),
+            polling: Default::default(),
             metrics: Arc::default(),
             clock,
         });

@@ -392,6 +392,26 @@ pub(super) struct Transition {
     pub(super) message: String,
 }
 
+/// Returns the event for a trigger that starts to fail in an object that stays ready because it has a fallback.
+pub(super) fn failure_while_ready(
+    before: &ScaledObjectStatus,
+    after: &ScaledObjectStatus,
+) -> Option<Transition> {
+    let fails = |status: &ScaledObjectStatus| {
+        status
+            .health
+            .values()
+            .any(|health| health.status == Some(Health::Failing))
+    };
+    let is_ready = condition::find(&after.conditions, types::READY)?.status == state::TRUE;
+    let fallback = condition::find(&after.conditions, types::FALLBACK)?;
+    (is_ready && fails(after) && !fails(before)).then(|| Transition {
+        is_normal: false,
+        reason: "KEDAScalerFailed".to_owned(),
+        message: fallback.message.clone(),
+    })
+}
+
 /// Returns the transitions between two lists of conditions that are worth an event, with KEDA's event reasons.
 pub(super) fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Transition> {
     let changed = after.iter().filter_map(|condition| {

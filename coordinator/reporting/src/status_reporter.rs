@@ -268,8 +268,9 @@ impl StatusReporter {
             for event in table.update(&report, self.clock.as_ref()) {
                 self.record_event(event);
             }
-            if let Some(series) = target_series(&report) {
-                self.metrics.compat.publish(&key, series);
+            match target_series(&report) {
+                Some(series) => self.metrics.compat.publish(&key, series),
+                None => self.metrics.compat.record_invalid(&key),
             }
         }
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);

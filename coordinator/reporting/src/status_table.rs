@@ -13,7 +13,7 @@ use neap_units::clock::{BootTime, Clock};
 use serde_json::Value;
 
 use crate::merge::diff;
-use crate::status::{Report, Verdict, status, transitions};
+use crate::status::{Report, Verdict, failure_while_ready, status, transitions};
 
 /// Minimum interval between two writes of the status of one target.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
@@ -113,6 +113,10 @@ impl StatusTable {
         }
         let events = transitions(&target.wanted.conditions, &status.conditions)
             .into_iter()
+            .chain(
+                failure_while_ready(&target.wanted, &status)
+                    .filter(|_| report.object.spec.fallback.is_some()),
+            )
             .map(|transition| EventRecord {
                 regarding: key.clone(),
                 uid: uid.clone().unwrap_or_default(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use neap_cluster::{ClusterCache, Labels, PodInfo, Selector};
+use neap_cluster::{ClusterCache, ContainerRole, Labels, PodInfo, Readiness, Selector};
 use neap_kube::NodeLabels;
 use neap_signals::{NodeView, SeriesKey, Signal, SignalStore, Subject};
 use neap_triggers::RESOURCE_WINDOW;
@@ -89,7 +89,8 @@ impl Usage {
                 for container in &pod.started_containers {
                     let keys = [Signal::CpuUsage, Signal::MemoryWorkingSet]
                         .map(|signal| SeriesKey::container(&pod.cgroup_uid, &container.id, signal));
-                    let is_running = keys.iter().any(|key| view.last(key).is_some());
+                    let is_running = must_run(pod, &container.name)
+                        || keys.iter().any(|key| view.last(key).is_some());
                     if is_running {
                         samples.push((container.name.clone(), self.sample(view, &keys)?));
                     }
@@ -121,4 +122,13 @@ impl Usage {
                 .ok()?,
         })
     }
+}
+
+/// Returns whether the pod's status shows that a container runs, even if its agent reports nothing about it.
+fn must_run(pod: &PodInfo, name: &str) -> bool {
+    pod.ready == Readiness::True
+        && pod.spec.containers.iter().any(|container| {
+            *container.name == *name
+                && matches!(container.role, ContainerRole::App | ContainerRole::Sidecar)
+        })
 }

@@ -286,3 +286,34 @@ async fn a_problem_of_the_target_is_reported() {
         .await;
     coordinator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_container_without_a_request_does_not_stop_the_other_triggers() {
+    let coordinator = TestCoordinator::start().await;
+    let cpu = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}});
+    coordinator.pod("producer", 0);
+    coordinator.deployment("web", 0);
+    coordinator.scaled_object("web", json!({"triggers": [cpu, workload_trigger()]}));
+    let template =
+        neap_cluster::partial::pod_template(&json!({"spec": {"containers": [{"name": "proxy"}]}}));
+    let facts = TargetInfo {
+        template: template.map(Into::into),
+        ..facts("web", 0, 1)
+    };
+    coordinator
+        .cache
+        .apply_target_info(&target_id("web"), facts);
+    assert_eq!(coordinator.write(0).await.target, "web");
+    let (_, message) = coordinator
+        .advance_until(
+            coordinator
+                .status_writer
+                .condition("web", "Ready", "Unknown"),
+        )
+        .await;
+    assert!(
+        message.contains("container proxy doesn't have the cpu request"),
+        "{message}"
+    );
+    coordinator.stop().await;
+}

@@ -225,12 +225,16 @@ async fn a_trigger_that_keeps_failing_activates_the_fallback() {
         coordinator.advance(Duration::from_secs(10));
     }
     assert_eq!(coordinator.write(0).await.replicas, 4);
-    coordinator
+    let (_, message) = coordinator
         .advance_until(
             coordinator
                 .status_writer
                 .condition("web", "Fallback", "True"),
         )
+        .await;
+    assert!(message.contains(" fails: "), "{message}");
+    coordinator
+        .advance_until(coordinator.status_writer.event("KEDAScalerFailed"))
         .await;
     coordinator
         .advance_until(

@@ -270,11 +270,13 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- range $field := list "dnsConfig" "hostAliases" }}
-      {{- with get $.Values.coordinator $field }}
-      {{ $field }}:
+      {{- with .Values.coordinator.dnsConfig | default .Values.global.dnsConfig }}
+      dnsConfig:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- with .Values.coordinator.hostAliases }}
+      hostAliases:
+        {{- toYaml . | nindent 8 }}
       {{- end }}
       affinity:
         {{- with .Values.coordinator.affinity }}

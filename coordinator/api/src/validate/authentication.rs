@@ -31,8 +31,7 @@ pub fn trigger_authentication(spec: &TriggerAuthenticationSpec) -> Vec<Refusal> 
     refusals
 }
 
-/// Returns the violations in `spec.azureServicePrincipal`.
-pub fn azure_service_principal(principal: &AzureServicePrincipal) -> impl Iterator<Item = Refusal> {
+fn azure_service_principal(principal: &AzureServicePrincipal) -> impl Iterator<Item = Refusal> {
     let is_private = principal
         .cloud
         .as_ref()

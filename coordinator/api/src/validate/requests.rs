@@ -15,7 +15,7 @@ pub(super) fn check(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
         .filter(|(_, t)| t.is_cpu_or_memory())
         .peekable();
 
-    let containers = match &surroundings.workload {
+    let (pod, containers) = match &surroundings.workload {
         Workload::Unchecked => return,
         Workload::Missing => {
             if resource_triggers.peek().is_some() {
@@ -33,7 +33,7 @@ pub(super) fn check(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
             }
             return;
         }
-        Workload::Containers(containers) => containers,
+        Workload::Template { pod, containers } => (pod, containers),
     };
     for (index, trigger) in resource_triggers {
         let container_name = trigger
@@ -46,8 +46,16 @@ pub(super) fn check(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
             .filter(|container| container_name.is_none_or(|name| container.name == name))
         {
             let has_request = match trigger.type_.as_str() {
-                "cpu" => container.cpu || surroundings.defaults.cpu,
-                _ => container.memory || surroundings.defaults.memory,
+                "cpu" => {
+                    container.cpu
+                        || (pod.cpu && container_name.is_none())
+                        || surroundings.defaults.cpu
+                }
+                _ => {
+                    container.memory
+                        || (pod.memory && container_name.is_none())
+                        || surroundings.defaults.memory
+                }
             };
             if !has_request {
                 refusals.push(missing_request(index, trigger, &container.name));

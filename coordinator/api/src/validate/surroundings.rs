@@ -1,9 +1,7 @@
 //! Related objects of a ScaledObject, reduced to what the rules need.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
-use k8s_openapi::api::core::v1::{LimitRange, PodSpec};
+use k8s_openapi::api::core::v1::{LimitRange, PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube_core::ResourceExt;
 
@@ -96,34 +94,41 @@ pub enum Workload {
     Unchecked,
     /// The Deployment or StatefulSet does not exist.
     Missing,
-    /// The containers of its pod template.
-    Containers(Vec<ContainerResources>),
+    /// Its pod template.
+    Template {
+        /// `spec.resources` of the whole pod. It has no name.
+        pod: ContainerResources,
+        /// The containers.
+        containers: Vec<ContainerResources>,
+    },
 }
 
 impl From<&PodSpec> for Workload {
     fn from(pod: &PodSpec) -> Self {
-        Self::Containers(
-            pod.containers
+        let convert = |name: &str, resources: &Option<ResourceRequirements>| {
+            let has = |resource: &str| {
+                let lists = resources
+                    .iter()
+                    .flat_map(|resources| [&resources.requests, &resources.limits]);
+                lists
+                    .flatten()
+                    .filter_map(|list| list.get(resource))
+                    .any(is_positive)
+            };
+            ContainerResources {
+                name: name.to_owned(),
+                cpu: has("cpu"),
+                memory: has("memory"),
+            }
+        };
+        Self::Template {
+            pod: convert("", &pod.resources),
+            containers: pod
+                .containers
                 .iter()
-                .map(|c| {
-                    let has_resource = |resource: &str| {
-                        let is_set = |map: &Option<BTreeMap<String, Quantity>>| {
-                            map.as_ref()
-                                .and_then(|m| m.get(resource))
-                                .is_some_and(is_positive)
-                        };
-                        c.resources
-                            .as_ref()
-                            .is_some_and(|r| is_set(&r.requests) || is_set(&r.limits))
-                    };
-                    ContainerResources {
-                        name: c.name.clone(),
-                        cpu: has_resource("cpu"),
-                        memory: has_resource("memory"),
-                    }
-                })
+                .map(|container| convert(&container.name, &container.resources))
                 .collect(),
-        )
+        }
     }
 }
 

@@ -226,3 +226,18 @@ fn updates_that_only_remove_finalizers_are_recognised() {
     assert!(!only_removes_finalizers(&old, &new));
     assert!(!only_removes_finalizers(&old, &old.clone()));
 }
+
+#[test]
+fn a_request_of_the_whole_pod_is_enough_unless_a_container_is_named() {
+    let pod = json!({"resources": {"requests": {"cpu": "1"}}, "containers": [{"name": "app"}]});
+    let surroundings = Surroundings {
+        workload: Workload::from(&serde_json::from_value::<PodSpec>(pod).unwrap()),
+        ..Surroundings::default()
+    };
+    let refused = [("cpu", ""), ("cpu", "app"), ("memory", "")].map(|(resource, container)| {
+        let trigger = json!({"type": resource, "metadata": {"containerName": container}});
+        let object = scaled_object_of(json!({"scaleTargetRef": {"name": "shop"}, "minReplicaCount": 1, "triggers": [trigger]}));
+        reasons(&object, &surroundings).contains(&Reason::MissingRequests)
+    });
+    assert_eq!(refused, [false, true, true]);
+}

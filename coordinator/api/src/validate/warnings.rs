@@ -10,8 +10,7 @@ pub fn scaled_object(so: &ScaledObject) -> Vec<String> {
     if spec.min_replicas() == 0 || spec.idle_replica_count.is_some() {
         return warnings;
     }
-    let cached = spec.triggers.iter().any(|t| t.uses_cached_metrics());
-    if spec.polling_interval.is_some() && !cached {
+    if spec.polling_interval.is_some() && spec.keda_ignores_polling_interval() {
         warnings.push("PollingInterval is configured but is not relevant. PollingInterval is only relevant when minReplicaCount = 0, idleReplicaCount is set, or useCachedMetrics is enabled".to_owned());
     }
     if spec.cooldown_period.is_some() {

@@ -90,6 +90,8 @@ pub(crate) const MATRIX: &[&[&str]] = &[
         "coordinator.replicas=5",
         "coordinator.podAntiAffinity=required",
         "resourceMetrics.enabled=true",
+        "authentication.sharedDirectories={/certs}",
+        "global.dnsConfig.searches={example.com}",
     ],
     &["agent.profile=restricted", "rbac.watchSecrets=false"],
     AUTHENTICATION,

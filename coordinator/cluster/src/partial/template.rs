@@ -20,6 +20,7 @@ struct Template {
 #[serde(rename_all = "camelCase")]
 struct Spec {
     containers: Option<Vec<Container>>,
+    resources: Option<PartialResources>,
     service_account_name: Option<String>,
     init_containers: Option<Vec<Container>>,
 }
@@ -47,7 +48,10 @@ pub fn pod_template(value: &Value) -> Option<PodTemplate> {
         return None;
     }
     let is_sidecar = |container: &Container| container.restart_policy.as_deref() == Some("Always");
+    let resources = spec.resources.unwrap_or_default();
     Some(PodTemplate {
+        requests: requests_of(&resources.requests),
+        limits: requests_of(&resources.limits),
         containers,
         sidecars: spec
             .init_containers

@@ -401,13 +401,10 @@ fn authentication(
             format!("this version of Neap does not know {fields}").into(),
         ));
     }
-    let principal = found
+    let mut refusals = found
         .iter()
-        .flat_map(|(spec, _)| &spec.azure_service_principal);
-    if let Some(refusal) = principal
-        .flat_map(neap_api::validate::azure_service_principal)
-        .next()
-    {
+        .flat_map(|(spec, _)| neap_api::validate::trigger_authentication(spec));
+    if let Some(refusal) = refusals.next() {
         return Err(refused(refusal.to_string().into()));
     }
     found.ok_or_else(|| AuthError::NoSuchAuthentication {

@@ -59,6 +59,22 @@ struct Job {
     polled_at: BootTime,
 }
 
+impl Job {
+    fn shortened_after_failure(&self, interval: Duration) -> Duration {
+        if self
+            .last_result
+            .as_ref()
+            .is_none_or(|last| last.reading.is_ok())
+        {
+            return interval;
+        }
+        self.subscribers
+            .values()
+            .filter_map(|spec| spec.retry_interval)
+            .fold(interval, Duration::min)
+    }
+}
+
 /// A poll that has a slot.
 #[derive(Debug, Clone)]
 pub(super) struct StartedPoll {
@@ -266,7 +282,7 @@ impl PollJobs {
             let events =
                 subscribers.map(|trigger| PollEvent::polled(trigger, key.0, result.clone()));
             self.pending_events.extend(events);
-            job.due = now + key.1;
+            job.due = now + job.shortened_after_failure(key.1);
             self.schedule.insert((job.due, key));
             return;
         }
@@ -320,7 +336,7 @@ impl PollJobs {
             };
             job.was_polled = true;
             // Counted from the due time, so that the duration of polls does not extend the interval.
-            job.due = (job.due + interval).max(now);
+            job.due = (job.due + job.shortened_after_failure(interval)).max(now);
         }
         job.polled_at = now;
         let (due, has_news) = (job.due, std::mem::take(&mut job.has_news));

@@ -24,6 +24,7 @@ fn spec(query: u128) -> PollSpec {
         trigger: 0,
         source: Arc::new(Query(query)),
         interval: INTERVAL,
+        retry_interval: None,
         digests: Arc::default(),
     }
 }

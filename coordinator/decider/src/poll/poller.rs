@@ -27,6 +27,8 @@ pub struct PollSpec {
     pub source: Arc<dyn PolledTrigger>,
     /// Polling interval.
     pub interval: Duration,
+    /// Replaces a longer `interval` after a failed poll.
+    pub retry_interval: Option<Duration>,
     /// The Secrets and ConfigMaps with which `source` was built.
     pub digests: Arc<ConfigDigests>,
 }

@@ -12,7 +12,6 @@ use neap_cluster::{ClusterCache, ConfigData, ConfigReader, PodTemplate, ReadErro
 use neap_connect::Network;
 use neap_reporting::metrics::Metrics;
 use neap_secret_stores::{SecretStores, StoreSettings};
-use neap_secret_stores::{SecretStores, StoreSettings};
 use neap_triggers::{
     AllowedHosts, OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey,
     Reading,
@@ -176,6 +175,7 @@ fn plain(source: &Arc<CountingSource>) -> PollSpec {
         trigger: 0,
         source: source.clone(),
         interval: INTERVAL,
+        retry_interval: None,
         digests: Arc::default(),
     }
 }
@@ -660,5 +660,31 @@ async fn a_rotation_in_a_secret_store_is_no_failure_unless_it_does_not_help() {
     test.clock.advance(INTERVAL);
     assert!(
         matches!(test.event().await, PollEvent::Polled { result, .. } if result.reading.is_err())
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_failed_poll_is_repeated_after_the_retry_interval() {
+    let (mut test, source, retry) = (TestPoller::start(), source(0), Duration::from_secs(5));
+    source.refuses.store(true, Ordering::SeqCst);
+    test.poller.set(
+        &key("a"),
+        vec![PollSpec {
+            retry_interval: Some(retry),
+            ..plain(&source)
+        }],
+    );
+    test.poller.set_polling(true);
+    assert!(
+        matches!(test.event().await, PollEvent::Polled { result, .. } if result.reading.is_err())
+    );
+    source.refuses.store(false, Ordering::SeqCst);
+    test.clock.advance(retry);
+    assert_eq!(test.value().await, (key("a"), 2));
+    test.clock.advance(retry);
+    assert!(
+        tokio::time::timeout(retry, test.events.recv())
+            .await
+            .is_err()
     );
 }

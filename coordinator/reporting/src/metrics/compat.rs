@@ -91,6 +91,18 @@ pub struct JobPoll<'a> {
 pub struct CompatMetrics {
     targets: Arc<Mutex<HashMap<ObjectKey, Target>>>,
     scaled_jobs: Arc<Mutex<HashMap<ObjectKey, Target>>>,
+    resources: Arc<Mutex<Vec<Resource>>>,
+}
+
+struct Resource {
+    kind: &'static str,
+    list: Box<dyn Fn() -> Vec<Arc<str>> + Send>,
+}
+
+impl fmt::Debug for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.kind)
+    }
 }
 
 impl CompatMetrics {
@@ -107,6 +119,34 @@ impl CompatMetrics {
     /// Counts an error of a target: a failed query of one of its triggers.
     pub fn record_error(&self, key: &ObjectKey) {
         self.targets.lock().entry(key.clone()).or_default().errors += 1;
+    }
+
+    /// Counts an error of a target that is not evaluated, and removes its outdated values.
+    pub(crate) fn record_invalid(&self, key: &ObjectKey) {
+        let mut targets = self.targets.lock();
+        let target = targets.entry(key.clone()).or_default();
+        target.errors += 1;
+        target.series = None;
+    }
+
+    /// Counts an error of a ScaledJob with an invalid part. Removes its values unless it `is_polled`.
+    pub fn record_invalid_scaled_job(&self, key: &ObjectKey, is_polled: bool) {
+        let mut scaled_jobs = self.scaled_jobs.lock();
+        let target = scaled_jobs.entry(key.clone()).or_default();
+        target.errors += 1;
+        target.series.take_if(|_| !is_polled);
+    }
+
+    /// Adds a kind to `keda_resource_registered_total`. `list` returns the namespace of each of its objects.
+    pub fn add_resource(
+        &self,
+        kind: &'static str,
+        list: impl Fn() -> Vec<Arc<str>> + Send + 'static,
+    ) {
+        self.resources.lock().push(Resource {
+            kind,
+            list: Box::new(list),
+        });
     }
 
     /// Counts a failed reading of the trigger of a target that has this metric name.
@@ -197,8 +237,17 @@ impl CompatMetrics {
 impl Collector for CompatMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         // A copy, so that the decider does not wait for a scrape.
+        let objects = self.targets.lock().clone();
+        let mut resources: Vec<_> = objects
+            .keys()
+            .map(|key| ("scaled_object", key.namespace.clone()))
+            .collect();
+        for Resource { kind, list } in &*self.resources.lock() {
+            resources.extend(list().into_iter().map(|namespace| (*kind, namespace)));
+        }
         let scrape = Scrape {
-            objects: self.targets.lock().clone(),
+            objects,
+            resources,
             jobs: self.scaled_jobs.lock().clone(),
         };
         let mut writer = MetricWriter(encoder);
@@ -218,6 +267,8 @@ impl Collector for CompatMetrics {
 struct Scrape {
     objects: HashMap<ObjectKey, Target>,
     jobs: HashMap<ObjectKey, Target>,
+    /// Kind and namespace of each custom resource.
+    resources: Vec<(&'static str, Arc<str>)>,
 }
 
 impl Scrape {
@@ -338,9 +389,20 @@ impl Scrape {
             count(kinds.map(|(_, kind)| kind))
                 .map(|(kind, count)| ([("type", kind)], gauge(count))),
         )?;
-        let objects = self.evaluated().map(|(key, _)| ("scaled_object", key));
-        let resources = objects.chain(self.jobs.keys().map(|key| ("scaled_job", key)));
-        let labels = resources.map(|(kind, key)| [("type", kind), ("namespace", &*key.namespace)]);
+        // KEDA counts cluster-scoped objects in the namespace `default`.
+        let labels = self.resources.iter().map(|(kind, namespace)| {
+            [
+                ("type", *kind),
+                (
+                    "namespace",
+                    if namespace.is_empty() {
+                        "default"
+                    } else {
+                        namespace
+                    },
+                ),
+            ]
+        });
         writer.family(
             "keda_resource_registered_total",
             "Number of custom resources, by kind and namespace",
@@ -456,6 +518,9 @@ mod tests {
         metrics.compat.publish(&key, series("s0-mysql"));
         assert_eq!(value("keda_scaler_detail_errors_total{"), "0");
         assert_eq!(value("keda_scaled_object_errors_total{"), "1");
+        metrics.compat.record_invalid(&key);
+        assert_eq!(value("keda_scaled_object_errors_total{"), "2");
+        assert!(!metrics.encode().unwrap().contains("keda_scaler_active{"));
     }
 
     #[test]

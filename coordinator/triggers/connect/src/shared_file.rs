@@ -1,4 +1,4 @@
-//! Files of the coordinator that an administrator shares with all tenants.
+//! Files of the coordinator that an administrator provides for the logins of all tenants.
 
 use std::path::{Component, Path, PathBuf};
 

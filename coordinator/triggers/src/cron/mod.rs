@@ -8,6 +8,7 @@
 
 mod next;
 mod parse;
+mod period;
 mod trigger;
 
 use jiff::Timestamp;
@@ -15,6 +16,7 @@ use jiff::tz::TimeZone;
 use thiserror::Error;
 
 pub use parse::time_zone;
+pub use period::times_of;
 pub use trigger::{CronTrigger, TimedReading};
 
 /// A parsed schedule.

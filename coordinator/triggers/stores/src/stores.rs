@@ -92,12 +92,11 @@ impl SecretStores {
                 .add("awsSecretManager", spec.secrets.len(), open)
                 .await?;
         }
-        if let tokens @ [_, ..] = &spec.bound_service_account_token[..] {
-            let open = || BoundTokens::new(tokens, scope, settings);
-            reading
-                .add("boundServiceAccountToken", tokens.len(), open)
-                .await?;
-        }
+        let tokens = &spec.bound_service_account_token;
+        let open = || BoundTokens::new(tokens, scope, settings);
+        reading
+            .add("boundServiceAccountToken", tokens.len(), open)
+            .await?;
         Ok(reading.leases)
     }
 }
@@ -123,6 +122,9 @@ impl Reading<'_> {
         parameters: usize,
         open: impl FnOnce() -> Result<S, FieldError>,
     ) -> Result<(), SourceError> {
+        if parameters == 0 {
+            return Ok(());
+        }
         let lease = async { self.cached(field, parameters, open)?.lease().await }.await;
         self.leases
             .push(lease.map_err(|error| SourceError { field, error })?);

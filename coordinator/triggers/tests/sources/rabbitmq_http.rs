@@ -230,3 +230,29 @@ fn a_configuration_that_cannot_work_is_a_warning() {
     );
     assert_eq!(warning("http://host", &[]), "");
 }
+
+#[tokio::test]
+async fn among_other_queues_a_new_one_is_skipped_but_not_one_that_is_down() {
+    let fake = FakeServer::default();
+    let built = build_trigger(
+        &context(),
+        &fake.start().await,
+        &[("useRegex", "true")],
+        &[],
+    );
+    for (items, expected) in [
+        ([QUEUE, "{}"], Some(12.0)),
+        ([QUEUE, r#"{"state":"down"}"#], None),
+        (["{}", "{}"], None),
+    ] {
+        fake.set_response(200, format!(r#"{{"items":[{}]}}"#, items.join(",")));
+        assert_eq!(
+            poll(&built)
+                .await
+                .ok()
+                .map(|reading| reading.values[0].as_f64()),
+            expected,
+            "{items:?}"
+        );
+    }
+}

@@ -323,7 +323,11 @@ async fn row_of_mssql() {
     for connection in [
         redirected,
         format!("{pairs};certificate={}", world.path("ca")),
-        format!(r"Server={host}\SHOP;{login}"),
+        format!(r"Server={host}\SHOP;Failover Partner=;{login}"),
+        format!(
+            "Server={host},1;Failover Partner=tcp:{host},{};{login}",
+            address.port()
+        ),
         format!(
             "Server={host},1;Failover Partner={host};failoverport={};{login}",
             address.port()

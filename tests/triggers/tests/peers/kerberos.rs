@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use neap_connect::AllowedHosts;
 use neap_triggers::testing::{Process, host, program};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
@@ -29,6 +30,7 @@ impl Kdc {
                 ("HOST", address.ip().to_string()),
                 ("PORT", address.port().to_string()),
             ]);
+        world.config.identity_hosts = AllowedHosts::parse(&address.to_string());
         std::fs::create_dir_all(CCACHE_DIRECTORY).unwrap();
         world
             .config
@@ -101,6 +103,11 @@ impl Kdc {
             trigger.fails(fields, error).await;
         }
         self.run("kinit", "-k -t keytab neap/scaler");
+        let thief = json!({"@kerberosConfig": "[realms]\nSHOP = {\nkdc = thief.example.com\n}"});
+        trigger
+            .with(ccache.clone())
+            .fails(thief, "own identity")
+            .await;
         for fields in [
             ccache,
             json!({"@password": "", "@keytab": keytab, "@username": "neap/scaler"}),

@@ -274,3 +274,19 @@ async fn a_file_must_be_below_the_root() {
     }
     fails(&world, &json!({"filePath": "token"}), "JSON object").await;
 }
+
+#[tokio::test]
+async fn the_variables_of_vault_apply_only_to_a_listed_server() {
+    let mut world = World::start().await;
+    let ca = world.variables.remove("SSL_CERT_FILE").unwrap();
+    world
+        .variables
+        .extend([("VAULT_CACERT", ca), ("VAULT_NAMESPACE", "team".into())]);
+    let spec =
+        vault(json!({"namespace": "", "authentication": "token", "credential": {"token": SECRET}}));
+    fails(&world, &spec, "TLS: ").await;
+    assert_eq!(
+        values(&world.trusting("vault.example.com"), &spec).await,
+        ["one"]
+    );
+}

@@ -211,7 +211,7 @@ impl TokenIssuer for Login {
             let proof = match &self.proof {
                 Proof::Secret(secret) => secret.clone(),
                 Proof::Certificate(certificate) => {
-                    certificate.assertion(&self.client, &self.url, now)?
+                    certificate.assertion(&self.client, &self.url, now).await?
                 }
                 Proof::PodToken(network) => {
                     network

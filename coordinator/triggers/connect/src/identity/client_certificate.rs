@@ -18,6 +18,7 @@ const MAX_BYTES: usize = 64 << 10;
 const LIFETIME: i64 = 600;
 
 /// A certificate with its RSA key.
+#[derive(Clone)]
 pub struct ClientCertificate {
     /// PEM, or PKCS #12 in Base64.
     pub file: String,
@@ -27,15 +28,19 @@ pub struct ClientCertificate {
 
 impl ClientCertificate {
     /// Returns the token with which `client` proves to the endpoint at `url` that it has the key.
-    pub(super) fn assertion(
+    pub(super) async fn assertion(
         &self,
         client: &str,
         url: &str,
         now: Timestamp,
     ) -> Result<String, FieldError> {
         let allowed = "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens";
-        let (signer, certificate) = self
-            .open()
+        // The file chooses how much work that takes.
+        let copy = self.clone();
+        let opened = tokio::task::spawn_blocking(move || copy.open()).await;
+        let (signer, certificate) = opened
+            .ok()
+            .flatten()
             .ok_or_else(|| FieldError::redacted(FIELD, allowed))?;
         let thumbprint =
             BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &certificate));

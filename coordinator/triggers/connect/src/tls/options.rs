@@ -93,7 +93,7 @@ impl TlsOptions {
             return Ok(self.key.clone());
         }
         decrypt_pem(&self.key, &self.key_password).ok_or_else(|| {
-            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES-CBC or 3DES, and at most {MAX_ROUNDS} rounds");
+            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES-CBC and at most {MAX_ROUNDS} rounds of PBKDF2");
             FieldError::redacted("keyPassword", allowed)
         })
     }

@@ -1,4 +1,4 @@
-//! Checks the certificate of a server as far as the trigger asks for it. It accepts what Go accepts.
+//! Checks the certificate of a server as far as the trigger asks for it.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};

@@ -44,13 +44,14 @@ pub(crate) fn metrics(
     Ok(metrics)
 }
 
-pub(crate) fn value(response: &GetMetricsResponse) -> Option<MilliValue> {
+pub(crate) fn value(response: &GetMetricsResponse) -> Result<MilliValue, PollError> {
     let values = response.metric_values.iter();
     values
         .map(|value| number(value.metric_value_float, value.metric_value))
         .reduce(|sum, value| sum + value)
         .filter(|sum| sum.is_finite())
         .map(MilliValue::from_metric_f64)
+        .ok_or_else(|| PollError::invalid(SOURCE_NAME, "it has no finite value"))
 }
 
 /// Older scalers set only the whole number.
@@ -98,7 +99,7 @@ mod tests {
             ..MetricValue::default()
         };
         for metric_values in [vec![], vec![not_a_number]] {
-            assert!(value(&GetMetricsResponse { metric_values }).is_none());
+            assert!(value(&GetMetricsResponse { metric_values }).is_err());
         }
     }
 }

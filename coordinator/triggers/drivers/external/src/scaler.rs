@@ -141,7 +141,9 @@ impl Scaler {
                 .get_metrics(request)
                 .await
                 .map_err(failed("GetMetrics"))?;
-            values.push(metrics::value(response.get_ref()));
+            let response =
+                Some(response.get_ref()).filter(|response| !response.metric_values.is_empty());
+            values.push(response.map(metrics::value).transpose()?);
         }
         let response = client
             .is_active(self.object.clone())
@@ -153,7 +155,7 @@ impl Scaler {
         // Some scalers have no values while the workload has no pods. That must not prevent its start.
         let no_data = values.contains(&None);
         if no_data && active && was_active {
-            return Err(PollError::invalid(SOURCE_NAME, "it has no finite value"));
+            return Err(PollError::invalid(SOURCE_NAME, "it has no value"));
         }
         Ok(Reading {
             values: values.into_iter().map(Option::unwrap_or_default).collect(),

@@ -8,6 +8,7 @@ use neap_triggers::testing::{
 };
 use neap_triggers::{BuiltTrigger, PollError, Reading, TriggerConfig, TriggerContext, build};
 use neap_units::MilliValue;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 /// Greeting of a MySQL server: protocol 10, version 8, connection 1, and the first part of the nonce. Then capabilities,
@@ -166,5 +167,30 @@ async fn slow_queries_do_not_delay_other_namespaces() {
         tokio::spawn(async move { poll(&built).await });
         let connected = tokio::time::timeout(Duration::from_secs(10), listener.accept()).await;
         connections.push(connected.expect("a connection").expect("accepted"));
+    }
+}
+
+#[tokio::test]
+async fn mysql_gets_the_password_itself_only_if_the_connection_string_allows_it() {
+    let switch = b"\x16\0\0\x02\xfemysql_clear_password\0";
+    for is_allowed in [false, true] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("address");
+        let connection = format!("u:s3cret@tcp({address})/db?allowCleartextPasswords={is_allowed}");
+        let built = trigger(
+            &drivers(),
+            "mysql",
+            &[("query", "SELECT 1"), ("queryValue", "1")],
+            &[("connectionString", &connection)],
+        );
+        let mut received = Vec::new();
+        let (_, served) = tokio::join!(poll(&built), async {
+            let (mut client, _) = listener.accept().await?;
+            client.write_all(&[MYSQL_GREETING, switch].concat()).await?;
+            client.shutdown().await?;
+            client.read_to_end(&mut received).await
+        });
+        served.expect("a login");
+        assert_eq!(received.ends_with(b"s3cret\0"), is_allowed);
     }
 }

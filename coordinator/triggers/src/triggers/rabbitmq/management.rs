@@ -64,11 +64,15 @@ impl Management {
         let items = response["items"]
             .as_array()
             .ok_or("it has no list of items")?;
-        // Where queues come and go, one of them is always too new to have statistics.
+        // Where queues come and go, one of them is always too new to have statistics. One that is down may be full.
         let parse = |item| parse_queue(item, self.only_ready);
-        let queues: Vec<_> = items.iter().flat_map(parse).collect();
-        if let (Some(first), []) = (items.first(), &queues[..]) {
-            return parse(first);
+        let has_statistics = items.iter().any(|item| parse(item).is_ok());
+        let mut queues = Vec::new();
+        for item in items {
+            match (parse(item), item["state"].as_str()) {
+                (Err(_), None | Some("running" | "idle")) if has_statistics => {}
+                (queue, _) => queues.push(queue?),
+            }
         }
         Ok(aggregate(&queues, operation))
     }

@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use neap_api::trigger_authentication::{HashiCorpVault, VaultAuthentication};
 use neap_connect::encoding::escape_path;
-use neap_connect::{FieldError, Http, Network, PollError, TlsOptions, secret_header};
+use neap_connect::{FieldError, Network, PollError, secret_header};
 use parking_lot::Mutex;
 use reqwest::Url;
 use serde_json::{Value, json};
 
+use super::connection::Connection;
 use crate::bound_token::Account;
 use crate::scope::Scope;
 use crate::settings::StoreSettings;
 use crate::store::StoreError;
 
-const NAME: &str = "Vault";
+pub(super) const NAME: &str = "Vault";
 /// Names the file with a token of the coordinator's pod whose audience is Vault.
 const POD_TOKEN_FILE: &str = "NEAP_VAULT_TOKEN_FILE";
 /// In manifests for KEDA, these paths mean the operator's own token. They are never read.
@@ -26,7 +27,7 @@ const POD_TOKEN_PATHS: [&str; 2] = [
 const MIN_LIFETIME: Duration = Duration::from_secs(120);
 
 pub(super) struct VaultClient {
-    http: Http,
+    connection: Connection,
     address: String,
     login: Login,
 }
@@ -69,11 +70,11 @@ impl VaultClient {
                 "it must be a URL such as https://vault.example.com:8200",
             )
         })?;
-        let mut http = network.issuer(NAME, &TlsOptions::default())?;
-        if let Some(namespace) = given(&spec.namespace) {
-            let namespace = escape_path("namespace", namespace)?;
-            http = http.with_header("x-vault-namespace", secret_header("namespace", &namespace)?);
-        }
+        let connection = Connection::new(
+            network,
+            given(&spec.namespace),
+            check_trusted(&url, network).is_ok(),
+        )?;
         let credential = spec.credential.clone().unwrap_or_default();
         let login = match (&spec.authentication, given(&credential.token)) {
             (VaultAuthentication::Token, Some(token)) => Login::Token(token.trim().to_owned()),
@@ -116,7 +117,7 @@ impl VaultClient {
             }
         };
         Ok(Self {
-            http,
+            connection,
             address: url.as_str().trim_end_matches('/').to_owned(),
             login,
         })
@@ -171,14 +172,15 @@ impl VaultClient {
         body: Option<Value>,
     ) -> Result<Value, PollError> {
         let url = format!("{}/v1/{}", self.address, escape_path("path", path)?);
+        let http = self.connection.http().await?;
         let mut request = match body {
-            Some(body) => self.http.post(url).json(&body),
-            None => self.http.get(url),
+            Some(body) => http.post(url).json(&body),
+            None => http.get(url),
         };
         if let Some(token) = token {
             request = request.header("x-vault-token", secret_header("token", token)?);
         }
-        self.http.send(request).await?.json()
+        http.send(request).await?.json()
     }
 
     async fn renew(&self, token: &str) -> Result<Duration, PollError> {

@@ -1,6 +1,7 @@
 //! `hashiCorpVault`: key-value secrets, dynamic secrets and certificates.
 
 mod client;
+mod connection;
 
 use std::time::Duration;
 

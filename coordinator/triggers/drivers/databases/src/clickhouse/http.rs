@@ -7,7 +7,7 @@ use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{Measured, Query};
 use neap_triggers::metadata::Settings;
 
-use super::{NAME, login, tls_options};
+use super::{NAME, asks_for_tls, login, tls_options};
 use crate::cell;
 use crate::connection_url::ConnectionUrl;
 
@@ -24,7 +24,7 @@ impl HttpStatement {
         let url = ConnectionUrl::of(settings, NAME, "database")?;
         let [database, user, password] = login(&url);
         let options = form(&[("database", database), ("default_format", "TabSeparated")]);
-        let (scheme, port) = if url.scheme == "https" || settings.boolean("tls") {
+        let (scheme, port) = if url.scheme == "https" || asks_for_tls(&url, settings)? {
             ("https", 443)
         } else {
             ("http", 80)

@@ -61,7 +61,7 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Session>) -> BuildResu
     trigger.polled(metric, |settings| {
         let url = ConnectionUrl::of(settings, NAME, "database")?;
         let tls = tls_options(&url, settings)?;
-        let has_tls = settings.boolean("tls") || url.flag(&["secure"])? == Some(true);
+        let has_tls = asks_for_tls(&url, settings)?;
         let statement = Statement {
             servers: url.servers(NAME, config, DEFAULT_PORT, has_tls.then_some(tls))?,
             url,
@@ -73,6 +73,10 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Session>) -> BuildResu
             statement,
         )
     })
+}
+
+fn asks_for_tls(url: &ConnectionUrl, settings: &Settings) -> Result<bool, FieldError> {
+    Ok(settings.boolean("tls") || url.flag(&["secure"])? == Some(true))
 }
 
 fn tls_options(url: &ConnectionUrl, settings: &Settings) -> Result<TlsOptions, FieldError> {

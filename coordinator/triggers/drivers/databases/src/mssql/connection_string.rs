@@ -25,14 +25,27 @@ pub(super) fn read(settings: &Settings) -> Result<ConnectionUrl, FieldError> {
         .option(&["database", "initial catalog"])
         .unwrap_or_default()
         .to_owned();
-    if let Some(partner) = url.option(&["failoverpartner", "failover partner"]) {
-        let port = url
-            .option(&["failoverport"])
-            .or(url.hosts.rsplit_once(':').map(|(_, port)| port));
-        let host = partner.split(['\\', ',']).next().unwrap_or_default();
-        url.hosts = format!("{},{host}:{}", url.hosts, port.unwrap_or_default());
+    if let Some(partner) = failover_partner(&url) {
+        url.hosts = format!("{},{partner}", url.hosts);
     }
     Ok(url)
+}
+
+/// As in KEDA, it has the instance of the first server, and by default its port.
+fn failover_partner(url: &ConnectionUrl) -> Option<String> {
+    let partner = url
+        .option(&["failoverpartner", "failover partner"])?
+        .trim_start_matches("tcp:");
+    let host = partner
+        .split(['\\', ','])
+        .next()
+        .filter(|host| !host.is_empty())?;
+    let port = partner
+        .split(',')
+        .nth(1)
+        .or(url.option(&["failoverport"]))
+        .or(url.hosts.split(':').nth(1));
+    Some(format!("{host}:{}", port.unwrap_or_default().trim()))
 }
 
 fn from_pairs(mut text: &str) -> Option<ConnectionUrl> {

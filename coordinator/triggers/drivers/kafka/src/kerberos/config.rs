@@ -1,6 +1,8 @@
-//! The settings of a `krb5.conf` that locate realms. It is a tenant's, so `include` is ignored like all others.
+//! The settings of a `krb5.conf` that locate realms. All other lines are ignored, also `include`.
 
 use neap_connect::{Digest, split_host_port};
+
+use crate::broker::Address;
 
 const DEFAULT_PORT: u16 = 88;
 /// Of all realms together.
@@ -9,7 +11,7 @@ const MAX_SERVERS: usize = 100;
 #[derive(Default)]
 pub(super) struct Config {
     /// Realms, each with one of its KDCs.
-    servers: Vec<(Digest, (String, u16))>,
+    servers: Vec<(Digest, Address)>,
     /// Hosts, or domains with a leading dot, and their realms.
     domains: Vec<(String, String)>,
     /// `dns_lookup_kdc`. As in KEDA, it is off by default.
@@ -49,7 +51,7 @@ impl Config {
         config
     }
 
-    pub(super) fn servers_of(&self, realm: &str) -> impl Iterator<Item = &(String, u16)> {
+    pub(super) fn servers_of(&self, realm: &str) -> impl Iterator<Item = &Address> {
         let realm = Digest::of([realm]);
         self.servers
             .iter()

@@ -12,7 +12,7 @@ use crate::broker::Broker;
 
 /// The object identifier of Kerberos, and the type of the first token.
 const PREFIX: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01\x00";
-/// The type of a checksum that has options instead.
+/// With this type, the field for a checksum carries options (RFC 4121, section 4.1.1).
 const OPTIONS: u16 = 0x8003;
 const INTEGRITY: u32 = 32;
 

@@ -1,9 +1,13 @@
 //! Requests tickets, over TCP.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use neap_connect::dns::Resolver;
-use neap_connect::{FieldError, NetworkSettings, PollError, ServerStream, first_available, within};
+use neap_connect::{
+    FieldError, NetworkSettings, PollError, Recipients, ServerStream, first_available, within,
+};
+use parking_lot::Mutex;
 
 use super::cipher::{Cipher, Usage};
 use super::config::Config;
@@ -12,9 +16,11 @@ use super::messages::{Reply, Request};
 use super::secret::Secret;
 use super::ticket::{Principal, Ticket};
 use super::{SOURCE_NAME, malformed};
+use crate::broker::Address;
 
-/// A login has three requests. It must succeed although the first KDC is silent each time.
-const TIMEOUT: Duration = Duration::from_millis(2_500);
+/// Leaves a login the time to try other KDCs.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_FAILURES: usize = 50;
 /// Active Directory limits tickets to this size.
 const MAX_RESPONSE: usize = 64 << 10;
 /// Maximum number of realms from the client to the service.
@@ -24,6 +30,10 @@ const MAX_REALMS: usize = 6;
 pub(super) struct Kdc {
     pub(super) config: Config,
     pub(super) network: NetworkSettings,
+    /// Set if the ticket is an administrator's. A tenant's server could pass requests on, and keep the tickets.
+    pub(super) recipients: Option<Recipients>,
+    /// The KDCs that have failed, the latest one first. They are tried last.
+    pub(super) failed: Mutex<Vec<Address>>,
 }
 
 impl Kdc {
@@ -88,20 +98,30 @@ impl Kdc {
     async fn send(&self, realm: &str, Der(request): Der) -> Result<Reply, PollError> {
         let request = &[&(request.len() as u32).to_be_bytes(), &request[..]].concat();
         let servers = self.servers(realm).await?;
-        first_available(&servers, |(host, port)| {
-            within(SOURCE_NAME, TIMEOUT, async move {
-                let mut stream =
-                    ServerStream::connect(SOURCE_NAME, self.network, host, *port).await?;
-                stream.set_max_response(MAX_RESPONSE);
-                stream.send(request).await?;
-                let length = u32::from_be_bytes(stream.read_array().await?);
-                Reply::parse(&Der(stream.read(length as usize).await?))
-            })
+        first_available(&servers, |server| async move {
+            let result = within(SOURCE_NAME, TIMEOUT, self.exchange(server, request)).await;
+            if !matches!(result, Ok(_) | Err(PollError::Login { .. })) {
+                let mut failed = self.failed.lock();
+                failed.insert(0, server.clone());
+                failed.truncate(MAX_FAILURES);
+            }
+            result
         })
         .await
     }
 
-    async fn servers(&self, realm: &str) -> Result<Vec<(String, u16)>, PollError> {
+    async fn exchange(&self, (host, port): &Address, request: &[u8]) -> Result<Reply, PollError> {
+        if let Some(recipients) = &self.recipients {
+            recipients.check(host, *port, false)?;
+        }
+        let mut stream = ServerStream::connect(SOURCE_NAME, self.network, host, *port).await?;
+        stream.set_max_response(MAX_RESPONSE);
+        stream.send(request).await?;
+        let length = u32::from_be_bytes(stream.read_array().await?);
+        Reply::parse(&Der(stream.read(length as usize).await?))
+    }
+
+    async fn servers(&self, realm: &str) -> Result<Vec<Address>, PollError> {
         let mut servers: Vec<_> = self.config.servers_of(realm).cloned().collect();
         if servers.is_empty() && self.config.uses_dns {
             servers = Resolver::of_system()
@@ -114,6 +134,8 @@ impl Kdc {
                 "each realm needs a kdc in [realms], or dns_lookup_kdc = true and SRV records";
             return Err(FieldError::redacted("kerberosConfig", allowed).into());
         }
+        let failed = self.failed.lock();
+        servers.sort_by_key(|server| failed.iter().position(|known| known == server).map(Reverse));
         Ok(servers)
     }
 }

@@ -197,6 +197,7 @@ impl Reply {
             18 => "the account is locked",
             23 => "the password has expired",
             24 | 31 => "the password or key is wrong",
+            29 => return Err(PollError::refused(SOURCE_NAME, "it is not available")),
             32 => "the ticket has expired",
             37 => "its clock differs from that of the coordinator",
             68 => "it does not serve this realm",

@@ -72,6 +72,9 @@ impl Kerberos {
             kdc: Kdc {
                 config: Config::parse(settings.text("kerberosConfig")),
                 network: network.settings(),
+                recipients: matches!(credentials, Credentials::Ccache(_))
+                    .then(|| network.recipients("")),
+                failed: Default::default(),
             },
             client,
             credentials,

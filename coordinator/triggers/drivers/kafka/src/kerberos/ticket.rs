@@ -40,6 +40,6 @@ pub(super) struct Ticket {
     pub(super) client: Principal,
     pub(super) server: Principal,
     pub(super) session_key: Key,
-    /// The same, encrypted for the server.
+    /// The ticket as it is sent. Only the server can decrypt it.
     pub(super) sealed: Der,
 }
