@@ -59,7 +59,7 @@ async fn an_invalid_schedule_is_named() {
     let coordinator = TestCoordinator::start().await;
     for (name, zone, min, expected) in [
         ("zone", "Mars", 1, "Mars"),
-        ("min", "UTC", 101, "101 is not allowed: it must be 0 to 100"),
+        ("min", "UTC", 101, "= 101; allowed: 0 to 100"),
     ] {
         coordinator.deployment(name, 4);
         let period = json!([{"start": "1 8 * * *", "end": "3 8 * * *", "timezone": zone, "minReplicaCount": min}]);
