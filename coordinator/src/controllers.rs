@@ -8,6 +8,7 @@ use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_bypass::BypassController;
 use neap_cloudevents::{DeliveryContext, Subscribers};
 use neap_cluster::CapacityObjects;
+use neap_decider::poll::StreamSlots;
 use neap_identity::Identity;
 use neap_jobs::JobContext;
 use neap_kube::{
@@ -70,6 +71,7 @@ impl Controllers<'_> {
             api: self.api(),
             auth: service.auth.clone(),
             triggers: service.triggers.clone(),
+            streams: StreamSlots::default(),
             capacity,
             polling: self.config.polling(),
             metrics: service.metrics.clone(),

@@ -16,6 +16,15 @@ YAML
 # await_jobs NAME COUNT: returns as soon as this many exist. A list would be too slow to interrupt their creation.
 await_jobs() { [ "$(grep -cm "$2" '^{"type":"ADDED"' < <(api "$(jobs_of "$1")&watch=1&timeoutSeconds=180" 2>/dev/null))" = "$2" ]; }
 
+# await_subscriber LIST
+await_subscriber() {
+  local deadline=$((SECONDS + 180))
+  until redis pubsub channels | grep -q ":$1$"; do
+    [ $SECONDS -lt $deadline ] || return 1
+    sleep 0.2
+  done
+}
+
 # pid_of_leader: prints the process whose cgroup is that of the leader's container.
 pid_of_leader() {
   local container
@@ -60,6 +69,19 @@ life_of_jobs() {
   check "kubectl describe has KEDA's events" prints 'KEDAJobsCreated.*Created 2 jobs' k -n jobs describe sj few
 }
 
+pushed_jobs() {
+  redis config set notify-keyspace-events Kl >/dev/null
+  add_scaled_job pushed 'maxReplicaCount: 5' 'suspend: true'
+  merge "$SCALED_JOBS/pushed" "$(api "$SCALED_JOBS/pushed" |
+    jq '{spec: (.spec | .pollingInterval = 3600 | .triggers[0].metadata.pushKeyspaceEvents = "true")}')"
+  check "with push, it subscribes to its list" await_subscriber pushed
+  redis rpush pushed 1 >/dev/null
+  check "a message gets its Job, although the next poll is an hour away" await_jobs pushed 1
+  redis rpush pushed 2 >/dev/null
+  check "so does the next one" await_jobs pushed 2
+  k -n jobs delete scaledjob pushed >/dev/null
+}
+
 part_jobs() {
   local password='spec: {secretTargetRef: [{parameter: password, name: redis, key: password}]}'
   local authentication=/apis/keda.sh/v1alpha1/namespaces/jobs/triggerauthentications/redis
@@ -70,6 +92,7 @@ part_jobs() {
   apply "$authentication" <<<"{apiVersion: keda.sh/v1alpha1, kind: TriggerAuthentication, metadata: {name: redis}, $password}"
   apply "$global" <<<"{apiVersion: keda.sh/v1alpha1, kind: ClusterTriggerAuthentication, metadata: {name: redis}, $password}"
   life_of_jobs
+  pushed_jobs
   jobs_through_faults
   check "the authentication names its users" eventually "$authentication" '.status.scaledjobs == "few,many"'
   check "both kinds get KEDA's finalizer" eventually "$global" '.metadata.finalizers == ["finalizer.keda.sh"]'

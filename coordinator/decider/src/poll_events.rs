@@ -1,13 +1,13 @@
 //! Processes the results of polled event sources.
 
 use kube_core::ResourceExt;
-use neap_cluster::{EventRecord, EventSeverity};
 use neap_engine::ScalingSpec;
 use neap_triggers::{PollError, QueryKey};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
 use super::decider::Decider;
+use super::poll::push_failed_event;
 use super::polled_reading::PolledReading;
 use super::target::Target;
 use crate::poll::{PollEvent, PollResult};
@@ -34,15 +34,9 @@ impl Decider {
         let Some(target) = self.targets.get(&key) else {
             return;
         };
-        let note = format!("an event source cannot report changes, and is only polled: {error}");
-        tracing::warn!(target = %key, "{note}");
-        self.parts.status_reporter.record_event(EventRecord {
-            regarding: key,
-            uid: target.object.uid().unwrap_or_default(),
-            severity: EventSeverity::Warning,
-            reason: "PushFailed".to_owned(),
-            note,
-        });
+        let event = push_failed_event(key, target.object.uid().unwrap_or_default(), error);
+        tracing::warn!(target = %event.regarding, "{}", event.note);
+        self.parts.status_reporter.record_event(event);
     }
 
     fn on_polled(&mut self, key: &ObjectKey, trigger: usize, query: QueryKey, result: PollResult) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use neap_cluster::CapacityObjects;
 use neap_decider::PollingDefaults;
-use neap_decider::poll::AuthContext;
+use neap_decider::poll::{AuthContext, StreamSlots};
 use neap_kube::KubeStatusWriter;
 use neap_reporting::metrics::Metrics;
 use neap_triggers::TriggerContext;
@@ -19,6 +19,8 @@ pub struct JobContext {
     pub auth: AuthContext,
     /// Shared by all triggers.
     pub triggers: TriggerContext,
+    /// Limits the streams of event sources that push.
+    pub streams: StreamSlots,
     /// CapacityPolicies.
     pub capacity: Arc<CapacityObjects>,
     /// Intervals for ScaledJobs without `pollingInterval`.

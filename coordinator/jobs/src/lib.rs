@@ -6,6 +6,8 @@
 //! 4. Create the missing Jobs, one after the other.
 //! 5. Delete the finished Jobs beyond the history limits.
 //!
+//! An event source that reports a change starts the next round early.
+//!
 //! Jobs are numbered without gaps, and the API server keeps the last number. So a request that is repeated, arrives late or
 //! comes from a former leader has the name of an existing Job, and is refused.
 
@@ -15,6 +17,7 @@ mod controller;
 mod job;
 mod new_job;
 mod provisioning;
+mod push;
 mod runner;
 #[cfg(test)]
 mod runner_test;

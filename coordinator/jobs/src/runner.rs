@@ -17,12 +17,17 @@ use tokio::sync::watch;
 use crate::context::{JobContext, NamespaceSlots};
 use crate::job::{Job, jobs_path};
 use crate::new_job::{last_number, new_job, recorded_number};
+use crate::push::Streams;
 use crate::status::{NotReady, Report, scaled_job_path};
 use crate::triggers::{Poll, Triggers};
 use crate::{cleanup, provisioning, strategy};
 
 /// Time after which the credentials of the triggers are read again.
 const CREDENTIALS_MAX_AGE: Duration = Duration::from_secs(45);
+
+/// Minimum time between the start of a round and one that an event source asks for. It is the shortest
+/// `pollingInterval`.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval at which Jobs that wait for nodes are checked.
 const PROVISIONING_INTERVAL: Duration = Duration::from_secs(5);
@@ -43,6 +48,9 @@ pub(crate) struct Runner {
     triggers_expire: BootTime,
     /// When the next round is due, or the current one was.
     due: BootTime,
+    streams: Streams,
+    /// From when a reported change starts the next round. `None` if it has to wait until that is due.
+    earliest_round: Option<BootTime>,
     /// Number of the last Job that is known to have been created.
     last_number: u64,
     /// Whether Jobs are suspended until they have nodes.
@@ -65,6 +73,8 @@ impl Runner {
             triggers: Triggers::default(),
             triggers_expire: now,
             due: now,
+            streams: Streams::default(),
+            earliest_round: None,
             last_number: 0,
             has_waiting_jobs: false,
         }
@@ -73,10 +83,22 @@ impl Runner {
     pub(crate) async fn run(mut self) {
         loop {
             let wakeup = Box::pin(self.step()).await;
-            tokio::select! {
-                () = self.context.clock.sleep_until(wakeup) => {}
-                Ok(()) = self.object.changed() => self.object.mark_changed(),
-            }
+            self.wait(wakeup).await;
+        }
+    }
+
+    /// Waits until `wakeup`, or until the ScaledJob or one of its event sources has changed.
+    pub(crate) async fn wait(&mut self, wakeup: BootTime) {
+        let clock = &self.context.clock;
+        let pushed = async {
+            clock.sleep_until(self.earliest_round?).await;
+            self.streams.changed().await;
+            Some(clock.boottime())
+        };
+        tokio::select! {
+            () = clock.sleep_until(wakeup) => {}
+            Some(now) = pushed => self.due = self.due.min(now),
+            Ok(()) = self.object.changed() => self.object.mark_changed(),
         }
     }
 
@@ -101,15 +123,21 @@ impl Runner {
             .for_scaled_job(&watched.object.spec.triggers);
         let interval = seconds.map_or(default, |seconds| Duration::from_secs(seconds.into()));
         if self.context.is_left_to_keda(&self.key.namespace) {
+            self.streams.close();
             return now + interval;
         }
         let mut report = Report::new(self.context.clone(), self.key.clone(), &watched.object);
         if now >= self.due {
             let pause = self.pause(&watched.object);
             report.set_paused(pause.as_deref());
+            self.earliest_round = None;
             if pause.is_none() {
                 let outcome = self.scale(&watched, &mut report).await;
                 report.set_ready(outcome);
+                self.streams
+                    .update(&self.context, &self.key, &watched.object, &self.triggers);
+            } else {
+                self.streams.close();
             }
             self.due = now + interval;
         }
@@ -150,7 +178,9 @@ impl Runner {
             .iter()
             .any(|job| job.metadata.annotations.provisioning_class.is_some());
         self.delete_replaced(object, &mut jobs, report).await?;
-        let pods = if strategy::needs_pods(&object.spec) && jobs.iter().any(Job::is_running) {
+        let subtracts_running_jobs = strategy::subtracts_running_jobs(&object.spec);
+        let has_running_jobs = jobs.iter().any(Job::is_running);
+        let pods = if has_running_jobs && !subtracts_running_jobs {
             self.list(&format!("/api/v1/namespaces/{}/pods", self.key.namespace))
                 .await?
         } else {
@@ -179,6 +209,11 @@ impl Runner {
         let deleted = self.delete_history(object, &jobs).await;
         created.and(deleted)?;
         if errors.is_empty() {
+            // An early round could find the message of a Job that has just started, and create another one for it.
+            let is_idle = !has_running_jobs && decision.create == 0;
+            if is_idle || subtracts_running_jobs {
+                self.earliest_round = Some(self.due + MIN_INTERVAL);
+            }
             return Ok(());
         }
         // The credentials may have changed.

@@ -1,5 +1,7 @@
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::BoxFuture;
 use http::Method;
 use neap_cluster::CapacityObjects;
 use neap_cluster::{ClusterCache, KedaPresence};
@@ -8,7 +10,8 @@ use neap_fakes::{ApiServer, status};
 use neap_kube::{KubeReader, KubeStatusWriter, WatchedScaledJob};
 use neap_triggers::driver::{TriggerType, reading};
 use neap_triggers::{
-    PollCall, PollError, PollFuture, PolledTrigger, QueryKey, Source, TriggerConfig, TriggerContext,
+    BuiltTrigger, OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey,
+    Source, TriggerConfig, TriggerContext,
 };
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, ManualClock};
@@ -27,6 +30,9 @@ const OBJECT: &str = "/apis/keda.sh/v1alpha1/namespaces/shop/scaledjobs/work";
 struct Test {
     server: ApiServer,
     context: Arc<JobContext>,
+    clock: Arc<ManualClock>,
+    /// The event source of the trigger type `pushing`.
+    queue: PushingQueue,
     object: Value,
     jobs: Arc<Mutex<Vec<Value>>>,
 }
@@ -56,19 +62,64 @@ impl PolledTrigger for LateTrigger {
     }
 }
 
-/// Takes its metadata and its metric from `cron`.
-fn late_trigger_type() -> TriggerType {
+/// A queue that reports each change of its length. It refuses streams if that is negative.
+#[derive(Clone, Debug, Default)]
+struct PushingQueue(watch::Sender<f64>);
+
+impl PolledTrigger for PushingQueue {
+    fn poll(&self, _: PollCall) -> PollFuture<'_> {
+        Box::pin(async { Ok(reading(*self.0.borrow(), 0.0)) })
+    }
+
+    fn query_key(&self) -> QueryKey {
+        QueryKey(1)
+    }
+
+    fn push_source(&self) -> Option<Arc<dyn PushSource>> {
+        Some(Arc::new(self.clone()))
+    }
+}
+
+impl PushSource for PushingQueue {
+    fn watch<'a>(&'a self, on_change: OnChange<'a>) -> BoxFuture<'a, Result<(), PollError>> {
+        Box::pin(async move {
+            let mut length = self.0.subscribe();
+            while *length.borrow() >= 0.0 && length.changed().await.is_ok() {
+                on_change();
+            }
+            Err(PollError::invalid("queue", "streams are forbidden"))
+        })
+    }
+}
+
+/// Builds a trigger that takes its metadata and its metric from `cron`.
+fn trigger_with(config: &TriggerConfig, source: impl PolledTrigger + 'static) -> BuiltTrigger {
+    let cron = TriggerConfig {
+        trigger_type: "cron".into(),
+        ..config.clone()
+    };
+    let mut trigger = neap_triggers::build(&cron).unwrap();
+    trigger.source = Source::Polled(Arc::new(source));
+    trigger
+}
+
+fn trigger_types(queue: PushingQueue) -> [TriggerType; 2] {
     let was_built = Mutex::new(false);
-    TriggerType::new("late", move |config| {
-        let cron = TriggerConfig {
-            trigger_type: "cron".into(),
-            ..config.clone()
-        };
-        let mut trigger = neap_triggers::build(&cron).unwrap();
-        let is_defined = std::mem::replace(&mut *was_built.lock(), true);
-        trigger.source = Source::Polled(Arc::new(LateTrigger { is_defined }));
-        Ok(trigger)
-    })
+    [
+        TriggerType::new("late", move |config| {
+            let is_defined = std::mem::replace(&mut *was_built.lock(), true);
+            Ok(trigger_with(config, LateTrigger { is_defined }))
+        }),
+        TriggerType::new("pushing", move |config| {
+            Ok(trigger_with(config, queue.clone()))
+        }),
+    ]
+}
+
+/// Lets all tasks run until they wait. Tokio's time has to be paused.
+async fn is_pending(future: impl Future) -> bool {
+    let timeout = Duration::from_millis(1);
+    tokio::time::timeout(timeout, future).await.is_err()
 }
 
 impl Test {
@@ -80,6 +131,7 @@ impl Test {
         ));
         let cache = Arc::new(ClusterCache::new());
         cache.set_keda_presence(KedaPresence::Absent);
+        let queue = PushingQueue::default();
         let context = Arc::new(JobContext {
             api: KubeStatusWriter::new(client.clone(), clock.clone(), "neap-0"),
             auth: AuthContext {
@@ -88,11 +140,12 @@ impl Test {
                 stores: Arc::default(),
                 cluster_namespaces: [].into(),
             },
-            triggers: TriggerContext::new([late_trigger_type()]),
+            triggers: TriggerContext::new(trigger_types(queue.clone())),
+            streams: Default::default(),
             capacity: Arc::new(CapacityObjects::new(0)),
             polling: Default::default(),
             metrics: Arc::default(),
-            clock,
+            clock: clock.clone(),
         });
         spec["jobTargetRef"]["template"] = json!({"spec": {"containers": [{"name": "work"}]}});
         spec["triggers"] = json!([{"type": "cron", "metadata": {
@@ -109,6 +162,8 @@ impl Test {
         let test = Self {
             server,
             context,
+            clock,
+            queue,
             object,
             jobs,
         };
@@ -132,19 +187,25 @@ impl Test {
         });
     }
 
-    /// Runs one round as a new leader. Returns the number of Jobs afterwards.
-    async fn round(&self) -> usize {
+    /// Returns the task of a new leader, and what sends it changes of the ScaledJob.
+    fn runner(&self) -> (Runner, watch::Sender<Arc<WatchedScaledJob>>) {
         let object = serde_json::from_value(self.object.clone()).unwrap();
-        let (_sender, object) = watch::channel(Arc::new(WatchedScaledJob {
+        let (sender, object) = watch::channel(Arc::new(WatchedScaledJob {
             object,
             error: None,
         }));
-        let mut runner = Runner::new(
+        let runner = Runner::new(
             self.context.clone(),
             Arc::default(),
             ObjectKey::new("shop", "work"),
             object,
         );
+        (runner, sender)
+    }
+
+    /// Runs one round as a new leader. Returns the number of Jobs afterwards.
+    async fn round(&self) -> usize {
+        let (mut runner, _sender) = self.runner();
         Box::pin(runner.step()).await;
         self.jobs.lock().len()
     }
@@ -352,4 +413,50 @@ async fn a_trigger_whose_metrics_have_changed_counts_in_the_same_round() {
     test.object["spec"]["triggers"][0]["type"] = json!("late");
     assert_eq!(test.round().await, 2);
     assert_eq!(test.condition("Ready")["status"], "True");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reported_change_starts_a_round_unless_that_could_duplicate_a_job() {
+    for (strategy, expected) in [("default", [1, 2]), ("accurate", [1, 1])] {
+        let mut test = Test::new(json!({"scalingStrategy": {"strategy": strategy}}));
+        test.object["spec"]["triggers"][0]["type"] = json!("pushing");
+        let (mut runner, _sender) = test.runner();
+        let mut wakeup = Box::pin(runner.step()).await;
+        assert!(is_pending(runner.wait(wakeup)).await);
+        for (length, jobs) in [1.0, 2.0].into_iter().zip(expected) {
+            test.queue.0.send_replace(length);
+            assert!(is_pending(runner.wait(wakeup)).await, "it is too early");
+            test.clock.advance(Duration::from_secs(1));
+            if !is_pending(runner.wait(wakeup)).await {
+                wakeup = Box::pin(runner.step()).await;
+            }
+            assert_eq!(test.jobs.lock().len(), jobs, "{strategy}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_outlives_rebuilt_triggers_and_ends_with_a_pause() {
+    let mut test = Test::new(json!({}));
+    test.object["spec"]["triggers"][0]["type"] = json!("pushing");
+    let (mut runner, sender) = test.runner();
+    for (paused, streams) in [("false", 1), ("false", 1), ("true", 0)] {
+        test.object["metadata"]["annotations"] = json!({"autoscaling.keda.sh/paused": paused});
+        sender.send_replace(test.runner().1.borrow().clone());
+        let wakeup = Box::pin(runner.step()).await;
+        assert!(is_pending(runner.wait(wakeup)).await);
+        assert_eq!(test.queue.0.receiver_count(), streams);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_fails_gets_an_event() {
+    let mut test = Test::new(json!({}));
+    test.object["spec"]["triggers"][0]["type"] = json!("pushing");
+    test.queue.0.send_replace(-1.0);
+    let (runner, _sender) = test.runner();
+    assert!(is_pending(Box::pin(runner.run())).await);
+    let mut sent = test.server.all(&Method::POST).into_iter();
+    let event = sent.find(|sent| sent.body["reason"] == "PushFailed");
+    assert_eq!(event.unwrap().body["regarding"]["kind"], "ScaledJob");
 }

@@ -174,15 +174,22 @@ impl Report {
                 tracing::warn!(scaled_job = %self.key, %error, "cannot write the status");
             }
         }
-        for event in &self.events {
-            tracing::info!(scaled_job = %self.key, reason = event.reason, "{}", event.note);
-            if let Err(error) = api
-                .create_event_about("keda.sh/v1alpha1", "ScaledJob", event)
-                .await
-            {
-                tracing::debug!(scaled_job = %self.key, %error, "cannot create an event");
-            }
+        for event in self.events {
+            publish_event(&self.context, event).await;
         }
+    }
+}
+
+/// Logs an event about a ScaledJob, and sends it to the API server.
+pub(crate) async fn publish_event(context: &JobContext, event: EventRecord) {
+    let key = &event.regarding;
+    tracing::info!(scaled_job = %key, reason = event.reason, "{}", event.note);
+    if let Err(error) = context
+        .api
+        .create_event_about("keda.sh/v1alpha1", "ScaledJob", &event)
+        .await
+    {
+        tracing::debug!(scaled_job = %key, %error, "cannot create an event");
     }
 }
 

@@ -9,9 +9,10 @@ use neap_engine::jobs::{
 
 use crate::job::{Job, Pod};
 
-/// Whether the strategy treats Jobs differently until their pods run.
-pub(crate) fn needs_pods(spec: &ScaledJobSpec) -> bool {
-    scaling(spec).strategy != JobStrategy::Default
+/// Whether the strategy counts a running Job in full. The others assume that it has taken its message since the last
+/// round.
+pub(crate) fn subtracts_running_jobs(spec: &ScaledJobSpec) -> bool {
+    scaling(spec).strategy == JobStrategy::Default
 }
 
 /// Decides how many Jobs to create.

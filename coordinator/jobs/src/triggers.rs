@@ -12,7 +12,9 @@ use neap_connect::traffic::{self, Traffic};
 use neap_decider::poll::{ConfigDigests, resolve};
 use neap_decider::{common_trigger_config, count_pods};
 use neap_engine::jobs::JobTrigger;
-use neap_triggers::{Activation, BuiltTrigger, PollCall, Source, Target, TriggerLabels};
+use neap_triggers::{
+    Activation, BuiltTrigger, PollCall, PolledTrigger, Source, Target, TriggerLabels,
+};
 use serde_json::json;
 
 use crate::context::{JobContext, NamespaceSlots};
@@ -70,10 +72,16 @@ impl Triggers {
 
     /// Returns the labels of the triggers that count their requests, by index.
     pub(crate) fn labels(&self) -> impl Iterator<Item = (usize, Arc<TriggerLabels>)> {
+        self.polled()
+            .filter_map(|(index, source)| Some((index, source.labels()?)))
+    }
+
+    /// Returns the triggers that query an event source, by index.
+    pub(crate) fn polled(&self) -> impl Iterator<Item = (usize, &dyn PolledTrigger)> {
         self.valid
             .iter()
             .filter_map(|Trigger { built, .. }| match &built.source {
-                Source::Polled(source) => Some((built.index as usize, source.labels()?)),
+                Source::Polled(source) => Some((built.index as usize, source.as_ref())),
                 _ => None,
             })
     }

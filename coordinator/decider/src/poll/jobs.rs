@@ -115,7 +115,7 @@ impl PollJobs {
             is_polling: false,
             epoch: 0,
             last_job_id: 0,
-            streams: StreamSlots::new(),
+            streams: StreamSlots::default(),
         }
     }
 
@@ -352,9 +352,9 @@ impl PollJobs {
         if job.stream.is_some() || poll.epoch != self.epoch {
             return None;
         }
-        let (stream, guard) =
-            self.streams
-                .take(&poll.group.namespace, job.id, job.source.push_source()?)?;
+        let (stream, guard) = self
+            .streams
+            .take(&poll.group.namespace, job.source.push_source()?)?;
         job.stream = Some(guard);
         Some(stream)
     }

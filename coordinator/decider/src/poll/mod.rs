@@ -16,3 +16,4 @@ pub use cluster_objects::ObjectsForTriggers;
 pub use config_digests::ConfigDigests;
 pub use leadership::poll_while_leading;
 pub use poller::{PollEvent, PollLimits, PollResult, PollSpec, Poller};
+pub use push::{Stream, StreamSlots, push_failed_event};

@@ -2,10 +2,13 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use neap_cluster::{EventRecord, EventSeverity};
 use neap_connect::{Digest, SharedTable};
 use neap_triggers::{OnChange, PollError, PushSource};
+use neap_units::ObjectKey;
 use neap_units::clock::Clock;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -18,24 +21,29 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 const REPORT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Shares the streams between namespaces.
-pub(super) struct StreamSlots(SharedTable<()>);
+pub struct StreamSlots {
+    table: SharedTable<()>,
+    next_id: AtomicU64,
+}
+
+impl Default for StreamSlots {
+    fn default() -> Self {
+        Self {
+            table: SharedTable::new(MAX_STREAMS, "stream"),
+            next_id: AtomicU64::new(0),
+        }
+    }
+}
 
 impl StreamSlots {
-    pub(super) fn new() -> Self {
-        Self(SharedTable::new(MAX_STREAMS, "stream"))
-    }
-
     /// Returns a stream with the guard that ends it, or `None` if the namespace has used its share.
-    pub(super) fn take(
+    pub fn take(
         &self,
         namespace: &str,
-        job_id: u64,
         source: Arc<dyn PushSource>,
     ) -> Option<(Stream, DropGuard)> {
-        let slot = self
-            .0
-            .get_or_create(namespace, Digest(job_id.into()), || Ok(()))
-            .ok()?;
+        let id = Digest(self.next_id.fetch_add(1, Relaxed).into());
+        let slot = self.table.get_or_create(namespace, id, || Ok(())).ok()?;
         let end = CancellationToken::new();
         Some((
             Stream {
@@ -54,7 +62,8 @@ impl fmt::Debug for StreamSlots {
     }
 }
 
-pub(super) struct Stream {
+/// The right to keep one stream open.
+pub struct Stream {
     source: Arc<dyn PushSource>,
     end: CancellationToken,
     _slot: Arc<()>,
@@ -62,7 +71,7 @@ pub(super) struct Stream {
 
 impl Stream {
     /// Keeps the stream open until its guard is dropped. An error that repeats is reported only now and then.
-    pub(super) async fn follow<F: Future>(
+    pub async fn follow<F: Future>(
         self,
         clock: &dyn Clock,
         on_change: OnChange<'_>,
@@ -92,5 +101,16 @@ impl Stream {
             }
         };
         self.end.run_until_cancelled(reopening).await;
+    }
+}
+
+/// Creates the Event for an object whose stream has failed.
+pub fn push_failed_event(regarding: ObjectKey, uid: String, error: &PollError) -> EventRecord {
+    EventRecord {
+        regarding,
+        uid,
+        severity: EventSeverity::Warning,
+        reason: "PushFailed".to_owned(),
+        note: format!("an event source cannot report changes, and is only polled: {error}"),
     }
 }

@@ -1,0 +1,75 @@
+//! The streams on which the event sources of one ScaledJob report changes.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use kube_core::ResourceExt;
+use neap_api::ScaledJob;
+use neap_decider::poll::{Stream, push_failed_event};
+use neap_triggers::QueryKey;
+use neap_units::ObjectKey;
+use tokio::sync::Notify;
+use tokio_util::sync::DropGuard;
+
+use crate::context::JobContext;
+use crate::status::publish_event;
+use crate::triggers::Triggers;
+
+#[derive(Default)]
+pub(crate) struct Streams {
+    /// Triggers are built again from time to time. A stream stays open as long as its query is the same.
+    open: HashMap<QueryKey, DropGuard>,
+    changed: Arc<Notify>,
+}
+
+impl Streams {
+    /// Opens the streams that the triggers offer, and closes all others.
+    pub(crate) fn update(
+        &mut self,
+        context: &Arc<JobContext>,
+        key: &ObjectKey,
+        object: &ScaledJob,
+        triggers: &Triggers,
+    ) {
+        let mut offered: HashMap<_, _> = triggers
+            .polled()
+            .filter_map(|(_, source)| Some((source.query_key(), source.push_source()?)))
+            .collect();
+        self.open.retain(|query, _| offered.remove(query).is_some());
+        for (query, source) in offered {
+            if let Some((stream, guard)) = context.streams.take(&key.namespace, source) {
+                self.open.insert(query, guard);
+                let (changed, uid) = (self.changed.clone(), object.uid().unwrap_or_default());
+                tokio::spawn(follow(stream, changed, context.clone(), key.clone(), uid));
+            }
+        }
+    }
+
+    pub(crate) fn close(&mut self) {
+        self.open.clear();
+    }
+
+    /// Waits for a change. One that was reported since the last call counts too.
+    pub(crate) async fn changed(&self) {
+        self.changed.notified().await;
+    }
+}
+
+async fn follow(
+    stream: Stream,
+    changed: Arc<Notify>,
+    context: Arc<JobContext>,
+    key: ObjectKey,
+    uid: String,
+) {
+    let on_change = || changed.notify_one();
+    let on_error = |error| {
+        publish_event(
+            &context,
+            push_failed_event(key.clone(), uid.clone(), &error),
+        )
+    };
+    stream
+        .follow(context.clock.as_ref(), &on_change, on_error)
+        .await;
+}
