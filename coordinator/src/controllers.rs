@@ -12,8 +12,8 @@ use neap_decider::poll::StreamSlots;
 use neap_identity::Identity;
 use neap_jobs::JobContext;
 use neap_kube::{
-    AuthenticationController, Client, KubeStatusWriter, LifecycleEvents, ObjectWatcher, ScaledJobs,
-    Scope, WatchedKind, WatchedObjects,
+    AuthenticationController, Client, Discovery, KubeStatusWriter, LifecycleEvents, ObjectWatcher,
+    ScaledJobs, Scope, WatchedKind, WatchedObjects,
 };
 use neap_resource_metrics::{ResourceMetricsServer, Usage};
 use neap_units::clock::Clock;
@@ -222,6 +222,7 @@ impl Controllers<'_> {
             .add_workload_collector(Box::new(metrics.clone()));
         let reviewer = Reviewer {
             api: self.api(),
+            discovery: Discovery::new(self.client.clone(), self.clock.clone()),
             cache: service.cache.clone(),
             config: service.auth.secrets.clone(),
             metrics,

@@ -35,6 +35,12 @@ spec:
           sourceLabels: [__name__, namespace]
           regex: keda_.+;(.+)
           targetLabel: exported_namespace
+        # The alerts of kube-prometheus about HPAs select this job.
+        - action: replace
+          sourceLabels: [__name__]
+          regex: kube_horizontalpodautoscaler_.+
+          targetLabel: job
+          replacement: kube-state-metrics
       {{- end }}
 {{- end }}
 ---

@@ -30,7 +30,7 @@ pub(super) fn resolve(
             resolved.env.insert(variable, PLACEHOLDER);
         }
     }
-    let Some(reference) = &trigger.authentication_ref else {
+    let Some(reference) = trigger.authentication_ref() else {
         return resolved;
     };
     let found = authentications.iter().find(|authentication| {

@@ -6,14 +6,15 @@ use k8s_openapi::api::core::v1::PodSpec;
 use kube_core::object::HasSpec;
 use kube_core::{Resource, ResourceExt};
 use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
-use neap_api::validate::{self, Refusal, Surroundings, Workload, is_object_name};
+use neap_api::validate::{self, Reason, Refusal, Surroundings, Workload, is_object_name};
 use neap_api::{
     ClusterTriggerAuthentication, Extensions, ScaledJob, ScaledObject, TriggerAuthentication,
     TriggerAuthenticationSpec,
 };
-use neap_cluster::{ClusterCache, ConfigReader};
-use neap_kube::KubeStatusWriter;
+use neap_cluster::{ClusterCache, ConfigReader, TargetProblem};
+use neap_kube::{Discovery, KubeStatusWriter};
 use neap_triggers::cron::times_of;
+use neap_units::TargetRef;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -70,6 +71,8 @@ impl Request {
 pub struct Reviewer {
     /// Reads targets, which are cached only once a ScaledObject refers to them.
     pub api: KubeStatusWriter,
+    /// Finds the kinds of targets.
+    pub discovery: Discovery,
     /// HPAs and ScaledObjects.
     pub cache: Arc<ClusterCache>,
     /// Reads LimitRanges.
@@ -163,6 +166,7 @@ impl Reviewer {
                 dry_run: request.dry_run,
             },
         );
+        refusals.extend(self.check_kind(&namespace, object).await);
         let periods = Extensions::read(object, &mut Vec::new()).replica_schedule;
         refusals.extend(
             periods
@@ -173,6 +177,34 @@ impl Reviewer {
         self.metrics
             .record(&namespace, request.old_object.is_some(), refusals.first());
         Some(refusals)
+    }
+
+    /// Refuses a kind of target that the cluster does not have. It is not checked if the request fails.
+    async fn check_kind(&self, namespace: &str, object: &ScaledObject) -> Option<Refusal> {
+        let target = &object.spec.scale_target_ref;
+        let kind = target.group_version_kind();
+        if kind.api_version() == "apps/v1" && matches!(&*kind.kind, "Deployment" | "StatefulSet") {
+            return None;
+        }
+        let target = TargetRef::new(namespace, &kind.api_version(), &kind.kind, &target.name);
+        let (field, value, allowed) = match self.discovery.resolve(&target).await.err()? {
+            TargetProblem::UnknownApiVersion { api_version } => (
+                "apiVersion",
+                api_version,
+                "one that kubectl api-versions lists".into(),
+            ),
+            TargetProblem::UnknownKind { kind, allowed, .. } => ("kind", kind, allowed),
+            _ => return None,
+        };
+        let field = format!("spec.scaleTargetRef.{field}");
+        let message = "the cluster has no such kind";
+        Some(Refusal::new(
+            Reason::Unlabelled,
+            message,
+            field,
+            value,
+            allowed,
+        ))
     }
 
     /// Adds the containers of the target. They are not checked if a request fails.
@@ -234,7 +266,14 @@ mod tests {
             "/api/v1/namespaces/shop/limitranges",
             json!({"metadata": {}, "items": []}),
         );
+        let resource = |name| json!({"name": name, "singularName": "", "kind": "Deployment", "namespaced": true, "verbs": []});
+        let resources = ["deployments", "deployments/scale"].map(resource);
+        server.get(
+            "/apis/apps/v1",
+            json!({"groupVersion": "apps/v1", "resources": resources}),
+        );
         let reviewer = Reviewer {
+            discovery: Discovery::new(client.clone(), Arc::new(SystemClock)),
             api: KubeStatusWriter::new(client.clone(), Arc::new(SystemClock), "neap-0"),
             cache: Arc::new(ClusterCache::new()),
             config: Arc::new(KubeReader::new(client)),
@@ -264,7 +303,20 @@ mod tests {
                 periods.to_string().into();
             object
         };
+        let targeting = |field: &str, value| {
+            let mut object = scaled_object("first", "cron");
+            object["spec"]["scaleTargetRef"][field] = json!(value);
+            object
+        };
         for (object, expected) in [
+            (
+                targeting("kind", "Deploymnet"),
+                "kind = Deploymnet; allowed: Deployment",
+            ),
+            (
+                targeting("apiVersion", "apps/v1/deployments"),
+                "apiVersion = apps/v1/deployments",
+            ),
             (scheduled("Mars/Olympus", 1), "timezone"),
             (scheduled("UTC", 101), "allowed: 0 to 100"),
             (

@@ -37,6 +37,13 @@ impl ScaleTrigger {
         self.name.as_deref().filter(|n| !n.is_empty())
     }
 
+    /// Returns the reference to credentials, unless it is absent or its name is empty.
+    pub fn authentication_ref(&self) -> Option<&AuthenticationRef> {
+        self.authentication_ref
+            .as_ref()
+            .filter(|reference| !reference.name.is_empty())
+    }
+
     /// Returns the metric type, unless it is absent or empty.
     pub fn metric_type(&self) -> Option<&str> {
         self.metric_type.as_deref().filter(|m| !m.is_empty())
@@ -99,7 +106,7 @@ pub fn types_and_authentications(triggers: &[ScaleTrigger]) -> (String, String) 
         if !types.contains(&trigger.type_.as_str()) {
             types.push(&trigger.type_);
         }
-        if let Some(reference) = &trigger.authentication_ref
+        if let Some(reference) = trigger.authentication_ref()
             && !authentications.contains(&reference.name.as_str())
         {
             authentications.push(&reference.name);

@@ -20,6 +20,7 @@ mod warnings;
 
 pub use authentication::{trigger_authentication, unknown_fields};
 pub use cloud_event_source::cloud_event_source;
+pub use fallback::FALLBACK_WITHOUT_EFFECT;
 pub use names::{MAX_LABEL_VALUE_LENGTH, is_object_name};
 pub use refusal::{Reason, Refusal};
 pub use requests::never_from_zero;

@@ -412,6 +412,10 @@ fn only_the_coordinator_gets_the_identities_for_authentications() {
         "true"
     );
     let pod = pod(coordinator);
+    assert_eq!(
+        pod.node_selector.as_ref().unwrap()["iam.gke.io/gke-metadata-server-enabled"],
+        "true"
+    );
     let env = |name: &str| {
         let mut env = pod.containers[0].env.iter().flatten();
         env.find(|env| env.name == name)

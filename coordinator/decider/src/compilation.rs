@@ -85,6 +85,7 @@ impl Decider {
             return;
         }
         let has_compiled_spec = target.compiled().is_some();
+        let is_paused = pause(&target.object).0.is_full();
         match result {
             Ok(references) => {
                 self.watch_references(key, &references);
@@ -94,7 +95,11 @@ impl Decider {
                 tracing::warn!(target = %key, %error, "cannot read the references of the triggers");
                 // While the API server does not answer, the former spec stays in force.
                 if !error.is_temporary() || !has_compiled_spec {
-                    self.set_invalid(key, InvalidSpec::from_error(&error));
+                    if is_paused {
+                        self.compile_with(key, &References::unreadable(object, &error));
+                    } else {
+                        self.set_invalid(key, InvalidSpec::from_error(&error));
+                    }
                 }
                 let delay = if error.is_temporary() {
                     RETRY_INTERVAL

@@ -124,6 +124,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     let (missing_requests, refusals): (Vec<_>, Vec<_>) = validation_errors(input)
         .into_iter()
         .partition(|refusal| refusal.reason == Reason::MissingRequests);
+    let (harmless, refusals): (Vec<_>, Vec<_>) = refusals.into_iter().partition(is_harmless);
     let mut errors: Vec<_> = refusals.iter().map(ToString::to_string).collect();
     // Validation has reported their errors.
     let extensions = neap_api::Extensions::read(object, &mut Vec::new());
@@ -154,7 +155,9 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         .as_ref()
         .map_or(0, |invalid| invalid.errors.len())
         < triggers.len();
-    if !errors.is_empty() || !has_valid_trigger {
+    let (pause, pause_warning) = pause(object);
+    // People pause an object when its event source or its credentials are gone.
+    if !errors.is_empty() || !(has_valid_trigger || pause.is_full()) {
         errors.extend(
             trigger_errors
                 .into_iter()
@@ -163,8 +166,8 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         return Err(InvalidSpec { errors });
     }
 
-    let (pause, pause_warning) = pause(object);
     let mut warnings = validate::scaled_object_warnings(object);
+    warnings.extend(harmless.iter().map(ToString::to_string));
     let trigger_warnings = triggers.iter().flat_map(|trigger| &trigger.warnings);
     warnings.extend(trigger_warnings.map(ToString::to_string));
     warnings.extend(pause_warning);
@@ -242,6 +245,11 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
 
 pub(super) fn measures_requests(trigger: &BuiltTrigger) -> bool {
     matches!(trigger.source, Source::Requests(_))
+}
+
+/// Whether only KEDA's webhook has the rule, and its operator scales the objects that are older than the rule.
+fn is_harmless(refusal: &Refusal) -> bool {
+    refusal.reason == Reason::HpaNameTooLong || refusal.message == validate::FALLBACK_WITHOUT_EFFECT
 }
 
 /// Returns the errors in the object itself, which do not depend on how its triggers are built.

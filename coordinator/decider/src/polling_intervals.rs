@@ -110,10 +110,15 @@ impl Target {
 /// settings, so that a fallback begins after the same time as in KEDA.
 pub(super) fn failure_interval(compiled: &CompiledSpec, replicas: i32) -> Duration {
     let keda = PollingDefaults::default();
+    let hpa = keda.always_running;
     match compiled.polling_interval {
-        // The queries of the HPA count too.
-        Some(interval) if replicas > 0 => interval.min(keda.always_running),
-        Some(interval) => interval,
+        Some(interval) if replicas == 0 => interval,
+        Some(interval) if compiled.keda_ignores_polling_interval => interval.min(hpa),
+        // The queries of the operator and of the HPA both count, so their rates add up.
+        Some(interval) => {
+            let rate = interval.as_secs_f64().recip() + hpa.as_secs_f64().recip();
+            Duration::from_secs(rate.recip().round() as u64).max(Duration::from_secs(1))
+        }
         None => keda.by_state(compiled, replicas),
     }
 }
@@ -172,8 +177,10 @@ mod tests {
         let at_zero = json!({"neap.dev/polling-interval-at-zero": "2"});
         assert_eq!(
             seconds("datadog", json!({"pollingInterval": 60}), at_zero),
-            [2, 60, 15]
+            [2, 60, 12]
         );
+        let as_by_default = json!({"pollingInterval": 30});
+        assert_eq!(seconds("kafka", as_by_default, json!({})), [30, 30, 10]);
         let ignored_by_keda = json!({"pollingInterval": 300, "minReplicaCount": 1});
         assert_eq!(seconds("kafka", ignored_by_keda, json!({})), [30, 15, 15]);
     }

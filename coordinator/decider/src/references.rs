@@ -35,6 +35,16 @@ impl References {
         })
     }
 
+    /// Returns references with which each trigger of `object` is invalid.
+    pub(super) fn unreadable(object: &ScaledObject, error: &AuthError) -> Self {
+        let count = object.spec.triggers.len();
+        Self {
+            triggers: vec![Resolved::default(); count],
+            errors: (0..count).map(|index| (index, error.to_string())).collect(),
+            ..Self::default()
+        }
+    }
+
     /// Reads the references of an object in `namespace`.
     ///
     /// # Errors

@@ -57,6 +57,9 @@ pub fn evaluate(
         .map(|index| trigger_input(spec, &builder.state, observation, index, now))
         .collect();
     let composite = composite_metric(spec, &triggers);
+    builder.composite_metric = composite
+        .as_ref()
+        .and_then(|composite| composite.value.as_ref().ok().copied());
     let active = activation::active_triggers(spec, &triggers);
     let inputs = TriggerInputs {
         triggers: &triggers,

@@ -35,6 +35,9 @@ pub struct Evaluation {
     pub current_metrics: Vec<Option<MetricStatus>>,
     /// Error message if at least one metric failed.
     pub error: Option<String>,
+    /// Result of the formula, also if the decision did not depend on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub composite_metric: Option<MilliValue>,
 }
 
 /// What to commit and report after a failed scale write.

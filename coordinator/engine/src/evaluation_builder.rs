@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use neap_units::Timestamp;
+use neap_units::{MilliValue, Timestamp};
 
 use crate::evaluation::{
     Condition, ConditionStatus, ConditionType, Evaluation, Event, EventKind, MetricStatus,
@@ -25,6 +25,7 @@ pub(crate) struct EvaluationBuilder<'a> {
     pub(crate) triggers: Vec<TriggerExplanation>,
     pub(crate) current_metrics: Vec<Option<MetricStatus>>,
     pub(crate) error: Option<String>,
+    pub(crate) composite_metric: Option<MilliValue>,
     /// Value of the HPA's condition ScaledToZero after a successful write.
     pub(crate) scaled_to_zero: Option<bool>,
     conditions: Vec<Condition>,
@@ -67,6 +68,7 @@ impl<'a> EvaluationBuilder<'a> {
             triggers: Vec::with_capacity(spec.triggers.len()),
             current_metrics: Vec::new(),
             error: None,
+            composite_metric: None,
             scaled_to_zero: None,
             conditions: Vec::with_capacity(7),
             events: Vec::new(),
@@ -182,6 +184,7 @@ impl<'a> EvaluationBuilder<'a> {
             events: self.events,
             current_metrics: self.current_metrics,
             error: self.error,
+            composite_metric: self.composite_metric,
         }
     }
 

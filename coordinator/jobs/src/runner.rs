@@ -137,6 +137,9 @@ impl Runner {
                 self.streams
                     .update(&self.context, &self.key, &watched.object, &self.triggers);
             } else {
+                // As in KEDA, whatever its triggers would report.
+                report.set_ready(Ok(()));
+                self.publish_metrics(&[], Duration::ZERO);
                 self.streams.close();
             }
             self.due = now + interval;
@@ -241,7 +244,7 @@ impl Runner {
             return Err(NotReady::Invalid(errors));
         }
         let _slot = self.slots.polls.acquire().await;
-        self.triggers = Triggers::build(&self.context, &watched.object).await;
+        self.triggers.rebuild(&self.context, &watched.object).await;
         if self.triggers.valid.is_empty() {
             return Err(NotReady::Invalid(self.triggers.errors.clone()));
         }

@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -62,6 +63,21 @@ impl PolledTrigger for LateTrigger {
     }
 }
 
+/// Its value is the number of its polls.
+#[derive(Debug, Default)]
+struct CountingTrigger(AtomicU32);
+
+impl PolledTrigger for CountingTrigger {
+    fn poll(&self, _: PollCall) -> PollFuture<'_> {
+        let polls = self.0.fetch_add(1, Relaxed) + 1;
+        Box::pin(async move { Ok(reading(polls.into(), 0.0)) })
+    }
+
+    fn query_key(&self) -> QueryKey {
+        QueryKey(2)
+    }
+}
+
 /// A queue that reports each change of its length. It refuses streams if that is negative.
 #[derive(Clone, Debug, Default)]
 struct PushingQueue(watch::Sender<f64>);
@@ -103,12 +119,15 @@ fn trigger_with(config: &TriggerConfig, source: impl PolledTrigger + 'static) ->
     trigger
 }
 
-fn trigger_types(queue: PushingQueue) -> [TriggerType; 2] {
+fn trigger_types(queue: PushingQueue) -> [TriggerType; 3] {
     let was_built = Mutex::new(false);
     [
         TriggerType::new("late", move |config| {
             let is_defined = std::mem::replace(&mut *was_built.lock(), true);
             Ok(trigger_with(config, LateTrigger { is_defined }))
+        }),
+        TriggerType::new("counting", |config| {
+            Ok(trigger_with(config, CountingTrigger::default()))
         }),
         TriggerType::new("pushing", move |config| {
             Ok(trigger_with(config, queue.clone()))
@@ -293,6 +312,7 @@ async fn a_failed_list_a_pause_and_keda_each_block_creation() {
     test.object["metadata"]["annotations"] = json!({"autoscaling.keda.sh/paused": "true"});
     assert_eq!(test.round().await, 0);
     assert_eq!(test.condition("Paused")["status"], "True");
+    assert_eq!(test.condition("Ready")["status"], "True");
 
     let test = Test::new(json!({}));
     test.context
@@ -459,4 +479,16 @@ async fn a_stream_that_fails_gets_an_event() {
     let mut sent = test.server.all(&Method::POST).into_iter();
     let event = sent.find(|sent| sent.body["reason"] == "PushFailed");
     assert_eq!(event.unwrap().body["regarding"]["kind"], "ScaledJob");
+}
+
+#[tokio::test]
+async fn a_query_keeps_its_state_when_the_credentials_are_read_again() {
+    let mut test = Test::new(json!({}));
+    test.object["spec"]["triggers"][0]["type"] = json!("counting");
+    let (mut runner, _sender) = test.runner();
+    for jobs in 1..=3 {
+        Box::pin(runner.step()).await;
+        assert_eq!(test.jobs.lock().len(), jobs);
+        test.clock.advance(Duration::from_secs(60));
+    }
 }

@@ -49,18 +49,33 @@ pub(crate) struct Poll<'a> {
 }
 
 impl Triggers {
-    /// Reads the credentials of the triggers and builds them.
-    pub(crate) async fn build(context: &JobContext, object: &ScaledJob) -> Self {
+    /// Reads the credentials of the triggers and builds them again.
+    pub(crate) async fn rebuild(&mut self, context: &JobContext, object: &ScaledJob) {
         let mut triggers = Self::default();
         for (index, trigger) in object.spec.triggers.iter().enumerate() {
             match Box::pin(build(context, object, index, trigger)).await {
-                Ok(built) => triggers.valid.push(built),
+                Ok(mut trigger) => {
+                    self.reuse_query(&mut trigger.built.source);
+                    triggers.valid.push(trigger);
+                }
                 Err(error) => triggers
                     .errors
                     .push(format!("spec.triggers[{index}]: {error}")),
             }
         }
-        triggers
+        *self = triggers;
+    }
+
+    /// Replaces a query by its predecessor if they are equal. Some remember earlier polls, such as the offsets of Kafka.
+    fn reuse_query(&self, source: &mut Source) {
+        let Source::Polled(new) = source else { return };
+        let mut former = self.polled().map(|(_, former)| former);
+        if let Some(equal) = former.find(|former| {
+            (former.query_key(), former.labels()) == (new.query_key(), new.labels())
+                && !former.needs_rebuild()
+        }) {
+            *new = equal.clone();
+        }
     }
 
     /// Whether they have to be built again, while these still exist.
@@ -77,11 +92,11 @@ impl Triggers {
     }
 
     /// Returns the triggers that query an event source, by index.
-    pub(crate) fn polled(&self) -> impl Iterator<Item = (usize, &dyn PolledTrigger)> {
+    pub(crate) fn polled(&self) -> impl Iterator<Item = (usize, &Arc<dyn PolledTrigger>)> {
         self.valid
             .iter()
             .filter_map(|Trigger { built, .. }| match &built.source {
-                Source::Polled(source) => Some((built.index as usize, source.as_ref())),
+                Source::Polled(source) => Some((built.index as usize, source)),
                 _ => None,
             })
     }

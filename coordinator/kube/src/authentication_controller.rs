@@ -31,7 +31,7 @@ impl Users {
     fn add(&mut self, user: &ObjectKey, triggers: &[ScaleTrigger]) {
         for reference in triggers
             .iter()
-            .filter_map(|trigger| trigger.authentication_ref.as_ref())
+            .filter_map(|trigger| trigger.authentication_ref())
         {
             let namespace = match reference.kind() {
                 AuthenticationKind::ClusterTriggerAuthentication => "",

@@ -1,12 +1,11 @@
 //! Values of the metrics that KEDA and kube-state-metrics would have, from one report.
 
 use neap_cluster::Owner;
-use neap_engine::{
-    ConditionStatus, ConditionType, Evaluation, MetricValue, TriggerExplanation, TriggerOutcome,
-};
+use neap_engine::{ConditionStatus, ConditionType, Evaluation, TriggerExplanation, TriggerOutcome};
 
-use crate::metrics::{TargetSeries, TriggerSeries, scaler_name};
+use crate::metrics::{HPA_CONDITIONS, TargetSeries, TriggerSeries, scaler_name, typed_number};
 use crate::status::{Report, Verdict};
+use crate::trigger_summary::FORMULA_METRIC;
 
 /// Returns the series of a target; `None` if it was not evaluated.
 pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
@@ -26,11 +25,33 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
                 .name
                 .clone()
                 .unwrap_or_else(|| scaler_name(&why.kind)),
-            kind: why.kind.clone(),
+            kind: Some(why.kind.clone()),
             index: *index,
             value: total.or_else(|| trigger_value(why)),
-            active: why.active,
+            // In KEDA, cpu and memory are always active unless there is a formula.
+            active: why
+                .active
+                .or(spec.scaling_modifiers.is_none().then_some(true)),
+            compared: match &why.outcome {
+                TriggerOutcome::Proposed(proposal) => Some((proposal.value, proposal.target)),
+                _ => None,
+            },
         });
+    let formula = spec.scaling_modifiers.as_ref().map(|modifiers| {
+        let value = evaluation.composite_metric;
+        TriggerSeries {
+            metric: FORMULA_METRIC.to_owned(),
+            scaler: FORMULA_METRIC.to_owned(),
+            value: value.map(|value| value.as_f64()),
+            active: value.map(|value| value > modifiers.activation_target),
+            ..TriggerSeries::default()
+        }
+    });
+    let is_true = |kind| {
+        let mut conditions = evaluation.conditions.iter();
+        let condition = conditions.find(|condition| condition.kind == kind)?;
+        Some(condition.status == ConditionStatus::True)
+    };
     Some(TargetSeries {
         hpa_name: report.object.hpa_name(),
         min: spec.hpa_min(),
@@ -41,7 +62,8 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
         desired: evaluation.desired,
         paused: spec.pause.is_full() || matches!(report.owner, Owner::Paused { .. }),
         reason: main_reason(evaluation).to_owned(),
-        triggers: triggers.collect(),
+        conditions: HPA_CONDITIONS.map(is_true),
+        triggers: triggers.chain(formula).collect(),
     })
 }
 
@@ -70,10 +92,7 @@ fn main_reason(evaluation: &Evaluation) -> &str {
 
 fn trigger_value(why: &TriggerExplanation) -> Option<f64> {
     match &why.outcome {
-        TriggerOutcome::Proposed(proposal) => Some(match proposal.value {
-            MetricValue::Utilization(percent) => f64::from(percent),
-            MetricValue::Average(value) | MetricValue::Value(value) => value.as_f64(),
-        }),
+        TriggerOutcome::Proposed(proposal) => Some(typed_number(proposal.value).1),
         TriggerOutcome::Formula { value } | TriggerOutcome::NotComputed { value } => {
             value.map(|value| value.as_f64())
         }

@@ -8,7 +8,7 @@ use neap_units::MilliValue;
 use crate::answers::TriggerSummary;
 
 /// KEDA's name for the metric that has the value of a formula.
-const FORMULA_METRIC: &str = "composite-metric";
+pub(crate) const FORMULA_METRIC: &str = "composite-metric";
 
 /// Returns one summary for each trigger of an evaluation, and one for the formula if there is one.
 pub(super) fn summarize_triggers(

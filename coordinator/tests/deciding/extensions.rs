@@ -97,3 +97,29 @@ async fn a_formula_can_use_cpu() {
     }
     assert_eq!(coordinator.write(0).await.replicas, 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_result_of_a_formula_is_a_metric_also_at_zero() {
+    let coordinator = TestCoordinator::start().await;
+    coordinator.deployment("web", 0);
+    let modifiers = json!({"formula": "morning * 2", "target": "1", "activationTarget": "10"});
+    coordinator.scaled_object(
+        "web",
+        json!({"triggers": [morning("3")], "advanced": {"scalingModifiers": modifiers}}),
+    );
+    coordinator
+        .advance_until(
+            coordinator
+                .status_writer
+                .condition("web", "Active", "False"),
+        )
+        .await;
+    let text = coordinator.metrics_text();
+    let labels = r#"{namespace="ns",metric="composite-metric",scaledObject="web",scaler="composite-metric",triggerIndex="0",type="scaledobject"}"#;
+    for line in [
+        format!("keda_scaler_metrics_value{labels} 6"),
+        format!("keda_scaler_active{labels} 0"),
+    ] {
+        assert!(text.contains(&line), "{line} in\n{text}");
+    }
+}

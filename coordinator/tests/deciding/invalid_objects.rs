@@ -317,3 +317,41 @@ async fn a_container_without_a_request_does_not_stop_the_other_triggers() {
     );
     coordinator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_object_without_a_valid_trigger_can_be_paused_at_zero() {
+    let coordinator = TestCoordinator::start().await;
+    coordinator.deployment("web", 3);
+    let spec = json!({"triggers": [{"type": "prometheus", "metadata": {}, "authenticationRef": {"name": "deleted"}}]});
+    let ready = |status| coordinator.status_writer.condition("web", "Ready", status);
+    coordinator.scaled_object("web", spec.clone());
+    coordinator.advance_until(ready("False")).await;
+    let paused = json!({"annotations": {"autoscaling.keda.sh/paused-replicas": "0"}});
+    coordinator.apply("web", spec, paused);
+    assert_eq!(
+        coordinator
+            .advance_until(coordinator.write(0))
+            .await
+            .replicas,
+        0
+    );
+    coordinator
+        .advance_until(coordinator.status_writer.condition("web", "Paused", "True"))
+        .await;
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rules_that_only_kedas_webhook_has_stop_no_existing_object() {
+    let coordinator = TestCoordinator::start().await;
+    let name = "n".repeat(60);
+    coordinator.deployment(&name, 1);
+    let cpu = json!({"type": "cpu", "metricType": "AverageValue", "metadata": {"value": "1"}});
+    let fallback = json!({"failureThreshold": 3, "replicas": 5});
+    coordinator.scaled_object(
+        &name,
+        json!({"minReplicaCount": 2, "fallback": fallback, "triggers": [cpu]}),
+    );
+    assert_eq!(coordinator.write(0).await.replicas, 2);
+    coordinator.stop().await;
+}

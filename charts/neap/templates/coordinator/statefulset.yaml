@@ -265,7 +265,9 @@ spec:
         {{- end }}
       {{- end }}
       nodeSelector:
-        {{- toYaml .Values.coordinator.nodeSelector | nindent 8 }}
+        {{- /* On other nodes of GKE, the metadata server would hand out the node's identity. */}}
+        {{- $withIdentity := ternary (dict "iam.gke.io/gke-metadata-server-enabled" "true") (dict) .Values.podIdentity.gcp.enabled }}
+        {{- toYaml (merge (dict) .Values.coordinator.nodeSelector $withIdentity) | nindent 8 }}
       {{- with .Values.coordinator.tolerations }}
       tolerations:
         {{- toYaml . | nindent 8 }}

@@ -5,6 +5,9 @@ use crate::advanced::FallbackBehavior;
 use crate::scaled_object::ScaledObjectSpec;
 use crate::trigger::ScaleTrigger;
 
+/// The message for a fallback that applies to no trigger.
+pub const FALLBACK_WITHOUT_EFFECT: &str = "at least one trigger (that is not cpu or memory) has to have the `AverageValue` type for the fallback to be enabled";
+
 pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
     let Some(fallback) = &spec.fallback else {
         return;
@@ -25,7 +28,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
     {
         refusals.push(Refusal::new(
             Reason::IncorrectFallback,
-            "at least one trigger (that is not cpu or memory) has to have the `AverageValue` type for the fallback to be enabled",
+            FALLBACK_WITHOUT_EFFECT,
             "spec.fallback",
             "set",
             "absent, or at least one trigger on an event source",

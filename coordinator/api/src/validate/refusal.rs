@@ -59,7 +59,7 @@ const MAX_SHOWN: usize = 200;
 
 impl Refusal {
     /// Only the beginning of a long value is kept.
-    pub(crate) fn new(
+    pub fn new(
         reason: Reason,
         message: impl Into<String>,
         field: impl Into<String>,

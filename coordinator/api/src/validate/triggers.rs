@@ -42,7 +42,7 @@ pub(super) fn check(triggers: &[ScaleTrigger], refusals: &mut Vec<Refusal>) {
                 "a name that no other trigger of the object has",
             ));
         }
-        if let Some(reference) = &trigger.authentication_ref
+        if let Some(reference) = trigger.authentication_ref()
             && !reference.kind().is_known()
         {
             refusals.push(Refusal::new(

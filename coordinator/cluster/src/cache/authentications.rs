@@ -174,7 +174,7 @@ impl State {
             let is_in_namespace = namespace.is_none_or(|namespace| *namespace == *key.namespace);
             let mut triggers = entry.object.spec.triggers.iter();
             let is_user = triggers.any(|trigger| {
-                let reference = trigger.authentication_ref.as_ref();
+                let reference = trigger.authentication_ref();
                 reference
                     .is_some_and(|reference| reference.name == name && reference.kind() == kind)
             });

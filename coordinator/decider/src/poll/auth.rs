@@ -108,7 +108,7 @@ const AWS_ROLE: &str = "eks.amazonaws.com/role-arn";
 
 /// Whether the trigger refers to other objects or to environment variables.
 pub fn has_references(trigger: &ScaleTrigger) -> bool {
-    trigger.authentication_ref.is_some() || !variables(trigger).is_empty()
+    trigger.authentication_ref().is_some() || !variables(trigger).is_empty()
 }
 
 /// Returns the names of the workload's environment variables that the trigger uses.
@@ -121,7 +121,7 @@ fn variables(trigger: &ScaleTrigger) -> BTreeSet<&str> {
         .map(|(_, variable)| variable.trim())
         .filter(|variable| !variable.is_empty())
         .collect();
-    let names_credentials = trigger.authentication_ref.is_some()
+    let names_credentials = trigger.authentication_ref().is_some()
         || metadata.contains_key("awsSecretAccessKeyFromEnv")
         || metadata
             .get("identityOwner")
@@ -160,7 +160,7 @@ pub async fn resolve(
             }
         }
     }
-    if let Some(reference) = &trigger.authentication_ref {
+    if let Some(reference) = trigger.authentication_ref() {
         let (spec, allowed_hosts) = authentication(&context.cache, namespace, reference)?;
         resolved.allowed_hosts = allowed_hosts;
         let authentication = Authentication {
@@ -228,17 +228,29 @@ impl<'a> Authentication<'a> {
 
     async fn read_variables(&self, params: &mut AuthParams) -> Result<(), ReadError> {
         for entry in &self.spec.env {
-            let container = entry.container_name.as_deref().or(self.container);
-            let value = match self
-                .template
-                .and_then(|template| template.container(container))
-            {
-                Some(container) => self.env.variable(container, &entry.name).await?,
-                None => None,
-            };
+            let name = entry.container_name.as_deref();
+            let mut value = self.variable(name, &entry.name).await?;
+            // KEDA reads only the first container. Users expect that of `envSourceContainerName`.
+            if value.is_none() && name.is_none() {
+                value = self.variable(self.container, &entry.name).await?;
+            }
             params.insert(&entry.parameter, value.unwrap_or_default());
         }
         Ok(())
+    }
+
+    async fn variable(
+        &self,
+        container: Option<&str>,
+        name: &str,
+    ) -> Result<Option<String>, ReadError> {
+        match self
+            .template
+            .and_then(|template| template.container(container))
+        {
+            Some(container) => self.env.variable(container, name).await,
+            None => Ok(None),
+        }
     }
 
     /// Reads each ConfigMap and Secret once: for parameters, and for the logins of the other sources.

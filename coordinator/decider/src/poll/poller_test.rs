@@ -439,6 +439,38 @@ async fn resolve_spec(
 }
 
 #[tokio::test]
+async fn a_reference_with_an_empty_name_counts_as_absent() {
+    let trigger = json!({"type": "redis", "metadata": {}, "authenticationRef": {"name": ""}});
+    let trigger = serde_json::from_value(trigger).unwrap();
+    let test = TestPoller::start();
+    resolve(&test.auth, "ns", &trigger, None, None)
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_variable_without_a_container_is_that_of_the_first_or_else_of_the_env_source() {
+    let test = TestPoller::start();
+    let spec = json!({"env": [{"parameter": "a", "name": "A"}, {"parameter": "b", "name": "B"}]});
+    let object = ClusterTriggerAuthentication::new("shared", serde_json::from_value(spec).unwrap());
+    test.auth.cache.apply_cluster_authentication(object);
+    let template = neap_cluster::partial::pod_template(&json!({"spec": {"containers": [
+        {"name": "first", "env": [{"name": "A", "value": "1"}]},
+        {"name": "worker", "env": [{"name": "A", "value": "2"}, {"name": "B", "value": "3"}]},
+    ]}}));
+    let trigger = trigger_with_shared_credentials();
+    let resolved = resolve(
+        &test.auth,
+        "ns",
+        &trigger,
+        template.as_ref(),
+        Some("worker"),
+    );
+    let params = resolved.await.unwrap().params;
+    assert_eq!([params.get("a"), params.get("b")], [Some("1"), Some("3")]);
+}
+
+#[tokio::test]
 async fn fields_of_a_later_keda_are_refused_by_name() {
     let spec = json!({
         "oracleVault": {"clientId": "a"},

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
+use neap_api::validate::is_object_name;
 use neap_cluster::{ScaleResource, TargetProblem};
 use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
@@ -112,6 +113,13 @@ impl Discovery {
     }
 
     async fn read_kinds(&self, api_version: &str) -> Result<Arc<Vec<Kind>>, TargetProblem> {
+        let unknown = || TargetProblem::UnknownApiVersion {
+            api_version: api_version.to_owned(),
+        };
+        // It becomes part of a path.
+        if !api_version.splitn(2, '/').all(is_object_name) {
+            return Err(unknown());
+        }
         let request = async {
             if api_version.contains('/') {
                 self.client.list_api_group_resources(api_version).await
@@ -121,11 +129,7 @@ impl Discovery {
         };
         let reason = match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
             Ok(Ok(list)) => return Ok(Arc::new(kinds_of(api_version, &list))),
-            Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
-                return Err(TargetProblem::UnknownApiVersion {
-                    api_version: api_version.to_owned(),
-                });
-            }
+            Ok(Err(kube::Error::Api(status))) if status.code == 404 => return Err(unknown()),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {} s", REQUEST_TIMEOUT.as_secs()),
         };

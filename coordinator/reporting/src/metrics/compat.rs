@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_engine::{ConditionType, MetricValue};
 use neap_triggers::BuiltTrigger;
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
@@ -17,21 +18,30 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::scaler_name::scaler_name;
 use super::writer::MetricWriter;
 
-/// Values of the series of one trigger.
-#[derive(Debug, Clone, PartialEq)]
+/// The conditions in the status of an HPA.
+pub(crate) const HPA_CONDITIONS: [ConditionType; 3] = [
+    ConditionType::AbleToScale,
+    ConditionType::ScalingActive,
+    ConditionType::ScalingLimited,
+];
+
+/// Values of the series of one trigger, or of the formula.
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct TriggerSeries {
     /// Metric name, for example `s0-kafka`.
     pub(crate) metric: String,
     /// The trigger's name, or KEDA's name for its type.
     pub(crate) scaler: String,
-    /// `triggers[].type`.
-    pub(crate) kind: String,
+    /// `triggers[].type`. Absent for the formula.
+    pub(crate) kind: Option<String>,
     /// Index in `spec.triggers`.
     pub(crate) index: u32,
     /// Absent if the last reading failed.
     pub(crate) value: Option<f64>,
-    /// Absent for triggers that cannot activate a target.
+    /// Absent where KEDA has no such series.
     pub(crate) active: Option<bool>,
+    /// The value and the target that the HPA would have compared.
+    pub(crate) compared: Option<(MetricValue, MetricValue)>,
 }
 
 /// Values of the series of one target. The HPA fields are those of the HPA that KEDA would have created.
@@ -51,6 +61,8 @@ pub(crate) struct TargetSeries {
     pub(crate) paused: bool,
     /// What mainly determines the replicas.
     pub(crate) reason: String,
+    /// Whether each of [`HPA_CONDITIONS`] is true.
+    pub(crate) conditions: [Option<bool>; 3],
     pub(crate) triggers: Vec<TriggerSeries>,
 }
 
@@ -206,7 +218,7 @@ impl CompatMetrics {
                 .name
                 .clone()
                 .unwrap_or_else(|| scaler_name(trigger.trigger_type));
-            let (kind, index) = (trigger.trigger_type.to_owned(), trigger.index);
+            let (kind, index) = (Some(trigger.trigger_type.to_owned()), trigger.index);
             series.triggers.push(TriggerSeries {
                 metric,
                 scaler,
@@ -214,6 +226,7 @@ impl CompatMetrics {
                 index,
                 value,
                 active,
+                compared: None,
             });
         }
         target
@@ -314,6 +327,7 @@ impl Scrape {
             "keda_scaler_metrics_latency_seconds",
             "Duration of the scaler's last poll",
             self.triggers(|target, trigger| {
+                trigger.kind.as_ref()?;
                 Some(ConstGauge::new(
                     target.poll_durations.get(&trigger.index)?.as_secs_f64(),
                 ))
@@ -382,7 +396,7 @@ impl Scrape {
     }
 
     fn write_totals(&self, writer: &mut MetricWriter<'_>) -> fmt::Result {
-        let kinds = self.triggers(|_, trigger| Some(trigger.kind.as_str()));
+        let kinds = self.triggers(|_, trigger| trigger.kind.as_deref());
         writer.family(
             "keda_trigger_registered_total",
             "Number of triggers, by type",
@@ -443,7 +457,56 @@ impl Scrape {
             "kube_horizontalpodautoscaler_status_desired_replicas",
             "Desired number of replicas",
             |series| series.desired,
+        )?;
+        let conditions = hpas.iter().flat_map(|(&[namespace, hpa], series)| {
+            let known = HPA_CONDITIONS.into_iter().zip(series.conditions);
+            let known = known.filter_map(|(kind, is_true)| Some((kind.name(), is_true?)));
+            known.flat_map(move |(name, is_true)| {
+                [("true", is_true), ("false", !is_true)].map(|(status, applies)| {
+                    (
+                        [namespace, hpa, ("condition", name), ("status", status)],
+                        gauge(applies),
+                    )
+                })
+            })
+        });
+        writer.family(
+            "kube_horizontalpodautoscaler_status_condition",
+            "Whether the condition has this status",
+            conditions,
+        )?;
+        let mut write = |name, help, select: fn((MetricValue, MetricValue)) -> MetricValue| {
+            let gauges = hpas.iter().flat_map(|(&[namespace, hpa], series)| {
+                series.triggers.iter().filter_map(move |trigger| {
+                    let (kind, number) = typed_number(select(trigger.compared?));
+                    let metric = ("metric_name", trigger.metric.as_str());
+                    Some((
+                        [namespace, hpa, metric, ("metric_target_type", kind)],
+                        ConstGauge::new(number),
+                    ))
+                })
+            });
+            writer.family(name, help, gauges)
+        };
+        write(
+            "kube_horizontalpodautoscaler_spec_target_metric",
+            "Target value of the metric",
+            |(_, target)| target,
+        )?;
+        write(
+            "kube_horizontalpodautoscaler_status_target_metric",
+            "Current value of the metric, in the unit of its target",
+            |(value, _)| value,
         )
+    }
+}
+
+/// Returns the type of a value, as kube-state-metrics names it, and its number.
+pub(crate) fn typed_number(value: MetricValue) -> (&'static str, f64) {
+    match value {
+        MetricValue::Utilization(percent) => ("utilization", percent.into()),
+        MetricValue::Average(value) => ("average", value.as_f64()),
+        MetricValue::Value(value) => ("value", value.as_f64()),
     }
 }
 
@@ -489,13 +552,15 @@ mod tests {
             current: 2,
             desired: 3,
             paused: false,
+            conditions: [Some(true), None, Some(false)],
             triggers: vec![TriggerSeries {
                 metric: metric.into(),
                 scaler: "mysqlScaler".into(),
-                kind: "mysql".into(),
+                kind: Some("mysql".into()),
                 index: 0,
                 value: Some(8.5),
                 active: Some(true),
+                compared: Some((MetricValue::Utilization(80), MetricValue::Utilization(50))),
             }],
         }
     }
@@ -532,6 +597,8 @@ mod tests {
         for line in [
             "keda_scaler_metrics_value{namespace=\"ns\",metric=\"s0-mysql\",scaledObject=\"web\",scaler=\"mysqlScaler\",triggerIndex=\"0\",type=\"scaledobject\"} 8.5",
             "kube_horizontalpodautoscaler_status_desired_replicas{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\"} 3",
+            "kube_horizontalpodautoscaler_status_condition{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\",condition=\"ScalingLimited\",status=\"false\"} 1",
+            "kube_horizontalpodautoscaler_spec_target_metric{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\",metric_name=\"s0-mysql\",metric_target_type=\"utilization\"} 50",
             "keda_trigger_registered_total{type=\"mysql\"} 1",
             "keda_scaled_object_paused{namespace=\"ns\",scaledObject=\"web\"} 0",
         ] {

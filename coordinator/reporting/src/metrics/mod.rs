@@ -29,7 +29,7 @@ pub use capacity::CapacityCollector;
 pub use certificates::CertificateCollector;
 pub use cluster::ClusterCollector;
 pub use compat::{CompatMetrics, JobPoll};
-pub(crate) use compat::{TargetSeries, TriggerSeries};
+pub(crate) use compat::{HPA_CONDITIONS, TargetSeries, TriggerSeries, typed_number};
 pub use raft::RaftCollector;
 pub(crate) use scaler_name::scaler_name;
 pub use scaler_traffic::ScalerTraffic;
