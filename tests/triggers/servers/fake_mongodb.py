@@ -34,11 +34,15 @@ def is_signed(proof, nonce):
 
 class Connection(socketserver.StreamRequestHandler):
     is_logged_in = False
+    count = 7
 
     def answer(self, command):
         match command:
             case {"isMaster": 1}:
                 return {"ok": 1, "ismaster": True}
+            case {"hello": 1, "loadBalanced": True}:
+                self.count = 8
+                return {"ok": 1, "isWritablePrimary": True}
             case {"mechanism": "PLAIN", "$db": "$external", "payload": payload}:
                 self.is_logged_in = payload == b"\0neap\0s3cret"
             case {"mechanism": "MONGODB-OIDC", "$db": "$external", "payload": payload}:
@@ -48,7 +52,7 @@ class Connection(socketserver.StreamRequestHandler):
                 return {"ok": 1, "conversationId": 5, "payload": bson.encode({"s": self.nonce, "h": STS})}
             case {"saslContinue": 1, "conversationId": 5, "payload": payload}:
                 self.is_logged_in = is_signed(bson.decode(payload), self.nonce)
-        return {"ok": 1, "done": True, "n": 7} if self.is_logged_in else {"ok": 0, "code": 18}
+        return {"ok": 1, "done": True, "n": self.count} if self.is_logged_in else {"ok": 0, "code": 18}
 
     def handle(self):
         while header := self.rfile.read(21):

@@ -1,4 +1,7 @@
-"""Starts seven workflows in the queue `orders`, and two for the version `shop:v1` in the queue `mail`."""
+"""Starts seven workflows in the queue `orders`, and two for the version `shop:v1` in the queue `mail`.
+
+The first argument is the address. With a second one, `drain`, it only makes that version drain.
+"""
 
 import asyncio
 import sys
@@ -15,6 +18,10 @@ async def fill():
     version = {"deployment_name": "shop", "build_id": "v1"}
     options = {**version, "worker_versioning_mode": "WORKER_VERSIONING_MODE_VERSIONED"}
     caller = {"namespace": "default", "identity": "test"}
+    if sys.argv[2:] == ["drain"]:
+        request = api.SetWorkerDeploymentCurrentVersionRequest(**caller, deployment_name="shop", ignore_missing_task_queues=True)
+        await service.set_worker_deployment_current_version(request)
+        return
     # A version exists once a worker has polled for it.
     for attempts_left in reversed(range(3)):
         try:

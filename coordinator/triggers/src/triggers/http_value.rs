@@ -163,10 +163,11 @@ fn prometheus(text: &str, location: &str) -> Result<f64, String> {
             "valueLocation {location:?} must be the name of a sample, or name{{label=\"value\"}}"
         )
     };
-    let (name, wanted) = parse_sample(location.trim())
+    let (name, mut wanted) = parse_sample(location.trim())
         .filter(|(_, _, rest)| rest.is_empty())
         .map(|(name, labels, _)| (name, labels))
         .ok_or_else(invalid)?;
+    let name = wanted.remove("__name__").unwrap_or_else(|| name.to_owned());
     if name.is_empty() {
         return Err(invalid());
     }
@@ -216,14 +217,18 @@ fn parse_sample(text: &str) -> Option<Sample<'_>> {
     }
 }
 
-/// Parses text in double quotes with the escapes `\\`, `\"` and `\n`. Returns it and the rest of the text.
+/// Parses text in single or double quotes with the escapes `\\`, `\"` and `\n`. Returns it and the rest of the text.
 fn parse_quoted(text: &str) -> Option<(String, &str)> {
-    let text = text.strip_prefix('"')?;
+    let quote = text
+        .chars()
+        .next()
+        .filter(|first| matches!(first, '"' | '\''))?;
+    let text = &text[1..];
     let mut value = String::new();
     let mut characters = text.char_indices();
     while let Some((position, character)) = characters.next() {
         match character {
-            '"' => return Some((value, &text[position + 1..])),
+            _ if character == quote => return Some((value, &text[position + 1..])),
             '\\' => value.push(match characters.next()?.1 {
                 'n' => '\n',
                 other => other,
@@ -342,6 +347,7 @@ mod tests {
         for (location, value) in [
             ("up", 1.0),
             ("backlog", 7.0),
+            ("{__name__='backlog', queue='b'}", 15.0),
             ("backlog{queue=\"b\"}", 15.0),
             ("backlog{kind=\"x, \\\"y\\\" }\", queue=\"a\"}", 7.0),
         ] {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use neap_connect::TlsOptions;
 use neap_triggers::testing::{Authority, context, poll, trigger};
-use neap_triggers::{BuiltTrigger, PollError, TriggerContext};
+use neap_triggers::{BuiltTrigger, PollError, TriggerConfig, TriggerContext};
 use neap_units::MilliValue;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -143,6 +144,25 @@ async fn the_server_in_the_environment_is_trusted() {
     poll(&prometheus(&context(), &address, &[], &[]))
         .await
         .expect("its authority is trusted");
+
+    // Brokers with public certificates often have the authority of the client's certificate in `ca`.
+    let tls = TlsOptions {
+        ca: Authority::generate().ca,
+        ..TlsOptions::default()
+    };
+    let config = TriggerConfig::new("kafka", context());
+    let server = config.server(
+        "kafka",
+        "address",
+        address.trim_start_matches("https://"),
+        0,
+        Some(tls),
+    );
+    server
+        .expect("an address")
+        .connect()
+        .await
+        .expect("a ca does not replace the other authorities");
 }
 
 #[tokio::test]

@@ -288,7 +288,16 @@ async fn row_of_temporal() {
     trigger.comes_to(0.0).await;
     run(python("fill_temporal.py").arg(address.to_string()));
     trigger.comes_to(7.0).await;
-    trigger.with(json!({"taskQueue": "mail", "workerDeploymentName": "shop", "workerDeploymentBuildId": "v1"})).comes_to(2.0).await;
+    let version = trigger.with(json!({"taskQueue": "mail", "workerDeploymentName": "shop", "workerDeploymentBuildId": "v1"}));
+    version.comes_to(2.0).await;
+    let version =
+        version.with(json!({"queueTypes": "activity", "includeRunningWorkflowCount": true}));
+    assert!(
+        !version.poll().await.unwrap().active,
+        "no workflow has reached it"
+    );
+    run(python("fill_temporal.py").args([&address.to_string(), "drain"]));
+    assert!(version.poll().await.unwrap().active, "it is draining");
     trigger.reads(json!({"queueTypes": "activity"}), 0.0).await;
     let busy = trigger.with(json!({"queueTypes": "activity", "includeRunningWorkflowCount": true}));
     eventually("workflows are visible", async || {

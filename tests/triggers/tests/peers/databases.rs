@@ -25,6 +25,8 @@ async fn rows_of_databases_with_http() {
             .check()
             .await;
     }
+    let of_no_rows = json!({"query": "RETURN {value: MAX([])}"});
+    world.example("arangodb").is_empty(of_no_rows).await;
     let id = format!(
         "shop:{}",
         BASE64_STANDARD.encode("example.com:443$search$kibana")
@@ -258,6 +260,8 @@ async fn external_logins_of_mongodb() {
     ] {
         trigger.reads(fields, 7.0).await;
     }
+    let balanced = url("neap:s3cret@", global, "PLAIN&loadBalanced=true");
+    trigger.reads(balanced, 8.0).await;
     for (fields, error) in [
         (url("neap:mistaken@", global, "PLAIN"), "login: "),
         (url("neap:mistaken@", global, aws), "login: "),
@@ -426,6 +430,7 @@ async fn row_of_clickhouse() {
     for trigger in [&trigger, &trigger.with(over_http("s3cret"))] {
         for (what, value) in [
             ("toNullable(2.5)", 2.5),
+            ("toDecimal64(2.25, 2)", 2.25),
             ("300 - number FROM numbers(500)", 300.0),
         ] {
             trigger.reads(select(what), value).await;

@@ -63,6 +63,7 @@ async fn dynatrace_is_asked_for_a_result_a_limited_number_of_times() {
         .example("dynatrace")
         .with(json!({"metricSelector": "", "query": "fetch logs"}));
     assert_eq!(trigger.value().await, 3.0);
+    trigger.is_empty(json!({"query": "idle"})).await;
     trigger
         .fails(
             json!({"query": "slow", "queryPollingTries": 2, "queryPollingWait": 1}),
@@ -117,7 +118,7 @@ async fn a_fraction_does_not_activate_splunk() {
     let world = World::start().await;
     let trigger = world
         .example("splunk")
-        .with(json!({"savedSearchName": "fraction"}));
+        .with(json!({"savedSearchName": "%66raction"}));
     let reading = trigger.poll().await.unwrap();
     assert_eq!((reading.values[0].as_f64(), reading.active), (0.5, false));
 }

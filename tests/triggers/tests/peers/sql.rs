@@ -66,6 +66,10 @@ async fn row_of_postgresql() {
         )
         .await;
     let url = |rest: &str| json!({"@connection": format!("postgres://{}/postgres?{rest}", relay.address)});
+    let with_options = url("user=reader&password=s3cret&a.b=2&options=-c%20a.c%3D3");
+    let product =
+        json!({"query": "SELECT current_setting('a.b')::int * current_setting('a.c')::int"});
+    trigger.with(with_options).reads(product, 6.0).await;
     let bound = "user=reader&password=s3cret&channel_binding=require";
     trigger
         .fails(url(&format!("{bound}&sslmode=disable")), "needs TLS")

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, IntoHeaderName};
-use reqwest::{IntoUrl, Request, RequestBuilder, StatusCode};
+use reqwest::{IntoUrl, Request, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -243,6 +243,15 @@ impl Http {
         Ok(request)
     }
 
+    /// Whether the trigger's credentials may follow a redirect to `url`. Those of the coordinator never do.
+    fn may_log_in_at(&self, url: &Url) -> bool {
+        let host = url.host_str().unwrap_or_default();
+        let port = url.port_or_known_default().unwrap_or_default();
+        let (allowed_hosts, authorizer) = (self.allowed_hosts.as_ref(), self.authorizer.as_ref());
+        allowed_hosts.is_none_or(|allowed| allowed.check("host", host, port).is_ok())
+            && authorizer.is_none_or(|authorizer| authorizer.recipients().is_none())
+    }
+
     async fn exchange(&self, mut request: Request) -> Result<Response, PollError> {
         let source_name = self.source_name;
         for _ in 0..=MAX_REDIRECTS {
@@ -254,7 +263,7 @@ impl Http {
             let sent = request.try_clone();
             let response = self.execute(request).await;
             let response = response.map_err(|error| connection_error(source_name, &error))?;
-            match sent.and_then(|sent| redirected(sent, &response)) {
+            match sent.and_then(|sent| redirected(sent, &response, |url| self.may_log_in_at(url))) {
                 Some(next) => request = next,
                 None => {
                     return Response::read(

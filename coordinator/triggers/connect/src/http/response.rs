@@ -126,6 +126,17 @@ impl Response {
             .ok_or_else(|| self.invalid(format!("its {pointer} is not a number")))
     }
 
+    /// Like [`Response::number_at`], but `null` is `None`. It is what many databases aggregate from no rows.
+    ///
+    /// # Errors
+    /// If the status is not 2xx, or there is neither.
+    pub fn number_or_null_at(&self, pointer: &str) -> Result<Option<f64>, PollError> {
+        match self.json_at(pointer)? {
+            Value::Null => Ok(None),
+            _ => self.number_at(pointer).map(Some),
+        }
+    }
+
     /// Parses the body as XML. The first element is the root.
     ///
     /// # Errors

@@ -32,7 +32,8 @@ type SharedConfigs = HashMap<(Digest, Handshake), Weak<ClientConfig>>;
 /// `ca`.
 static IN_USE: LazyLock<Mutex<SharedConfigs>> = LazyLock::new(Mutex::default);
 
-/// Returns the settings for a handshake. Without a `ca`, the authorities of the system are trusted.
+/// Returns the settings for a handshake. A `ca` is trusted beside the authorities of the system, as in KEDA. A file that
+/// a connection string names replaces them, as in the clients of the databases.
 pub(crate) fn client_config(
     tls: &TlsOptions,
     handshake: Handshake,
@@ -42,10 +43,12 @@ pub(crate) fn client_config(
     if let Some(config) = shared {
         return Ok(config);
     }
-    let authorities = match &*tls.ca {
-        _ if tls.insecure => Vec::new(),
-        "" => load_native_certs().certs,
-        ca => parse_certificates("ca", ca)?,
+    let authorities = if tls.insecure {
+        Vec::new()
+    } else if tls.has_ca_file() {
+        parse_certificates("ca", &tls.ca)?
+    } else {
+        system_and_own_authorities(tls)?
     };
     let config = Arc::new(new_config(tls, authorities, handshake)?);
     let mut in_use = IN_USE.lock();
@@ -60,10 +63,7 @@ pub(crate) fn http_config(
     min_version: TlsVersion,
     bundle: Option<&str>,
 ) -> Result<ClientConfig, FieldError> {
-    let mut authorities = load_native_certs().certs;
-    if !tls.ca.is_empty() {
-        authorities.extend(parse_certificates("ca", &tls.ca)?);
-    }
+    let mut authorities = system_and_own_authorities(tls)?;
     if let Some(Ok(bundle)) = bundle.map(CertificateDer::pem_file_iter) {
         authorities.extend(bundle.map_while(Result::ok));
     }
@@ -78,6 +78,16 @@ pub(crate) fn http_config(
     )?;
     config.alpn_protocols.push(b"http/1.1".into());
     Ok(config)
+}
+
+fn system_and_own_authorities(
+    tls: &TlsOptions,
+) -> Result<Vec<CertificateDer<'static>>, FieldError> {
+    let mut authorities = load_native_certs().certs;
+    if !tls.ca.is_empty() {
+        authorities.extend(parse_certificates("ca", &tls.ca)?);
+    }
+    Ok(authorities)
 }
 
 fn new_config(

@@ -13,7 +13,7 @@ use crate::shared_file::SharedFile;
 pub struct TlsOptions {
     /// Accept any server certificate.
     pub insecure: bool,
-    /// Certificate authorities. HTTP clients trust those of the system as well.
+    /// Certificate authorities, beside those of the system.
     pub ca: String,
     /// Client certificate chain.
     pub cert: String,
@@ -49,9 +49,11 @@ impl TlsOptions {
     /// Returns whether the trigger has no say in which servers are trusted.
     #[must_use]
     pub fn trusts_only_system(&self) -> bool {
-        !self.insecure
-            && self.ca.is_empty()
-            && self.files.as_ref().is_none_or(|files| files.ca.is_none())
+        !self.insecure && self.ca.is_empty() && !self.has_ca_file()
+    }
+
+    pub(super) fn has_ca_file(&self) -> bool {
+        self.files.as_ref().is_some_and(|files| files.ca.is_some())
     }
 
     /// Digest of all settings.

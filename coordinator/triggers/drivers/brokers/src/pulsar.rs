@@ -75,7 +75,8 @@ pub(crate) fn build(given: &TriggerConfig) -> BuildResult {
             settings.text("topic").trim_start_matches("persistent://"),
         )?;
         let report = if settings.boolean("isPartitionedTopic") {
-            "partitioned-stats"
+            // Otherwise the answer lists every consumer for each partition.
+            "partitioned-stats?perPartition=false"
         } else {
             "stats"
         };

@@ -71,7 +71,9 @@ impl Aql {
         if response.json_at::<Vec<Value>>("/result")?.len() != 1 {
             return Err(response.invalid("the query must return one document"));
         }
-        response.number_at("/result/0/value").map(Measured::value)
+        response
+            .number_or_null_at("/result/0/value")
+            .map(Measured::value_or_empty)
     }
 }
 

@@ -101,8 +101,8 @@ impl Query for Dql {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
         let result = |response: Response| {
             response
-                .number_at("/result/records/0/r")
-                .map(Measured::value)
+                .number_or_null_at("/result/records/0/r")
+                .map(Measured::value_or_empty)
         };
         let started = self
             .http

@@ -6,7 +6,7 @@ use neap_connect::json::{number, parse_json};
 use neap_connect::{Http, PollError};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
-use neap_triggers::metadata::{Field, Origin};
+use neap_triggers::metadata::{Field, Origin, unescape};
 
 pub(crate) const NAME: &str = "splunk";
 
@@ -39,6 +39,9 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             "" => http.with_password(user, settings.text("password"))?,
             token => http.with_token("Bearer", "apiToken", token)?,
         };
+        // KEDA does not escape the name, so users have done that.
+        let name = settings.text("savedSearchName");
+        let name = unescape(name, true).unwrap_or_else(|| name.to_owned());
         Ok(SavedSearch {
             http,
             url: format!(
@@ -46,7 +49,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
                 settings.base_url("host"),
                 escape(user)
             ),
-            search: format!("savedsearch {}", settings.text("savedSearchName")),
+            search: format!("savedsearch {name}"),
             field: settings.text("valueField").to_owned(),
             activation: settings.float("activationValue"),
         })

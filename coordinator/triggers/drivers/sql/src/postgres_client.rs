@@ -68,6 +68,11 @@ impl PostgresClient {
             ("client_encoding", "UTF8"),
             ("DateStyle", "ISO, MDY"),
         ];
+        let further = dsn
+            .variables
+            .iter()
+            .map(|(name, value)| (&**name, &**value));
+        let parameters = parameters.into_iter().chain(further);
         self.send(|buffer| frontend::startup_message(parameters, buffer))
             .await?;
         self.authenticate(dsn).await?;

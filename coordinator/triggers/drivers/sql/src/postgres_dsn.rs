@@ -26,7 +26,7 @@ pub(crate) struct PostgresDsn {
     pub(crate) timeout: Duration,
     /// Requested role of the server.
     pub(crate) role: Role,
-    /// Session parameters that are set for each new connection.
+    /// Further parameters of the startup message. Proxies route by some of them, such as `options`.
     pub(crate) variables: Vec<(String, String)>,
 }
 
@@ -115,7 +115,6 @@ impl PostgresDsn {
                     dsn.timeout = Duration::from_secs(seconds);
                 }
                 "target_session_attrs" => dsn.role = parse_role(value)?,
-                "options" => dsn.variables.extend(parse_options(value)?),
                 "sslrootcert" if value == "system" => trusts_system = true,
                 "sslrootcert" => files.ca = file("sslrootcert", value)?,
                 "sslcert" => files.cert = file("sslcert", value)?,
@@ -228,26 +227,6 @@ fn parse_servers(hosts: &str, ports: &str) -> Result<Vec<(String, u16)>, String>
         .enumerate()
         .map(|(position, host)| (host.to_owned(), port(position)))
         .collect())
-}
-
-/// Parses `-c name=value` and `--name=value`, as on PostgreSQL's command line.
-fn parse_options(text: &str) -> Result<Vec<(String, String)>, String> {
-    let mut variables = Vec::new();
-    let mut words = text.split_whitespace();
-    while let Some(word) = words.next() {
-        let pair = match (
-            word,
-            word.strip_prefix("--").or_else(|| word.strip_prefix("-c")),
-        ) {
-            ("-c", _) => words.next(),
-            (_, pair) => pair,
-        };
-        let (name, value) = pair
-            .and_then(|pair| pair.split_once('='))
-            .ok_or("its options must be of the form -c name=value")?;
-        variables.push((name.to_owned(), value.to_owned()));
-    }
-    Ok(variables)
 }
 
 /// Returns the keys and values of a URL without its scheme.
@@ -396,7 +375,7 @@ mod tests {
         );
         assert_eq!(
             dsn.variables,
-            [("a.b", "1"), ("c", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()))
+            [("options".to_owned(), "-c a.b=1 --c=2".to_owned())]
         );
         let dsn = parse("host=h port=1 user=u dbname=d sslmode=disable password=").expect("valid");
         assert_eq!(dsn.password, None);

@@ -165,11 +165,6 @@ impl Server<PostgresLogin> {
         let dsn = self.dsn.for_server(host, port).await?;
         let connecting = PostgresClient::connect(NAME, &dsn, host, port, self.network);
         let mut client = connect_within(NAME, dsn.timeout, connecting).await?;
-        for (name, value) in &dsn.variables {
-            let (name, value) = (literal(name), literal(value));
-            let set = format!("SELECT set_config({name}, {value}, false)");
-            client.first_value(&set).await?;
-        }
         let role_query = match dsn.role {
             Role::Any => return Ok(client),
             Role::ReadWrite => "SELECT current_setting('transaction_read_only') = 'off'",
@@ -185,9 +180,4 @@ impl Server<PostgresLogin> {
             reason: "no server has the role in target_session_attrs".to_owned(),
         })
     }
-}
-
-/// Returns a string constant of SQL.
-fn literal(text: &str) -> String {
-    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }

@@ -7,7 +7,8 @@ use super::{Reply, Request, admit, found, reply};
 pub(super) fn arangodb(request: &Request) -> Reply {
     admit(request.has_password("neap"))?;
     request.require_path("/_db/shop/_api/cursor")?;
-    reply(json!({"result": [{"value": 7}]}))
+    let value = (request.json()["query"] != "RETURN {value: MAX([])}").then_some(7);
+    reply(json!({"result": [{"value": value}]}))
 }
 
 pub(super) fn couchdb(request: &Request) -> Reply {

@@ -61,6 +61,9 @@ pub(super) fn dynatrace(request: &Request) -> Reply {
         Some("poll") if request.query("request-token") == "slow" => {
             reply(json!({"state": "RUNNING"}))
         }
+        Some("poll") if request.query("request-token") == "idle" => {
+            reply(json!({"state": "SUCCEEDED", "result": {"records": [{"r": null}]}}))
+        }
         Some("poll") => reply(json!({"state": "SUCCEEDED", "result": {"records": [{"r": "3"}]}})),
         _ => Err(StatusCode::NOT_FOUND),
     }

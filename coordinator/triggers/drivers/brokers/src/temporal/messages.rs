@@ -9,6 +9,11 @@ pub(super) const COUNT_WORKFLOWS: &str =
 
 pub(super) const QUEUE_TYPES: [(&str, i32); 3] = [("workflow", 1), ("activity", 2), ("nexus", 3)];
 
+// Values of `VersionInfo::status`.
+pub(super) const CURRENT: i32 = 2;
+pub(super) const RAMPING: i32 = 3;
+pub(super) const DRAINING: i32 = 4;
+
 #[derive(Clone, prost::Message)]
 pub(super) struct DescribeQueue {
     #[prost(string, tag = "1")]
@@ -59,8 +64,16 @@ pub(super) struct Version {
 
 #[derive(Clone, prost::Message)]
 pub(super) struct VersionDescription {
+    #[prost(message, optional, tag = "1")]
+    pub info: Option<VersionInfo>,
     #[prost(message, repeated, tag = "2")]
     pub queues: Vec<VersionQueue>,
+}
+
+#[derive(Clone, prost::Message)]
+pub(super) struct VersionInfo {
+    #[prost(int32, tag = "14")]
+    pub status: i32,
 }
 
 #[derive(Clone, prost::Message)]

@@ -13,9 +13,9 @@ use neap_triggers::driver::{
 use neap_triggers::metadata::{Field, Origin, Settings};
 
 use self::messages::{
-    COUNT_WORKFLOWS, CountWorkflows, DESCRIBE_QUEUE, DESCRIBE_VERSION, DescribeQueue,
-    DescribeVersion, QUEUE_TYPES, QueueDescription, QueueName, Stats, Version, VersionDescription,
-    WorkflowCount,
+    COUNT_WORKFLOWS, CURRENT, CountWorkflows, DESCRIBE_QUEUE, DESCRIBE_VERSION, DRAINING,
+    DescribeQueue, DescribeVersion, QUEUE_TYPES, QueueDescription, QueueName, RAMPING, Stats,
+    Version, VersionDescription, WorkflowCount,
 };
 
 pub(crate) const NAME: &str = "temporal";
@@ -209,19 +209,20 @@ impl TaskQueue {
         Ok(stats)
     }
 
-    async fn version_stats(&self, channel: &mut Channel) -> Result<Vec<Stats>, PollError> {
+    /// Also returns the status of the version.
+    async fn version_stats(&self, channel: &mut Channel) -> Result<(Vec<Stats>, i32), PollError> {
         let request = DescribeVersion {
             namespace: self.namespace.clone(),
             version: self.version.clone(),
             report_stats: true,
         };
         let version: VersionDescription = channel.call(DESCRIBE_VERSION, request).await?;
-        Ok(version
+        let stats = version
             .queues
             .into_iter()
             .filter(|queue| queue.name == self.name && self.types.contains(&queue.queue_type))
-            .filter_map(|queue| queue.stats)
-            .collect())
+            .filter_map(|queue| queue.stats);
+        Ok((stats.collect(), version.info.unwrap_or_default().status))
     }
 }
 
@@ -246,9 +247,9 @@ impl Connector for TaskQueue {
     }
 
     async fn query(&self, channel: &mut Channel) -> Result<Measured, PollError> {
-        let stats = match self.version {
+        let (stats, status) = match self.version {
             Some(_) => self.version_stats(channel).await?,
-            None => self.queue_stats(channel).await?,
+            None => (self.queue_stats(channel).await?, CURRENT),
         };
         let backlog = stats
             .iter()
@@ -256,8 +257,15 @@ impl Connector for TaskQueue {
             .reduce(|sum, backlog| sum + backlog);
         let mut is_active = backlog > Some(self.activation);
         if !is_active && let Some(request) = &self.running {
-            let running: WorkflowCount = channel.call(COUNT_WORKFLOWS, request.clone()).await?;
-            is_active = running.count > 0;
+            is_active = match status {
+                CURRENT | RAMPING => {
+                    let running: WorkflowCount =
+                        channel.call(COUNT_WORKFLOWS, request.clone()).await?;
+                    running.count > 0
+                }
+                // A version drains for as long as workflows are pinned to it.
+                _ => status == DRAINING,
+            };
         }
         Ok(Measured::value_or_empty(backlog).active_if(is_active))
     }

@@ -22,6 +22,7 @@ const FIELDS: &[Field] = &[
     Field::text("cert").from(&[Origin::Auth]),
     Field::text("key").from(&[Origin::Auth]),
     Field::text("ca").from(&[Origin::Auth]),
+    Field::boolean("unsafeSsl"),
     Field::text("clusterIPAddress").required(),
     Field::integer("port"),
     Field::text("consistency").or_default("one"),

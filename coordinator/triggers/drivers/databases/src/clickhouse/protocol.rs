@@ -107,19 +107,13 @@ impl Session {
             .strip_prefix("Nullable(")
             .and_then(|kind| kind.strip_suffix(')'));
         let kind = nullable.unwrap_or(&kind);
-        let (family, bits) = kind.split_at(kind.trim_end_matches(char::is_numeric).len());
-        let decode = match family {
-            "UInt" => unsigned,
-            "Int" => signed,
-            "Float" => float,
-            _ => return Err(not_a_number(NAME)),
-        };
-        let width = bits.parse::<usize>().map_err(|_| self.malformed())? / 8;
+        let column = NumberType::parse(kind).ok_or_else(|| not_a_number(NAME))?;
+        let width = column.bytes;
         let nulls = self.0.read(nullable.map_or(0, |_| rows)).await?;
         let values = self.0.read(rows.saturating_mul(width)).await?;
-        Ok(values
-            .get(..width)
-            .map(|bytes| (nulls.first() != Some(&1)).then(|| decode(bytes))))
+        Ok(values.get(..width).map(|bytes| {
+            (nulls.first() != Some(&1)).then(|| (column.decode)(bytes) / column.divisor)
+        }))
     }
 
     async fn packet(&mut self) -> Result<u8, PollError> {
@@ -153,6 +147,43 @@ impl Session {
 
     fn malformed(&self) -> PollError {
         self.0.invalid("it does not follow the native protocol")
+    }
+}
+
+/// The encoding of a column of numbers.
+struct NumberType {
+    bytes: usize,
+    decode: fn(&[u8]) -> f64,
+    divisor: f64,
+}
+
+impl NumberType {
+    /// Parses a name such as `UInt64` or `Decimal(18, 2)`.
+    fn parse(name: &str) -> Option<Self> {
+        if let Some(arguments) = name.strip_prefix("Decimal(") {
+            let (digits, scale) = arguments.strip_suffix(')')?.split_once(',')?;
+            return Some(Self {
+                bytes: match digits.parse::<u8>().ok()? {
+                    ..=9 => 4,
+                    10..=18 => 8,
+                    19..=38 => 16,
+                    _ => 32,
+                },
+                decode: signed,
+                divisor: 10_f64.powi(scale.trim().parse().ok()?),
+            });
+        }
+        let (family, bits) = name.split_at(name.trim_end_matches(char::is_numeric).len());
+        Some(Self {
+            bytes: bits.parse::<usize>().ok()? / 8,
+            decode: match family {
+                "UInt" => unsigned,
+                "Int" => signed,
+                "Float" => float,
+                _ => return None,
+            },
+            divisor: 1.0,
+        })
     }
 }
 

@@ -44,6 +44,10 @@ impl Bson {
         }
     }
 
+    pub(super) fn boolean(flag: bool) -> Self {
+        Self::new(BOOLEAN, &[&[flag.into()]])
+    }
+
     pub(super) fn integer(number: i32) -> Self {
         Self::new(INT32, &[&number.to_le_bytes()])
     }
@@ -103,7 +107,7 @@ impl Bson {
         }
         Some(match serde_json::from_str(json).ok()? {
             Value::Null => Self::new(NULL, &[]),
-            Value::Bool(flag) => Self::new(BOOLEAN, &[&[flag.into()]]),
+            Value::Bool(flag) => Self::boolean(flag),
             Value::String(text) => Self::text(&text),
             whole if whole.is_i64() => Self::new(INT64, &[&whole.as_i64()?.to_le_bytes()]),
             other => Self::new(DOUBLE, &[&other.as_f64()?.to_le_bytes()]),

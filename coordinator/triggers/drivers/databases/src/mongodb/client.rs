@@ -64,13 +64,22 @@ pub(super) struct Login<'a> {
     pub(super) database: &'a str,
     pub(super) user: &'a str,
     pub(super) password: &'a str,
+    /// Whether the server is a load balancer, which refuses the older greeting.
+    pub(super) is_load_balanced: bool,
 }
 
 impl Login<'_> {
     /// Connects, and asks for the role of the server.
     pub(super) async fn greet(&self, server: &Server) -> Result<(ServerStream, Reply), PollError> {
         let mut stream = server.connect().await?;
-        let mut command = vec![("isMaster", Bson::integer(1))];
+        let mut command = if self.is_load_balanced {
+            vec![
+                ("hello", Bson::integer(1)),
+                ("loadBalanced", Bson::boolean(true)),
+            ]
+        } else {
+            vec![("isMaster", Bson::integer(1))]
+        };
         if !self.user.is_empty() {
             command.push((
                 "saslSupportedMechs",

@@ -140,6 +140,7 @@ struct Collection {
     seeds: Vec<Server>,
     mechanism: Mechanism,
     needs_primary: bool,
+    is_load_balanced: bool,
     database: String,
     count: Command,
 }
@@ -167,6 +168,7 @@ impl Collection {
             seeds: url.servers(NAME, config, DEFAULT_PORT, tls(config, &url, settings)?)?,
             mechanism: mechanism(config, &url)?,
             needs_primary: !is_direct && preference == "primary",
+            is_load_balanced: url.flag(&["loadbalanced"])? == Some(true),
             database: settings.text("dbName").to_owned(),
             count: vec![
                 ("count", Bson::text(settings.text("collection"))),
@@ -187,8 +189,9 @@ impl Collection {
         login: &Login<'_>,
     ) -> Result<ServerStream, PollError> {
         let (mut stream, mut greeting) = login.greet(seed).await?;
-        let can_answer =
-            greeting.is_true("ismaster") || (greeting.is_true("secondary") && !self.needs_primary);
+        let can_answer = login.is_load_balanced
+            || greeting.is_true("ismaster")
+            || (greeting.is_true("secondary") && !self.needs_primary);
         let mut server = seed.clone();
         if !can_answer {
             let primary = greeting
@@ -236,6 +239,7 @@ impl Connector for Collection {
                 .unwrap_or(default),
             user: &url.user,
             password: &url.password,
+            is_load_balanced: self.is_load_balanced,
         };
         first_available(&seeds, |seed| self.connect_to(seed, &login)).await
     }
