@@ -1,9 +1,11 @@
 //! The triggers on Azure's services for data and metrics, against fakes.
 
+use std::process::Command;
+
 use serde_json::json;
 
 use crate::fakes::SECRET;
-use crate::support::{Row, World};
+use crate::support::{AUTHORITY, Front, Relay, Row, World, start, unused_address};
 
 #[tokio::test]
 async fn rows_of_azure_queries() {
@@ -46,11 +48,20 @@ async fn rows_of_azure_queries() {
 }
 
 #[tokio::test]
+#[ignore = "triggers"]
 async fn row_of_event_hubs() {
-    let world = World::start()
-        .await
-        .trusting("events.servicebus.windows.net");
-    let trigger = world.example("azure-eventhub");
+    let address = unused_address();
+    // Only Debian's Python has the module.
+    let mut command = Command::new("/usr/bin/python3");
+    command.args(["servers/fake_event_hubs.py", &address.to_string()]);
+    let _server = start(&mut command, address).await;
+    let relay = Relay::start(Front::Tls, address).await;
+    let world = World::start().await.trusting(&relay.address.to_string());
+    let connection = |server, rest: &str| json!({"@connection": format!("Endpoint=sb://{server}/;SharedAccessKeyName=listen;{rest}")});
+    let trigger = world
+        .example("azure-eventhub")
+        .with(connection(relay.address, "SharedAccessKey=s3cret"))
+        .with(json!({"@ca": AUTHORITY.ca}));
     for strategy in ["", "azureFunction", "dapr", "goSdk"] {
         trigger
             .reads(json!({"checkpointStrategy": strategy}), 7.0)
@@ -59,21 +70,42 @@ async fn row_of_event_hubs() {
     trigger
         .reads(json!({"unprocessedEventThreshold": 1}), 4.0)
         .await;
+    trigger
+        .fails(json!({"eventHubName": "missing"}), "status 404")
+        .await;
+    let wrong_storage = json!({"@storageConnection": "AccountName=shop;AccountKey=a2V5"});
+    trigger.fails(wrong_storage, "login: ").await;
+    // Together, the name and the suffix are the address.
+    let host = relay.address.to_string();
+    let (name, suffix) = host.split_once('.').unwrap();
     let identity = json!({
-        "@provider": "azure-workload", "@connection": "", "@storageConnection": "",
-        "eventHubNamespace": "events", "storageAccountName": "shop",
+        "@provider": "azure-workload", "@connection": "", "@storageConnection": "", "storageAccountName": "shop",
+        "eventHubNamespace": name, "cloud": "Private", "endpointSuffix": suffix, "storageEndpointSuffix": "core.windows.net",
     });
-    let wrong_login = json!({"@storageConnection": "AccountName=shop;AccountKey=a2V5"});
+    let other = Relay::start(Front::Tls, address).await.address.to_string();
+    let unlisted = json!({"endpointSuffix": other.split_once('.').unwrap().1});
+    trigger
+        .with(identity.clone())
+        .fails(unlisted, "own identity")
+        .await;
     Row {
-        wrong_login,
+        peer: "fake on Qpid Proton",
+        wrong_login: connection(relay.address, "SharedAccessKey=mistaken"),
         ..Row::new(
             &trigger,
-            &world.proxy,
+            &relay,
             "activationUnprocessedEventThreshold",
             "@connection",
         )
     }
     .login("azure-workload", identity)
+    .login(
+        "emulator",
+        connection(
+            address,
+            "SharedAccessKey=s3cret;UseDevelopmentEmulator=true",
+        ),
+    )
     .check()
     .await;
 }

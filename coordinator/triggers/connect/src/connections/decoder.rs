@@ -52,6 +52,12 @@ impl<'a> Decoder<'a> {
         self.array().map(i64::from_be_bytes)
     }
 
+    /// Returns what has not been read.
+    #[must_use]
+    pub fn into_rest(self) -> &'a [u8] {
+        self.rest
+    }
+
     /// Creates the error for a message that breaks the protocol.
     #[must_use]
     pub fn malformed(&self) -> PollError {

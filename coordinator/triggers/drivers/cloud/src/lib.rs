@@ -1,4 +1,4 @@
-//! Triggers on the HTTP APIs of cloud providers and hosted services.
+//! Triggers on the APIs of cloud providers and hosted services.
 
 mod aws;
 mod azure;
@@ -24,7 +24,7 @@ pub fn triggers() -> Vec<TriggerType> {
         TriggerType::new(azure::blob::NAME, azure::blob::build),
         TriggerType::new(azure::cosmosdb::NAME, azure::cosmosdb::build),
         TriggerType::new(azure::data_explorer::NAME, azure::data_explorer::build),
-        TriggerType::new(azure::eventhub::NAME, azure::eventhub::build),
+        TriggerType::pooled(azure::eventhub::NAME, azure::eventhub::build),
         TriggerType::new(azure::log_analytics::NAME, azure::log_analytics::build),
         TriggerType::new(azure::monitor::NAME, azure::monitor::build),
         TriggerType::new(azure::queue::NAME, azure::queue::build),

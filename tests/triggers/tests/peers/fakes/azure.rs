@@ -84,7 +84,7 @@ fn entry(name: &str, active: usize) -> String {
     )
 }
 
-pub(super) fn has_signature(request: &Request) -> Option<bool> {
+fn has_signature(request: &Request) -> Option<bool> {
     let token = request
         .header("authorization")
         .strip_prefix("SharedAccessSignature ")?;

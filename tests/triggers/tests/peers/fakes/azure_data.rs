@@ -1,5 +1,7 @@
 //! Fakes of Azure's services for data and metrics.
 
+use std::net::SocketAddr;
+
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -7,32 +9,23 @@ use neap_connect::encoding::hmac_sha256;
 use neap_triggers::metadata::unescape;
 use serde_json::{Value, json};
 
-use super::azure::has_signature;
 use super::{Reply, Request, SECRET, admit, found, reply};
 
 fn admit_token(request: &Request) -> Result<(), StatusCode> {
     admit(request.bearer() == format!("https://{}/.default", request.header("host")))
 }
 
-/// Partition 0 has a checkpoint at 20, 1 has none, 2 is empty, and the checkpoint of 3 is ahead.
-pub(super) fn event_hubs(request: &Request) -> Reply {
-    admit(
-        request.bearer() == "https://eventhubs.azure.net/.default"
-            || has_signature(request) == Some(true),
-    )?;
-    request.require_path("/orders/consumergroups/$Default/partitions")?;
-    let entries = [(0, 0, 24), (1, 5, 7), (2, -1, -1), (3, 0, 19)].map(|(id, first, last)| format!(
-        "<entry><title>{id}</title><content><PartitionDescription><BeginSequenceNumber>{first}</BeginSequenceNumber>\
-        <EndSequenceNumber>{last}</EndSequenceNumber></PartitionDescription></content></entry>"
-    ));
-    Ok(format!("<feed><title>Partitions</title>{}</feed>", entries.concat()).into_response())
-}
-
+/// Of the partitions of an event hub, 0 has a checkpoint at 20, 1 has none, and the checkpoint of 3 is ahead.
 pub(super) fn blobs(request: &Request) -> Reply {
     admit(
         request.bearer() == "https://storage.azure.com/.default" || request.query("sig") == SECRET,
     )?;
-    match request.decoded_path().trim_end_matches(['0', '3']) {
+    let path = request.decoded_path();
+    let namespace = path
+        .split('/')
+        .find(|segment| segment.parse::<SocketAddr>().is_ok());
+    let path = namespace.map_or(path.clone(), |address| path.replace(address, "NAMESPACE"));
+    match path.trim_end_matches(['0', '3']) {
         "/orders" => {
             let (count, next) = if request.query("marker") == "a&b" {
                 (3, "")
@@ -43,10 +36,10 @@ pub(super) fn blobs(request: &Request) -> Reply {
             let page = format!("<Blobs>{blobs}</Blobs><NextMarker>{next}</NextMarker>");
             Ok(format!("<EnumerationResults>{page}</EnumerationResults>").into_response())
         }
-        "/checkpoints/events.servicebus.windows.net/orders/$default/checkpoint/" => {
+        "/checkpoints/NAMESPACE/orders/$default/checkpoint/" => {
             Ok([("x-ms-meta-sequencenumber", "20")].into_response())
         }
-        "/azure-webjobs-eventhub/events.servicebus.windows.net/orders/$Default/" => {
+        "/azure-webjobs-eventhub/NAMESPACE/orders/$Default/" => {
             reply(json!({"SequenceNumber": 20}))
         }
         "/checkpoints/" | "/checkpoints/dapr-orders-$Default-" => {

@@ -105,7 +105,6 @@ fn respond(request: &Request) -> Reply {
         ("monitoring.googleapis.com", ["v3", "projects", ..]) => google::monitoring(request),
         ("monitoring.googleapis.com", _) => google::prometheus(request),
         (_, ["computeMetadata", "v1", ..]) => google::metadata_server(request),
-        ("events.servicebus.windows.net", _) => azure_data::event_hubs(request),
         ("shop.blob.core.windows.net", _) => azure_data::blobs(request),
         ("shop.documents.azure.com", _) => azure_data::cosmos_db(request),
         ("shop.kusto.windows.net", _) => azure_data::data_explorer(request),

@@ -3,15 +3,19 @@
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use neap_connect::encoding::escape;
-use neap_connect::xml::text_of;
-use neap_connect::{FieldError, Http, PollError};
+use neap_connect::{FieldError, PollError};
 use neap_triggers::TriggerConfig;
-use neap_triggers::driver::{BuildResult, LagThresholds, Measured, Metric, Query, TriggerBuilder};
+use neap_triggers::driver::{
+    BuildResult, LagThresholds, Measured, Metric, Pooled, Pools, Query, TriggerBuilder,
+};
 use neap_triggers::metadata::{Field, Origin, Settings};
 
+use super::amqp::Connection;
+use super::check_login;
 use super::checkpoints::{self, Checkpoints};
 use super::connection_string::ConnectionString;
-use super::{Endpoint, check_login, servicebus_namespace};
+use super::eventhub_partitions::{Partition, PartitionReader};
+use super::servicebus_namespace::{self, Namespace};
 
 pub(crate) const NAME: &str = "azure-eventhub";
 
@@ -27,12 +31,21 @@ const FIELDS: &[Field] = &[
     Field::text("eventHubNamespace").from(&[Origin::Metadata, Origin::Env]),
     Field::text("eventHubName").from(&[Origin::Metadata, Origin::Env]),
     Field::text("checkpointStrategy"),
+    Field::text("ca").from(&[Origin::Auth]),
+];
+
+const QUERY_FIELDS: &[&str] = &[
+    "unprocessedEventThreshold",
+    "activationUnprocessedEventThreshold",
+    "consumerGroup",
+    "blobContainer",
+    "checkpointStrategy",
 ];
 
 /// Number of checkpoints that are read at the same time.
 const CONCURRENCY: usize = 8;
 
-pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
+pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Connection>) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
     trigger.check_result(&servicebus_namespace::domain(config));
     check_login(&mut trigger, config, "eventHubNamespace");
@@ -68,7 +81,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         target: "unprocessedEventThreshold",
         activation: Some("activationUnprocessedEventThreshold"),
     };
-    trigger.polled(metric, |settings| Hub::new(config, settings))
+    trigger.polled(metric, |settings| Hub::new(config, settings, pools))
 }
 
 fn entity_path(settings: &Settings) -> Option<&str> {
@@ -76,60 +89,35 @@ fn entity_path(settings: &Settings) -> Option<&str> {
 }
 
 struct Hub {
-    http: Http,
-    url: String,
+    partitions: Pooled<PartitionReader>,
     checkpoints: Checkpoints,
     thresholds: LagThresholds,
     max_staleness: u64,
 }
 
-/// A partition, with the sequence numbers of its oldest and newest event.
-struct Partition {
-    id: u32,
-    first: i64,
-    last: i64,
-}
-
 impl Hub {
-    fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
-        let Endpoint { http, url } = servicebus_namespace::endpoint(
-            config.http(NAME, &settings.tls_options())?,
+    fn new(
+        config: &TriggerConfig,
+        settings: &Settings,
+        pools: &Pools<Connection>,
+    ) -> Result<Self, FieldError> {
+        let (resource, name) = (
             "https://eventhubs.azure.net",
             settings.text("eventHubNamespace"),
-            config,
-            settings,
-        )?;
-        let hub = escape(entity_path(settings).unwrap_or(settings.text("eventHubName")));
-        let group = escape(settings.text("consumerGroup"));
-        let host = url.rsplit('/').next().unwrap_or_default();
+        );
+        let namespace = Namespace::new(resource, name, config, settings)?;
+        let hub = entity_path(settings).unwrap_or(settings.text("eventHubName"));
+        let checkpoints = Checkpoints::new(config, settings, &namespace.address, &escape(hub))?;
+        let reader = PartitionReader::new(config, settings, namespace, hub)?;
         Ok(Self {
-            http,
-            checkpoints: Checkpoints::new(config, settings, host, &hub)?,
-            url: format!("{url}/{hub}/consumergroups/{group}/partitions?api-version=2015-01"),
+            partitions: pools.query(config, QUERY_FIELDS, reader)?,
+            checkpoints,
             thresholds: LagThresholds {
                 target: settings.count("unprocessedEventThreshold"),
                 activation: settings.count("activationUnprocessedEventThreshold"),
             },
             max_staleness: settings.count("stalePartitionInfoThreshold"),
         })
-    }
-
-    async fn partitions(&self) -> Result<Vec<Partition>, PollError> {
-        let response = self.http.fetch(&self.url).await?;
-        let feed = response.xml()?;
-        let entries = feed.split(|element| element.name == "entry").skip(1);
-        let partitions: Option<Vec<_>> = entries
-            .map(|entry| {
-                Some(Partition {
-                    id: text_of(entry, "title")?.parse().ok()?,
-                    first: text_of(entry, "BeginSequenceNumber")?.parse().ok()?,
-                    last: text_of(entry, "EndSequenceNumber")?.parse().ok()?,
-                })
-            })
-            .collect();
-        partitions
-            .filter(|partitions| !partitions.is_empty())
-            .ok_or_else(|| response.invalid("it is not a list of partitions"))
     }
 
     async fn lag(&self, Partition { id, first, last }: Partition) -> Result<u64, PollError> {
@@ -153,11 +141,15 @@ impl Query for Hub {
     const USES_TARGET: bool = true;
 
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let lags: Vec<u64> = stream::iter(self.partitions().await?)
+        let lags: Vec<u64> = stream::iter(self.partitions.run().await?)
             .map(|partition| self.lag(partition))
             .buffer_unordered(CONCURRENCY)
             .try_collect()
             .await?;
         Ok(self.thresholds.measure(&lags))
+    }
+
+    fn has_pool(&self) -> bool {
+        true
     }
 }

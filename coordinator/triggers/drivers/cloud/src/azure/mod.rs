@@ -1,5 +1,6 @@
 //! What all triggers of Azure have in common.
 
+mod amqp;
 pub(crate) mod app_insights;
 mod application;
 pub(crate) mod blob;
@@ -10,6 +11,7 @@ mod cosmosdb_account;
 mod cosmosdb_lease;
 pub(crate) mod data_explorer;
 pub(crate) mod eventhub;
+mod eventhub_partitions;
 mod glob;
 mod kusto;
 pub(crate) mod log_analytics;

@@ -68,13 +68,10 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     };
     trigger.polled(metric, |settings| {
         let http = config.http(NAME, &TlsOptions::default())?;
-        let Endpoint { http, url } = servicebus_namespace::endpoint(
-            http,
-            "https://servicebus.azure.net",
-            settings.text("namespace"),
-            config,
-            settings,
-        )?;
+        let (resource, name) = ("https://servicebus.azure.net", settings.text("namespace"));
+        let Endpoint { http, url } =
+            servicebus_namespace::Namespace::new(resource, name, config, settings)?
+                .into_endpoint(http)?;
         Ok(Entities {
             http,
             url: format!("{url}/{}?api-version=2021-05", path(settings)?),

@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use neap_connect::encoding::{escape, hmac_sha256};
+use neap_connect::identity::Tokens;
 use neap_connect::{Authorizer, FieldError, Http, PollError, Recipients, secret_header};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::{Settings, parse_bool};
@@ -21,53 +22,92 @@ pub(super) fn domain(config: &TriggerConfig) -> Result<String, FieldError> {
     config.azure_property("endpointSuffix", |cloud| cloud.service_bus.to_owned())
 }
 
-/// Returns the endpoint in `connection`, or that of `namespace` with tokens for `resource`.
-pub(super) fn endpoint(
-    http: Http,
-    resource: &str,
-    namespace: &str,
-    config: &TriggerConfig,
-    settings: &Settings,
-) -> Result<Endpoint, FieldError> {
-    if config.uses_azure_identity()? {
-        // No host is trusted by default. Azure Relay has the same domain, and passes requests to its customers.
-        let tokens = config.azure_tokens(resource, "")?;
-        let url = format!("https://{namespace}.{}", domain(config)?);
-        return Ok(Endpoint {
-            http: http.with_authorizer(tokens),
-            url,
-        });
-    }
-    let connection = ConnectionString::of(settings, "connection");
-    let address = Url::parse(connection.require("Endpoint")?).map_err(|_| {
-        FieldError::redacted(
-            "connection",
-            "its Endpoint must be a URL such as sb://NAME.servicebus.windows.net/",
-        )
-    })?;
-    let scheme = match connection
-        .get("UseDevelopmentEmulator")
-        .and_then(parse_bool)
-    {
-        Some(true) => "http",
-        _ => "https",
-    };
-    let http = match connection.get("SharedAccessSignature") {
-        Some(signature) => http.with_header(AUTHORIZATION, secret_header("connection", signature)?),
-        None => http.with_authorizer(SharedAccessKey {
-            name: connection.require("SharedAccessKeyName")?.to_owned(),
-            key: connection.require("SharedAccessKey")?.to_owned(),
-        }),
-    };
-    Ok(Endpoint {
-        http,
-        url: format!("{scheme}://{}", address.authority()),
-    })
+pub(super) struct Namespace {
+    /// `host`, or `host:port`.
+    pub(super) address: String,
+    /// False for an emulator.
+    pub(super) has_tls: bool,
+    pub(super) credential: Credential,
 }
 
-struct SharedAccessKey {
+pub(super) enum Credential {
+    Identity(Tokens),
+    Signature(String),
+    Key(SharedAccessKey),
+}
+
+impl Namespace {
+    /// Returns the namespace in `connection`, or the one called `name` with tokens for `resource`.
+    pub(super) fn new(
+        resource: &str,
+        name: &str,
+        config: &TriggerConfig,
+        settings: &Settings,
+    ) -> Result<Self, FieldError> {
+        if config.uses_azure_identity()? {
+            return Ok(Self {
+                address: format!("{name}.{}", domain(config)?),
+                has_tls: true,
+                // No host is trusted by default. Azure Relay has the same domain, and passes requests to its customers.
+                credential: Credential::Identity(config.azure_tokens(resource, "")?),
+            });
+        }
+        let connection = ConnectionString::of(settings, "connection");
+        let url = Url::parse(connection.require("Endpoint")?).map_err(|_| {
+            FieldError::redacted(
+                "connection",
+                "its Endpoint must be a URL such as sb://NAME.servicebus.windows.net/",
+            )
+        })?;
+        Ok(Self {
+            address: url.authority().to_owned(),
+            has_tls: connection
+                .get("UseDevelopmentEmulator")
+                .and_then(parse_bool)
+                != Some(true),
+            credential: match connection.get("SharedAccessSignature") {
+                Some(signature) => Credential::Signature(signature.to_owned()),
+                None => Credential::Key(SharedAccessKey {
+                    name: connection.require("SharedAccessKeyName")?.to_owned(),
+                    key: connection.require("SharedAccessKey")?.to_owned(),
+                }),
+            },
+        })
+    }
+
+    /// Returns its REST API.
+    pub(super) fn into_endpoint(self, http: Http) -> Result<Endpoint, FieldError> {
+        let scheme = if self.has_tls { "https" } else { "http" };
+        Ok(Endpoint {
+            http: match self.credential {
+                Credential::Identity(tokens) => http.with_authorizer(tokens),
+                Credential::Signature(signature) => {
+                    http.with_header(AUTHORIZATION, secret_header("connection", &signature)?)
+                }
+                Credential::Key(key) => http.with_authorizer(key),
+            },
+            url: format!("{scheme}://{}", self.address),
+        })
+    }
+}
+
+pub(super) struct SharedAccessKey {
     name: String,
     key: String,
+}
+
+impl SharedAccessKey {
+    /// Returns a signature for the URL `resource` and all below it.
+    pub(super) fn sign(&self, resource: &str, now: Timestamp) -> String {
+        let resource = escape(resource).to_lowercase();
+        let expiry = now.as_second() + SIGNATURE_LIFETIME;
+        let signature = hmac_sha256(self.key.as_bytes(), &format!("{resource}\n{expiry}"));
+        let (signature, name) = (
+            escape(&BASE64_STANDARD.encode(signature)),
+            escape(&self.name),
+        );
+        format!("SharedAccessSignature sr={resource}&sig={signature}&se={expiry}&skn={name}")
+    }
 }
 
 impl Authorizer for SharedAccessKey {
@@ -79,16 +119,7 @@ impl Authorizer for SharedAccessKey {
         Box::pin(async move {
             let mut resource = request.url().clone();
             resource.set_query(None);
-            let resource = escape(resource.as_str()).to_lowercase();
-            let expiry = now.as_second() + SIGNATURE_LIFETIME;
-            let signature = hmac_sha256(self.key.as_bytes(), &format!("{resource}\n{expiry}"));
-            let (signature, name) = (
-                escape(&BASE64_STANDARD.encode(signature)),
-                escape(&self.name),
-            );
-            let value = format!(
-                "SharedAccessSignature sr={resource}&sig={signature}&se={expiry}&skn={name}"
-            );
+            let value = self.sign(resource.as_str(), now);
             request
                 .headers_mut()
                 .insert(AUTHORIZATION, secret_header("connection", &value)?);

@@ -1,0 +1,94 @@
+//! AMQP against a server that breaks it.
+
+use neap_connect::PollError;
+use neap_triggers::testing::{damaged, poll, serve_recorded, trigger};
+use neap_triggers::{Reading, TriggerContext};
+
+async fn poll_recorded(response: Vec<u8>) -> Result<Reading, PollError> {
+    let context = TriggerContext::new(neap_driver_cloud::triggers()).with_local_addresses(true);
+    let port = serve_recorded(response).await;
+    let connection = format!(
+        "Endpoint=sb://127.0.0.1:{port};SharedAccessSignature=a;UseDevelopmentEmulator=true"
+    );
+    let storage = "BlobEndpoint=http://127.0.0.1:1;SharedAccessSignature=sig=a";
+    let parameters = [("connection", &*connection), ("storageConnection", storage)];
+    poll(&trigger(
+        &context,
+        "azure-eventhub",
+        &[("eventHubName", "a")],
+        &parameters,
+    ))
+    .await
+}
+
+/// A list or a map with `count` items.
+fn compound(constructor: u8, count: u8, items: &[u8]) -> Vec<u8> {
+    [&[constructor, items.len() as u8 + 1, count], items].concat()
+}
+
+fn frame(descriptor: u8, count: u8, fields: &[u8], payload: &[u8]) -> Vec<u8> {
+    let body = [
+        &[0, 0x53, descriptor],
+        &*compound(0xc0, count, fields),
+        payload,
+    ]
+    .concat();
+    [&[0, 0, 0, body.len() as u8 + 8, 2, 0, 0, 0], &*body].concat()
+}
+
+/// A message with the status 200, and a body with `count` keys and values.
+fn response(count: u8, body: &[u8]) -> Vec<u8> {
+    let status = compound(0xc1, 2, b"\xa1\x0bstatus-code\x50\xc8");
+    let sections = [
+        b"\0\x53\x74",
+        &*status,
+        b"\0\x53\x77",
+        &compound(0xc1, count, body),
+    ];
+    frame(0x14, 0, b"", &sections.concat())
+}
+
+/// The answers to both links of a node, and credit for nine requests.
+fn attached(handle: u8) -> Vec<u8> {
+    [
+        frame(0x12, 2, &[0x40, 0x52, handle], b""),
+        frame(
+            0x13,
+            7,
+            &[0x40, 0x40, 0x40, 0x40, 0x52, handle, 0x43, 0x52, 9],
+            b"",
+        ),
+        frame(0x12, 0, b"", b""),
+    ]
+    .concat()
+}
+
+#[tokio::test]
+async fn event_hubs() {
+    let recorded = [
+        b"AMQP\x03\x01\0\0".to_vec(),
+        frame(0x40, 0, b"", b""),
+        frame(0x44, 1, b"\x50\0", b""),
+        b"AMQP\0\x01\0\0".to_vec(),
+        frame(0x10, 0, b"", b""),
+        frame(0x11, 0, b"", b""),
+        attached(7),
+        response(0, b""),
+        attached(8),
+        response(2, b"\xa1\x0dpartition_ids\xe0\x04\x01\xa1\x010"),
+        response(
+            4,
+            b"\xa1\x15begin_sequence_number\x55\xff\xa1\x1dlast_enqueued_sequence_number\x55\xff",
+        ),
+    ]
+    .concat();
+    let intact = poll_recorded(recorded.clone()).await;
+    assert_eq!(intact.map(|reading| reading.values[0].as_f64()), Ok(0.0));
+    for variant in damaged(&recorded) {
+        let is_complete = variant.len() == recorded.len();
+        match poll_recorded(variant).await {
+            Ok(reading) => assert!(is_complete, "{reading:?}"),
+            Err(error) => assert!(!matches!(error, PollError::Timeout { .. }), "{error}"),
+        }
+    }
+}
