@@ -326,14 +326,11 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses `(a, b)`. A missing value before or after a comma is the empty value.
+    /// Parses `(a, b)`. A missing value is the empty value, also in `()`.
     fn values(&mut self) -> Result<Arc<[Arc<str>]>, String> {
         let open = self.advance();
         if open != Token::Sign("(") {
             return Err(expected("(", open));
-        }
-        if self.peek() == Token::Sign(")") {
-            return Err("in and notin need at least one value".to_owned());
         }
         let mut values = Vec::new();
         loop {
@@ -462,6 +459,8 @@ mod tests {
             ("empty=", true),
             ("empty in (,x)", true),
             ("app in (x,)", false),
+            ("empty in ()", true),
+            ("app notin ()", true),
             ("in in (in)", false),
         ] {
             let parsed: Selector = selector.parse().expect(selector);
@@ -482,7 +481,6 @@ mod tests {
             ("app demo", "expected =, ==, !=, in, notin"),
             ("app within (a)", "expected =, ==, !=, in, notin"),
             ("app in demo", "expected (, found \"demo\""),
-            ("app in ()", "at least one value"),
             ("app in (a", "expected a comma or ), found the end"),
             ("app in (a b)", "expected a comma or ), found \"b\""),
             ("!app=x", "expected a comma or the end"),

@@ -84,11 +84,28 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
 /// Compiles the pattern in `field` so that it matches only whole names.
 fn whole_names(settings: &Settings, field: &str) -> Result<Regex, FieldError> {
     let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_PATTERN).build();
-    let pattern = settings.text(field);
+    let pattern = escape_hyphens(settings.text(field));
     // The parentheses would make `a)(b` valid.
-    compile(pattern)
+    compile(&pattern)
         .and_then(|_| compile(&format!("^(?:{pattern})$")))
         .map_err(|_| settings.invalid(field, "with useRegex it must be a short regular expression"))
+}
+
+/// In Go, the hyphen in `[\w-.]` stands for itself. `regex_lite` would refuse it as part of a range.
+fn escape_hyphens(pattern: &str) -> String {
+    let mut escaped = String::new();
+    let mut signs = pattern.chars().peekable();
+    while let Some(sign) = signs.next() {
+        escaped.push(sign);
+        if sign == '\\' {
+            let name = signs.next();
+            escaped.extend(name);
+            if name.is_some_and(|name| "dDsSwW".contains(name)) && signs.peek() == Some(&'-') {
+                escaped.push('\\');
+            }
+        }
+    }
+    escaped
 }
 
 fn path(settings: &Settings) -> Result<String, FieldError> {
@@ -175,4 +192,23 @@ fn active_messages(response: &Response) -> Result<Vec<(&str, u64)>, PollError> {
 
 fn no_such_entity() -> PollError {
     PollError::refused(NAME, "there is no such queue, topic or subscription")
+}
+
+#[cfg(test)]
+mod tests {
+    use neap_triggers::metadata::{Settings, Value};
+
+    #[test]
+    fn a_hyphen_after_a_class_is_not_a_range() {
+        for (pattern, name, other) in [
+            (r"q[\w-.]+", "q-a.b", "q/a"),
+            (r"\d-\d", "1-2", "12"),
+            (r"[\\d-f]", "e", "-"),
+        ] {
+            let mut settings = Settings::default();
+            settings.set("queueName", Value::Text(pattern.to_owned()), false);
+            let regex = super::whole_names(&settings, "queueName").unwrap();
+            assert!(regex.is_match(name) && !regex.is_match(other), "{pattern}");
+        }
+    }
 }
