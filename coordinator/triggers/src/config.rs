@@ -133,10 +133,10 @@ impl TriggerConfig {
         })
     }
 
-    /// Like [`server`](Self::server), for the members of a cluster.
+    /// Like [`server`](Self::server), for the members of a cluster. Empty addresses are skipped, as after a last comma.
     ///
     /// # Errors
-    /// If an address is invalid, or there are too many.
+    /// If an address is invalid, or there are none or too many.
     pub fn servers<'a>(
         &self,
         source_name: &'static str,
@@ -148,7 +148,7 @@ impl TriggerConfig {
         const MAX_SERVERS: usize = 50;
         let tls = tls.map(Arc::new);
         let mut servers = Vec::new();
-        for address in addresses {
+        for address in addresses.filter(|address| !address.is_empty()) {
             if servers.len() == MAX_SERVERS {
                 return Err(FieldError::invalid(
                     field,
@@ -160,6 +160,12 @@ impl TriggerConfig {
                 tls: tls.clone(),
                 ..self.server(source_name, field, address, default_port, None)?
             });
+        }
+        if servers.is_empty() {
+            return Err(FieldError::missing(
+                field,
+                "the address must be host or host:port",
+            ));
         }
         Ok(servers)
     }

@@ -35,7 +35,7 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Channel>) -> BuildResu
         activation: Some("activationLagThreshold"),
     };
     trigger.polled(metric, |settings| {
-        let address = settings.text("address").trim_start_matches("dns:///");
+        let address = neap_grpc::address_of(settings.text("address"));
         let partitions = Partitions {
             server: config.server(NAME, "address", address, DEFAULT_PORT, None)?,
             group: Group {

@@ -25,7 +25,7 @@ pub(crate) struct Server(neap_connect::Server);
 
 impl Server {
     pub(crate) fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
-        let address = settings.text("scalerAddress").trim_start_matches("dns:///");
+        let address = neap_grpc::address_of(settings.text("scalerAddress"));
         let has_tls = ["enableTLS", "caCert", "tlsClientCert"]
             .iter()
             .any(|field| settings.has(field));

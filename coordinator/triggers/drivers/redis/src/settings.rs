@@ -51,6 +51,7 @@ impl RedisSettings {
         }
         let addresses = addresses
             .iter()
+            .filter(|text| !text.is_empty())
             .map(|text| {
                 parse_address(text)
                     .ok_or_else(|| FieldError::invalid("address", text, "it must be host:port"))

@@ -83,7 +83,7 @@ impl MysqlDsn {
                 host: "127.0.0.1".to_owned(),
                 port: 3306,
             },
-            ("" | "tcp", Some(address)) => parse_tcp_address(address)
+            ("" | "tcp" | "tcp4" | "tcp6", Some(address)) => parse_tcp_address(address)
                 .ok_or_else(|| invalid("its address must be host or host:port"))?,
             ("unix", address) => Address::Unix(address.unwrap_or("/tmp/mysql.sock").to_owned()),
             _ => return Err(invalid("its network must be tcp or unix")),
@@ -301,6 +301,7 @@ mod tests {
                 "user",
                 "db",
             ),
+            ("user@tcp4(db:3308)/", tcp_at("db", 3308), "user", ""),
             ("user@tcp([::1]:3308)/", tcp_at("::1", 3308), "user", ""),
             (
                 "user@unix(/run/mysqld.sock)/db",

@@ -162,7 +162,7 @@ impl TaskQueue {
         }
         let has_tls =
             settings.has("cert") || (settings.has("apiKey") && settings.boolean("enableTLS"));
-        let address = settings.text("endpoint").trim_start_matches("dns:///");
+        let address = neap_grpc::address_of(settings.text("endpoint"));
         let server = config.server(
             NAME,
             "endpoint",

@@ -67,7 +67,13 @@ fn from_pairs(mut text: &str) -> Option<ConnectionUrl> {
         );
     }
     let server = url
-        .option(&["server", "data source", "address", "addr"])?
+        .option(&[
+            "server",
+            "data source",
+            "address",
+            "addr",
+            "network address",
+        ])?
         .trim_start_matches("tcp:");
     let (server, port) = server
         .split_once(',')
