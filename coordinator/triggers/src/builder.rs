@@ -106,6 +106,13 @@ impl<'a> TriggerBuilder<'a> {
         }
     }
 
+    /// Sets the target value to 0 if the trigger is the input of a formula, which has its own. KEDA does so in some types.
+    pub fn clear_unused_target(&mut self, field: &'static str) {
+        if self.config.as_metric_source {
+            self.settings.replace(field, Value::Integer(0));
+        }
+    }
+
     /// Requires all of `fields` if one of them is set.
     pub fn require_together(&mut self, fields: &[&str]) {
         if let Some(given) = fields.iter().find(|field| self.has(field)) {

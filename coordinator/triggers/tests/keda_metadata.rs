@@ -2,6 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
+mod edge_cases;
 mod keda_vectors;
 mod pages;
 mod random_metadata;

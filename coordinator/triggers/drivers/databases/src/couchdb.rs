@@ -37,6 +37,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         trigger.require_either(field, "connectionString");
     }
     trigger.require_target("queryValue");
+    trigger.clear_unused_target("queryValue");
     let metric = Metric {
         name: config.metric_name(&format!("{METRIC_PREFIX}-{}", trigger.text("dbName"))),
         target: "queryValue",

@@ -27,6 +27,7 @@ const PATH: &str = "/loki/api/v1/query";
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, AUTH_FIELDS]);
     let auth = HttpAuth::check(&mut trigger);
+    trigger.clear_unused_target("threshold");
     let metric = Metric {
         name: config.metric_name(NAME),
         target: "threshold",

@@ -29,6 +29,8 @@ const FIELDS: &[Field] = &[
     Field::float("activationThreshold"),
 ];
 
+const US_API: &str = "https://api.newrelic.com/graphql";
+
 const GRAPHQL: &str = "query($accountId: Int!, $query: Nrql!) \
     { actor { account(id: $accountId) { nrql(query: $query) { results } } } }";
 
@@ -36,19 +38,26 @@ const GRAPHQL: &str = "query($accountId: Int!, $query: Nrql!) \
 const TIMES: [&str; 3] = ["beginTimeSeconds", "endTimeSeconds", "timestamp"];
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
-    let trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
+    trigger.clear_unused_target("threshold");
+    let url = match trigger.text("region").to_uppercase().as_str() {
+        "US" => US_API,
+        "EU" => "https://api.eu.newrelic.com/graphql",
+        "JP" => "https://api.jp.newrelic.com/graphql",
+        _ => {
+            let allowed = "it must be US, EU or JP; as in KEDA, US is used instead";
+            trigger
+                .warnings
+                .push(trigger.settings.invalid("region", allowed));
+            US_API
+        }
+    };
     let metric = Metric {
         name: config.metric_name(NAME),
         target: "threshold",
         activation: Some("activationThreshold"),
     };
     trigger.polled(metric, |settings| {
-        let url = match settings.text("region").to_uppercase().as_str() {
-            "US" => "https://api.newrelic.com/graphql",
-            "EU" => "https://api.eu.newrelic.com/graphql",
-            "JP" => "https://api.jp.newrelic.com/graphql",
-            _ => return Err(settings.invalid("region", "it must be US, EU or JP")),
-        };
         let variables =
             json!({"accountId": settings.integer("account"), "query": settings.text("nrql")});
         Ok(Nrql {

@@ -34,11 +34,6 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         trigger.settings.float("targetValue") > 0.0,
         "it must be greater than 0",
     );
-    trigger.check(
-        "activationValue",
-        trigger.settings.float("activationValue") >= 0.0,
-        "it must be at least 0",
-    );
     let ids = ["instanceId", "databaseId", "projectId"].map(|field| trigger.text(field));
     let metric = Metric {
         name: config.metric_name(&format!("{NAME}-{}", ids.join("-"))),

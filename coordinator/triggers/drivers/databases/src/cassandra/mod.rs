@@ -42,6 +42,7 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Session>) -> BuildResu
         trigger.require(&["cert", "key"], "tls requires it");
     }
     join_port(&mut trigger);
+    trigger.clear_unused_target("targetQueryValue");
     let metric = Metric {
         name: config.metric_name(&format!("{NAME}-{}", trigger.text("keyspace"))),
         target: "targetQueryValue",

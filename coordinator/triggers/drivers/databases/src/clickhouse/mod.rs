@@ -42,6 +42,7 @@ const DEFAULT_NAME: &str = "default";
 pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Session>) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, CERTIFICATE_FIELDS]);
     trigger.require_either("host", FIELD);
+    trigger.require_target("targetQueryValue");
     if trigger.has("tls") {
         trigger.require_together(&["cert", "key"]);
     }
