@@ -69,11 +69,35 @@ fn select_json<T>(
     read: impl FnOnce(Option<Selection<'_>>) -> Result<T, String>,
 ) -> Result<T, String> {
     let path = Path::parse(location).map_err(|allowed| format!("valueLocation: {allowed}"))?;
-    let document = parse_json(body)?;
+    let document = parse_json(body).or_else(|_| parse_json(&with_null_for_nan(body)))?;
     let selected = path
         .select(&document)
         .map_err(|TooManySteps| "valueLocation takes too long to evaluate".to_owned())?;
     read(selected)
+}
+
+/// Replaces `NaN` and `Infinity` outside of strings. They are not JSON, but Python writes them, and KEDA skips them.
+fn with_null_for_nan(mut rest: &[u8]) -> Vec<u8> {
+    let (mut json, mut is_in_string) = (Vec::with_capacity(rest.len()), false);
+    while let [first, ..] = rest {
+        let mut words = ["NaN", "Infinity", "-Infinity"].into_iter();
+        if let Some(after) = words.find_map(|word| rest.strip_prefix(word.as_bytes()))
+            && !is_in_string
+        {
+            json.extend(b"null");
+            rest = after;
+            continue;
+        }
+        is_in_string ^= *first == b'"';
+        let length = if *first == b'\\' {
+            rest.len().min(2)
+        } else {
+            1
+        };
+        json.extend(&rest[..length]);
+        rest = &rest[length..];
+    }
+    json
 }
 
 fn selected_number(selected: Option<Selection<'_>>, location: &str) -> Result<f64, String> {
@@ -275,6 +299,13 @@ mod tests {
             value_at(Format::Json, b"\xff", "count"),
             Err("it is not JSON".to_owned())
         );
+    }
+
+    #[test]
+    fn nan_in_one_field_does_not_hide_the_others() {
+        let body = br#"{"a\"": NaN, "b": [-Infinity, Infinity], "NaN": 7}"#;
+        assert_eq!(value_at(Format::Json, body, "NaN"), Ok(7.0));
+        assert!(value_at(Format::Json, body, "b.0").is_err());
     }
 
     /// The evaluation of these took the process's whole stack or memory, or did not end.

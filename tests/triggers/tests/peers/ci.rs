@@ -17,6 +17,8 @@ async fn row_of_azure_pipelines() {
         )
         .await;
     trigger.reads(json!({"parent": "template"}), 1.0).await;
+    // The response has 6 MB, and 150,000 values.
+    trigger.reads(json!({"jobsToFetch": 500}), 500.0).await;
     for (rule, jobs) in [
         ("scaleOnInFlight", 4.0),
         ("caseInsensitiveDemandsProcessing", 5.0),

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use neap_connect::json::elements;
+use neap_connect::json::{MAX_VALUES, elements, parse_json};
 use neap_connect::{Http, PollError, Response, SharedTable};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder, TriggerType};
 use neap_triggers::metadata::{Field, Origin, Settings, query_escape};
 use parking_lot::Mutex;
 use reqwest::StatusCode;
+use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::service_principal;
 
@@ -39,6 +41,9 @@ const FIELDS: &[Field] = &[
 /// The ID of Azure DevOps in Entra ID.
 const RESOURCE: &str = "499b84ac-1321-427f-aa17-267ca6975798";
 const MAX_POOLS: usize = 10_000;
+/// Each waiting job lists all agents that could take it, so a backlog makes the response large. Other servers than
+/// Microsoft's keep the usual limit.
+const MAX_HOSTED_RESPONSE: usize = 16 << 20;
 
 /// The ID of a pool, once the server has named or confirmed it.
 type KnownId = Mutex<Option<i64>>;
@@ -93,7 +98,13 @@ fn build(config: &TriggerConfig, known_id: Arc<KnownId>) -> BuildResult {
         activation: Some("activationTargetPipelinesQueueLength"),
     };
     trigger.polled(metric, |settings| {
-        let http = config.http(NAME, &settings.tls_options())?;
+        let mut http = config.http(NAME, &settings.tls_options())?;
+        if settings
+            .text("organizationURL")
+            .starts_with("https://dev.azure.com/")
+        {
+            http = http.with_max_body(MAX_HOSTED_RESPONSE);
+        }
         let http = match settings.text("personalAccessToken") {
             "" if service_principal::is_given(config) => {
                 http.with_authorizer(service_principal::tokens(config, RESOURCE)?)
@@ -175,14 +186,28 @@ impl Query for Pool {
             // A pool that is created again gets a new ID.
             *self.known_id.lock() = None;
         }
-        let mut jobs: Vec<Value> = response.json_at("/value")?;
-        jobs.retain(|job| self.agents.are_needed_for(job));
-        Ok(Measured::count(jobs.len() as u64))
+        let jobs = serde_json::from_slice(response.success()?).ok();
+        let jobs = jobs.filter(|jobs: &Jobs<'_>| jobs.value.len() <= MAX_VALUES);
+        let jobs = jobs.ok_or_else(|| response.invalid("it is not a list of jobs"))?;
+        let mut count = 0;
+        for job in jobs.value {
+            let job =
+                parse_json(job.get().as_bytes()).map_err(|reason| response.invalid(reason))?;
+            count += u64::from(self.agents.are_needed_for(&job));
+        }
+        Ok(Measured::count(count))
     }
 
     fn needs_rebuild(&self) -> bool {
         self.known_id.lock().is_some_and(|id| id != self.id)
     }
+}
+
+/// The jobs are parsed one at a time. Together they may have more values than a document is allowed.
+#[derive(Deserialize)]
+struct Jobs<'a> {
+    #[serde(borrow)]
+    value: Vec<&'a RawValue>,
 }
 
 /// The agents that are scaled.

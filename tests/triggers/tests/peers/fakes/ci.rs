@@ -19,6 +19,10 @@ pub(super) fn azure_pipelines(request: &Request) -> Reply {
         Some("") if request.query("poolName") == "just deleted" => json!([{"id": 4}]),
         Some("") if request.query("poolID") == "3" => return reply(json!({"id": 3})),
         Some("") if request.query("poolID").is_empty() => json!([]),
+        Some("/3/jobrequests") if request.query("$top") == "500" => {
+            let agent = json!({"name": "template", "url": "a".repeat(100)});
+            json!(vec![json!({"matchedAgents": vec![agent; 100]}); 500])
+        }
         Some("/3/jobrequests") => json!([
             {"result": "succeeded"}, {"receiveTime": "2026-01-01T00:00:00Z"}, {}, {"matchedAgents": [{"name": "template"}]},
             {"demands": ["java", "Agent.Version -gtVersion 2"]}, {"demands": ["java", "go"]},
