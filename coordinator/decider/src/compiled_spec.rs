@@ -247,7 +247,7 @@ pub(super) fn measures_requests(trigger: &BuiltTrigger) -> bool {
     matches!(trigger.source, Source::Requests(_))
 }
 
-/// Whether only KEDA's webhook has the rule, and its operator scales the objects that are older than the rule.
+/// Whether KEDA scales an existing object despite this violation. Only its webhook checks these rules.
 fn is_harmless(refusal: &Refusal) -> bool {
     refusal.reason == Reason::HpaNameTooLong || refusal.message == validate::FALLBACK_WITHOUT_EFFECT
 }

@@ -137,7 +137,7 @@ impl Runner {
                 self.streams
                     .update(&self.context, &self.key, &watched.object, &self.triggers);
             } else {
-                // As in KEDA, whatever its triggers would report.
+                // In KEDA, a paused ScaledJob is ready, and has no metrics of its triggers.
                 report.set_ready(Ok(()));
                 self.publish_metrics(&[], Duration::ZERO);
                 self.streams.close();

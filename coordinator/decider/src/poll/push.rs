@@ -62,7 +62,7 @@ impl fmt::Debug for StreamSlots {
     }
 }
 
-/// The right to keep one stream open.
+/// A stream of one event source. It counts towards the limit until it is dropped.
 pub struct Stream {
     source: Arc<dyn PushSource>,
     end: CancellationToken,
