@@ -149,7 +149,14 @@ fn watches_of_removed_pods_are_removed() {
         std::fs::remove_dir_all(root.path().join(&pod)).unwrap();
         assert_eq!(scan_changed(&mut tree).len(), 1);
     }
-    scan(&mut tree);
+    // A watch ends with the last use of its directory. A process that another test is starting may still have it open.
+    for _ in 0..3_000 {
+        scan(&mut tree);
+        if tree.watcher.as_ref().unwrap().len() == before {
+            break;
+        }
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
     assert_eq!(tree.watcher.as_ref().unwrap().len(), before);
     assert!(tree.pods.is_empty());
 }

@@ -369,7 +369,10 @@ mod tests {
         proxy.update(&[(key, service(port), Location::default())], |_, _| None);
         // The first attempt to open the port fails.
         tokio::task::yield_now().await;
-        drop(former);
+        // Dropping it would not do: a process that another test is starting has a copy of the socket for a moment.
+        let former =
+            std::net::TcpStream::from(std::os::fd::OwnedFd::from(former.into_std().unwrap()));
+        former.shutdown(std::net::Shutdown::Both).unwrap();
         clock.advance(PORT_CLOSE_INTERVAL);
         let report = received.recv().await.unwrap();
         assert!(matches!(report, Report::Listening { .. }), "{report:?}");

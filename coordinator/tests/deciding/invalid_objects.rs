@@ -5,7 +5,7 @@ use std::time::Duration;
 use neap_cluster::{PodTemplate, TargetInfo, TargetProblem, TemplateContainer};
 use serde_json::{Value, json};
 
-use crate::test_coordinator::{TestCoordinator, facts, target_id};
+use crate::test_coordinator::{TestCoordinator, facts, scaled_object, target_id};
 
 fn workload_trigger() -> Value {
     json!({"type": "kubernetes-workload", "metadata": {"podSelector": "app=producer", "value": "1"}})
@@ -293,7 +293,13 @@ async fn a_container_without_a_request_does_not_stop_the_other_triggers() {
     let cpu = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}});
     coordinator.pod("producer", 0);
     coordinator.deployment("web", 0);
-    coordinator.scaled_object("web", json!({"triggers": [cpu, workload_trigger()]}));
+    // The first report of the target must have the template. After a write, its version would be outdated.
+    let object = scaled_object(
+        "web",
+        json!({"triggers": [cpu, workload_trigger()]}),
+        json!({}),
+    );
+    coordinator.cache.apply_scaled_object(object);
     let template =
         neap_cluster::partial::pod_template(&json!({"spec": {"containers": [{"name": "proxy"}]}}));
     let facts = TargetInfo {
@@ -327,6 +333,8 @@ async fn an_object_without_a_valid_trigger_can_be_paused_at_zero() {
     coordinator.scaled_object("web", spec.clone());
     coordinator.advance_until(ready("False")).await;
     let paused = json!({"annotations": {"autoscaling.keda.sh/paused-replicas": "0"}});
+    // A new leader scales nothing down for this long.
+    coordinator.advance(Duration::from_secs(10));
     coordinator.apply("web", spec, paused);
     assert_eq!(
         coordinator

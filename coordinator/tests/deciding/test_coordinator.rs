@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::ScaledObject;
-use neap_cluster::{ClusterCache, ScaleError, TargetInfo};
+use neap_cluster::{ClusterCache, ScaleError, TargetInfo, TargetState};
 use neap_coordinator::{Ports, Service, ServiceConfig};
 use neap_decider::DeciderSettings;
 use neap_decider::poll::PollLimits;
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tower::util::ServiceExt;
 
 use crate::fakes::{FakeScaler, FakeSecrets, FakeStatusWriter, ManualSource, Write};
+use crate::objects::target_ref;
 pub(crate) use crate::objects::{NODE, NS, facts, key, pod, target_id, wall};
 
 /// The node booted this many microseconds before the coordinator's machine.
@@ -119,7 +120,11 @@ impl TestCoordinator {
         // Reports each write to the cache, as the watch of the API server does.
         let watched = cache.clone();
         scaler.on_write(Box::new(move |name, replicas, version| {
-            watched.apply_target_info(&target_id(name), facts(name, replicas, version));
+            let mut written = facts(name, replicas, version);
+            if let TargetState::Found(known) = watched.target(&target_ref(name)) {
+                written.template.clone_from(&known.template);
+            }
+            watched.apply_target_info(&target_id(name), written);
         }));
         Self {
             clock,
