@@ -95,6 +95,7 @@ impl Decider {
                 tracing::warn!(target = %key, %error, "cannot read the references of the triggers");
                 // While the API server does not answer, the former spec stays in force.
                 if !error.is_temporary() || !has_compiled_spec {
+                    // A pause needs no triggers, but it does need a compiled spec.
                     if is_paused {
                         self.compile_with(key, &References::unreadable(object, &error));
                     } else {

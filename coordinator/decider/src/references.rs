@@ -35,7 +35,7 @@ impl References {
         })
     }
 
-    /// Returns references with which each trigger of `object` is invalid.
+    /// Returns references that make every trigger of `object` invalid, with `error` as the reason.
     pub(super) fn unreadable(object: &ScaledObject, error: &AuthError) -> Self {
         let count = object.spec.triggers.len();
         Self {

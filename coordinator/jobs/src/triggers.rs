@@ -66,11 +66,11 @@ impl Triggers {
         *self = triggers;
     }
 
-    /// Replaces a query by its predecessor if they are equal. Some remember earlier polls, such as the offsets of Kafka.
+    /// Keeps the former query if the new one is equal. Some queries have state, such as the last offsets of Kafka.
     fn reuse_query(&self, source: &mut Source) {
         let Source::Polled(new) = source else { return };
-        let mut former = self.polled().map(|(_, former)| former);
-        if let Some(equal) = former.find(|former| {
+        let mut queries = self.polled().map(|(_, query)| query);
+        if let Some(equal) = queries.find(|former| {
             (former.query_key(), former.labels()) == (new.query_key(), new.labels())
                 && !former.needs_rebuild()
         }) {

@@ -228,10 +228,10 @@ impl<'a> Authentication<'a> {
 
     async fn read_variables(&self, params: &mut AuthParams) -> Result<(), ReadError> {
         for entry in &self.spec.env {
-            let name = entry.container_name.as_deref();
-            let mut value = self.variable(name, &entry.name).await?;
-            // KEDA reads only the first container. Users expect that of `envSourceContainerName`.
-            if value.is_none() && name.is_none() {
+            let container = entry.container_name.as_deref();
+            let mut value = self.variable(container, &entry.name).await?;
+            // Without `containerName`, KEDA reads only the first container. Users also expect `envSourceContainerName` to apply.
+            if value.is_none() && container.is_none() && self.container.is_some() {
                 value = self.variable(self.container, &entry.name).await?;
             }
             params.insert(&entry.parameter, value.unwrap_or_default());

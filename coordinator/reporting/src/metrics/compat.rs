@@ -327,6 +327,7 @@ impl Scrape {
             "keda_scaler_metrics_latency_seconds",
             "Duration of the scaler's last poll",
             self.triggers(|target, trigger| {
+                // The formula has the index 0 too, but it is not polled.
                 trigger.kind.as_ref()?;
                 Some(ConstGauge::new(
                     target.poll_durations.get(&trigger.index)?.as_secs_f64(),
