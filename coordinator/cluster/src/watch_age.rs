@@ -7,7 +7,7 @@ use std::time::Duration;
 use neap_units::clock::BootTime;
 use parking_lot::Mutex;
 
-use crate::ObjectKind;
+use crate::{Heartbeat, ObjectKind};
 
 /// Objects that are older may be outdated: no target is scaled down because of them, and they are listed again.
 ///
@@ -17,17 +17,26 @@ pub const MAX_WATCH_AGE: Duration = Duration::from_secs(90);
 /// The watched namespace; `None` means all.
 type Namespace = Option<Arc<str>>;
 
-/// When the objects of each watch were last current, by namespace and resource name.
+/// What is known about one watch.
 #[derive(Debug, Default)]
-pub(crate) struct WatchAges(Mutex<HashMap<Namespace, HashMap<Arc<str>, BootTime>>>);
+struct Times {
+    /// When its objects were last current.
+    current_at: BootTime,
+    /// When its last heartbeat expires, if it has a [`Heartbeat`].
+    heartbeat_until: Option<BootTime>,
+}
+
+/// The times of each watch, by namespace and resource name.
+#[derive(Debug, Default)]
+pub(crate) struct WatchAges(Mutex<HashMap<Namespace, HashMap<Arc<str>, Times>>>);
 
 impl WatchAges {
     /// Returns the age of each resource. With several watches of a resource, it is that of the oldest one.
     pub(crate) fn by_resource(&self, now: BootTime) -> BTreeMap<Arc<str>, Duration> {
         let mut ages: BTreeMap<Arc<str>, Duration> = BTreeMap::new();
-        for (resource, current_at) in self.0.lock().values().flatten() {
+        for (resource, times) in self.0.lock().values().flatten() {
             let age = ages.entry(resource.clone()).or_default();
-            *age = now.since(*current_at).max(*age);
+            *age = now.since(times.current_at).max(*age);
         }
         ages
     }
@@ -39,16 +48,32 @@ impl WatchAges {
         now: BootTime,
         is_needed: impl Fn(&str) -> bool,
     ) -> Option<Arc<str>> {
+        self.find(namespace, |resource, times| {
+            now.since(times.current_at) > MAX_WATCH_AGE && is_needed(resource)
+        })
+    }
+
+    /// Returns whether the last heartbeat of a watch that includes `namespace` has expired.
+    pub(crate) fn lacks_heartbeat(&self, namespace: &Arc<str>, now: BootTime) -> bool {
+        let has_expired =
+            |_: &str, times: &Times| times.heartbeat_until.is_some_and(|end| now > end);
+        self.find(namespace, has_expired).is_some()
+    }
+
+    /// Returns the resource of a watch that includes `namespace` and that `matches` accepts.
+    fn find(
+        &self,
+        namespace: &Arc<str>,
+        matches: impl Fn(&str, &Times) -> bool,
+    ) -> Option<Arc<str>> {
         let watches = self.0.lock();
         let relevant = [None, Some(namespace.clone())];
         let mut relevant = relevant
             .iter()
             .filter_map(|namespace| watches.get(namespace))
             .flatten();
-        let outdated = relevant.find(|(resource, current_at)| {
-            now.since(**current_at) > MAX_WATCH_AGE && is_needed(resource)
-        });
-        outdated.map(|(resource, _)| resource.clone())
+        let found = relevant.find(|(resource, times)| matches(resource, times));
+        found.map(|(resource, _)| resource.clone())
     }
 }
 
@@ -58,6 +83,7 @@ pub struct WatchAge {
     ages: Arc<WatchAges>,
     namespace: Namespace,
     resource: Arc<str>,
+    heartbeat: Option<Heartbeat>,
 }
 
 impl WatchAge {
@@ -72,9 +98,30 @@ impl WatchAge {
             ages,
             namespace,
             resource,
+            heartbeat: None,
         };
         age.reset(now);
         age
+    }
+
+    /// Gives a watch that begins at `now` a heartbeat. While that is missing, the routes of its namespace are outdated.
+    #[must_use]
+    pub fn with_heartbeat(mut self, heartbeat: Option<Heartbeat>, now: BootTime) -> Self {
+        self.heartbeat = heartbeat;
+        self.record_heartbeat(now, now);
+        self
+    }
+
+    /// Returns the heartbeat of the watch, if it has one.
+    pub fn heartbeat(&self) -> Option<Heartbeat> {
+        self.heartbeat
+    }
+
+    /// Records at `now` that all changes up to `due` have been received.
+    pub fn record_heartbeat(&self, due: BootTime, now: BootTime) {
+        if let Some(end) = self.heartbeat.and_then(|beat| beat.valid_until(due, now)) {
+            self.update(|times| times.heartbeat_until = Some(end));
+        }
     }
 
     /// Returns the name of the watched resource.
@@ -84,9 +131,13 @@ impl WatchAge {
 
     /// Records that the objects are current at `now`.
     pub fn reset(&self, now: BootTime) {
+        self.update(|times| times.current_at = now);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Times)) {
         let mut watches = self.ages.0.lock();
         let resources = watches.entry(self.namespace.clone()).or_default();
-        resources.insert(self.resource.clone(), now);
+        change(resources.entry(self.resource.clone()).or_default());
     }
 
     /// Forgets the age until the next [`reset`](Self::reset), because Neap works without these objects.

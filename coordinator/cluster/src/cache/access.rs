@@ -135,8 +135,9 @@ impl ClusterCache {
     fn has_outdated_sources(&self, namespace: &Arc<str>, now: BootTime) -> bool {
         let is_source = |resource: &str| ROUTE_SOURCES.iter().any(|kind| kind.name() == resource);
         let too_old = self.watch_ages.outdated(namespace, now, is_source);
+        let lacks_heartbeat = self.watch_ages.lacks_heartbeat(namespace, now);
         let access = self.watch_access.borrow();
         let is_forbidden = |kind: &ObjectKind| access.of(*kind, namespace) != Access::Allowed;
-        too_old.is_some() || ROUTE_SOURCES.iter().any(is_forbidden)
+        too_old.is_some() || lacks_heartbeat || ROUTE_SOURCES.iter().any(is_forbidden)
     }
 }

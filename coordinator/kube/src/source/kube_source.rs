@@ -9,7 +9,8 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, PartialObjectMeta};
 use kube::{Client, Resource};
 use neap_cluster::{
-    ClusterCache, ConfigKind, MAX_WATCH_AGE, ObjectKind, ObjectSource, ScalingPauses, SourceError,
+    ClusterCache, ConfigKind, Heartbeat, MAX_WATCH_AGE, ObjectKind, ObjectSource, ScalingPauses,
+    SourceError,
 };
 use neap_tasks::Tasks;
 use neap_units::clock::Clock;
@@ -112,12 +113,14 @@ impl ObjectSource for KubeSource {
             };
             watches.start_kind::<ScaledObjects>(scope.apis(client));
             // Pods alone cause nothing to be scaled: the other kinds keep to the scope.
-            let pods = if self.has_routes {
-                scope.with(&self.own_namespace).apis(client)
+            if self.has_routes {
+                let pods = scope.with(&self.own_namespace).apis(client);
+                // Interceptors dial these addresses, and that of a pod that has ended may soon be another's.
+                let heartbeat = Heartbeat::of_watches(pods.len());
+                watches.start_kind_with::<Pods>(pods, Some(heartbeat));
             } else {
-                scope.apis(client)
-            };
-            watches.start_kind::<Pods>(pods);
+                watches.start_kind::<Pods>(scope.apis(client));
+            }
             watches.start_kind::<Hpas>(scope.apis(client));
             watches.start_kind::<TriggerAuthentications>(scope.apis(client));
             watches.start_kind::<ClusterTriggerAuthentications>(vec![(
@@ -169,6 +172,16 @@ impl Watches {
     where
         K::Object: Resource + Clone + DeserializeOwned + Debug + Send,
     {
+        self.start_kind_with::<K>(apis, None);
+    }
+
+    fn start_kind_with<K: CachedKind>(
+        &mut self,
+        apis: NamespacedApis<K::Object>,
+        heartbeat: Option<Heartbeat>,
+    ) where
+        K::Object: Resource + Clone + DeserializeOwned + Debug + Send,
+    {
         self.cache.add_kind(K::KIND);
         let namespaces = apis.iter().map(|(namespace, _)| namespace.clone());
         let progress =
@@ -176,10 +189,11 @@ impl Watches {
         for ((namespace, api), progress) in apis.into_iter().zip(progress) {
             let resource = K::KIND.name().into();
             let now = self.clock.boottime();
+            let age = self.cache.add_watch(resource, namespace.clone(), now);
             let watch = Watch {
                 api,
                 object_name: None,
-                age: self.cache.add_watch(resource, namespace.clone(), now),
+                age: age.with_heartbeat(heartbeat, now),
                 max_age: MAX_WATCH_AGE,
                 is_optional: K::IS_OPTIONAL,
             };

@@ -8,6 +8,8 @@
 //!
 //! A broken connection may deliver neither events nor an error. So each watch is short: the API server sends a bookmark
 //! shortly before its end. If there is no event and no bookmark for too long, the objects are listed again.
+//!
+//! A watch with a [`Heartbeat`] is much shorter, and its end is the heartbeat. If it goes silent, it is resumed without a list.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -17,7 +19,7 @@ use futures::stream::BoxStream;
 use futures::{AsyncBufReadExt, StreamExt, TryFutureExt, TryStreamExt};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Request, WatchEvent, WatchParams};
-use neap_cluster::WatchAge;
+use neap_cluster::{Heartbeat, WatchAge};
 use neap_units::clock::{BootTime, Clock};
 use tokio_util::sync::CancellationToken;
 
@@ -168,6 +170,7 @@ where
 
     /// Lists all objects.
     async fn list(&mut self) -> Result<(), WatchError> {
+        let started = self.clock.boottime();
         self.extend_deadline();
         self.handler.list_started();
         let mut listed = HashSet::new();
@@ -183,6 +186,9 @@ where
         self.handler.list_completed(&listed);
         self.on_recovery();
         self.confirm_objects();
+        self.watch
+            .age
+            .record_heartbeat(started, self.clock.boottime());
         Ok(())
     }
 
@@ -225,7 +231,7 @@ where
             ..WatchParams::default()
         };
         let mut events = self.start_watch(params, "").await?;
-        while let Some(event) = self.next_event(&mut events).await? {
+        while let Some(event) = self.next_event(&mut events, self.deadline).await? {
             self.extend_deadline();
             match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
@@ -269,17 +275,32 @@ where
     /// Handles the changes since `version`, until the API server ends the watch.
     async fn watch_from(&mut self, version: &str) -> Result<(), WatchError> {
         let started = self.clock.boottime();
+        let heartbeat = self.watch.age.heartbeat();
         // The API server sends a bookmark 2 s before the end. There are two watches until the deadline, so one bookmark
         // may be lost.
-        let seconds = self.watch.max_age.as_secs() * 2 / 5;
+        let usual = Duration::from_secs(self.watch.max_age.as_secs() * 2 / 5);
+        let duration = heartbeat.map_or(usual, Heartbeat::interval);
         let params = WatchParams {
-            timeout: u32::try_from(seconds).ok(),
+            timeout: u32::try_from(duration.as_secs()).ok(),
             ..WatchParams::default()
         };
         let mut events = self.start_watch(params, version).await?;
         self.on_recovery();
         let mut is_silent = true;
-        while let Some(event) = self.next_event(&mut events).await? {
+        loop {
+            let patience = heartbeat.map_or(self.watch.max_age, Heartbeat::timeout);
+            let deadline = self.deadline.min(self.clock.boottime() + patience);
+            let event = match self.next_event(&mut events, deadline).await {
+                Ok(Some(event)) => event,
+                Ok(None) => break,
+                // No failure yet: another connection may work.
+                Err(WatchError::Silent) if self.clock.boottime() < self.deadline => {
+                    let resource = self.watch.age.resource();
+                    tracing::warn!(resource, "a watch has gone silent; resuming it");
+                    return Ok(());
+                }
+                Err(error) => return Err(error),
+            };
             self.version = match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                     let version = object.resource_version();
@@ -300,16 +321,18 @@ where
             self.confirm_objects();
             is_silent = false;
         }
-        if is_silent && self.clock.boottime().since(started) < MIN_DURATION {
+        let now = self.clock.boottime();
+        if is_silent && now.since(started) < MIN_DURATION {
             return Err(WatchError::Ended);
         }
+        self.watch.age.record_heartbeat(started + duration, now);
         // Some resources have no bookmarks. The end of the watch then shows that the connection worked.
         if is_silent && !self.sends_bookmarks {
             self.confirm_objects();
         }
         // An API server sends a bookmark only if its cache has advanced. For a kind without changes, that can take as long
         // as etcd's interval of progress notifications. So the objects are listed again before they are too old.
-        if self.clock.boottime() + Duration::from_secs(seconds) > self.deadline {
+        if now + duration.max(usual / 2) > self.deadline {
             self.version = None;
         }
         Ok(())
@@ -340,10 +363,11 @@ where
     async fn next_event(
         &mut self,
         events: &mut Lines,
+        deadline: BootTime,
     ) -> Result<Option<WatchEvent<K>>, WatchError> {
         loop {
             let line = events.try_next().map_err(kube::Error::ReadEvents);
-            let Some(line) = wait_for(line, self.clock, self.deadline).await? else {
+            let Some(line) = wait_for(line, self.clock, deadline).await? else {
                 return Ok(None);
             };
             match decode(&line, "/object/metadata") {
