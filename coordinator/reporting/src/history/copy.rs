@@ -15,7 +15,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use neap_units::ObjectKey;
-use neap_units::clock::Clock;
+use neap_units::clock::{BootTime, Clock};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -31,6 +31,8 @@ const PATIENCE_FOR_ANY: Duration = Duration::from_secs(60);
 const PATIENCE_FOR_ALL: Duration = Duration::from_secs(10);
 /// Time after which no further round begins, whatever the progress. A tenant can decide when its targets are first shown.
 const MAX_TIME: Duration = Duration::from_secs(120);
+/// Time after which a round sends no further request, so that a slow replica does not hold up the next round of the others.
+const ROUND_TIME: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time limit for one answer. The other replica may wait 9 s for the API server to check the token.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,6 +64,7 @@ struct Peer {
 struct Reader<'a> {
     client: Client<HttpConnector, Body>,
     token_file: &'a Path,
+    clock: &'a dyn Clock,
 }
 
 /// Adds the changes of `targets` that the replicas at `addresses` have to `history`, and ends its wait for them.
@@ -78,6 +81,7 @@ pub(crate) async fn copy(
             .pool_max_idle_per_host(0)
             .build_http(),
         token_file,
+        clock,
     };
     let peers = addresses.into_iter().map(|address| Peer {
         address,
@@ -89,10 +93,15 @@ pub(crate) async fn copy(
     let mut peers: Vec<Peer> = peers.collect();
     let missing = |peers: &[Peer]| peers.iter().map(|peer| peer.missing.len()).sum::<usize>();
     let started = clock.boottime();
+    let end = started + MAX_TIME;
     let mut last_progress = started;
     loop {
         let before = missing(&peers);
-        join_all(peers.iter_mut().map(|peer| peer.round(&reader, history))).await;
+        let until = end.min(clock.boottime() + ROUND_TIME);
+        let rounds = peers
+            .iter_mut()
+            .map(|peer| peer.round(&reader, history, until));
+        join_all(rounds).await;
         let now = clock.boottime();
         if missing(&peers) < before {
             last_progress = now;
@@ -102,13 +111,17 @@ pub(crate) async fn copy(
         } else {
             PATIENCE_FOR_ANY
         };
-        let deadline = (last_progress + patience).min(started + MAX_TIME);
+        let deadline = (last_progress + patience).min(end);
         if missing(&peers) == 0 || now >= deadline {
             break;
         }
         clock.sleep_until(now + RETRY_INTERVAL).await;
     }
-    for peer in &peers {
+    for peer in &mut peers {
+        if clock.boottime() >= end && !peer.missing.is_empty() {
+            let late = || format!("not finished within {MAX_TIME:?}").into();
+            peer.error.get_or_insert_with(late);
+        }
         if let Some(error) = &peer.error {
             let (address, targets) = (&peer.address, peer.missing.len());
             tracing::warn!(
@@ -125,8 +138,8 @@ pub(crate) async fn copy(
 }
 
 impl Peer {
-    /// Asks for each missing target, up to the first error. The next round continues after that target.
-    async fn round(&mut self, reader: &Reader<'_>, history: &History) {
+    /// Asks for each missing target, up to the first error or the time `until`. The next round continues after that target.
+    async fn round(&mut self, reader: &Reader<'_>, history: &History, until: BootTime) {
         self.error = None;
         for _ in 0..self.missing.len() {
             let Some(key) = self.missing.pop_front() else {
@@ -138,6 +151,9 @@ impl Peer {
             }
             if let Err(error) = copied {
                 self.error = Some(error);
+                return;
+            }
+            if reader.clock.boottime() >= until {
                 return;
             }
         }

@@ -69,8 +69,20 @@ impl Clock for SkippingClock {
 
 /// Copies into an empty history. Returns it, and the time spent between attempts.
 async fn copy_from(addresses: Vec<String>, targets: &[ObjectKey]) -> (History, Duration) {
-    let start = BootTime::from_micros(0);
-    let clock = SkippingClock(ManualClock::new(start, jiff::Timestamp::UNIX_EPOCH));
+    copy_on(manual_clock(), addresses, targets).await
+}
+
+fn manual_clock() -> ManualClock {
+    ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH)
+}
+
+async fn copy_on(
+    clock: ManualClock,
+    addresses: Vec<String>,
+    targets: &[ObjectKey],
+) -> (History, Duration) {
+    let start = clock.boottime();
+    let clock = SkippingClock(clock);
     let token = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&token, "secret\n").unwrap();
     let history = History::default();
@@ -165,4 +177,24 @@ async fn slow_progress_does_not_prolong_the_copy_without_limit() {
             .iter()
             .any(|key| history.last_desired(key).is_some())
     );
+}
+
+#[tokio::test]
+async fn a_slow_replica_does_not_prolong_the_copy_without_limit() {
+    let (clock, answers) = (manual_clock(), golden::answers("1e8d02b"));
+    let slow = Router::new().fallback({
+        let (clock, answer) = (clock.clone(), answers["failing"].clone());
+        move || async move {
+            clock.advance(Duration::from_secs(5));
+            Json(answer)
+        }
+    });
+    let targets: Vec<_> = (0..100).map(|number| key(&number.to_string())).collect();
+    let (history, waited) = copy_on(clock, vec![serve(slow).await], &targets).await;
+    assert!(
+        (MAX_TIME..=MAX_TIME + TIMEOUT).contains(&waited),
+        "{waited:?}"
+    );
+    assert_eq!(history.last_desired(&key("99")), None);
+    assert_eq!(history.last_desired(&key("0")), Some(2));
 }
