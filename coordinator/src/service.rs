@@ -393,6 +393,8 @@ impl Service {
             reason = self.consensus.stopped() => Err(ServiceError::LogStopped(reason)),
             ended = self.tasks.ended() => Err(ended.into()),
         };
+        // A leader that stops at the same time must choose another successor.
+        self.consensus.set_fit(false);
         if let (Ok(()), Some(before_stop)) = (&result, self.before_stop.take()) {
             before_stop.await;
         }

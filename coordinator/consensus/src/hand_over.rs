@@ -5,22 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use neap_proto::peer as pb;
 use neap_units::NodeId;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::error::{HandOverError, LeaveError};
+use crate::membership::is_reachable;
 use crate::node::{Member, Node};
 
 /// See `IdentifyReply.revision`.
 pub(crate) const REVISION: u32 = 1;
 /// Time limit for asking the other voters whether they are fit to lead.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(300);
-/// Once a suitable successor is known, how long to wait for each further answer. A voter that does
+/// Once a suitable successor is known, how long to wait for further answers. A voter that does
 /// not answer must not delay the hand-over.
 const FURTHER_ANSWER_TIMEOUT: Duration = Duration::from_millis(20);
 /// A voter that lacks at most this many entries receives them before its election.
@@ -39,17 +40,12 @@ pub(crate) async fn hand_over(node: &Arc<Node>) -> Result<NodeId, HandOverError>
         return Err(HandOverError::Stopped { reason });
     }
     let member = node.member().ok_or(HandOverError::NotLeader)?;
-    let term = {
-        let metrics = member.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        if metrics.state != ServerState::Leader {
-            return Err(HandOverError::NotLeader);
-        }
-        metrics.current_term
-    };
+    own_term(member)?;
     let to = choose_successor(node, member)
         .await
         .ok_or(HandOverError::NoSuccessor)?;
+    // Read after the wait: this member may have lost its leadership, or hold the lease of a later term.
+    let term = own_term(member)?;
 
     // Revoked before the request is sent: the successor may be elected at once, in spite of the
     // lease.
@@ -84,6 +80,16 @@ pub(crate) async fn hand_over(node: &Arc<Node>) -> Result<NodeId, HandOverError>
     }
 }
 
+/// Returns the term in which this member leads.
+fn own_term(member: &Member) -> Result<u64, HandOverError> {
+    let metrics = member.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let is_leader = metrics.state == ServerState::Leader;
+    is_leader
+        .then_some(metrics.current_term)
+        .ok_or(HandOverError::NotLeader)
+}
+
 /// Chooses a fit voter that answers: among those that lack only few entries the one with the lowest
 /// id, if possible not of an earlier revision. Otherwise the one that lacks the fewest.
 async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
@@ -110,7 +116,7 @@ async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
             let address = membership.get_node(&voter)?.address.clone();
             (lag <= MAX_LAG).then_some((lag, voter, address))
         });
-    let requests = candidates.map(|(lag, voter, address)| async move {
+    let ask = |lag, voter, address: String| async move {
         let answer = node
             .channels
             .identify(&address, node.peer().name, IDENTIFY_TIMEOUT)
@@ -118,16 +124,30 @@ async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
             .ok()?;
         let is_voter = answer.cluster == member.identity.cluster && answer.node == voter;
         (is_voter && answer.fit).then(|| Candidate::new(voter, lag, answer.revision))
-    });
-    let mut answers: FuturesUnordered<_> = requests.collect();
+    };
+    let requests = candidates
+        .map(|(lag, voter, address)| (is_reachable(member, voter), ask(lag, voter, address)));
+    best_of(requests.collect()).await
+}
+
+/// Returns the best voter that answers in time. Each request comes with whether its voter has acknowledged a recent
+/// heartbeat.
+async fn best_of(requests: Vec<(bool, impl Future<Output = Option<Candidate>>)>) -> Option<u64> {
+    let mut awaited = requests.iter().filter(|(is_alive, _)| *is_alive).count();
+    let mut answers = FuturesUnordered::new();
+    for (is_alive, request) in requests {
+        answers.push(request.map(move |answer| (is_alive, answer)));
+    }
     let mut fit: Vec<Candidate> = Vec::new();
-    let mut timeout = IDENTIFY_TIMEOUT;
-    while let Ok(Some(answer)) = tokio::time::timeout(timeout, answers.next()).await {
+    let mut deadline = Instant::now() + IDENTIFY_TIMEOUT;
+    while let Ok(Some((is_alive, answer))) = timeout_at(deadline, answers.next()).await {
+        awaited -= usize::from(is_alive);
         fit.extend(answer);
         // The voters with the lowest ids stand for election first, so agents expect them to lead
-        // next. Their answers are worth a short wait.
-        if fit.iter().any(Candidate::is_preferred) {
-            timeout = FURTHER_ANSWER_TIMEOUT;
+        // next. Their answers are worth a short wait. A longer one is only for a voter that is alive
+        // and may be better than a second choice.
+        if fit.iter().any(Candidate::is_preferred) || (awaited == 0 && !fit.is_empty()) {
+            deadline = deadline.min(Instant::now() + FURTHER_ANSWER_TIMEOUT);
         }
     }
     fit.into_iter().min().map(|candidate| candidate.voter)
@@ -172,7 +192,7 @@ pub(crate) async fn leave(node: &Arc<Node>, within: Duration) -> Result<(), Leav
 async fn retry_leaving(node: &Arc<Node>, within: Duration) -> Result<(), LeaveError> {
     let deadline = Instant::now() + within;
     // A registration that the leader handled after the removal would add this member again.
-    drop(tokio::time::timeout_at(deadline, node.registration.lock()).await);
+    drop(timeout_at(deadline, node.registration.lock()).await);
     let mut last_error = "this member has not joined yet".to_owned();
     loop {
         if let Some(reason) = node.stop_reason() {
@@ -250,5 +270,41 @@ mod tests {
             Candidate::new(2, MAX_LAG, REVISION),
         ];
         assert!(best_first.is_sorted(), "{best_first:?}");
+    }
+
+    /// Returns the chosen voter and the milliseconds until then. Each voter is alive or not, and answers after some
+    /// milliseconds.
+    async fn choose(voters: Vec<(bool, u64, Candidate)>) -> (Option<u64>, u128) {
+        let started = Instant::now();
+        let requests = voters.into_iter().map(|(is_alive, millis, candidate)| {
+            let delay = tokio::time::sleep(Duration::from_millis(millis));
+            (is_alive, delay.map(|()| Some(candidate)))
+        });
+        let chosen = best_of(requests.collect()).await;
+        (chosen, started.elapsed().as_millis())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dead_voter_does_not_delay_the_hand_over_to_a_second_choice() {
+        let earlier_revision = Candidate::new(2, 0, 0);
+        let lagging = Candidate::new(2, MAX_PREFERRED_LAG + 1, REVISION);
+        for second_choice in [earlier_revision, lagging] {
+            let dead = (false, 60_000, Candidate::new(1, 0, REVISION));
+            let chosen = choose(vec![dead, (true, 1, second_choice)]).await;
+            assert_eq!(chosen, (Some(2), 21));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_voter_is_awaited_only_for_lack_of_a_preferred_one() {
+        let slow = |is_alive| (is_alive, 200, Candidate::new(1, 0, REVISION));
+        let other = |voter, millis, revision| (true, millis, Candidate::new(voter, 0, revision));
+        assert_eq!(
+            choose(vec![slow(true), other(2, 1, 0)]).await,
+            (Some(1), 200)
+        );
+        assert_eq!(choose(vec![slow(false)]).await, (Some(1), 200));
+        let voters = vec![slow(true), other(2, 1, REVISION), other(3, 15, REVISION)];
+        assert_eq!(choose(voters).await, (Some(2), 21));
     }
 }

@@ -332,7 +332,7 @@ fn is_majority_reachable(member: &Member, voters: &BTreeSet<u64>) -> bool {
 }
 
 /// Whether `id` has recently acknowledged this leader.
-fn is_reachable(member: &Member, id: u64) -> bool {
+pub(crate) fn is_reachable(member: &Member, id: u64) -> bool {
     let metrics = member.raft.metrics();
     let acked = {
         let metrics = metrics.borrow_watched();

@@ -11,13 +11,14 @@ use axum::body::Body;
 use axum::http::Request;
 use neap_api::ScaledObject;
 use neap_cluster::ClusterCache;
-use neap_consensus::{Consensus, LeaderView};
+use neap_consensus::{Consensus, HandOverError, LeaderView};
 use neap_coordinator::{Ports, Service, ServiceConfig};
 use neap_decider::DeciderSettings;
 use neap_decider::poll::PollLimits;
 use neap_reporting::metrics::Metrics;
 use neap_reporting::{HistoryCopier, HttpState, router};
 use neap_signals::{SignalLimits, SignalSet, SignalStore};
+use neap_units::NodeId;
 use neap_units::clock::{BootTime, ManualClock};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -51,6 +52,8 @@ pub(crate) struct Bench {
     pub(crate) scaler: Arc<FakeScaler>,
     /// Makes the next status write of any replica panic.
     pub(crate) status_write_panics: Arc<AtomicBool>,
+    /// While this is true, a replica that is to stop waits before it does, as a receiver.
+    pub(crate) holds_stops: watch::Sender<bool>,
     replicas: Vec<Option<Replica>>,
     configs: Vec<neap_consensus::Config>,
     data: tempfile::TempDir,
@@ -90,6 +93,7 @@ impl Bench {
             clock,
             scaler,
             status_write_panics: Arc::default(),
+            holds_stops: watch::Sender::new(false),
             replicas: (0..3).map(|_| None).collect(),
             configs: peers::configs(data.path(), 3),
             data,
@@ -209,7 +213,16 @@ impl Bench {
 
     /// Has a leader hand over its leadership.
     pub(crate) async fn hand_over(&self, index: usize) {
-        self.replica(index).consensus.hand_over().await.unwrap();
+        self.try_hand_over(index).await.unwrap();
+    }
+
+    pub(crate) async fn try_hand_over(&self, index: usize) -> Result<NodeId, HandOverError> {
+        self.replica(index).consensus.hand_over().await
+    }
+
+    /// Asks a replica to stop, and does not wait for it.
+    pub(crate) fn begin_stop(&self, index: usize) {
+        self.replica(index).stop.cancel();
     }
 
     /// Stops a replica as SIGTERM does, if it is running.
@@ -355,7 +368,11 @@ impl Replica {
             event_sources: neap_coordinator::EventSourceSettings::local(),
             cluster_object_namespace: "neap".into(),
         };
-        let service = Service::start(config, ports, cache.clone()).await.unwrap();
+        let mut service = Service::start(config, ports, cache.clone()).await.unwrap();
+        let holds_stops = bench.holds_stops.clone();
+        service.before_stop(async move {
+            drop(holds_stops.subscribe().wait_for(|holds| !holds).await);
+        });
         let http_state = service.http.clone();
         let (store, metrics, consensus) = (
             service.store.clone(),

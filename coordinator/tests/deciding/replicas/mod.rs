@@ -10,6 +10,7 @@ mod status_writes;
 use std::time::Duration;
 
 use bench::Bench;
+use neap_consensus::HandOverError;
 use serde_json::{Value, json};
 
 fn spec() -> Value {
@@ -292,5 +293,24 @@ async fn a_new_leader_keeps_the_decisions_of_the_former_one() {
         "the former leader's change is kept: {shown}"
     );
     assert_eq!(shown["asOf"]["ageMillis"], 0);
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_is_stopping_is_no_successor() {
+    let bench = Bench::start().await;
+    let leader = bench.leader().await;
+    bench.holds_stops.send_replace(true);
+    (1..3).for_each(|offset| bench.begin_stop((leader + offset) % 3));
+    let are_stopping =
+        async |bench: &Bench| (bench.holds_stops.receiver_count() == 2).then_some(());
+    bench
+        .until("both followers are stopping", are_stopping)
+        .await;
+    assert_eq!(
+        bench.try_hand_over(leader).await,
+        Err(HandOverError::NoSuccessor)
+    );
+    bench.holds_stops.send_replace(false);
     bench.stop().await;
 }
