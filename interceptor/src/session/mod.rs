@@ -16,13 +16,14 @@ use crate::metrics::Metrics;
 use crate::route_set::{RouteSet, name_of};
 use crate::routes::Routes;
 
-/// What one coordinator has sent.
+/// The routes of one stream, and how far they can be trusted.
 #[derive(Default)]
 struct Received {
     routes: RouteSet,
-    /// It does not vouch for the addresses of pods.
+    /// `Routes.outdated` of the last message: the coordinator does not vouch for the addresses of pods.
     is_outdated: bool,
-    /// It has sent changes since then. So it is not cut off, but lacks a right or one of its watches, which may last.
+    /// A route has changed after the message that set `is_outdated`. So the coordinator still hears from the API server, and
+    /// lacks only a right or one of its watches. That may last for days, and routes have to be updated meanwhile.
     has_later_changes: bool,
 }
 
@@ -63,17 +64,21 @@ impl Interceptor {
         }
     }
 
-    /// Returns the stream whose routes have to be applied: of those that are not outdated the leader's, else the current one,
-    /// else any. An outdated one may know less than the interceptor does, so it replaces no other's routes before it has a change.
+    /// Returns the stream whose routes have to be applied, or `None` if the interceptor has to keep those that it has.
+    ///
+    /// Streams that are not outdated come first. Among equals, the order is: the leader's, the current source, any other.
+    ///
+    /// An outdated coordinator may have older routes than the interceptor. So its stream is a candidate only if it has
+    /// delivered a change while outdated, or if its routes replace no others.
     fn best_source(&self) -> Option<(StreamId, &Received)> {
         let preferred = [self.active, self.source].into_iter().flatten();
         let streams = preferred
             .chain(self.received.keys().copied())
             .filter_map(|id| Some((id, self.received.get(&id)?)));
-        let is_acceptable = |id| self.source == Some(id) || !self.routes.are_known();
+        let replaces_no_others = |id| self.source == Some(id) || !self.routes.are_known();
         streams
             .filter(|(id, received)| {
-                !received.is_outdated || received.has_later_changes || is_acceptable(*id)
+                !received.is_outdated || received.has_later_changes || replaces_no_others(*id)
             })
             .min_by_key(|(_, received)| received.is_outdated)
     }
