@@ -20,6 +20,8 @@ use crate::upstream::Dialer;
 
 /// Time for which routes keep their pods although no coordinator vouches for them. Another one has usually taken over by then.
 const GRACE: Duration = Duration::from_secs(5);
+/// Takes the place of the kind in the id by which the fallback of a route is reported and drained.
+const FALLBACK: &str = "fallback/";
 
 /// One version of a route, prepared for requests. All versions share the backends and the metrics, also if one is an
 /// HTTPScaledObject and the next an InterceptorRoute.
@@ -27,10 +29,22 @@ const GRACE: Duration = Duration::from_secs(5);
 pub(crate) struct ServedRoute {
     pub(crate) spec: Arc<Route>,
     pub(crate) backend: Arc<Backend>,
-    pub(crate) fallback: Option<Arc<Backend>>,
+    /// Stays if `spec` loses its fallback. A later one has the same id, so it has to include the requests that are in flight.
+    fallback: Option<Arc<Backend>>,
     /// The rules of each of `spec.static_routes`.
     pub(crate) static_rules: Vec<Matcher>,
     pub(crate) metrics: Arc<RouteMetrics>,
+}
+
+impl ServedRoute {
+    /// Returns the fallback, if this version has one.
+    pub(crate) fn fallback(&self) -> Option<&Arc<Backend>> {
+        self.spec.fallback.as_ref().and(self.fallback.as_ref())
+    }
+
+    fn backends(&self) -> impl Iterator<Item = Arc<Backend>> + use<> {
+        std::iter::once(self.backend.clone()).chain(self.fallback.clone())
+    }
 }
 
 /// The current version of a route.
@@ -121,11 +135,11 @@ impl Routes {
         state.served().map(|route| route.load_full()).collect()
     }
 
-    /// Returns the routes that have had requests, also removed ones that still have some.
+    /// Returns the routes and fallbacks that have had requests, also removed ones that still have some.
     pub(crate) fn with_load(&self) -> Vec<Arc<Backend>> {
         let state = self.state.lock();
         let all = state.by_name.values();
-        all.map(|route| route.load().backend.clone())
+        all.flat_map(|route| route.load().backends())
             .filter(|backend| backend.counts().received > 0)
             .collect()
     }
@@ -188,23 +202,31 @@ impl Routes {
         way: Way,
         previous: Option<&ServedRoute>,
     ) -> Arc<ServedRoute> {
-        let backend = |known: Option<&Arc<Backend>>, spec, changes| match known {
+        let backend = |known: Option<&Arc<Backend>>, spec| match known {
             Some(backend) => {
                 backend.update(spec, way);
                 backend.clone()
             }
-            None => Backend::new(spec, way, &self.limits, self.dialer.clone(), changes),
+            None => Backend::new(
+                spec,
+                way,
+                &self.limits,
+                self.dialer.clone(),
+                self.changes.clone(),
+            ),
         };
-        let fallback = spec.fallback.clone().map(|mut fallback| {
+        let known = previous.and_then(|previous| previous.fallback.as_ref());
+        let fallback = (spec.fallback.is_some() || known.is_some()).then(|| {
+            let mut fallback = spec.fallback.clone().unwrap_or_default();
+            fallback.id = format!("{FALLBACK}{}", name_of(&spec.id));
             fallback.namespace.clone_from(&spec.namespace);
-            let known = previous.and_then(|previous| previous.fallback.as_ref());
-            backend(known, fallback.into(), None)
+            backend(known, fallback.into())
         });
         let static_routes = spec.static_routes.iter();
         let known = previous.map(|previous| &previous.backend);
         Arc::new(ServedRoute {
             spec: spec.clone(),
-            backend: backend(known, spec.clone(), Some(self.changes.clone())),
+            backend: backend(known, spec.clone()),
             fallback,
             static_rules: static_routes.map(|one| Matcher::new(&one.rules)).collect(),
             metrics: self.metrics.routes.of(&spec.namespace, &spec.name),
@@ -254,18 +276,18 @@ impl Routes {
         }
     }
 
-    /// Drains a route, and confirms that to the leader.
-    pub(crate) fn drain(&self, route: &str, drain_id: u64) {
-        if let Some(route) = self.state.lock().by_name.get(name_of(route)) {
-            route.load().backend.drain();
+    /// Drains a route or a fallback, and confirms that to the leader.
+    pub(crate) fn drain(&self, id: &str, drain_id: u64) {
+        if let Some(backend) = self.state.lock().backend(id) {
+            backend.drain();
         }
         self.changes.confirm_drain(drain_id);
     }
 
-    /// Ends the drain of a route.
-    pub(crate) fn resume(&self, route: &str) {
-        if let Some(route) = self.state.lock().by_name.get(name_of(route)) {
-            route.load().backend.resume();
+    /// Ends the drain of a route or a fallback.
+    pub(crate) fn resume(&self, id: &str) {
+        if let Some(backend) = self.state.lock().backend(id) {
+            backend.resume();
         }
     }
 
@@ -282,7 +304,7 @@ impl Routes {
         });
         drop(state);
         for route in self.all() {
-            for backend in route.fallback.iter().chain([&route.backend]) {
+            for backend in route.backends() {
                 backend.tick(now);
             }
         }
@@ -291,6 +313,16 @@ impl Routes {
 }
 
 impl State {
+    /// Returns the route or the fallback with an id.
+    fn backend(&self, id: &str) -> Option<Arc<Backend>> {
+        let route = self.by_name.get(name_of(id))?.load();
+        if id.starts_with(FALLBACK) {
+            route.fallback.clone()
+        } else {
+            Some(route.backend.clone())
+        }
+    }
+
     /// Returns the routes that are not removed.
     fn served(&self) -> impl Iterator<Item = &Current> {
         let all = self.by_name.values();

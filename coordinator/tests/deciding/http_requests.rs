@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use neap_cluster::ScaleError;
 use neap_proto::http::coordinator_message::Message;
-use neap_signals::requests::{InterceptorWriter, RouteReport};
+use neap_signals::requests::{BackendId, InterceptorWriter, RouteReport};
 use neap_triggers::{RouteId, RouteKind};
 use neap_units::PodUid;
 use neap_units::clock::BootClock;
@@ -70,7 +70,7 @@ impl Web {
         web
     }
 
-    fn write(&self, all: bool, reports: &[(RouteId, RouteReport)]) {
+    fn write(&self, all: bool, reports: &[(BackendId, RouteReport)]) {
         let now = self.coordinator.clock.boottime();
         self.interceptor.write(all, reports, now).unwrap();
     }
@@ -84,7 +84,7 @@ impl Web {
             received: self.received,
         };
         let route = RouteId::new(self.kind, key("web"));
-        self.write(false, &[(route, report)]);
+        self.write(false, &[(BackendId::Route(route), report)]);
     }
 
     /// Lets time pass while the interceptor sends its heartbeats.

@@ -32,14 +32,13 @@ const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval of probes of a Service. Without a coordinator, it may have no pods for a long time.
 const SERVICE_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A route with its endpoints and requests.
+/// A route or its fallback, with the endpoints and requests.
 #[derive(Debug)]
 pub(crate) struct Backend {
     state: Mutex<State>,
     pub(super) limits: Arc<RouteLimits>,
     pub(super) dialer: Dialer,
-    /// `None` for a fallback, whose load is not reported.
-    changes: Option<Arc<Changes>>,
+    changes: Arc<Changes>,
     /// Set while `changes` has the route.
     is_changed: AtomicBool,
     /// Wakes the task that probes endpoints.
@@ -107,7 +106,7 @@ impl Backend {
         way: Way,
         limits: &Arc<Limits>,
         dialer: Dialer,
-        changes: Option<Arc<Changes>>,
+        changes: Arc<Changes>,
     ) -> Arc<Self> {
         let state = State {
             route: route.clone(),
@@ -303,7 +302,12 @@ impl Backend {
         if admission != Admission::Uncounted {
             self.report(is_cold);
         }
-        if is_cold && admission != Admission::Wait {
+        let waits = match admission {
+            Admission::Wait => true,
+            Admission::WaitIfDrained => state.slots.is_drained(),
+            Admission::Wake | Admission::Uncounted => false,
+        };
+        if is_cold && !waits {
             return Err(Refusal::Cold);
         }
         let max_held = match state.route.max_held {
@@ -436,12 +440,11 @@ impl Backend {
     /// Adds the route to the next report. A request that finds no ready endpoint `is_urgent`. The state has to be locked, so that
     /// no drain is confirmed between a change and its report.
     fn report(self: &Arc<Self>, is_urgent: bool) {
-        let Some(changes) = &self.changes else { return };
         if !self.is_changed.swap(true, Ordering::Relaxed) {
-            changes.add(self.clone());
+            self.changes.add(self.clone());
         }
         if is_urgent {
-            changes.hurry();
+            self.changes.hurry();
         }
     }
 }

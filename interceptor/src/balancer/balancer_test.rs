@@ -51,7 +51,13 @@ impl Model {
         let limits = Limits::new(1_000, 0, 1_000);
         let route = Arc::new(Route::default());
         Self {
-            backend: Backend::new(route, Way::Pods, &limits, Dialer::for_tests(), None),
+            backend: Backend::new(
+                route,
+                Way::Pods,
+                &limits,
+                Dialer::for_tests(),
+                Arc::default(),
+            ),
             waiting: VecDeque::new(),
             active: Vec::new(),
             ready: HashSet::new(),

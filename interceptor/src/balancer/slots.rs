@@ -221,6 +221,10 @@ impl Slots {
         self.drained_for = if is_drained { DRAIN_TICKS } else { 0 };
     }
 
+    pub(super) fn is_drained(&self) -> bool {
+        self.drained_for > 0
+    }
+
     /// Ends a request of an endpoint.
     pub(super) fn release(&mut self, endpoint: &Arc<Endpoint>) {
         if let Some(slot) = self.find(endpoint) {

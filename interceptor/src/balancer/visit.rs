@@ -16,6 +16,8 @@ pub(crate) enum Admission {
     Wait,
     /// It counts, and so wakes the workload, but does not wait for it.
     Wake,
+    /// Like `Wake`, but it waits if the route is drained. Otherwise it would fail beside a pod that may stay.
+    WaitIfDrained,
     /// Neither.
     Uncounted,
 }

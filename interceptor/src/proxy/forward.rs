@@ -29,6 +29,8 @@ const REACH_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause of a request whose pod must not be dialled, and whose route names no Service. Soon a connection is free, a coordinator
 /// is back, or the request joins those that wait.
 const UNVOUCHED_PAUSE: Duration = Duration::from_millis(50);
+/// Time for which a request may wait for a drained fallback. No drain lasts longer.
+const DRAIN_WAIT: Duration = Duration::from_secs(10);
 
 /// A request on its way to an endpoint.
 pub(super) struct Forwarding<'a> {
@@ -100,6 +102,20 @@ impl<'a> Forwarding<'a> {
                 }
             }
         }
+    }
+
+    /// Like [`connect`](Self::connect), for a request that may have used up its time to wait for the route's own endpoints.
+    pub(super) async fn connect_to_fallback(
+        &self,
+        visit: &mut Visit,
+        wanted: Wanted,
+    ) -> Result<Connection, Failure> {
+        let end = self.wait_deadline.max(Instant::now() + DRAIN_WAIT);
+        let extended = Self {
+            wait_deadline: self.deadline.map_or(end, |deadline| deadline.min(end)),
+            ..*self
+        };
+        extended.connect(visit, wanted).await
     }
 
     /// Sends a request. If that fails, tries other connections as long as it is safe.

@@ -211,11 +211,8 @@ impl Proxy {
         route: &ServedRoute,
         admission: Admission,
     ) -> Result<Forwarded, Failure> {
-        let mut visit = Visit::new(
-            route.backend.clone(),
-            admission,
-            buffered_bytes(&request, target),
-        );
+        let bytes = buffered_bytes(&request, target);
+        let mut visit = Visit::new(route.backend.clone(), admission, bytes);
         let mut fallback = None;
         let wanted = Wanted::by(&request);
         let connection = match forwarding.connect(&mut visit, wanted).await {
@@ -229,13 +226,17 @@ impl Proxy {
                     }
                     _ => false,
                 };
-                let Some(backend) = route.fallback.clone().filter(|_| falls_back) else {
+                let Some(backend) = route.fallback().filter(|_| falls_back) else {
                     return Err(failure);
                 };
-                let fallback = fallback.insert(Visit::new(backend, Admission::Uncounted, 0));
-                match Box::pin(forwarding.connect(fallback, wanted)).await {
+                let admission = match admission {
+                    Admission::Uncounted => Admission::Uncounted,
+                    _ => Admission::WaitIfDrained,
+                };
+                let fallback = fallback.insert(Visit::new(backend.clone(), admission, bytes));
+                match Box::pin(forwarding.connect_to_fallback(fallback, wanted)).await {
                     Ok(connection) => connection,
-                    Err(own @ Failure::Connect(_)) => return Err(own),
+                    Err(own @ (Failure::Connect(_) | Failure::ClientClosed)) => return Err(own),
                     Err(_) => return Err(failure),
                 }
             }

@@ -4,7 +4,9 @@ use neap_proto::http::{
     Header, Overflow, Page, Route, Rule, StaticResponse, StaticRoute, Timeouts,
 };
 
-use super::support::{Pod, endpoint, get, route, with_route};
+use super::support::{
+    Coordinator, Interceptor, Pki, Pod, endpoint, get, route, wait_until, with_route,
+};
 
 fn response(status: u32) -> Option<StaticResponse> {
     let header = |(name, value): (&str, &str)| Header {
@@ -33,6 +35,25 @@ fn with_fallback(pod: &Pod) -> Route {
     Route {
         fallback: Some(Box::new(route("", vec![endpoint(pod.address, true)]))),
         ..route("web", vec![])
+    }
+}
+
+/// Returns a route without pods whose requests go to the fallback after 10 ms.
+fn impatient(pod: &Pod) -> Route {
+    Route {
+        timeouts: Some(Timeouts {
+            readiness_ms: Some(10),
+            ..Default::default()
+        }),
+        ..with_fallback(pod)
+    }
+}
+
+/// Returns the fallback of `web`, as reports and drains name it.
+fn fallback() -> Route {
+    Route {
+        id: "fallback/default/web".into(),
+        ..Route::default()
     }
 }
 
@@ -80,17 +101,76 @@ async fn requests_beyond_the_limit_get_the_placeholder_or_the_fallback() {
 #[tokio::test]
 async fn the_fallback_answers_if_no_pod_is_ready_in_time() {
     let pod = Pod::start().await;
-    let web = Route {
-        timeouts: Some(Timeouts {
-            readiness_ms: Some(10),
-            ..Default::default()
-        }),
-        ..with_fallback(&pod)
-    };
-    let (interceptor, _coordinator, _stream) = with_route(web, &[]).await;
+    let (interceptor, _coordinator, _stream) = with_route(impatient(&pod), &[]).await;
     let answer = interceptor.get("web", "/a").await;
     assert!(answer.body.starts_with("HTTP/1.1 GET /a\n"), "{answer:?}");
     assert!(!answer.headers.contains_key("x-keda-http-cold-start"));
+}
+
+#[tokio::test]
+async fn a_request_counts_for_its_route_and_for_the_fallback() {
+    let pod = Pod::start().await;
+    let web = impatient(&pod);
+    let pki = Pki::new();
+    let mut coordinator = Coordinator::start(&pki).await;
+    let interceptor = Interceptor::start(&pki, &coordinator.address, &[]);
+    let mut stream = coordinator.lead(vec![web.clone()]).await;
+    interceptor.ready().await;
+    let slow = tokio::spawn(get(interceptor.proxy, "web", "/wait"));
+    wait_until("the request arrives", || pod.current() == 1).await;
+    for id in [&web, &fallback()] {
+        stream.wait_for_load(id, |load| load.in_flight == 1).await;
+    }
+
+    // Neither a version without the fallback nor a new stream loses it.
+    stream.send_routes(false, vec![route("web", vec![]), route("marker", vec![])]);
+    interceptor.wait_for_route("marker").await;
+    stream.expire();
+    let mut stream = coordinator.lead(vec![web]).await;
+    stream
+        .wait_for_load(&fallback(), |load| load.in_flight == 1)
+        .await;
+    pod.state.gate.add_permits(1);
+    assert_eq!(slow.await.unwrap().status, 200);
+    stream
+        .wait_for_load(&fallback(), |load| {
+            (load.in_flight, load.received) == (0, 1)
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn a_fallback_without_pods_is_woken_but_not_waited_for() {
+    let mut web = impatient(&Pod::start().await);
+    web.fallback = Some(Box::default());
+    let (interceptor, _coordinator, mut stream) = with_route(web, &[]).await;
+    assert_eq!(interceptor.get("web", "/").await.status, 504);
+    // If the request had waited, its first report would say so.
+    let load = stream
+        .wait_for_load(&fallback(), |load| load.received == 1)
+        .await;
+    assert_eq!(load.held, 0);
+}
+
+#[tokio::test]
+async fn requests_wait_for_a_drained_fallback_and_only_for_that() {
+    let (pod, own) = (Pod::start().await, Pod::start().await);
+    let mut web = impatient(&pod);
+    let (interceptor, _coordinator, mut stream) = with_route(web.clone(), &[]).await;
+    stream.drain(&fallback()).await;
+    let waiting = tokio::spawn(get(interceptor.proxy, "web", "/"));
+    stream
+        .wait_for_load(&fallback(), |load| load.held == 1)
+        .await;
+
+    web.endpoints.push(endpoint(own.address, true));
+    stream.send_routes(false, vec![web, route("marker", vec![])]);
+    interceptor.wait_for_route("marker").await;
+    assert_eq!(interceptor.get("web", "/").await.status, 200);
+    assert_eq!((own.total(), pod.total()), (1, 0));
+    stream.resume(&fallback());
+    assert_eq!(waiting.await.unwrap().status, 200);
+    assert_eq!(pod.total(), 1);
 }
 
 #[tokio::test]

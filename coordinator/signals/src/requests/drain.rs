@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_proto::http::{self, coordinator_message::Message};
-use neap_triggers::RouteId;
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 use tokio::sync::oneshot;
 
+use super::backend_id::BackendId;
 use super::store::{RequestStore, State, ids_of};
 
 /// Time after which the interceptors end a drain by themselves.
 const DRAIN_TIME: Duration = Duration::from_secs(10);
-/// Maximum number of other routes to the same Services that are drained. More would fill the queues that all targets share.
-/// The requests of the others keep the pods too, but up to a second later.
+/// Maximum number of other routes and fallbacks to the same Services that are drained. More would fill the queues that all
+/// targets share. The requests of the others keep the pods too, but up to a second later.
 const MAX_OTHER_ROUTES: usize = 64;
 
 /// The Drain messages that this replica has sent.
@@ -24,7 +24,7 @@ const MAX_OTHER_ROUTES: usize = 64;
 pub(super) struct Drains {
     last_id: u64,
     /// For each route that has not been resumed, the id and the time of its latest one.
-    open: HashMap<RouteId, (u64, BootTime)>,
+    open: HashMap<BackendId, (u64, BootTime)>,
 }
 
 /// Routes whose new requests wait in the interceptors. If the pods neither end nor are [resumed](Self::resume), for example
@@ -32,7 +32,7 @@ pub(super) struct Drains {
 #[derive(Debug)]
 pub struct Drain {
     store: Arc<RequestStore>,
-    routes: BTreeSet<RouteId>,
+    routes: BTreeSet<BackendId>,
     confirmations: Vec<oneshot::Receiver<()>>,
     decided_at: BootTime,
     /// Messages with a higher id belong to later drains.
@@ -105,9 +105,9 @@ impl Drain {
             }
         }
         let state = self.store.state.lock();
-        let is_idle = |route: &RouteId| {
+        let is_idle = |route: &BackendId| {
             // Only this one has the requests that bypass the interceptors.
-            let scaled = state.routes.get(&route.object);
+            let scaled = route.route_name().and_then(|name| state.routes.get(name));
             let last_request = scaled.and_then(|scaled| scaled.last_request);
             last_request.max(state.last_request(route, self.decided_at)) < Some(self.decided_at)
         };
@@ -135,19 +135,20 @@ impl Drain {
 
 impl Drains {
     /// Returns the id of the message by which a route is drained.
-    fn open_id(&self, route: &RouteId, now: BootTime) -> Option<u64> {
+    fn open_id(&self, route: &BackendId, now: BootTime) -> Option<u64> {
         let (id, at) = self.open.get(route)?;
         (now.since(*at) < DRAIN_TIME).then_some(*id)
     }
 }
 
-/// Returns the routes of a target, and other routes to their Services. An interceptor confirms a route that it does not know.
-fn routes_to_pods(state: &State, target: &ObjectKey) -> BTreeSet<RouteId> {
+/// Returns the routes of a target, and other routes and fallbacks to their Services. An interceptor confirms an id that it
+/// does not know.
+fn routes_to_pods(state: &State, target: &ObjectKey) -> BTreeSet<BackendId> {
     let names = state.routes_of(target);
     if names.is_empty() {
         return BTreeSet::new();
     }
-    let is_own = |route: &RouteId| names.contains(&route.object);
+    let is_own = |id: &BackendId| id.route_name().is_some_and(|name| names.contains(name));
     let services = state.shared_services.iter();
     let others = services.filter(|routes| routes.iter().any(is_own));
     let others = others.flatten().filter(|route| !is_own(route));

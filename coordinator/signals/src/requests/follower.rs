@@ -1,15 +1,15 @@
-//! Tells the [`RequestStore`] which interceptors exist, and which routes lead to the same pods.
+//! Tells the [`RequestStore`] which interceptors exist, and which routes and fallbacks lead to the same pods.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{ClusterCache, Readiness, Selector};
-use neap_triggers::RouteId;
-use neap_units::PodUid;
 use neap_units::clock::{BootTime, Clock};
+use neap_units::{ObjectKey, PodUid};
 use tokio::sync::watch;
 
+use super::backend_id::BackendId;
 use super::store::{InterceptorPod, RequestStore};
 
 /// Time between two updates.
@@ -93,16 +93,24 @@ impl ClusterFollower {
         Some(pods)
     }
 
-    fn shared_services(&self) -> Vec<Vec<RouteId>> {
-        let mut by_service: HashMap<_, Vec<RouteId>> = HashMap::new();
+    fn shared_services(&self) -> Vec<BTreeSet<BackendId>> {
+        let mut by_service: HashMap<_, BTreeSet<BackendId>> = HashMap::new();
         for (id, entry) in self.cache.routes() {
-            if let Some(route) = entry.route {
-                let service = (id.object.namespace.clone(), route.service.name.clone());
-                by_service.entry(service).or_default().push(id);
+            let Some(route) = entry.route else { continue };
+            let mut add = |service: &str, backend| {
+                let service = ObjectKey::new(id.object.namespace.clone(), service);
+                by_service.entry(service).or_default().insert(backend);
+            };
+            add(&route.service.name, BackendId::Route(id.clone()));
+            if let Some(fallback) = &route.fallback {
+                add(&fallback.name, BackendId::Fallback(id.object.clone()));
             }
         }
-        let is_shared =
-            |routes: &Vec<RouteId>| routes.iter().any(|id| id.object != routes[0].object);
+        let is_shared = |backends: &BTreeSet<BackendId>| {
+            let mut names = backends.iter().map(BackendId::route_name);
+            let first = names.next();
+            names.any(|name| Some(name) != first)
+        };
         by_service.into_values().filter(is_shared).collect()
     }
 }

@@ -5,6 +5,7 @@
 
 mod activation;
 mod arrivals;
+mod backend_id;
 mod drain;
 mod follower;
 mod reading;
@@ -12,6 +13,7 @@ mod store;
 mod writer;
 
 pub use activation::Activation;
+pub use backend_id::BackendId;
 pub use drain::Drain;
 pub use follower::ClusterFollower;
 pub use reading::{Incompleteness, RequestReading};

@@ -13,6 +13,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::activation::{Activation, PendingActivation};
 use super::arrivals::Arrivals;
+use super::backend_id::BackendId;
 use super::drain::Drains;
 use super::reading::{Incompleteness, RequestReading};
 use super::writer::RouteReport;
@@ -56,8 +57,8 @@ pub(super) struct State {
     pub(super) routes: HashMap<ObjectKey, ScaledRoute>,
     /// What each of these targets depends on.
     subscriptions: HashMap<ObjectKey, Vec<Requests>>,
-    /// For each Service to which routes with different names lead, these routes.
-    pub(super) shared_services: Vec<Vec<RouteId>>,
+    /// For each Service that gets the requests of a route and also others, all that lead to it.
+    pub(super) shared_services: Vec<BTreeSet<BackendId>>,
     /// A ready pod of an interceptor that has not connected.
     pub(super) absent: Option<String>,
     pub(super) are_pods_outdated: bool,
@@ -78,9 +79,9 @@ pub(super) struct Interceptor {
     pub(super) last_message: BootTime,
     /// When its stream first reported all routes with requests.
     pub(super) complete_since: Option<BootTime>,
-    pub(super) routes: HashMap<RouteId, RouteReport>,
+    pub(super) routes: HashMap<BackendId, RouteReport>,
     /// When these routes last had a request, also those by which no target is scaled.
-    pub(super) last_requests: HashMap<RouteId, BootTime>,
+    pub(super) last_requests: HashMap<BackendId, BootTime>,
     /// `None` if its version does not drain routes.
     pub(super) drain_queue: Option<mpsc::Sender<Message>>,
     pub(super) unconfirmed_drains: HashMap<u64, oneshot::Sender<()>>,
@@ -223,8 +224,8 @@ impl RequestStore {
         let absent = pods.into_iter().flatten();
         let mut absent = absent.filter(|pod| pod.is_ready && !connected.contains_key(&pod.uid));
         state.absent = absent.next().map(|pod| pod.name.clone());
-        for (route, _) in ended {
-            self.record_requests(&mut state, &route.object, 0, now);
+        for route in ended.iter().filter_map(|(id, _)| id.route_name()) {
+            self.record_requests(&mut state, route, 0, now);
         }
     }
 
@@ -255,15 +256,15 @@ impl RequestStore {
         self.mark_targets(route);
     }
 
-    /// Lets the requests of each route activate the targets of all routes with the same Service, because they go to the same
-    /// pods. The caller repeats this periodically: for each report it would take too long if a Service has many routes.
+    /// Lets the requests of each route and fallback activate the targets of all routes with the same Service, because they go to
+    /// the same pods. The caller repeats this periodically: for each report it would take too long if a Service has many routes.
     pub(super) fn share_activity(&self, now: BootTime) {
         let state = &mut *self.state.lock();
-        for routes in &state.shared_services {
-            let last_requests = routes.iter().map(|route| state.last_request(route, now));
+        for backends in &state.shared_services {
+            let last_requests = backends.iter().map(|id| state.last_request(id, now));
             let last_request = last_requests.max().flatten();
-            for route in routes {
-                if let Some(route) = state.routes.get_mut(&route.object)
+            for name in backends.iter().filter_map(BackendId::route_name) {
+                if let Some(route) = state.routes.get_mut(name)
                     && route.last_request < last_request
                 {
                     route.last_request = last_request;
@@ -281,9 +282,9 @@ impl RequestStore {
 }
 
 /// Returns the ids that a route with this name can have.
-pub(super) fn ids_of(name: &ObjectKey) -> [RouteId; 2] {
+pub(super) fn ids_of(name: &ObjectKey) -> [BackendId; 2] {
     [RouteKind::HttpScaledObject, RouteKind::InterceptorRoute]
-        .map(|kind| RouteId::new(kind, name.clone()))
+        .map(|kind| BackendId::Route(RouteId::new(kind, name.clone())))
 }
 
 impl State {
@@ -338,11 +339,11 @@ impl State {
         self.reports(name).any(|report| report.held > 0)
     }
 
-    /// Returns when an interceptor last had a request of a route, if that was recently.
-    pub(super) fn last_request(&self, route: &RouteId, now: BootTime) -> Option<BootTime> {
+    /// Returns when an interceptor last had a request of a route or fallback, if that was recently.
+    pub(super) fn last_request(&self, id: &BackendId, now: BootTime) -> Option<BootTime> {
         let times = self.interceptors.values().filter_map(|interceptor| {
-            match interceptor.routes.get(route)?.in_flight {
-                0 => interceptor.last_requests.get(route).copied(),
+            match interceptor.routes.get(id)?.in_flight {
+                0 => interceptor.last_requests.get(id).copied(),
                 _ => Some(now),
             }
         });

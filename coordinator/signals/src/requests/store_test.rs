@@ -66,13 +66,13 @@ impl Bench {
     }
 }
 
-fn report(name: &str, in_flight: u32, received: u64) -> (RouteId, RouteReport) {
+fn report(name: &str, in_flight: u32, received: u64) -> (BackendId, RouteReport) {
     let report = RouteReport {
         in_flight,
         held: in_flight,
         received,
     };
-    (route(name), report)
+    (BackendId::Route(route(name)), report)
 }
 
 #[test]
@@ -240,7 +240,12 @@ fn sent(messages: &mut mpsc::Receiver<Message>) -> (Vec<String>, Vec<u64>) {
 fn the_rate_continues_through_the_migration_to_an_interceptor_route() {
     let bench = Bench::start();
     let writer = bench.connect("a", "1", at(0));
-    let of_successor = |in_flight, received| (successor(), report("web", in_flight, received).1);
+    let of_successor = |in_flight, received| {
+        (
+            BackendId::Route(successor()),
+            report("web", in_flight, received).1,
+        )
+    };
     writer
         .write(true, &[report("web", 0, 0), of_successor(0, 0)], at(0))
         .unwrap();
@@ -321,6 +326,78 @@ async fn another_route_to_the_same_service_keeps_the_pods_and_is_drained() {
             .unwrap();
         writer.confirm_drains(&ids);
         assert_eq!(drain.is_idle().await, is_idle);
+    }
+}
+
+/// Returns a follower of the route `web`, and of the route `api`, which has the Service of `web` as its fallback.
+fn follower_with_fallback(bench: &Bench) -> ClusterFollower {
+    let cache = Arc::new(ClusterCache::new());
+    let failover = json!({"service": "web", "port": 80});
+    for (name, failover) in [("web", None), ("api", Some(failover))] {
+        let route = json!({
+            "metadata": {"name": name, "namespace": "shop"},
+            "spec": {
+                "hosts": [name],
+                "scaleTargetRef": {"name": name, "service": name, "port": 80},
+                "coldStartTimeoutFailoverRef": failover,
+            },
+        });
+        cache.apply_http_scaled_object(serde_json::from_value(route).unwrap());
+    }
+    bench.follower(&cache)
+}
+
+fn fallback_report(name: &str, in_flight: u32, received: u64) -> (BackendId, RouteReport) {
+    let id = BackendId::Fallback(route(name).object);
+    (id, report(name, in_flight, received).1)
+}
+
+#[test]
+fn requests_that_a_service_gets_as_a_fallback_wake_it_and_keep_its_pods() {
+    let bench = Bench::start();
+    let mut follower = follower_with_fallback(&bench);
+    let writer = bench.connect("a", "1", at(0));
+    writer.write(true, &[report("api", 1, 1)], at(1)).unwrap();
+    follower.update(at(1));
+    assert!(!bench.has_changed(), "the fallback has no request yet");
+    writer
+        .write(false, &[fallback_report("api", 1, 1)], at(2))
+        .unwrap();
+    for second in [2, 3] {
+        follower.update(at(second));
+        assert!(bench.has_changed());
+        let reading = bench.store.read(&route("web"), at(second));
+        assert_eq!(reading.last_request, Some(at(second)));
+        assert_eq!((reading.in_flight, reading.rate), (0, Some(0.0)));
+    }
+    assert_eq!(bench.store.read(&route("api"), at(3)).in_flight, 1);
+}
+
+#[tokio::test]
+async fn a_fallback_is_drained_without_its_route() {
+    let bench = Bench::start();
+    let writer = bench.connect("a", "1", at(0));
+    writer.write(true, &[report("api", 1, 1)], at(1)).unwrap();
+    follower_with_fallback(&bench).update(at(1));
+    let (queue, mut messages) = mpsc::channel(8);
+    writer.send_drains_to(queue);
+    let expected = [
+        "httpscaledobject/shop/web",
+        "interceptorroute/shop/web",
+        "fallback/shop/api",
+    ];
+    // Only in the first round, the report has a new request.
+    for (second, is_idle) in [(4, false), (5, true)] {
+        let mut drain = Drain::start(&bench.store, &target(), at(second)).unwrap();
+        let (drained, ids) = sent(&mut messages);
+        assert_eq!(drained, expected);
+        writer
+            .write(false, &[fallback_report("api", 0, 1)], at(second))
+            .unwrap();
+        writer.confirm_drains(&ids);
+        assert_eq!(drain.is_idle().await, is_idle);
+        drain.resume(at(second));
+        assert_eq!(sent(&mut messages).0, expected);
     }
 }
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_proto::http::coordinator_message::Message;
-use neap_triggers::RouteId;
 use neap_units::PodUid;
 use neap_units::clock::BootTime;
 use tokio::sync::mpsc;
 
+use super::backend_id::BackendId;
 use super::store::{Interceptor, RequestStore};
 
 /// Maximum number of interceptors.
@@ -34,7 +34,7 @@ pub enum RequestError {
     Superseded,
 }
 
-/// Requests of one route, as an interceptor reports them.
+/// Requests of one route or fallback, as an interceptor reports them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RouteReport {
     /// Requests that were received and not answered yet.
@@ -128,7 +128,7 @@ impl InterceptorWriter {
     pub fn write(
         &self,
         all: bool,
-        reports: &[(RouteId, RouteReport)],
+        reports: &[(BackendId, RouteReport)],
         now: BootTime,
     ) -> Result<(), RequestError> {
         let mut state = self.store.state.lock();
@@ -173,15 +173,16 @@ impl InterceptorWriter {
         interceptor.last_requests.extend(times);
         if interceptor.routes.len() > MAX_ROUTES {
             interceptor.routes.retain(|_, counts| counts.in_flight > 0);
-            let is_kept = |route: &RouteId| interceptor.routes.contains_key(route);
+            let is_kept = |route: &BackendId| interceptor.routes.contains_key(route);
             interceptor.last_requests.retain(|route, _| is_kept(route));
             if interceptor.routes.len() > MAX_ROUTES {
                 return Err(RequestError::TooManyRoutes);
             }
         }
-        for (route, received) in changed {
-            self.store
-                .record_requests(&mut state, &route.object, received, now);
+        for (id, received) in changed {
+            if let Some(route) = id.route_name() {
+                self.store.record_requests(&mut state, route, received, now);
+            }
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use super::route_table::RouteTable;
 use crate::ingest::server::IngestParts;
 use crate::ingest::stream_slots::{StreamSlot, StreamSlots};
 use crate::ingest::token_watch::{StreamToken, TokenEnd};
-use crate::requests::{InterceptorWriter, RequestError, RouteReport};
+use crate::requests::{BackendId, InterceptorWriter, RequestError, RouteReport};
 
 /// Interval at which the silence of the interceptor is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -234,7 +234,7 @@ impl Session {
                 held: route.held,
                 received: route.received,
             };
-            Some((RouteId::parse(&route.route)?, report))
+            Some((BackendId::parse(&route.route)?, report))
         });
         let reports: Vec<_> = reports.collect();
         let written = writer.write(load.all, &reports, now);
