@@ -236,7 +236,10 @@ const BYPASS: &str = "/api/v1/namespaces/shop/services/web-bypass";
 fn add_bypass(server: &ApiServer) {
     let labels = json!({"kubernetes.io/service-name": "web-bypass", "neap.dev/path": "pods"});
     let slice = object("shop", "web-bypass-neap", json!({"labels": labels}));
-    server.get(SLICES, list(json!([slice])));
+    let mut of_pod = slice.clone();
+    of_pod["metadata"]["name"] = json!("web-bypass-neap.uid");
+    of_pod["metadata"]["labels"]["neap.dev/pod"] = json!("uid");
+    server.get(SLICES, list(json!([slice, of_pod])));
     let mut service = object("shop", "web-bypass", json!({"resourceVersion": "7"}));
     service["spec"] = json!({"ports": [{"name": "in", "port": 81, "targetPort": 81}]});
     server.get(BYPASS, service);
@@ -285,7 +288,7 @@ async fn a_bypass_slice_is_deleted_only_after_its_service_has_a_selector() {
     add_bypass(&server);
     let (out, error) = run(&client, None, false).await;
     assert_eq!(error, "");
-    let expected = "shop/web-bypass: selector added\nEndpointSlice shop/web-bypass-neap: deleted";
+    let expected = "shop/web-bypass: selector added\nEndpointSlice shop/web-bypass-neap: deleted\nEndpointSlice shop/web-bypass-neap.uid: deleted";
     assert!(out.contains(expected), "{out}");
 
     server.handle(Method::PATCH, BYPASS, |_| (409, Vec::new(), json!({})));
@@ -293,6 +296,20 @@ async fn a_bypass_slice_is_deleted_only_after_its_service_has_a_selector() {
     assert!(error.contains("Service shop/web-bypass"), "{error}");
     assert!(!out.contains("web-bypass"), "{out}");
     assert!(out.contains("Secret neap/neap-ca: deleted"), "{out}");
+}
+
+#[tokio::test]
+async fn only_the_slices_of_pods_stay_for_a_service_that_gets_no_selector() {
+    let (server, client) = cluster();
+    add_bypass(&server);
+    server.fail("/api/v1/namespaces/shop/services/app", 404);
+    let (out, error) = run(&client, None, false).await;
+    assert!(
+        error.contains("shop/web-bypass-neap.uid is kept"),
+        "{error}"
+    );
+    assert!(out.contains("shop/web-bypass-neap: deleted"), "{out}");
+    assert!(!out.contains("web-bypass-neap.uid"), "{out}");
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Makes the Services of routes with a bypass independent of Neap.
 
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 use k8s_openapi::api::core::v1::{Service, ServicePort};
@@ -16,7 +17,7 @@ use crate::error::CliError;
 use crate::inventory::{list_metadata, resource};
 
 impl Leftovers {
-    /// Finds the Services that have no selector and an EndpointSlice of Neap, and `with_slices` also all of these slices.
+    /// Finds the Services that have no selector and EndpointSlices of Neap, and `with_slices` also all of these slices.
     ///
     /// # Errors
     /// An object cannot be read.
@@ -27,11 +28,15 @@ impl Leftovers {
     ) -> Result<(), CliError> {
         let slices = resource("discovery.k8s.io/v1", "EndpointSlice");
         let selector = "endpointslice.kubernetes.io/managed-by=neap.dev";
+        let mut by_service = BTreeMap::<_, Vec<_>>::new();
         for slice in list_metadata(client, &slices, Some(selector)).await? {
-            let namespace = slice.namespace().unwrap_or_default();
-            let label = |name: &str| slice.labels().get(name).map(String::as_str);
-            let service = match label("kubernetes.io/service-name") {
-                Some(name) => get::<Service>(client, &namespace, name).await?,
+            let service = slice.labels().get("kubernetes.io/service-name").cloned();
+            let key = (slice.namespace().unwrap_or_default(), service);
+            by_service.entry(key).or_default().push(slice);
+        }
+        for ((namespace, service), mut unused) in by_service {
+            let service = match service {
+                Some(name) => get::<Service>(client, &namespace, &name).await?,
                 None => None,
             };
             let mut needs_previous = false;
@@ -52,27 +57,40 @@ impl Leftovers {
                         needs_previous = true;
                     }
                     None if !with_slices => self.problems.push(unknown),
-                    None if label("neap.dev/path") == Some("pods") => {
-                        self.problems.push(format!(
+                    None => {
+                        let kept = take_slices_with_pods(&mut unused);
+                        self.problems.extend(kept.iter().map(|slice| format!(
                             "EndpointSlice {namespace}/{} is kept: requests to the Service {name} still reach pods through it, until these are replaced; {advice}, then run the command again",
                             slice.name_any()
-                        ));
-                        continue;
+                        )));
+                        self.notes.extend(kept.is_empty().then_some(unknown));
                     }
-                    None => self.notes.push(unknown),
                 }
             }
             if with_slices {
-                self.removable.push(Leftover {
-                    resource: slices.clone(),
-                    object: slice,
-                    action: Action::Delete,
-                    needs_previous,
-                });
+                self.removable
+                    .extend(unused.into_iter().map(|object| Leftover {
+                        resource: slices.clone(),
+                        object,
+                        action: Action::Delete,
+                        needs_previous,
+                    }));
             }
         }
         Ok(())
     }
+}
+
+/// Removes the slices that have addresses of pods from those of one Service, and returns them.
+fn take_slices_with_pods(slices: &mut Vec<PartialObjectMeta>) -> Vec<PartialObjectMeta> {
+    let is_of_pod = |slice: &PartialObjectMeta| slice.labels().contains_key("neap.dev/pod");
+    let has_pod_slices = slices.iter().any(is_of_pod);
+    let with_pods = slices.extract_if(.., |slice| {
+        // 1e8d02b wrote them into the slice of the route.
+        let path = slice.labels().get("neap.dev/path");
+        is_of_pod(slice) || (!has_pod_slices && path.is_some_and(|path| path == "pods"))
+    });
+    with_pods.collect()
 }
 
 fn has_selector(service: &Service) -> bool {
