@@ -1,5 +1,6 @@
 //! The objects of one route with a bypass.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use neap_api::http::{RequestMetric, Route, RouteId, RouteKind};
@@ -7,7 +8,7 @@ use neap_cluster::{AppProtocol, ClusterCache, Endpoint, RouteEntry, ServiceInfo}
 use neap_kube::{BypassSlice, BypassSlices};
 use neap_units::ObjectKey;
 
-use crate::slice;
+use crate::slice::{self, Slice};
 
 /// What the watches show of one bypass. An InterceptorRoute and an HTTPScaledObject with the same name share it.
 #[derive(Debug)]
@@ -18,10 +19,12 @@ pub(crate) struct Bypass {
     pub(crate) entry: Option<RouteEntry>,
     /// The Service `NAME-bypass`.
     pub(crate) service: Option<ServiceInfo>,
-    /// Its EndpointSlice.
+    /// The EndpointSlice of the route.
     pub(crate) slice: Option<Arc<BypassSlice>>,
-    /// Without it, there may be a slice although `slice` is `None`.
-    pub(crate) is_slice_known: bool,
+    /// The EndpointSlices of its pods, by their names.
+    pub(crate) pod_slices: BTreeMap<ObjectKey, Arc<BypassSlice>>,
+    /// Without it, there may be further slices.
+    pub(crate) are_slices_known: bool,
 }
 
 impl Bypass {
@@ -29,12 +32,19 @@ impl Bypass {
         let kinds = [RouteKind::InterceptorRoute, RouteKind::HttpScaledObject];
         let entries = kinds.map(|kind| cache.route(&RouteId::new(kind, name.clone())));
         let entries = entries.into_iter().flatten();
+        let prefix = slice::name_of_pod(name, "");
+        let pod_slices = slices.by_name.range(&prefix..).take_while(|(key, _)| {
+            key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name)
+        });
         Self {
             name: name.clone(),
             entry: entries.min_by_key(|entry| entry.route.is_none()),
             service: cache.service(&slice::service_of(name)),
             slice: slices.by_name.get(&slice::name_of(name)).cloned(),
-            is_slice_known: slices.are_known(&name.namespace),
+            pod_slices: pod_slices
+                .map(|(key, slice)| (key.clone(), slice.clone()))
+                .collect(),
+            are_slices_known: slices.are_known(&name.namespace),
         }
     }
 
@@ -55,11 +65,18 @@ impl Bypass {
             .is_some_and(|service| service.selector.is_some())
     }
 
-    /// Whether the slice may lead to pods.
+    /// Whether the slice of the route may leave requests to the pods.
     pub(crate) fn may_lead_to_pods(&self) -> bool {
         self.slice
             .as_ref()
-            .map_or(!self.is_slice_known, |slice| slice.leads_to_pods)
+            .map_or(!self.are_slices_known, |slice| slice.leads_to_pods)
+    }
+
+    /// Whether the slice of a pod exists as it is wanted.
+    pub(crate) fn shows(&self, wanted: &Slice) -> bool {
+        self.pod_slices
+            .get(&wanted.name)
+            .is_some_and(|slice| **slice == wanted.content)
     }
 
     /// Returns the pods of the route, and the target value of each or why their connections do not show their load.

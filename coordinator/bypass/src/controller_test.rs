@@ -8,14 +8,16 @@ use neap_fakes::ApiServer;
 use neap_kube::{ObjectWatcher, Scope};
 use neap_signals::{NodeTime, SeriesKey, Signal, SignalLimits, StreamWriter};
 use neap_triggers::Requests;
-use neap_units::clock::{BootClock, ManualClock};
-use neap_units::{BootId, PodUid};
+use neap_units::clock::{BootClock, BootTime, ManualClock};
+use neap_units::{BootId, NodeName, PodUid};
 use serde_json::{Value, json};
 
 use super::*;
 
 const SLICES: &str = "/apis/discovery.k8s.io/v1/endpointslices";
 const SLICE: &str = "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices/web-bypass-neap";
+const POD_SLICE: &str =
+    "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices/web-bypass-neap.uid-shop-web";
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/shop/events";
 const POD: &str = "10.0.1.1";
 const INTERCEPTOR: &str = "10.0.0.1";
@@ -29,7 +31,9 @@ struct Bench {
     slices: watch::Receiver<BypassSlices>,
     leave: watch::Sender<bool>,
     agent: StreamWriter,
-    /// The integral of the pod's busy connections, and their number. `None` while the agent is silent.
+    /// Number of series that the agent reports.
+    series: u32,
+    /// The integral of each pod's busy connections, and their number. `None` while the agent is silent.
     busy: Option<(f64, u64)>,
 }
 
@@ -46,17 +50,36 @@ fn slice_to(path: &str, address: &str) -> Value {
     })
 }
 
+/// Returns the slice that a former leader has written for the pod `name`.
+fn slice_of_pod(name: &str, address: &str) -> Value {
+    let mut slice = slice_to("pods", address);
+    slice["metadata"]["name"] = json!(format!("web-bypass-neap.uid-shop-{name}"));
+    slice
+}
+
+/// Accepts writes and deletions of the slice at `path`, and shows them in the watch.
+fn serve(api: &ApiServer, path: &str) {
+    let name = path.rsplit('/').next().unwrap();
+    for (method, event) in [(Method::PATCH, "MODIFIED"), (Method::DELETE, "DELETED")] {
+        let (server, name) = (api.clone(), name.to_owned());
+        api.handle(method, path, move |sent| {
+            let mut slice = sent.body.clone();
+            if slice.is_null() {
+                slice = slice_to("pods", POD);
+            }
+            slice["metadata"]["name"] = json!(name);
+            slice["metadata"]["namespace"] = json!("shop");
+            server.tell(SLICES, event, slice.clone());
+            (200, Vec::new(), slice)
+        });
+    }
+}
+
 impl Bench {
     fn start(is_enabled: bool, slices: Vec<Value>) -> Self {
         let (api, client) = ApiServer::new();
         api.watch(SLICES, slices);
-        let server = api.clone();
-        api.handle(Method::PATCH, SLICE, move |sent| {
-            let mut slice = sent.body.clone();
-            slice["metadata"]["namespace"] = json!("shop");
-            server.tell(SLICES, "MODIFIED", slice.clone());
-            (200, Vec::new(), slice)
-        });
+        serve(&api, SLICE);
         let clock = ManualClock::new(
             BootTime::from_micros(1_000_000),
             jiff::Timestamp::UNIX_EPOCH,
@@ -96,19 +119,8 @@ impl Bench {
             .requests()
             .set_subscriptions(&requests.route.object, &[&requests], now);
         let (node, boot) = (NodeName::new("n1").unwrap(), BootId::new("boot").unwrap());
-        let mut agent = store.connect(node, boot, 1, now).unwrap();
-        for (id, signal) in [
-            (1, Signal::BusyConnections(8080)),
-            (2, Signal::ActiveConnections(8080)),
-        ] {
-            let key = SeriesKey::pod(&PodUid::new("uid-shop-web").unwrap(), signal);
-            agent
-                .batch()
-                .unwrap()
-                .define_series(id, key, Duration::from_secs(1), false)
-                .unwrap();
-        }
-        let bench = Self {
+        let agent = store.connect(node, boot, 1, now).unwrap();
+        let mut bench = Self {
             api,
             cache,
             store,
@@ -116,10 +128,11 @@ impl Bench {
             slices,
             leave,
             agent,
+            series: 0,
             busy: Some((0.0, 0)),
         };
         bench.pod("neap", "interceptor", INTERCEPTOR);
-        bench.pod("shop", "web", POD);
+        bench.add_pod("web", POD);
         bench.service("web", json!({"app": "web"}));
         bench.route("first", true);
         bench
@@ -141,6 +154,37 @@ impl Bench {
         let pod = pod(namespace, app).label("app", app).node("n1");
         let pod = pod.with(|pod| pod.ips = [address.parse().unwrap()].into());
         self.cache.apply_pod(pod.done());
+    }
+
+    /// Adds a pod of the route, with its agent's series.
+    fn add_pod(&mut self, name: &str, address: &str) {
+        let pod = pod("shop", name).label("app", "web").node("n1");
+        let pod = pod.with(|pod| pod.ips = [address.parse().unwrap()].into());
+        self.cache.apply_pod(pod.done());
+        let uid = PodUid::new(&format!("uid-shop-{name}")).unwrap();
+        serve(&self.api, &format!("{SLICE}.{uid}"));
+        for signal in [
+            Signal::BusyConnections(8080),
+            Signal::ActiveConnections(8080),
+        ] {
+            self.series += 1;
+            let key = SeriesKey::pod(&uid, signal);
+            self.agent
+                .batch()
+                .unwrap()
+                .define_series(self.series, key, Duration::from_secs(1), false)
+                .unwrap();
+        }
+    }
+
+    fn add_pods(&mut self, numbers: std::ops::RangeInclusive<u8>) {
+        for number in numbers {
+            self.add_pod(&format!("web-{number}"), &format!("10.0.2.{number}"));
+        }
+    }
+
+    fn set_busy(&mut self, busy: u64) {
+        self.busy = self.busy.map(|(integral, _)| (integral, busy));
     }
 
     fn service(&self, name: &str, selector: Value) {
@@ -169,7 +213,7 @@ impl Bench {
                 *integral += *busy as f64 * INTERVAL.as_secs_f64();
                 let at = NodeTime::from_nanos(now.as_nanos());
                 let mut batch = self.agent.batch().unwrap();
-                for id in [1, 2] {
+                for id in 1..=self.series {
                     batch.append_gauge(id, at, *integral, *busy);
                 }
                 batch.heartbeat(at, now);
@@ -179,17 +223,22 @@ impl Bench {
         }
     }
 
+    /// Returns the slice of the route.
     fn slice(&self) -> Option<Arc<neap_kube::BypassSlice>> {
-        self.slices.borrow().by_name.values().next().cloned()
+        let name = ObjectKey::new("shop", "web-bypass-neap");
+        self.slices.borrow().by_name.get(&name).cloned()
     }
 
+    /// Returns the ready endpoints of all slices.
     fn endpoints(&self) -> Vec<String> {
-        let slice = self.slice().expect("a slice");
-        slice
-            .addresses
-            .iter()
-            .map(|address| address.ip().to_string())
-            .collect()
+        let slices = self.slices.borrow();
+        assert!(!slices.by_name.is_empty());
+        let addresses = slices.by_name.values().flat_map(|slice| &slice.addresses);
+        addresses.map(|address| address.ip().to_string()).collect()
+    }
+
+    fn writes(&self) -> usize {
+        self.api.all(&Method::PATCH).len() + self.api.all(&Method::DELETE).len()
     }
 
     fn owners(&self) -> Value {
@@ -230,7 +279,7 @@ async fn the_last_pod_stays_while_the_slice_leads_to_it() {
     let mut bench = Bench::bypassing(Value::Null).await;
     assert_eq!(bench.in_flight(), 3);
     bench.api.fail(SLICE, 403);
-    bench.busy = bench.busy.map(|(integral, _)| (integral, 0));
+    bench.set_busy(0);
     bench.pass(40).await;
     assert_eq!(bench.endpoints(), [POD]);
     assert_eq!(bench.in_flight(), 1);
@@ -328,8 +377,6 @@ async fn while_the_bypass_is_off_only_existing_slices_are_kept() {
     assert!(bench.api.all(&Method::DELETE).is_empty());
     bench.pass(2).await;
     assert_eq!(bench.api.last(SLICE).method, Method::DELETE);
-    bench.api.tell(SLICES, "DELETED", slice_to("pods", POD));
-    bench.pass(1).await;
     bench.service("web-bypass", Value::Null);
     bench.pass(3).await;
     assert_eq!(bench.slice(), None);
@@ -356,7 +403,7 @@ async fn a_leader_that_stops_leaves_no_address_of_a_pod() {
 async fn with_a_selector_the_slice_only_adds_the_interceptors() {
     let mut bench = Bench::bypassing(json!({"app": "web"})).await;
     assert!(bench.endpoints().is_empty());
-    bench.busy = bench.busy.map(|(integral, _)| (integral, 0));
+    bench.set_busy(0);
     bench.pass(30).await;
     assert_eq!(bench.endpoints(), [INTERCEPTOR]);
     assert_eq!(bench.in_flight(), 0);
@@ -369,4 +416,135 @@ async fn with_a_selector_the_slice_only_adds_the_interceptors() {
     bench.pass(1).await;
     assert_eq!(bench.endpoints(), [INTERCEPTOR]);
     bench.assert_event("must be those of Service");
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_pod_owns_its_address_and_the_interceptors_are_the_fallback() {
+    let mut bench = Bench::bypassing(Value::Null).await;
+    assert_eq!(bench.endpoints(), [POD]);
+    let of_pod = bench.api.last(POD_SLICE).body;
+    let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "web", "uid": "uid-shop-web"});
+    assert_eq!(of_pod["metadata"]["ownerReferences"], json!([owner]));
+    assert_eq!(of_pod["metadata"]["labels"]["neap.dev/pod"], "uid-shop-web");
+    let of_route = bench.api.last(SLICE).body;
+    let conditions = json!({"ready": false, "serving": true, "terminating": true});
+    let endpoint = json!({"addresses": [INTERCEPTOR], "conditions": conditions});
+    assert_eq!(of_route["endpoints"], json!([endpoint]));
+    assert_eq!(of_route["ports"][0]["port"], 8080);
+
+    let writes = bench.writes();
+    bench.add_pod("second", "10.0.1.2");
+    bench.pass(10).await;
+    assert_eq!(bench.endpoints(), ["10.0.1.2", POD]);
+    bench.cache.remove_pod("shop", "web");
+    bench.pass(10).await;
+    assert_eq!(bench.endpoints(), ["10.0.1.2"]);
+    assert_eq!(bench.writes(), writes + 2, "one for each change");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_interceptors_stay_while_a_pod_has_no_slice() {
+    let mut bench = Bench::start(true, Vec::new());
+    bench.service("web-bypass", Value::Null);
+    bench.api.fail(POD_SLICE, 403);
+    bench.set_busy(3);
+    bench.pass(80).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    assert_eq!(bench.api.count(POD_SLICE), 6, "the interval doubles");
+    bench.assert_event("refused");
+    bench.set_busy(0);
+    bench.pass(30).await;
+    assert_eq!(bench.in_flight(), 0);
+
+    let mut bench = Bench::bypassing(Value::Null).await;
+    bench.add_pod("second", "10.0.1.2");
+    bench.api.fail(&format!("{SLICE}.uid-shop-second"), 403);
+    bench.pass(1).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR, POD]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_slice_of_a_pod_delays_not_the_interceptors_but_the_cooldown() {
+    let mut bench = Bench::bypassing(Value::Null).await;
+    bench.api.fail(POD_SLICE, 500);
+    bench.set_busy(0);
+    bench.pass(40).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR, POD]);
+    assert_eq!(bench.in_flight(), 1);
+
+    serve(&bench.api, POD_SLICE);
+    bench.pass(8).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    assert_eq!(bench.in_flight(), 1, "not every node knows it yet");
+    bench.pass(10).await;
+    assert_eq!(bench.in_flight(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn slices_of_pods_that_a_former_leader_has_left_are_deleted() {
+    for is_enabled in [true, false] {
+        let mut of_route = slice_to("pods", INTERCEPTOR);
+        of_route["endpoints"][0]["conditions"] = json!({"ready": false, "terminating": true});
+        let left = vec![
+            of_route,
+            slice_of_pod("web", POD),
+            slice_of_pod("evicted", "10.0.1.9"),
+        ];
+        let mut bench = Bench::start(is_enabled, left);
+        serve(&bench.api, &format!("{SLICE}.uid-shop-evicted"));
+        bench.api.fail(SLICE, 500);
+        bench.service("web-bypass", Value::Null);
+        bench.pass(1).await;
+        assert_eq!(bench.endpoints(), [POD], "the interceptors are not back");
+        serve(&bench.api, SLICE);
+        bench.pass(3).await;
+        assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_that_gains_a_selector_loses_the_slices_of_its_pods() {
+    let mut bench = Bench::bypassing(Value::Null).await;
+    bench.service("web-bypass", json!({"app": "web"}));
+    bench.pass(1).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    bench.pass(11).await;
+    assert!(bench.endpoints().is_empty(), "Kubernetes has the pod");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_with_too_many_pods_needs_a_selector() {
+    let mut bench = Bench::bypassing(Value::Null).await;
+    bench.add_pods(2..=100);
+    bench.pass(2).await;
+    assert_eq!(bench.endpoints().len(), 100);
+    bench.add_pods(101..=101);
+    bench.pass(2).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    bench.assert_event("needs a selector: without one, a route may have at most 100 ready pods");
+
+    bench.cache.remove_pod("neap", "interceptor");
+    bench.pass(2).await;
+    assert_eq!(bench.endpoints().len(), 100, "there is no interceptor");
+    bench.pod("neap", "interceptor", INTERCEPTOR);
+    bench.leave.send_replace(true);
+    // No time passes for the controller.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    assert!(bench.leave.is_closed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_namespace_has_few_writes_in_flight() {
+    let mut bench = Bench::bypassing(Value::Null).await;
+    let writes = bench.writes();
+    bench.add_pods(1..=50);
+    for number in 1..=50 {
+        bench.api.silence(&format!("{SLICE}.uid-shop-web-{number}"));
+    }
+    bench.pass(3).await;
+    assert_eq!(bench.writes(), writes + 32);
+    bench.route("first", false);
+    bench.pass(1).await;
+    assert_eq!(bench.endpoints()[0], INTERCEPTOR);
 }

@@ -1,14 +1,21 @@
 //! Takes the interceptors out of the path of a route while its pods are warm.
 //!
-//! Clients of such a route use the Service `NAME-bypass`. The leader writes an EndpointSlice for it: with the pods while they
-//! have requests and room for them, and with the interceptors otherwise. If the Service has a selector, Kubernetes keeps the
-//! pods in it, also without a leader, and the slice only adds the interceptors. Agents count the requests at the pods all the
-//! time, because clients keep their connections when the endpoints change.
+//! Clients of such a route use the Service `NAME-bypass`. The leader leads it to the pods while they have requests and room for
+//! them, and to the interceptors otherwise. The interceptors are in the EndpointSlice of the route. If the Service has a
+//! selector, Kubernetes adds the pods. If not, each pod gets a slice that Kubernetes deletes with it. So no address outlasts its
+//! pod, also without a leader. Agents count the requests at the pods all the time, because clients keep their connections when
+//! the endpoints change.
 
+mod backend;
 mod bypass;
 mod controller;
-mod path;
+mod event;
+mod pass;
 mod pod_load;
+mod pod_slices;
+mod route;
+mod route_slice;
+mod sampling;
 mod slice;
 
 pub use controller::BypassController;

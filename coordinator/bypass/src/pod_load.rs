@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use neap_cluster::Endpoint;
-use neap_signals::{PodNetwork, SamplingKind, SamplingRequest, SeriesKey, Signal, SignalStore};
+use neap_signals::{SeriesKey, Signal, SignalStore};
 use neap_units::clock::BootTime;
 
 /// Agents count once a second. The average over this time is used.
@@ -46,16 +46,4 @@ fn read_pod(store: &SignalStore, endpoint: &Endpoint, now: BootTime) -> Option<(
             view.last(&active)?,
         ))
     })?
-}
-
-/// Returns what the agent of a pod has to sample.
-pub(crate) fn sampling_request(endpoint: &Endpoint) -> SamplingRequest {
-    SamplingRequest {
-        pod: endpoint.pod.cgroup_uid.clone(),
-        kind: SamplingKind::Connections {
-            port: endpoint.address.port(),
-        },
-        interval: Duration::ZERO,
-        network: PodNetwork::default(),
-    }
 }

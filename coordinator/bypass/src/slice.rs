@@ -1,19 +1,28 @@
-//! The EndpointSlice of the Service `NAME-bypass`.
+//! Names and contents of the EndpointSlices of the Service `NAME-bypass`.
+//!
+//! That of the route is `NAME-bypass-neap`, and that of a pod `NAME-bypass-neap.UID`. No Service has a dot in its name, so
+//! Kubernetes generates no such name. The chart's admission policy keeps Neap away from slices with other names, and
+//! ingress-nginx ignores those that do not begin with the name of their Service.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
-use neap_cluster::{EventRecord, EventSeverity, IpFamily, PodInfo, RouteEntry, StatusError};
+use neap_cluster::{Endpoint, IpFamily, PodInfo, StatusError};
 use neap_kube::{BypassSlice, KubeStatusWriter};
-use neap_units::ObjectKey;
+use neap_units::{ObjectKey, PodUid};
 use serde_json::{Value, json};
 
+use crate::backend::Backend;
 use crate::bypass::Bypass;
-use crate::path::Path;
 
-/// The API server accepts no more in one EndpointSlice.
-pub(crate) const MAX_ENDPOINTS: usize = 1_000;
+/// Time after which a write is repeated if it has failed, or the watch shows something else.
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Follows the name of the route. The chart's admission policy keeps Neap away from slices with other names.
+/// The interceptors' port for requests.
+const INTERCEPTOR_PORT: u16 = 8080;
+
+/// Follows the name of the route.
 const SUFFIX: &str = "-bypass-neap";
 
 /// Returns the Service of a route.
@@ -26,37 +35,72 @@ pub(crate) fn name_of(route: &ObjectKey) -> ObjectKey {
     ObjectKey::new(route.namespace.clone(), format!("{}{SUFFIX}", route.name))
 }
 
-/// Returns the route of an EndpointSlice.
+/// Returns the EndpointSlice of a pod of a route.
+pub(crate) fn name_of_pod(route: &ObjectKey, uid: &str) -> ObjectKey {
+    let name = format!("{}{SUFFIX}.{uid}", route.name);
+    ObjectKey::new(route.namespace.clone(), name)
+}
+
+/// Returns the route of either kind of EndpointSlice.
 pub(crate) fn route_of(slice: &ObjectKey) -> Option<ObjectKey> {
-    let name = slice.name.strip_suffix(SUFFIX)?;
+    let name = slice.name.split('.').next()?.strip_suffix(SUFFIX)?;
     Some(ObjectKey::new(slice.namespace.clone(), name))
 }
 
-/// Returns the path of the EndpointSlice in the API.
-fn url_path(route: &ObjectKey) -> String {
-    let ObjectKey { namespace, name } = name_of(route);
+fn url_path(ObjectKey { namespace, name }: &ObjectKey) -> String {
     format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
 }
 
 /// An EndpointSlice to write.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Slice {
+    pub(crate) name: ObjectKey,
     /// All addresses have the same port.
     pub(crate) content: BypassSlice,
     is_ipv6: bool,
+    /// Name and UID of the pod that owns it.
+    owner: Option<(Box<str>, PodUid)>,
 }
 
 impl Slice {
-    /// Returns the EndpointSlice that leads the Service to a port of each of `backends`, or why there is none.
+    /// Returns the slice of a route while `backend` gets its requests, or why there is none.
     ///
     /// It has no owner. If it went with its route, nothing would show that clients still use the Service.
-    pub(crate) fn new(
+    pub(crate) fn of_route(
         bypass: &Bypass,
-        path: Path,
-        backends: &[(&PodInfo, u16)],
+        backend: Backend,
+        interceptors: &[Arc<PodInfo>],
     ) -> Result<Self, String> {
-        let name = service_of(&bypass.name).name;
-        let no_service = || format!("a bypass needs the Service {name:?}, with one port");
+        // With a selector, Kubernetes adds the pods that replace those of today.
+        let is_empty = backend == Backend::Pods && bypass.has_selector();
+        let interceptors = if is_empty { &[] } else { interceptors };
+        let name = name_of(&bypass.name);
+        let mut slice = Self::new(bypass, name, interceptors, INTERCEPTOR_PORT)?;
+        if backend == Backend::Pods {
+            slice.content.leads_to_pods = true;
+            slice.content.fallbacks = std::mem::take(&mut slice.content.addresses);
+        }
+        Ok(slice)
+    }
+
+    /// Returns the slice of a pod, or why there is none. The garbage collector deletes it with the pod.
+    pub(crate) fn of_pod(bypass: &Bypass, endpoint: &Endpoint) -> Result<Self, String> {
+        let (pod, port) = (&endpoint.pod, endpoint.address.port());
+        let name = name_of_pod(&bypass.name, pod.uid.as_str());
+        let mut slice = Self::new(bypass, name, std::slice::from_ref(pod), port)?;
+        slice.content.leads_to_pods = true;
+        slice.owner = Some((pod.name.clone(), pod.uid.clone()));
+        Ok(slice)
+    }
+
+    fn new(
+        bypass: &Bypass,
+        name: ObjectKey,
+        pods: &[Arc<PodInfo>],
+        port: u16,
+    ) -> Result<Self, String> {
+        let service_name = service_of(&bypass.name).name;
+        let no_service = || format!("a bypass needs the Service {service_name:?}, with one port");
         let service = bypass.service.as_ref().ok_or_else(no_service)?;
         let port_name = match (&*service.ports, &bypass.slice) {
             ([port], _) => port.name.as_deref().unwrap_or_default(),
@@ -64,93 +108,92 @@ impl Slice {
             (_, Some(slice)) => slice.port_name.as_str(),
             (_, None) => return Err(no_service()),
         };
-        let mut addresses: Vec<_> = backends
+        let mut addresses: Vec<_> = pods
             .iter()
-            .filter_map(|(pod, port)| Some(SocketAddr::new(service.address_of(pod)?, *port)))
+            .filter_map(|pod| Some(SocketAddr::new(service.address_of(pod)?, port)))
             .collect();
-        if addresses.is_empty() && !backends.is_empty() {
+        if addresses.is_empty() && !pods.is_empty() {
             return Err(format!(
-                "ipFamilies of Service {name:?}: the pods have no address of its first family; use a family that they have"
+                "ipFamilies of Service {service_name:?}: the pods have no address of its first family; use a family that they have"
             ));
         }
         addresses.sort_unstable();
         Ok(Self {
+            name,
             is_ipv6: addresses
                 .first()
                 .map_or(service.family == Some(IpFamily::V6), SocketAddr::is_ipv6),
             content: BypassSlice {
-                service: name.to_string(),
-                leads_to_pods: path == Path::Pods,
+                service: service_name.to_string(),
+                leads_to_pods: false,
                 port_name: port_name.to_owned(),
                 addresses,
+                fallbacks: Vec::new(),
             },
+            owner: None,
         })
     }
 
-    /// Writes the EndpointSlice of a route.
-    pub(crate) async fn apply(
-        &self,
-        api: &KubeStatusWriter,
-        route: &ObjectKey,
-    ) -> Result<(), StatusError> {
+    pub(crate) fn backend(&self) -> Backend {
+        if self.content.leads_to_pods {
+            Backend::Pods
+        } else {
+            Backend::Interceptors
+        }
+    }
+
+    pub(crate) async fn apply(&self, api: &KubeStatusWriter) -> Result<(), StatusError> {
+        let path = url_path(&self.name);
+        api.apply(&path, self.manifest()).await.map(drop)
+    }
+
+    fn manifest(&self) -> Value {
         let BypassSlice {
             service,
             leads_to_pods,
             port_name,
             addresses,
+            fallbacks,
         } = &self.content;
-        let endpoint = |address: &SocketAddr| json!({"addresses": [address.ip()], "conditions": {"ready": true}});
+        // kube-proxy uses endpoints that are serving and terminating while no other is ready.
+        let endpoint = |address: &SocketAddr, is_ready: bool| {
+            let conditions = json!({"ready": is_ready, "serving": true, "terminating": !is_ready});
+            json!({"addresses": [address.ip()], "conditions": conditions})
+        };
+        let ready = addresses.iter().map(|address| endpoint(address, true));
+        let endpoints = ready.chain(fallbacks.iter().map(|address| endpoint(address, false)));
         // Without a number, the port would stand for all ports.
-        let port = addresses.first().map_or(80, SocketAddr::port);
-        let slice = json!({
+        let first = addresses.first().or(fallbacks.first());
+        let port = first.map_or(80, SocketAddr::port);
+        let mut metadata = json!({
+            "name": &*self.name.name,
+            "labels": {
+                "kubernetes.io/service-name": service,
+                "endpointslice.kubernetes.io/managed-by": "neap.dev",
+                "neap.dev/path": if *leads_to_pods { "pods" } else { "interceptors" },
+            },
+            "ownerReferences": [],
+        });
+        if let Some((name, uid)) = &self.owner {
+            metadata["labels"]["neap.dev/pod"] = json!(uid);
+            // Without blockOwnerDeletion, this needs no right for the pod.
+            metadata["ownerReferences"] =
+                json!([{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid}]);
+        }
+        json!({
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
-            "metadata": {
-                "name": &*name_of(route).name,
-                "labels": {
-                    "kubernetes.io/service-name": service,
-                    "endpointslice.kubernetes.io/managed-by": "neap.dev",
-                    "neap.dev/path": if *leads_to_pods { "pods" } else { "interceptors" },
-                },
-                "ownerReferences": [],
-            },
+            "metadata": metadata,
             "addressType": if self.is_ipv6 { "IPv6" } else { "IPv4" },
             "ports": [{"name": port_name, "port": port}],
-            "endpoints": addresses.iter().map(endpoint).collect::<Value>(),
-        });
-        api.apply(&url_path(route), slice).await.map(drop)
+            "endpoints": endpoints.collect::<Value>(),
+        })
     }
 }
 
-/// Deletes the EndpointSlice of a route.
-pub(crate) async fn delete(api: &KubeStatusWriter, route: &ObjectKey) {
-    if let Err(error) = api.delete(&url_path(route)).await {
-        tracing::warn!(%route, %error, "cannot delete the EndpointSlice of a deleted Service");
-    }
-}
-
-/// Shows in an Event why the interceptors stay in the path of a route.
-pub(crate) async fn report_problem(
-    api: &KubeStatusWriter,
-    route: &ObjectKey,
-    entry: &RouteEntry,
-    problem: String,
-) {
-    tracing::warn!(%route, problem, "cannot bypass the interceptors");
-    let owner = entry.object.owner_reference().unwrap_or_default();
-    let event = EventRecord {
-        regarding: route.clone(),
-        uid: owner.uid,
-        severity: EventSeverity::Warning,
-        reason: "BypassFailed".into(),
-        note: problem,
-    };
-    if let Err(error) = api
-        .create_event_about(&owner.api_version, &owner.kind, &event)
-        .await
-    {
-        tracing::debug!(%route, %error, "cannot create an event");
-    }
+/// Deletes an EndpointSlice if it exists.
+pub(crate) async fn delete(api: &KubeStatusWriter, name: &ObjectKey) -> Result<(), StatusError> {
+    api.delete(&url_path(name)).await
 }
 
 #[cfg(test)]
@@ -168,11 +211,12 @@ mod tests {
             entry: None,
             service: Some(service_info(&serde_json::from_value(service).unwrap())),
             slice: None,
-            is_slice_known: true,
+            pod_slices: Default::default(),
+            are_slices_known: true,
         };
         let ips = ips.iter().map(|ip| ip.parse().unwrap()).collect();
         let pod = pod("shop", "web").with(|pod| pod.ips = ips).done();
-        let slice = Slice::new(&bypass, Path::Pods, &[(&pod, 8080)])?.content;
+        let slice = Slice::of_route(&bypass, Backend::Interceptors, &[pod])?.content;
         Ok(slice.addresses.iter().map(ToString::to_string).collect())
     }
 

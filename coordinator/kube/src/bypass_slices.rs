@@ -1,6 +1,6 @@
 //! Watches the EndpointSlices that Neap has written for routes with a bypass.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -25,13 +25,15 @@ pub struct BypassSlice {
     pub port_name: String,
     /// The ready endpoints, sorted.
     pub addresses: Vec<SocketAddr>,
+    /// The endpoints that are serving and terminating, sorted. kube-proxy uses them while no other is ready.
+    pub fallbacks: Vec<SocketAddr>,
 }
 
 /// The EndpointSlices of Neap.
 #[derive(Debug, Default)]
 pub struct BypassSlices {
     /// By their names.
-    pub by_name: HashMap<ObjectKey, Arc<BypassSlice>>,
+    pub by_name: BTreeMap<ObjectKey, Arc<BypassSlice>>,
     /// The namespaces of the watches that have received a list. `None` means all.
     listed: HashSet<Option<Arc<str>>>,
 }
@@ -107,17 +109,24 @@ fn convert(slice: &EndpointSlice) -> BypassSlice {
     let label = |name: &str| slice.labels().get(name).cloned().unwrap_or_default();
     let port = slice.ports.iter().flatten().next();
     let number = port.and_then(|port| u16::try_from(port.port?).ok());
-    let addresses = slice.endpoints.iter().flatten().filter_map(|endpoint| {
-        let is_ready = endpoint.conditions.as_ref().and_then(|all| all.ready) != Some(false);
-        let ip = endpoint.addresses.first()?.parse().ok()?;
-        is_ready.then_some(SocketAddr::new(ip, number?))
-    });
-    let mut addresses: Vec<_> = addresses.collect();
+    let (mut addresses, mut fallbacks) = (Vec::new(), Vec::new());
+    for endpoint in slice.endpoints.iter().flatten() {
+        let ip = endpoint.addresses.first().and_then(|ip| ip.parse().ok());
+        let address = ip.zip(number).map(|(ip, port)| SocketAddr::new(ip, port));
+        let conditions = endpoint.conditions.clone().unwrap_or_default();
+        if conditions.ready != Some(false) {
+            addresses.extend(address);
+        } else if conditions.serving != Some(false) && conditions.terminating == Some(true) {
+            fallbacks.extend(address);
+        }
+    }
     addresses.sort_unstable();
+    fallbacks.sort_unstable();
     BypassSlice {
         service: label("kubernetes.io/service-name"),
         leads_to_pods: label("neap.dev/path") != "interceptors",
         port_name: port.and_then(|port| port.name.clone()).unwrap_or_default(),
         addresses,
+        fallbacks,
     }
 }

@@ -38,9 +38,10 @@
 {{- if or .Values.interceptor.enabled .Values.interceptor.bypass }}
 {{- include "neap.admissionPolicy" (dict "root" $ "group" "discovery.k8s.io" "resource" "endpointslices" "operations" "CREATE, UPDATE, DELETE") }}
   validations:
+    # The slice of a pod has a dot and the pod's UID after the name.
     - expression: >-
-        request.operation == "DELETE" ? oldObject.metadata.name.endsWith("-bypass-neap") :
-        object.metadata.name.endsWith("-bypass-neap") &&
-        object.metadata.name == object.metadata.labels["kubernetes.io/service-name"] + "-neap"
+        request.operation == "DELETE" ? oldObject.metadata.name.split(".")[0].endsWith("-bypass-neap") :
+        object.metadata.name.split(".")[0].endsWith("-bypass-neap") &&
+        object.metadata.name.split(".")[0] == object.metadata.labels["kubernetes.io/service-name"] + "-neap"
       message: Neap may only write the endpoints of Services whose names end in -bypass
 {{- end }}

@@ -1,0 +1,191 @@
+//! One pass over one route: counts its requests, chooses its backend, and leads its Service there.
+
+use neap_cluster::Endpoint;
+
+use crate::backend::{Backend, Switch};
+use crate::bypass::Bypass;
+use crate::event::Reporter;
+use crate::pass::{Pass, Written, WrittenSlice};
+use crate::pod_load::PodLoad;
+use crate::pod_slices::{self, PodSlices, Usage};
+use crate::route_slice::RouteSlice;
+use crate::sampling::SampledPods;
+use crate::slice::Slice;
+
+const DISABLED: &str = "a bypass is not allowed: it needs interceptor.bypass=true in Neap's chart";
+
+/// What a leader remembers of a route.
+#[derive(Debug, Default)]
+pub(crate) struct RouteState {
+    switch: Switch,
+    /// Requests that the interceptors had received at the last pass.
+    received: u64,
+    in_flight: u64,
+    had_selector: bool,
+    route_slice: RouteSlice,
+    pod_slices: PodSlices,
+    reporter: Reporter,
+}
+
+impl RouteState {
+    /// Returns its part of the limits of the namespace.
+    pub(crate) fn usage(&self) -> Usage {
+        self.pod_slices.usage()
+    }
+
+    /// `others` is the usage of the other routes of the namespace.
+    pub(crate) fn update(
+        &mut self,
+        bypass: &Bypass,
+        others: Usage,
+        sampled: &mut SampledPods,
+        pass: &Pass<'_, '_>,
+    ) {
+        let has_selector = bypass.has_selector();
+        if std::mem::replace(&mut self.had_selector, has_selector) != has_selector {
+            // The interceptors serve until Kubernetes has added the pods.
+            self.switch = Switch::default();
+        }
+        let cache = &pass.controller.cache;
+        let (mut pods, target) = bypass.pods(cache);
+        if target.is_ok() {
+            sampled.add(&pods);
+        }
+        pods.retain(|pod| pod.is_ready);
+        let load = self.measure(bypass, &pods, target.as_ref().ok().copied(), pass);
+
+        let mut usable = target.and(bypass.check_selector(cache));
+        let mut backend = self.choose(bypass, usable.is_ok() && !pods.is_empty(), load, pass);
+        if backend == Backend::Pods && !has_selector {
+            usable = pod_slices::check(bypass, &pods, others);
+            // Without interceptors, some of the pods are better than none.
+            if usable.is_err() && !pass.interceptors.is_empty() {
+                backend = Backend::Interceptors;
+            }
+        }
+
+        let written = self.write(bypass, backend, &pods, others, pass);
+        let is_intercepted = self.route_slice.avoids_pods() && !self.pod_slices.may_exist(bypass);
+        self.switch.record(backend, is_intercepted, pass.now);
+        if let Err(problem) = written.and(check_installation(bypass, pass)).and(usable) {
+            self.reporter.report(bypass, problem, pass);
+        }
+    }
+
+    pub(crate) fn finish_write(&mut self, written: Written) {
+        match written.slice {
+            WrittenSlice::OfRoute(backend) => self.route_slice.finish(backend, written.result),
+            WrittenSlice::OfPod(name) => self.pod_slices.finish(&name, written.result),
+        }
+    }
+
+    /// Passes the requests at the `ready` pods on to the decider. Returns their load relative to the `target` value, or `None`
+    /// if they need the interceptors in any case.
+    fn measure(
+        &mut self,
+        bypass: &Bypass,
+        ready: &[Endpoint],
+        target: Option<f64>,
+        pass: &Pass<'_, '_>,
+    ) -> Option<f64> {
+        let (store, now) = (&pass.controller.store, pass.controller.clock.boottime());
+        let (requests, load) = (store.requests(), PodLoad::read(store, ready, now));
+        let (received, has_held) = requests.intercepted(&bypass.name);
+        if std::mem::replace(&mut self.received, received) < received || load.is_active {
+            self.switch.record_request(now);
+        }
+        let may_be_bypassed =
+            bypass.service.is_some() && !ready.is_empty() && self.switch.may_be_bypassed(now);
+        let at_least = if (may_be_bypassed || bypass.has_selector()) && load.missing > 0 {
+            self.in_flight.max(1)
+        } else {
+            // One request keeps the last pod.
+            u64::from(may_be_bypassed || load.is_active)
+        };
+        self.in_flight = at_least.max(load.in_flight.round() as u64);
+        requests.set_requests_at_pods(&bypass.name, self.in_flight, now);
+
+        let target = target.filter(|_| !ready.is_empty() && load.missing == 0 && !has_held)?;
+        Some(load.in_flight / (target * ready.len() as f64))
+    }
+
+    fn choose(
+        &self,
+        bypass: &Bypass,
+        can_pods_serve: bool,
+        load: Option<f64>,
+        pass: &Pass<'_, '_>,
+    ) -> Backend {
+        let has_selector = bypass.has_selector();
+        if has_selector && bypass.entry.is_none() {
+            // Interceptors would answer 404.
+            Backend::Pods
+        } else if !can_pods_serve {
+            Backend::Interceptors
+        } else if pass.interceptors.is_empty() || (pass.is_leaving && has_selector) {
+            Backend::Pods
+        } else if pass.is_leaving || !pass.controller.is_enabled || !bypass.is_wanted() {
+            Backend::Interceptors
+        } else {
+            self.switch.desired(load, pass.now)
+        }
+    }
+
+    /// Takes the next step towards `backend`. The old endpoints go only after the new ones have come. Fails if a write has failed.
+    fn write(
+        &mut self,
+        bypass: &Bypass,
+        backend: Backend,
+        ready: &[Endpoint],
+        others: Usage,
+        pass: &Pass<'_, '_>,
+    ) -> Result<(), String> {
+        let is_enabled = pass.controller.is_enabled;
+        let needs_pod_slices = match backend {
+            Backend::Pods => !bypass.has_selector(),
+            Backend::Interceptors => !self.route_slice.avoids_pods() || bypass.slice.is_none(),
+        };
+        let may_create = backend == Backend::Pods && is_enabled && bypass.are_slices_known;
+        let pod_slices: Vec<_> = (if needs_pod_slices { ready } else { &[] })
+            .iter()
+            .filter_map(|pod| Slice::of_pod(bypass, pod).ok())
+            .filter(|slice| may_create || bypass.pod_slices.contains_key(&slice.name))
+            .take(others.room())
+            .collect();
+
+        let needs_interceptors = backend == Backend::Interceptors
+            || !(pass.interceptors.is_empty() || self.has_pods(bypass, &pod_slices));
+        let route_slice = match bypass.slice {
+            None if !is_enabled => Err(DISABLED.to_owned()),
+            _ if needs_interceptors => {
+                Slice::of_route(bypass, Backend::Interceptors, &pass.interceptors)
+            }
+            _ => Slice::of_route(bypass, Backend::Pods, &pass.interceptors),
+        };
+        let written = self.route_slice.update(bypass, route_slice, pass);
+        written.and(self.pod_slices.update(bypass, pod_slices, others, pass))
+    }
+
+    /// Whether the Service leads to enough pods to do without the interceptors.
+    fn has_pods(&self, bypass: &Bypass, wanted: &[Slice]) -> bool {
+        let mut are_shown = wanted.iter().map(|slice| bypass.shows(slice));
+        if bypass.has_selector() {
+            true
+        } else if self.route_slice.is_sent(Backend::Pods) && self.pod_slices.error().is_none() {
+            // The interceptors do not return for the moment that the slice of a further pod takes.
+            are_shown.any(|is_shown| is_shown)
+        } else {
+            !wanted.is_empty() && are_shown.all(|is_shown| is_shown)
+        }
+    }
+}
+
+fn check_installation(bypass: &Bypass, pass: &Pass<'_, '_>) -> Result<(), String> {
+    if pass.interceptors.is_empty() {
+        Err("no interceptor is ready".into())
+    } else if bypass.is_wanted() && !pass.controller.is_enabled {
+        Err(DISABLED.into())
+    } else {
+        Ok(())
+    }
+}
