@@ -75,6 +75,24 @@ pub(crate) async fn stop_coordinators(bed: &Bed) -> Result<()> {
     Ok(())
 }
 
+/// Ends all coordinators as a crash does: none of them writes anything more.
+pub(crate) async fn kill_coordinators(bed: &Bed) -> Result<()> {
+    let pods = bed.pods(NEAP, COORDINATOR_PODS).await?;
+    for pod in &pods {
+        bed.suspend(pod, COORDINATOR).await?;
+    }
+    // Otherwise the kubelet would start them again.
+    scale(bed, "StatefulSet", COORDINATOR, 0).await?;
+    until("the deletion of the coordinators", PATIENCE, || async {
+        let mut left = bed.pods(NEAP, COORDINATOR_PODS).await?;
+        left.retain(|pod| pod.metadata.deletion_timestamp.is_none());
+        ready_if(left.len(), |n| *n == 0)
+    })
+    .await?;
+    pods.iter().try_for_each(|pod| bed.kill(pod, COORDINATOR))?;
+    stop_coordinators(bed).await
+}
+
 /// Starts three coordinators. Their disks are empty, so they know only what the API server has.
 pub(crate) async fn start_coordinators(bed: &Bed) -> Result<()> {
     scale(bed, "StatefulSet", COORDINATOR, 3).await?;

@@ -1,16 +1,21 @@
 //! Requests while all coordinators are down.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
+use kube::api::ListParams;
 use neap_e2e::{Bed, NEAP, ready_if, until};
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use crate::app::{Client, PATIENCE, deploy, route, scale, start_coordinators, stop_coordinators};
-use crate::ingress::{INTERCEPTOR, INTERCEPTOR_PODS, Ingress, causes, interceptors};
+use crate::app::{
+    Client, PATIENCE, deploy, kill_coordinators, route, scale, start_coordinators,
+    stop_coordinators,
+};
+use crate::ingress::{INTERCEPTOR, INTERCEPTOR_PODS, Ingress, address, causes, interceptors};
 
 const NS: &str = "http-outage";
 const APP: &str = "steady";
@@ -21,15 +26,15 @@ fn container(pod: &Pod) -> Option<&ContainerStatus> {
 }
 
 /// Replaces all pods of the workload, and waits until the old ones are gone.
-async fn roll_out(bed: &Bed, version: &str) -> Result<()> {
+async fn roll_out(bed: &Bed, ns: &str, version: &str) -> Result<()> {
     let patch = json!({"spec": {"template": {"metadata": {"labels": {"version": version}}}}});
-    bed.merge("apps/v1", "Deployment", NS, APP, patch).await?;
+    bed.merge("apps/v1", "Deployment", ns, APP, patch).await?;
     until("the end of the old pods", PATIENCE, || async {
-        let old = bed.pods(NS, &format!("version!={version}")).await?;
+        let old = bed.pods(ns, &format!("version!={version}")).await?;
         ready_if(old.len(), |old| *old == 0)
     })
     .await?;
-    bed.await_ready("Deployment", NS, APP, PATIENCE).await
+    bed.await_ready("Deployment", ns, APP, PATIENCE).await
 }
 
 /// Ends the process of an interceptor. The kubelet starts it again, in the same pod.
@@ -50,10 +55,10 @@ async fn restart(bed: &Bed, interceptor: &Pod) -> Result<()> {
 
 async fn during_the_outage(bed: &Bed, ingress: &Ingress, interceptors: &[Pod]) -> Result<()> {
     let end = Instant::now() + OUTAGE;
-    roll_out(bed, "2").await?;
+    roll_out(bed, NS, "2").await?;
     restart(bed, &interceptors[0]).await?;
     scale(bed, "Deployment", INTERCEPTOR, 3).await?;
-    roll_out(bed, "3").await?;
+    roll_out(bed, NS, "3").await?;
     ingress.carry_on(end - Instant::now()).await?;
 
     let mut new = bed.pods(NEAP, INTERCEPTOR_PODS).await?;
@@ -95,6 +100,88 @@ async fn no_request_is_lost_without_coordinators() -> Result<()> {
         failures.len()
     );
     ensure!(failures.is_empty(), "{:?}", causes(&failures));
+    bed.drop_namespace(NS).await;
+    Ok(())
+}
+
+/// Returns the ready addresses in the EndpointSlices of the Service for the bypass.
+async fn bypass_addresses(bed: &Bed, ns: &str) -> Result<BTreeSet<String>> {
+    let of_service =
+        ListParams::default().labels(&format!("kubernetes.io/service-name={APP}-bypass"));
+    let slices = bed.objects("discovery.k8s.io/v1", "EndpointSlice", ns)?;
+    let slices = slices.list(&of_service).await?.items;
+    let endpoints = slices
+        .iter()
+        .filter_map(|slice| slice.data["endpoints"].as_array())
+        .flatten();
+    let ready = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
+    Ok(ready
+        .filter_map(|endpoint| Some(endpoint["addresses"][0].as_str()?.to_owned()))
+        .collect())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "http"]
+async fn a_bypass_without_a_selector_outlives_its_pods_after_a_crash() -> Result<()> {
+    const NS: &str = "http-outage-bypass";
+    const HOST: &str = "steady-bypass";
+    /// Until kube-proxy knows of a change, a connection may go to an address that never answers.
+    const CONNECT: Duration = Duration::from_secs(5);
+    let bed = Bed::connect().await?;
+    bed.namespace(NS).await?;
+    deploy(&bed, NS, APP, 2, "--service-ms=20").await?;
+    let name = format!("{APP}-bypass");
+    let service = json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"ports": [{"port": 80}]},
+    });
+    bed.apply(NS, &service).await?;
+    let mut route = route(APP, 100, 2);
+    route["spec"]["host"] = json!(HOST);
+    route["spec"]["replicas"]["min"] = json!(2);
+    route["metadata"]["annotations"] = json!({"neap.dev/bypass-when-warm": "true"});
+    bed.apply(NS, &route).await?;
+    bed.await_ready("Deployment", NS, APP, PATIENCE).await?;
+    let pods = bed.pods(NS, &format!("app={APP}")).await?;
+    let old = pods.iter().map(|pod| Ok(address(pod)?.to_string()));
+    let old = old.collect::<Result<BTreeSet<_>>>()?;
+    let client = Client::at(format!(
+        "http://{}",
+        bed.cluster_address(NS, &name).await?.ip()
+    ))?;
+    until("only the pods", PATIENCE, || async {
+        timeout(CONNECT, client.answer(HOST)).await??;
+        ready_if(bypass_addresses(&bed, NS).await?, |found| *found == old)
+    })
+    .await?;
+
+    let result = async {
+        kill_coordinators(&bed).await?;
+        let found = bypass_addresses(&bed, NS).await?;
+        ensure!(
+            found == old,
+            "the crash has to leave the pods {old:?}: {found:?}"
+        );
+        roll_out(&bed, NS, "2").await?;
+        until("the garbage collector", PATIENCE, || async {
+            ready_if(bypass_addresses(&bed, NS).await?, BTreeSet::is_empty)
+        })
+        .await?;
+        until("an answer through an interceptor", PATIENCE, || async {
+            let response = timeout(CONNECT, client.post(HOST, "/")).await??;
+            ready_if(response.error_for_status()?.headers().clone(), |headers| {
+                headers.contains_key("x-keda-http-cold-start")
+            })
+        })
+        .await?;
+        for _ in 0..20 {
+            client.answer(HOST).await?;
+        }
+        Ok(())
+    }
+    .await;
+    // The next tests need them, also if this one has failed.
+    start_coordinators(&bed).await?;
+    result?;
     bed.drop_namespace(NS).await;
     Ok(())
 }
