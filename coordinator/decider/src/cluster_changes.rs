@@ -14,7 +14,9 @@ use super::{pods, spool};
 impl Decider {
     pub(super) fn on_cluster_changes(&mut self, changes: Vec<(ObjectKey, ChangeSet)>) {
         for (key, changed) in changes {
-            self.on_cluster_change(&key, changed);
+            self.isolate_target("cluster change", &key, |decider| {
+                decider.on_cluster_change(&key, changed);
+            });
         }
     }
 

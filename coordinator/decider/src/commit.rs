@@ -70,7 +70,8 @@ impl Decider {
             (write.key.clone(), Some(record))
         }));
         changes.extend(uncommitted.iter().filter_map(|key| {
-            let record = self.targets.get(key)?.record()?;
+            let record = |decider: &mut Self| decider.targets.get(key)?.record();
+            let record = self.isolate_target("commit", key, record).flatten()?;
             Some((key.clone(), Some(record)))
         }));
 

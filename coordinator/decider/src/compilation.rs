@@ -96,7 +96,7 @@ impl Decider {
         let waiting = targets.filter(|target| target.awaited == Some(Awaited::Listing));
         let keys: Vec<_> = waiting.map(|target| target.key.clone()).collect();
         for key in &keys {
-            self.compile(key);
+            self.isolate_target("compilation", key, |decider| decider.compile(key));
         }
     }
 

@@ -131,6 +131,18 @@ pub(super) enum TaskResult {
     },
 }
 
+impl TaskResult {
+    fn key(&self) -> &ObjectKey {
+        match self {
+            Self::ReferencesRead { key, .. }
+            | Self::RetryReferences { key, .. }
+            | Self::UsageRead { key, .. }
+            | Self::CleanupFinished { key, .. } => key,
+            Self::WriteFinished(write) => &write.key,
+        }
+    }
+}
+
 /// Decides the replicas of all targets. See [`Decider::run`].
 pub struct Decider {
     pub(super) parts: DeciderParts,
@@ -324,6 +336,18 @@ impl Decider {
     }
 
     pub(super) fn on_task_result(&mut self, result: TaskResult) {
+        let key = result.key().clone();
+        let is_usage_read = matches!(result, TaskResult::UsageRead { .. });
+        self.isolate_target("result of a task", &key, |decider| {
+            decider.apply_task_result(result);
+        });
+        // Also after a panic, because other targets wait for the slot.
+        if is_usage_read {
+            self.end_usage_read(&key);
+        }
+    }
+
+    fn apply_task_result(&mut self, result: TaskResult) {
         match result {
             TaskResult::ReferencesRead {
                 key,

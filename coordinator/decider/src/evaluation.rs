@@ -148,7 +148,7 @@ impl Decider {
 
     /// Evaluates one target and returns the scale write that follows, if any.
     ///
-    /// A panic makes the target invalid until it is compiled again. It would end every leader in turn otherwise.
+    /// A panic makes the target invalid until it is compiled again. If its limits cause one too, it is reset.
     pub(super) fn evaluate_target(
         &mut self,
         key: &ObjectKey,
@@ -157,9 +157,14 @@ impl Decider {
     ) -> Option<PlannedWrite> {
         let evaluated = neap_tasks::isolate("evaluation", || self.try_evaluate(key, term, now));
         evaluated.unwrap_or_else(|panic| {
-            // This schedules another evaluation, so doing it twice could be a loop.
-            if self.targets.get(key)?.compiled().is_some() {
+            // Each step schedules another evaluation, so repeating one could be a loop.
+            let target = self.targets.get(key)?;
+            if target.compiled().is_some() {
                 self.set_invalid(key, InvalidSpec::from_error(panic));
+            } else if target.scale.is_some() {
+                self.reset_target(key, &panic);
+            } else {
+                tracing::error!(target = %key, %panic, "cannot report on the ScaledObject");
             }
             None
         })

@@ -67,10 +67,12 @@ impl Decider {
         }
         let keys: Vec<ObjectKey> = self.targets.keys().cloned().collect();
         for key in keys {
-            self.restore_decision_state(&key);
-            if let Some(target) = self.targets.get_mut(&key) {
-                target.update_timestamps(&decision_clock, clock.as_ref());
-            }
+            self.isolate_target("start of a term", &key, |decider| {
+                decider.restore_decision_state(&key);
+                if let Some(target) = decider.targets.get_mut(&key) {
+                    target.update_timestamps(&decision_clock, clock.as_ref());
+                }
+            });
             self.schedule.schedule_by(&key, now);
         }
         self.parts.status_reporter.set_leading(true);

@@ -44,6 +44,7 @@ mod fair_slots;
 mod fake_secrets;
 mod formula_resources;
 mod invalid_triggers;
+mod isolation;
 mod leadership;
 #[cfg(test)]
 mod leadership_test;

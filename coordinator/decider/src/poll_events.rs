@@ -17,6 +17,19 @@ impl Decider {
         if self.leader_term.is_none() {
             return;
         }
+        let key = match &event {
+            PollEvent::Polled { key, .. }
+            | PollEvent::ReferencesChanged { key }
+            | PollEvent::Panicked { key, .. }
+            | PollEvent::PushFailed { key, .. } => key.clone(),
+            PollEvent::Restarted => return self.apply_poll_event(event),
+        };
+        self.isolate_target("result of a poll", &key, |decider| {
+            decider.apply_poll_event(event);
+        });
+    }
+
+    fn apply_poll_event(&mut self, event: PollEvent) {
         match event {
             PollEvent::Polled {
                 key,

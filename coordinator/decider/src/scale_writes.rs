@@ -64,6 +64,10 @@ impl Decider {
     /// Sends a scale write in a task of its own. Its result arrives at
     /// [`on_write_finished`](Self::on_write_finished).
     pub(super) fn send_write(&mut self, write: &PlannedWrite, term: &LeaderTerm) {
+        self.isolate_target(TASK, &write.key, |decider| decider.spawn_write(write, term));
+    }
+
+    fn spawn_write(&mut self, write: &PlannedWrite, term: &LeaderTerm) {
         let Some(target) = self.targets.get_mut(&write.key) else {
             return;
         };

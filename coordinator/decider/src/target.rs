@@ -187,6 +187,24 @@ impl Target {
         }
     }
 
+    /// Forgets the spec, the workload, the pods and the decision state, and cancels the write in flight. Keeps what
+    /// refers to tasks and subscriptions.
+    pub(super) fn reset(&mut self) {
+        let entry = ScaledObjectEntry {
+            object: self.object.clone(),
+            target: self.reference.clone(),
+            decode_error: self.parse_error.take(),
+        };
+        *self = Self {
+            compile_id: self.compile_id + 1,
+            owner: self.owner.clone(),
+            watched_signals: std::mem::take(&mut self.watched_signals),
+            cleanup_in_progress: self.cleanup_in_progress,
+            next_cleanup: self.next_cleanup,
+            ..Self::new(self.key.clone(), entry)
+        };
+    }
+
     pub(super) fn is_deleting(&self) -> bool {
         self.object.metadata.deletion_timestamp.is_some()
     }

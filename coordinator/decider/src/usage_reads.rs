@@ -65,6 +65,10 @@ impl Decider {
             usage.receive(result, pods, self.parts.clock.as_ref());
             self.schedule_evaluation(key);
         }
+    }
+
+    /// Passes the slot of a read on.
+    pub(super) fn end_usage_read(&mut self, key: &ObjectKey) {
         self.usage_reads.free_slot(&key.namespace);
         self.start_usage_reads();
     }
