@@ -176,13 +176,15 @@ impl DecisionLog {
     pub(crate) fn details(&self, key: &ObjectKey) -> Option<TargetDetails<Value>> {
         let entry = self.state.lock().targets.get(key).cloned()?;
         let (changes, gaps) = self.history.changes(key);
+        let latest = entry.latest.as_ref();
+        let latest = latest.and_then(|latest| latest.to_value(key));
         Some(TargetDetails {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
+            fault: entry.shown_fault(),
             owner: entry.owner,
-            fault: entry.fault,
             cold_start: entry.cold_start.as_deref().cloned(),
-            latest: entry.latest.map(|latest| latest.to_value()),
+            latest,
             changes,
             gaps,
             as_of: None,
@@ -202,7 +204,7 @@ impl DecisionLog {
         };
         let mut bytes = 0;
         let mut render_if_room = |key: &ObjectKey, decision: &LoggedDecision| {
-            let row = (bytes < MAX_REPORT_BYTES).then(|| decision.to_row(key))?;
+            let row = (bytes < MAX_REPORT_BYTES).then(|| decision.to_row(key))??;
             bytes += row.decision.len();
             (bytes <= MAX_REPORT_BYTES).then_some(row)
         };
@@ -223,20 +225,31 @@ impl DecisionLog {
 }
 
 impl TargetEntry {
+    /// Returns the fault, or else why the latest decision could not be rendered.
+    fn shown_fault(&self) -> Option<String> {
+        let panic = || Some(self.latest.as_ref()?.panic()?.to_string());
+        self.fault.clone().or_else(panic)
+    }
+
     fn summary(&self, key: &ObjectKey) -> TargetSummary {
         let latest = self.latest.as_deref();
         let evaluation = latest.and_then(|latest| latest.evaluation.as_ref());
+        let triggers = latest.zip(evaluation).and_then(|(latest, evaluation)| {
+            latest.render(key, || summarize_triggers(evaluation, &self.metric_targets))
+        });
         TargetSummary {
             current: evaluation.map(|evaluation| evaluation.explanation.current),
             desired: evaluation.map(|evaluation| evaluation.desired),
             scaled: latest.is_some_and(|latest| latest.is_scaled),
             owner: self.owner.clone(),
-            fault: self.fault.clone(),
+            fault: self.shown_fault(),
             cold_start: self.cold_start.as_deref().cloned(),
-            triggers: evaluation
-                .map(|evaluation| summarize_triggers(evaluation, &self.metric_targets))
-                .unwrap_or_default(),
+            triggers: triggers.unwrap_or_default(),
             ..TargetSummary::new(key)
         }
     }
 }
+
+#[cfg(test)]
+#[path = "decision_log_test.rs"]
+pub(crate) mod tests;

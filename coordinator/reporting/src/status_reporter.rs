@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use neap_cluster::{EventRecord, StatusError, StatusWriter};
 use neap_consensus::Consensus;
-use neap_tasks::{counted, isolate_future};
+use neap_tasks::{counted, isolate, isolate_future};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
@@ -16,8 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::activation_burst::ActivationBurst;
 use crate::compat_series::target_series;
-use crate::metrics::{Metrics, ResultLabel};
-use crate::status::Report;
+use crate::metrics::{Metrics, ResultLabel, TargetSeries};
+use crate::status::{Report, Verdict};
 use crate::status_table::{StatusTable, StatusWrite};
 
 /// Maximum number of events in the queue. A namespace may have half of what the others leave. Further ones are dropped
@@ -219,7 +219,12 @@ impl StatusReporter {
     /// Writes an event. If the API server refuses it for now, puts it back into the queue and returns the time of the next
     /// attempt.
     async fn write_event(self: Arc<Self>, event: EventRecord) -> Option<BootTime> {
-        let result = self.status_writer.create_event(&event).await;
+        let writing = async { self.status_writer.create_event(&event).await };
+        let result = isolate_future("event write", writing).await;
+        let result = result.unwrap_or_else(|panic| {
+            tracing::error!(target = %event.regarding, %panic, "dropping an event");
+            Err(StatusError::Refused(panic.to_string()))
+        });
         let label = ResultLabel::new(result.is_ok());
         self.metrics.events.get_or_create(&label).inc();
         match result {
@@ -283,10 +288,11 @@ impl StatusReporter {
             self.metrics.compat.forget(&key);
         }
         for (key, report) in reports {
-            for event in table.update(&report, self.clock.as_ref()) {
+            let (events, series) = render(report, table, self.clock.as_ref());
+            for event in events {
                 self.record_event(event);
             }
-            match target_series(&report) {
+            match series {
                 Some(series) => self.metrics.compat.publish(&key, series),
                 None => self.metrics.compat.record_invalid(&key),
             }
@@ -305,5 +311,79 @@ impl StatusReporter {
         metrics
             .targets_without_signal
             .set(number(counts.with_failed_trigger));
+    }
+}
+
+/// Updates the table from a report, and returns its events and its series. After a panic, the status shows that instead,
+/// until a later report can be rendered.
+fn render(
+    report: Report,
+    table: &mut StatusTable,
+    clock: &dyn Clock,
+) -> (Vec<EventRecord>, Option<TargetSeries>) {
+    let mut try_render = |report: &Report| {
+        isolate("status", || {
+            // Before the table changes, or a panic would lose the events.
+            let series = target_series(report);
+            (table.update(report, clock), series)
+        })
+    };
+    try_render(&report).unwrap_or_else(|panic| {
+        tracing::error!(target = %report.key, %panic, "cannot compute the status");
+        let failed = Report {
+            spec: None,
+            verdict: Verdict::Invalid(format!("{panic}; this does not affect scaling")),
+            ..report
+        };
+        try_render(&failed).unwrap_or_default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use neap_units::Timestamp;
+    use neap_units::clock::{BootClock, ManualClock};
+
+    use super::*;
+    use crate::decision_log::tests::evaluation;
+    use crate::status_table::tests::report;
+
+    #[test]
+    fn a_report_that_panics_shows_that_in_the_status_until_the_next_one() {
+        let mut evaluation = evaluation(1);
+        evaluation.state.mark_active(Timestamp::from_millis(0));
+        evaluation.conditions.clear();
+        let report = Report {
+            decided_at: Timestamp::from_millis(60_000),
+            verdict: Verdict::Evaluated {
+                evaluation: Arc::new(evaluation),
+                conditions: Vec::new(),
+                contested: None,
+                scale_down_held: None,
+                capacity: None,
+                without_agent: 3,
+                without_data: Vec::new(),
+                incomplete: None,
+            },
+            ..report("u", "")
+        };
+        // Stands for a bug: no time is a minute before this one.
+        let clock = ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::MIN);
+        let mut table = StatusTable::default();
+        let (events, _) = render(report.clone(), &mut table, &clock);
+        let [event] = &events[..] else {
+            panic!("{events:?}");
+        };
+        assert!(event.note.starts_with("a bug in Neap: status panicked"));
+        let (writes, _) = table.take_due(clock.boottime(), 1);
+        let patch = writes[0].patch.to_string();
+        assert!(patch.contains("status panicked"), "{patch}");
+        assert_eq!(table.counts().pods_without_agent, 0);
+        assert!(render(report.clone(), &mut table, &clock).0.is_empty());
+
+        clock.set_wall(jiff::Timestamp::UNIX_EPOCH);
+        let (events, _) = render(report, &mut table, &clock);
+        assert_eq!(events[0].reason, "ScaledObjectReady");
+        assert_eq!(table.counts().pods_without_agent, 3);
     }
 }

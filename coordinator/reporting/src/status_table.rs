@@ -8,6 +8,7 @@ use kube_core::ResourceExt;
 use neap_api::ScaledObjectStatus;
 use neap_cluster::{EventRecord, EventSeverity, Owner, StatusError};
 use neap_engine::{TriggerExplanation, TriggerOutcome};
+use neap_tasks::isolate;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use serde_json::Value;
@@ -104,9 +105,11 @@ impl StatusTable {
             .targets
             .entry(key.clone())
             .or_insert_with(|| TargetStatus::new(report));
+        // Computed first, so that a panic leaves the sum right.
+        let counts = StatusCounts::of(report);
         self.counts.subtract(target.counts);
-        target.counts = StatusCounts::of(report);
-        self.counts.add(target.counts);
+        self.counts.add(counts);
+        target.counts = counts;
         let status = status(report, &target.wanted.conditions, clock);
         if status == *target.wanted {
             return Vec::new();
@@ -169,7 +172,12 @@ impl StatusTable {
             let Some(target) = self.targets.get_mut(&key) else {
                 continue;
             };
-            if let Some(patch) = diff(&to_json(&target.current), &to_json(&target.wanted)) {
+            let patch = || diff(&to_json(&target.current), &to_json(&target.wanted));
+            let patch = isolate("status", patch).unwrap_or_else(|panic| {
+                tracing::error!(target = %key, %panic, "cannot write the status until it changes");
+                None
+            });
+            if let Some(patch) = patch {
                 target.write_in_flight = true;
                 writes.push(StatusWrite {
                     key,
@@ -304,7 +312,7 @@ fn to_json(status: &ScaledObjectStatus) -> Value {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::Arc;
 
     use neap_units::Timestamp;
@@ -314,7 +322,7 @@ mod tests {
     use super::*;
 
     /// Returns a report that the ScaledObject with this UID is invalid.
-    fn report(uid: &str, fault: &str) -> Report {
+    pub(crate) fn report(uid: &str, fault: &str) -> Report {
         let object = json!({
             "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
             "metadata": {"name": "web", "namespace": "ns", "uid": uid},

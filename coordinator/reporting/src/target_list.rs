@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kube_core::ResourceExt;
 use neap_cluster::{ClusterCache, TargetState};
+use neap_tasks::isolate;
 use neap_units::ObjectKey;
 
 use crate::answers::TargetSummary;
@@ -26,7 +27,10 @@ pub(super) fn target_list(
         summary.fault.get_or_insert_with(|| error.to_string());
     }
     for (key, summary) in &mut targets {
-        set_object_fields(cache, key, summary);
+        if let Err(panic) = isolate("list of targets", || set_object_fields(cache, key, summary)) {
+            tracing::error!(target = %key, %panic, "cannot describe the ScaledObject");
+            summary.fault.get_or_insert_with(|| panic.to_string());
+        }
     }
     targets.into_values().collect()
 }

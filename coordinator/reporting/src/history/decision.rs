@@ -1,9 +1,10 @@
 //! A decision, made by this process or received from a leader.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use neap_engine::Evaluation;
+use neap_tasks::{Panic, isolate};
 use neap_units::ObjectKey;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -38,9 +39,15 @@ pub(crate) struct LoggedDecision {
     pub(crate) evaluation: Option<Arc<Evaluation>>,
     /// Empty if this process made the decision.
     received_json: String,
+    /// Why the decision cannot be rendered.
+    panic: OnceLock<Box<Panic>>,
 }
 
 impl LoggedDecision {
+    /// In tests, a decision on this number of replicas panics when it is rendered.
+    #[cfg(test)]
+    pub(crate) const POISON: i32 = 666;
+
     /// Creates a decision of this process. `is_scaled` is false if Neap only observes the target.
     pub(crate) fn new(at: Timestamp, evaluation: &Arc<Evaluation>, is_scaled: bool) -> Self {
         Self {
@@ -50,6 +57,7 @@ impl LoggedDecision {
             is_scaled,
             evaluation: Some(evaluation.clone()),
             received_json: String::new(),
+            panic: OnceLock::new(),
         }
     }
 
@@ -63,30 +71,53 @@ impl LoggedDecision {
         size_of::<Evaluation>() + parts * PART_BYTES + evaluation.state.encode().len() * 2
     }
 
+    /// Runs `work`, which renders this decision about `key`. After a panic it returns `None` for good, because each report
+    /// to the other replicas would cause the same one.
+    pub(crate) fn render<T>(&self, key: &ObjectKey, work: impl FnOnce() -> T) -> Option<T> {
+        if self.panic().is_some() {
+            return None;
+        }
+        let rendered = isolate("explanation", || {
+            #[cfg(test)]
+            assert_ne!(self.desired, Self::POISON);
+            work()
+        });
+        let remember = |panic: Panic| {
+            tracing::error!(target = %key, %panic, "cannot explain a decision; it is left out");
+            self.panic.get_or_init(|| Box::new(panic));
+        };
+        rendered.map_err(remember).ok()
+    }
+
+    /// Returns why the decision cannot be [rendered](Self::render).
+    pub(crate) fn panic(&self) -> Option<&Panic> {
+        self.panic.get().map(Box::as_ref)
+    }
+
     /// Returns the [`Decision`] as JSON text.
-    pub(crate) fn json(&self) -> String {
+    pub(crate) fn json(&self, key: &ObjectKey) -> Option<String> {
         let Some(evaluation) = self.evaluation.as_deref() else {
-            return self.received_json.clone();
+            return Some(self.received_json.clone());
         };
         let decision = Decision {
             at: self.at,
             scaled: self.is_scaled,
             evaluation,
         };
-        serde_json::to_string(&decision).unwrap_or_default()
+        self.render(key, || serde_json::to_string(&decision).unwrap_or_default())
     }
 
-    pub(crate) fn to_value(&self) -> Value {
-        serde_json::from_str(&self.json()).unwrap_or_default()
+    pub(crate) fn to_value(&self, key: &ObjectKey) -> Option<Value> {
+        Some(serde_json::from_str(&self.json(key)?).unwrap_or_default())
     }
 
-    pub(crate) fn to_row(&self, key: &ObjectKey) -> DecisionRow {
-        DecisionRow {
+    pub(crate) fn to_row(&self, key: &ObjectKey) -> Option<DecisionRow> {
+        Some(DecisionRow {
             key: key.clone(),
             at_micros: self.at.as_microsecond(),
             desired: self.desired,
-            decision: self.json(),
-        }
+            decision: self.json(key)?,
+        })
     }
 }
 
@@ -98,6 +129,7 @@ impl From<DecisionRow> for LoggedDecision {
             is_scaled: false,
             evaluation: None,
             received_json: row.decision,
+            panic: OnceLock::new(),
         }
     }
 }
@@ -126,7 +158,7 @@ mod tests {
         );
         let at = Timestamp::from_nanosecond(1_234_567_891).unwrap();
         let decision = LoggedDecision::new(at, &Arc::new(evaluation), true);
-        let row = decision.to_row(&ObjectKey::new("ns", "a"));
+        let row = decision.to_row(&ObjectKey::new("ns", "a")).unwrap();
         assert_eq!(LoggedDecision::from(row).at, decision.at);
     }
 }

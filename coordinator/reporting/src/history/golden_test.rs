@@ -63,8 +63,8 @@ fn assert_whole(history: &History, release: &str) {
     }
     let expected: usize = DESIRED.iter().map(|(_, desired)| desired.len()).sum();
     assert_eq!(all.len(), expected);
-    for (_, change) in all {
-        let decision = change.to_value();
+    for (key, change) in all {
+        let decision = change.to_value(&key).unwrap();
         golden::assert_explained(&decision);
         let at: jiff::Timestamp = decision["at"].as_str().unwrap().parse().unwrap();
         assert_eq!(change.at.as_microsecond(), at.as_microsecond());
@@ -150,7 +150,9 @@ async fn a_new_database_has_the_rows_that_1e8d02b_wrote() {
     let read = open(&original).await;
     let history = Arc::new(History::default());
     let rows = read.all().into_iter();
-    let rows = rows.map(|(key, change)| change.to_row(&key)).collect();
+    let rows = rows
+        .map(|(key, change)| change.to_row(&key).unwrap())
+        .collect();
     history.import(rows, read.take_unwritten().1);
     let new = tempfile::tempdir().unwrap();
     HistoryStore::open(Some(new.path().to_owned()), &history).await;

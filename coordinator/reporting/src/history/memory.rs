@@ -141,7 +141,8 @@ impl History {
         };
         // The JSON is rendered without the lock.
         let changes = changes.values().rev();
-        (changes.map(|change| change.to_value()).collect(), gaps)
+        let changes = changes.filter_map(|change| change.to_value(key));
+        (changes.collect(), gaps)
     }
 
     /// Adds what was read from disk, except for targets that were deleted in the meantime.

@@ -51,9 +51,10 @@ impl Replay {
         while bytes < BYTES_PER_REPORT
             && let Some((key, change)) = self.unsent.pop()
         {
-            let row = change.to_row(&key);
-            bytes += row.decision.len();
-            rows.push(row);
+            if let Some(row) = change.to_row(&key) {
+                bytes += row.decision.len();
+                rows.push(row);
+            }
         }
         rows
     }

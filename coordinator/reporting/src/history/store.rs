@@ -214,10 +214,9 @@ fn write(
                 missing.remove(&at).is_some()
             })?;
             for (at, change) in &missing {
-                table.insert(
-                    id(at.as_microsecond()),
-                    (change.desired, change.json().as_str()),
-                )?;
+                if let Some(json) = change.json(key) {
+                    table.insert(id(at.as_microsecond()), (change.desired, json.as_str()))?;
+                }
             }
         }
         let gaps = serde_json::to_string(gaps).map_err(io::Error::other)?;

@@ -16,6 +16,7 @@ use std::fmt;
 use std::time::Duration;
 
 use neap_cluster::{ScaleError, UpdatedScale};
+use neap_tasks::isolate;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{EncodeLabelSet, text};
@@ -363,7 +364,12 @@ impl Metrics {
     pub fn encode(&self) -> Result<String, fmt::Error> {
         let mut out = String::new();
         text::encode_registry(&mut out, &self.registry.lock())?;
-        text::encode_registry(&mut out, &self.workload_registry.lock())?;
+        // The series of all workloads are interleaved, so a panic costs them all. The other metrics show it.
+        let (registry, length) = (self.workload_registry.lock(), out.len());
+        match isolate("metrics", || text::encode_registry(&mut out, &registry)) {
+            Ok(encoded) => encoded?,
+            Err(_) => out.truncate(length),
+        }
         text::encode_eof(&mut out)?;
         Ok(out)
     }
@@ -382,6 +388,18 @@ impl Metrics {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_in_the_series_of_workloads_leaves_the_others() {
+        let metrics = Metrics::new();
+        let name = "neap_panics";
+        metrics.add_collector(Box::new(neap_tasks::PanicCollector { name }));
+        metrics.compat.add_resource("route", || panic!("no list"));
+        assert!(metrics.encode().unwrap().ends_with("# EOF\n"));
+        let text = metrics.encode().unwrap();
+        let counted = "neap_panics_total{task=\"metrics\"} 1";
+        assert!(text.contains(counted), "{text}");
+    }
 
     #[test]
     fn counters_appear_in_the_encoded_text() {

@@ -1,0 +1,68 @@
+use neap_engine::{DecisionState, Observation, ScalingSpec, evaluate};
+use neap_units::clock::{BootTime, ManualClock};
+
+use super::*;
+use crate::history::HistoryStore;
+
+/// Returns a decision on `desired` replicas.
+pub(crate) fn evaluation(desired: i32) -> Evaluation {
+    let observation = Observation {
+        spec_replicas: 1,
+        status_replicas: 1,
+        ready_replicas: None,
+        pods: &[],
+        selector_error: None,
+        readings: &[],
+    };
+    let (spec, state) = (ScalingSpec::default(), DecisionState::default());
+    let mut evaluation = evaluate(&spec, &state, &observation, Default::default());
+    evaluation.desired = desired;
+    evaluation
+}
+
+#[tokio::test]
+async fn a_decision_that_panics_is_left_out_and_its_target_says_so() {
+    let clock = ManualClock::new(BootTime::from_micros(0), Timestamp::UNIX_EPOCH);
+    let history = Arc::new(History::default());
+    let log = DecisionLog::new(Arc::new(clock.clone()), history.clone());
+    let record = |key: &ObjectKey, desired| {
+        clock.advance(Duration::from_secs(1));
+        let evaluation = Arc::new(evaluation(desired));
+        log.record(key, &evaluation, &Owner::Neap, true, &Arc::default());
+    };
+    let [a, b] = ["a", "b"].map(|name| ObjectKey::new("ns", name));
+    record(&a, LoggedDecision::POISON);
+    record(&b, 2);
+
+    let (targets, changes) = log.report();
+    let summary: TargetSummary = serde_json::from_str(&targets[0].summary).unwrap();
+    let fault = summary.fault.unwrap();
+    assert!(fault.starts_with("a bug in Neap: explanation panicked"));
+    assert!(targets[0].latest.is_none() && targets[1].latest.is_some());
+    assert_eq!((changes.len(), &changes[0].key), (1, &b));
+    let details = log.details(&a).unwrap();
+    assert_eq!((details.fault, details.latest), (Some(fault), None));
+    assert!(details.changes.is_empty());
+
+    let folder = tempfile::tempdir().unwrap();
+    drop(HistoryStore::open(Some(folder.path().into()), &history).await);
+    let stored = Arc::new(History::default());
+    drop(HistoryStore::open(Some(folder.path().into()), &stored).await);
+    assert_eq!(
+        [&a, &b].map(|key| stored.last_desired(key)),
+        [None, Some(2)]
+    );
+
+    record(&a, 3);
+    let details = log.details(&a).unwrap();
+    assert_eq!((details.fault, details.changes.len()), (None, 1));
+}
+
+#[test]
+fn a_decision_is_not_rendered_again_after_a_panic() {
+    let decision = LoggedDecision::new(Timestamp::UNIX_EPOCH, &Arc::new(evaluation(1)), true);
+    let key = ObjectKey::new("ns", "a");
+    assert_eq!(decision.render(&key, || 1), Some(1));
+    assert_eq!(decision.render::<i32>(&key, || panic!("no unit")), None);
+    assert_eq!(decision.render(&key, || 1), None);
+}
