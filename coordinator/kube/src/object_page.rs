@@ -4,8 +4,9 @@ use std::fmt;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use kube::api::{Api, ListParams, Request};
+use neap_tasks::isolate;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -69,7 +70,7 @@ impl<K: kube::Resource + Clone + DeserializeOwned> ObjectPage<K> {
 /// Decodes an object or a watch event. `metadata` is the JSON pointer to the metadata of the object.
 ///
 /// Everybody who may change an object can write a time into its managed fields that Neap cannot represent. So an object
-/// that cannot be decoded with them is decoded without them.
+/// that cannot be decoded with them is decoded without them. A panic is an error of that object.
 pub(crate) fn decode<T: DeserializeOwned>(text: &str, metadata: &str) -> serde_json::Result<T> {
     let without_managed_fields = || {
         let mut value: Value = serde_json::from_str(text).ok()?;
@@ -77,7 +78,10 @@ pub(crate) fn decode<T: DeserializeOwned>(text: &str, metadata: &str) -> serde_j
         metadata.remove("managedFields")?;
         serde_json::from_value(value).ok()
     };
-    serde_json::from_str(text).or_else(|error| without_managed_fields().ok_or(error))
+    let decoded = isolate("decoding", || {
+        serde_json::from_str(text).or_else(|error| without_managed_fields().ok_or(error))
+    });
+    decoded.unwrap_or_else(|panic| Err(Error::custom(panic)))
 }
 
 impl UndecodableObject {
@@ -135,4 +139,28 @@ struct Named {
 struct Name {
     namespace: Option<String>,
     name: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Fragile;
+
+    impl<'de> Deserialize<'de> for Fragile {
+        fn deserialize<D: serde::Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+            panic!("no unit")
+        }
+    }
+
+    #[test]
+    fn a_panic_makes_the_object_undecodable() {
+        let event = r#"{"object": {"metadata": {"namespace": "shop", "name": "web"}}}"#;
+        let error = decode::<Fragile>(event, "/object/metadata").err().unwrap();
+        assert!(!error.is_eof(), "the watch continues");
+        assert_eq!(
+            UndecodableObject::of_event(event, &error).to_string(),
+            "shop/web cannot be decoded: a bug in Neap: decoding panicked: no unit"
+        );
+    }
 }

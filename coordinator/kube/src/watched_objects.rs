@@ -10,6 +10,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_api::{ScaledJob, validate};
 use neap_cluster::{ClusterCache, MAX_WATCH_AGE};
+use neap_tasks::isolate;
 use neap_units::ObjectKey;
 use neap_units::clock::Clock;
 use serde::Serialize;
@@ -136,12 +137,16 @@ impl<K: WatchedKind> WatchHandler for Handler<K> {
         };
         let watched = match object.0 {
             Err(invalid) => refuse(invalid.error),
-            Ok(object) => match validate::size(&object) {
-                Some(refusal) => refuse(refusal.to_string()),
-                None => Watched {
+            Ok(object) => match isolate("cache", || validate::size(&object)) {
+                Ok(Some(refusal)) => refuse(refusal.to_string()),
+                Ok(None) => Watched {
                     object,
                     error: None,
                 },
+                Err(panic) => {
+                    tracing::error!(kind = %K::kind(&()), object = %key, %panic, "the object is invalid");
+                    refuse(panic.to_string())
+                }
             },
         };
         self.objects

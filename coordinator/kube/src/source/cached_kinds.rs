@@ -9,6 +9,7 @@ use kube::core::DeserializeGuard;
 use neap_api::{ClusterTriggerAuthentication, ScaledObject, TriggerAuthentication};
 use neap_cluster::partial::{PartialHpa, PartialPod, PodConverter, hpa_info};
 use neap_cluster::{ClusterCache, ObjectKind};
+use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 
@@ -19,9 +20,9 @@ use super::watch::{WatchError, WatchHandler};
 /// Writes the objects of one kind to the cache.
 pub(super) trait CachedKind: Default + Send + 'static {
     /// The object as it is deserialised.
-    type Object;
+    type Object: Resource;
     /// Identifies an object of this kind.
-    type Key: Eq + std::hash::Hash + Send;
+    type Key: ListKey;
 
     const KIND: ObjectKind;
     /// Whether Neap can work without permission to list this kind.
@@ -29,6 +30,9 @@ pub(super) trait CachedKind: Default + Send + 'static {
 
     /// Adds or replaces an object. Returns its key, or `None` if it lacks metadata that the API server always sets.
     fn apply(&mut self, cache: &ClusterCache, object: Self::Object) -> Option<Self::Key>;
+
+    /// Shows that the current version of an object cannot be used, if the kind has a way to.
+    fn refuse(_cache: &ClusterCache, _key: &ObjectKey, _error: &str) {}
 
     /// Removes an object.
     fn remove(&self, cache: &ClusterCache, object: Self::Object);
@@ -40,6 +44,23 @@ pub(super) trait CachedKind: Default + Send + 'static {
         listed: &HashSet<Self::Key>,
         in_scope: &dyn Fn(&str) -> bool,
     );
+}
+
+/// Identifies an object in a list.
+pub(super) trait ListKey: Eq + std::hash::Hash + Send + Sized {
+    fn of(metadata: &ObjectMeta) -> Option<Self>;
+}
+
+impl ListKey for ObjectKey {
+    fn of(metadata: &ObjectMeta) -> Option<Self> {
+        key_of(metadata)
+    }
+}
+
+impl ListKey for PodUid {
+    fn of(metadata: &ObjectMeta) -> Option<Self> {
+        Self::new(metadata.uid.as_deref()?).ok()
+    }
 }
 
 /// Writes the objects of one watch to the cache.
@@ -71,7 +92,14 @@ impl<K: CachedKind> WatchHandler for CacheWriter<K> {
     type Key = K::Key;
 
     fn apply(&mut self, object: K::Object) -> Option<K::Key> {
-        self.kind.apply(&self.cache, object)
+        let (key, list_key) = (key_of(object.meta()), K::Key::of(object.meta()));
+        isolate("cache", || self.kind.apply(&self.cache, object)).unwrap_or_else(|panic| {
+            let (key, error) = (key?, panic.to_string());
+            warn_invalid(K::KIND, &key, &error);
+            K::refuse(&self.cache, &key, &error);
+            // Otherwise the object would count as deleted.
+            list_key
+        })
     }
 
     fn remove(&mut self, object: K::Object) {
@@ -158,10 +186,14 @@ impl CachedKind for ScaledObjects {
             Ok(object) => cache.apply_scaled_object(object),
             Err(invalid) => {
                 warn_invalid(Self::KIND, &key, &invalid.error);
-                cache.apply_decode_error(&key, &invalid.error);
+                Self::refuse(cache, &key, &invalid.error);
             }
         }
         Some(key)
+    }
+
+    fn refuse(cache: &ClusterCache, key: &ObjectKey, error: &str) {
+        cache.apply_decode_error(key, error);
     }
 
     fn remove(&self, cache: &ClusterCache, object: Self::Object) {
@@ -281,5 +313,67 @@ impl CachedKind for Hpas {
         in_scope: &dyn Fn(&str) -> bool,
     ) {
         cache.retain_hpas(listed, in_scope);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A fake of [`ScaledObjects`] that panics at the generation 2.
+    #[derive(Default)]
+    struct Fragile;
+
+    impl CachedKind for Fragile {
+        type Object = DeserializeGuard<ScaledObject>;
+        type Key = ObjectKey;
+
+        const KIND: ObjectKind = ObjectKind::ScaledObjects;
+        const IS_OPTIONAL: bool = false;
+
+        fn apply(&mut self, cache: &ClusterCache, object: Self::Object) -> Option<ObjectKey> {
+            assert_ne!(object.meta().generation, Some(2));
+            ScaledObjects.apply(cache, object)
+        }
+
+        fn refuse(cache: &ClusterCache, key: &ObjectKey, error: &str) {
+            ScaledObjects::refuse(cache, key, error);
+        }
+
+        fn remove(&self, cache: &ClusterCache, object: Self::Object) {
+            ScaledObjects.remove(cache, object);
+        }
+
+        fn retain(
+            &self,
+            cache: &ClusterCache,
+            listed: &HashSet<ObjectKey>,
+            in_scope: &dyn Fn(&str) -> bool,
+        ) {
+            ScaledObjects.retain(cache, listed, in_scope);
+        }
+    }
+
+    #[test]
+    fn an_object_that_causes_a_panic_is_invalid_and_stays_listed() {
+        let cache = Arc::new(ClusterCache::new());
+        let mut progress = SyncProgress::for_watches(&cache, Fragile::KIND, vec![None], false);
+        let mut writer = CacheWriter::<Fragile>::new(cache.clone(), None, progress.next().unwrap());
+        let mut error_after_list = |generation: i64| {
+            let object = json!({
+                "metadata": {"name": "web", "namespace": "shop", "generation": generation},
+                "spec": {"scaleTargetRef": {"name": "web"}, "triggers": []},
+            });
+            let listed = writer.apply(serde_json::from_value(object).unwrap());
+            writer.list_completed(&listed.into_iter().collect());
+            let entry = cache.scaled_object(&ObjectKey::new("shop", "web"));
+            entry.unwrap().decode_error
+        };
+        assert_eq!(error_after_list(1), None);
+        let error = error_after_list(2).unwrap();
+        assert!(error.starts_with("a bug in Neap: cache panicked"));
+        assert_eq!(error_after_list(3), None);
     }
 }

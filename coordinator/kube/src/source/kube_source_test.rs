@@ -571,7 +571,7 @@ async fn the_pods_of_the_interceptors_are_watched_outside_the_scope() {
 }
 
 #[tokio::test]
-async fn a_panic_in_the_watch_of_a_target_ends_the_source() {
+async fn a_panic_in_the_read_of_a_target_costs_that_target() {
     let fixture = start();
     // The fake runs in the task that asks.
     let scale = "/apis/example.org/v1/namespaces/shop/tanks/big/scale";
@@ -584,14 +584,37 @@ async fn a_panic_in_the_watch_of_a_target_ends_the_source() {
     fixture
         .api
         .tell(SCALED_OBJECTS, "ADDED", scaled_object("big", target));
-    let ended = tokio::time::timeout(Duration::from_secs(60), fixture.running).await;
+    let target = TargetRef::new("shop", "example.org/v1", "Tank", "big");
+    let has_panicked = |cache: &ClusterCache| match cache.target(&target) {
+        TargetState::Unavailable(problem) => problem
+            .to_string()
+            .ends_with("read of a target panicked: no scale")
+            .then_some(()),
+        _ => None,
+    };
+    fixture.until("the target says so", has_panicked).await;
+    fixture.stop.cancel();
+    fixture.running.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_panic_in_the_watch_of_a_target_ends_the_source() {
+    let Fixture { api, running, .. } = start();
+    let kinds = [("silos", "Silo"), ("silos/scale", "Scale")];
+    api.get("/apis/example.org/v1", resources("example.org/v1", &kinds));
+    // The fake runs in the task that asks.
+    let silos = "/apis/example.org/v1/silos";
+    api.handle(http::Method::GET, silos, |_| panic!("no list"));
+    let target = json!({"name": "big", "apiVersion": "example.org/v1", "kind": "Silo"});
+    api.tell(SCALED_OBJECTS, "ADDED", scaled_object("big", target));
+    let ended = tokio::time::timeout(Duration::from_secs(60), running).await;
     let error = ended
         .expect("the source ends")
         .unwrap()
         .unwrap_err()
         .to_string();
     assert!(
-        error.ends_with("watch of targets ended: it panicked: no scale"),
+        error.ends_with("watch of targets ended: it panicked: no list"),
         "{error}"
     );
 }

@@ -18,7 +18,9 @@ pub(super) type HttpScaledObjects = Routes<HttpScaledObject>;
 pub(super) type InterceptorRoutes = Routes<InterceptorRoute>;
 
 /// An object that defines a route.
-pub(super) trait RouteResource: Default + Send + 'static {
+pub(super) trait RouteResource:
+    Resource<DynamicType = ()> + Default + Send + 'static
+{
     const KINDS: (RouteKind, ObjectKind);
 }
 

@@ -8,8 +8,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::DynamicObject;
 use neap_cluster::partial::{ManagedFields, PartialWorkload, last_writer, workload_info};
 use neap_cluster::{ClusterCache, TargetInfo, TargetState};
+use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 
+use super::reader::refuse_target;
 use super::resource::{ObjectName, TargetResource};
 use crate::source::scope::includes;
 use crate::source::watch::{WatchError, WatchHandler, is_forbidden, is_unwatchable};
@@ -23,6 +25,12 @@ pub(super) struct TargetWatch {
 }
 
 impl TargetWatch {
+    /// Runs `convert`, which reads `object`. After a panic, that target is not scaled until it changes.
+    fn convert<T>(&self, object: &ObjectName, convert: impl FnOnce() -> T) -> Option<T> {
+        let refuse = |panic| refuse_target(&self.cache, &self.resource, object, &panic);
+        isolate("cache", convert).map_err(refuse).ok()
+    }
+
     /// Records that an object does not exist.
     fn remove(&self, object: &ObjectName) {
         self.resource.remove_last_writer(object);
@@ -94,7 +102,11 @@ impl WatchHandler for WorkloadHandler {
             // The object may become a target before the list is complete.
             return Some(object);
         }
-        let mut info = workload_info(&resource.resource, &workload)?;
+        let convert = || workload_info(&resource.resource, &workload);
+        let Some(info) = self.0.convert(&object, convert) else {
+            return Some(object);
+        };
+        let mut info = info?;
         info.last_writer = resource.update_last_writer(&object, info.last_writer);
         let info = Arc::new(info);
         for id in &ids {
@@ -152,13 +164,14 @@ impl WatchHandler for CustomResourceHandler {
             // The object may become a target before the list is complete.
             return Some(object);
         };
-        let managed_fields = custom.metadata.managed_fields.as_deref();
-        let writers: Vec<ManagedFields> = managed_fields
-            .unwrap_or_default()
-            .iter()
-            .map(ManagedFields::from)
-            .collect();
-        let last_writer = last_writer(&writers).map(Arc::from);
+        let convert = || {
+            let managed_fields = custom.metadata.managed_fields.iter().flatten();
+            let writers: Vec<_> = managed_fields.map(ManagedFields::from).collect();
+            last_writer(&writers).map(Arc::from)
+        };
+        let Some(last_writer) = self.watch.convert(&object, convert) else {
+            return Some(object);
+        };
         let last_writer = resource.update_last_writer(&object, last_writer);
         // The fields that a scale subresource maps are not known here. The generation changes with every field of the
         // spec, and most kinds have their replicas and selector in these fields of the status.
@@ -295,6 +308,24 @@ mod tests {
         let listed: HashSet<ObjectName> = key.into_iter().collect();
         handler.list_completed(&listed);
         assert_eq!(fixture.cache.target(&fixture.target), TargetState::Pending);
+    }
+
+    #[test]
+    fn a_workload_that_causes_a_panic_is_not_scaled_until_it_changes() {
+        let fixture = Fixture::new();
+        fixture.add_target();
+        let mut handler = WorkloadHandler(fixture.watch());
+        assert_eq!(handler.0.convert::<()>(&web(), || panic!("no port")), None);
+        let TargetState::Unavailable(problem) = fixture.cache.target(&fixture.target) else {
+            panic!("the target has no problem");
+        };
+        assert_eq!(
+            problem.to_string(),
+            "cannot read Deployment shop/web: a bug in Neap: cache panicked: no port"
+        );
+        let object = json!({"metadata": {"name": "web", "namespace": "shop", "uid": "u-2", "resourceVersion": "2"}});
+        handler.apply(serde_json::from_value(object).unwrap());
+        assert_eq!(&*fixture.cached_version(), "2");
     }
 
     #[test]

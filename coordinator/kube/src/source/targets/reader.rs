@@ -8,7 +8,8 @@ use futures::stream::FuturesUnordered;
 use kube::api::Api;
 use kube::core::DynamicObject;
 use neap_cluster::partial::{PartialWorkload, scale_info, template_of, workload_info};
-use neap_cluster::{ScaleResource, TargetId, TargetInfo, TargetProblem, TargetState};
+use neap_cluster::{ClusterCache, ScaleResource, TargetId, TargetInfo, TargetProblem, TargetState};
+use neap_tasks::{Panic, isolate_future};
 use tokio_util::sync::CancellationToken;
 
 use super::resource::{ObjectName, TargetResource};
@@ -47,11 +48,15 @@ impl TargetWatches {
     async fn read_target(&self, resource: &TargetResource, object: ObjectName) {
         let ids = resource.target_ids(&object);
         // There is no id if the last ScaledObject that referred to the object was deleted meanwhile.
-        if let Some(id) = ids.first()
-            && let Some(state) = self.read_state(resource, &object, id).await
-        {
-            for id in &ids {
-                self.cache.apply_target(id, state.clone());
+        if let Some(id) = ids.first() {
+            match isolate_future("read of a target", self.read_state(resource, &object, id)).await {
+                Ok(Some(state)) => {
+                    for id in &ids {
+                        self.cache.apply_target(id, state.clone());
+                    }
+                }
+                Ok(None) => {}
+                Err(panic) => refuse_target(&self.cache, resource, &object, &panic),
             }
         }
         resource.end_read(&object);
@@ -140,6 +145,20 @@ impl TargetWatches {
             }
         }
         Ok(Some(info))
+    }
+}
+
+/// Stops the scaling of an object that has caused `panic`, until it is read again.
+pub(super) fn refuse_target(
+    cache: &ClusterCache,
+    resource: &TargetResource,
+    object: &ObjectName,
+    panic: &Panic,
+) {
+    let problem = unreadable(resource, object, panic.to_string());
+    tracing::error!(%problem, "the target is not scaled");
+    for id in resource.target_ids(object) {
+        cache.apply_target_problem(&id, problem.clone());
     }
 }
 
