@@ -4,15 +4,17 @@ use std::error::Error;
 
 /// The contracts, relative to this package.
 const PROTOS: &[&str] = &[
-    "proto/externalscaler.proto",
-    "proto/http.proto",
-    "proto/node.proto",
-    "proto/peer.proto",
+    "externalscaler.proto",
+    "http.proto",
+    "node.proto",
+    "peer.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed=proto");
-    let descriptors = protox::compile(PROTOS, ["proto"])?;
+    for contract in PROTOS {
+        println!("cargo::rerun-if-changed={contract}");
+    }
+    let descriptors = protox::compile(PROTOS, ["."])?;
     // Without transport: its `connect(endpoint)` would collide with the RPC of that name.
     tonic_prost_build::configure()
         .build_transport(false)

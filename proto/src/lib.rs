@@ -1,4 +1,4 @@
-//! The gRPC contracts between Neap's processes, generated from `proto/*.proto`.
+//! The gRPC contracts between Neap's processes, generated from the `.proto` files beside its manifest.
 //!
 //! This crate contains no logic. Each crate converts the messages that it uses. The `.proto` files document the
 //! meaning, unit and rules of each field, and the generated types repeat that text.

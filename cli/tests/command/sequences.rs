@@ -54,7 +54,7 @@ const UNSUPPORTED_TAGS: [&str; 4] = [
 
 #[test]
 fn simulations_reproduce_the_recorded_decisions() {
-    let folder = Path::new("../coordinator/engine/tests/vectors");
+    let folder = Path::new("../lib/engine/tests/vectors");
     let path = folder.join("behavior_sequences.open.jsonl.gz");
     let file = File::open(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let lines = BufReader::new(flate2::read::MultiGzDecoder::new(file)).lines();

@@ -18,7 +18,7 @@ async fn rows_of_a_scaler() {
     let (world, plain, secure) = (World::start().await, unused_address(), unused_address());
     let mut command = Command::new(installed("NEAP_PYTHON"));
     command
-        .env("PYTHONPATH", "../../proto/proto")
+        .env("PYTHONPATH", "../../proto")
         .args(["servers/scaler.py", &plain.to_string(), &secure.to_string()])
         .args([&AUTHORITY.ca, &AUTHORITY.server.cert, &AUTHORITY.server.key]);
     let _server = start(&mut command, secure).await;
