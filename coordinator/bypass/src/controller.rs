@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::bypass::Bypass;
 use crate::pass::{Calls, Pass};
-use crate::pod_slices::Usage;
+use crate::pod_slices::{Usage, WriteBudget};
 use crate::route::RouteState;
 use crate::sampling::SampledPods;
 use crate::slice;
@@ -30,6 +30,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct BypassController {
     /// The API server.
     pub api: KubeStatusWriter,
+    /// Writes the EndpointSlices of routes. A 429 for a pod's slice or an Event must not delay a return to the interceptors.
+    pub route_slice_api: KubeStatusWriter,
     /// Routes, Services and pods.
     pub cache: Arc<ClusterCache>,
     /// The EndpointSlices that exist.
@@ -173,11 +175,12 @@ impl BypassController {
         if state.routes.is_empty() && state.sampled.is_empty() {
             return;
         }
-        let pass = Pass::new(self, is_leaving, calls);
         let mut namespaces = HashMap::<Arc<str>, Usage>::new();
         for (name, route) in &state.routes {
             *namespaces.entry(name.namespace.clone()).or_default() += route.usage();
         }
+        let pod_writes = WriteBudget::new(namespaces.values().copied());
+        let pass = Pass::new(self, is_leaving, pod_writes, calls);
         let mut sampled = SampledPods::default();
         for (name, route) in &mut state.routes {
             let bypass = Bypass::find(name, &self.cache, &self.slices.borrow());

@@ -77,6 +77,11 @@ fn serve(api: &ApiServer, path: &str) {
 
 impl Bench {
     fn start(is_enabled: bool, slices: Vec<Value>) -> Self {
+        Self::start_with(is_enabled, slices, true)
+    }
+
+    /// Unless `is_watched`, the controller never learns which slices exist.
+    fn start_with(is_enabled: bool, slices: Vec<Value>, is_watched: bool) -> Self {
         let (api, client) = ApiServer::new();
         api.watch(SLICES, slices);
         serve(&api, SLICE);
@@ -97,10 +102,13 @@ impl Bench {
             stop: Default::default(),
         };
         tokio::spawn(watcher.watch_bypass_slices(sender));
+        let writer = || KubeStatusWriter::new(client.clone(), Arc::new(clock.clone()), "leader");
+        let (_, unknown) = watch::channel(BypassSlices::default());
         let controller = BypassController {
-            api: KubeStatusWriter::new(client, Arc::new(clock.clone()), "leader"),
+            api: writer(),
+            route_slice_api: writer(),
             cache: cache.clone(),
-            slices: slices.clone(),
+            slices: if is_watched { slices.clone() } else { unknown },
             store: store.clone(),
             sampling_plan: Arc::default(),
             interceptors: ("neap".into(), "app=interceptor".parse().unwrap()),
@@ -525,7 +533,7 @@ async fn a_route_with_too_many_pods_needs_a_selector() {
 
     bench.cache.remove_pod("neap", "interceptor");
     bench.pass(2).await;
-    assert_eq!(bench.endpoints().len(), 100, "there is no interceptor");
+    assert_eq!(bench.endpoints().len(), 101, "there is no interceptor");
     bench.pod("neap", "interceptor", INTERCEPTOR);
     bench.leave.send_replace(true);
     // No time passes for the controller.
@@ -547,4 +555,51 @@ async fn a_namespace_has_few_writes_in_flight() {
     bench.route("first", false);
     bench.pass(1).await;
     assert_eq!(bench.endpoints()[0], INTERCEPTOR);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_interceptors_a_pod_that_can_have_no_slice_is_in_that_of_the_route() {
+    // The bypass is off, the slices are unknown, or that of the pod is refused.
+    for (is_enabled, is_watched) in [(false, true), (true, false), (true, true)] {
+        let left = vec![slice_to("interceptors", INTERCEPTOR)];
+        let mut bench = Bench::start_with(is_enabled, left, is_watched);
+        bench.api.fail(POD_SLICE, 403);
+        bench.service("web-bypass", Value::Null);
+        bench.cache.remove_pod("neap", "interceptor");
+        bench.pass(5).await;
+        assert_eq!(bench.endpoints(), [POD]);
+        assert!(bench.slice().unwrap().leads_to_pods);
+        bench.pod("neap", "interceptor", INTERCEPTOR);
+        bench.pass(1).await;
+        assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_slices_are_unknown_the_last_pod_stays_until_its_slice_is_deleted() {
+    let mut bench = Bench::start_with(true, vec![slice_of_pod("web", POD)], false);
+    bench.api.fail(POD_SLICE, 500);
+    bench.service("web-bypass", Value::Null);
+    bench.pass(20).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR, POD]);
+    assert_eq!(bench.in_flight(), 1);
+
+    serve(&bench.api, POD_SLICE);
+    let deletions = bench.api.count(POD_SLICE);
+    bench.pass(30).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR]);
+    assert_eq!(bench.in_flight(), 0);
+    assert_eq!(bench.api.count(POD_SLICE), deletions + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_throttled_slice_of_a_pod_delays_no_slice_of_a_route() {
+    let mut bench = Bench::bypassing(Value::Null).await;
+    bench.add_pod("second", "10.0.1.2");
+    let path = format!("{SLICE}.uid-shop-second");
+    bench.api.handle(Method::PATCH, &path, |_| {
+        (429, vec![("retry-after", "30".into())], json!({}))
+    });
+    bench.pass(1).await;
+    assert_eq!(bench.endpoints(), [INTERCEPTOR, POD]);
 }

@@ -2,9 +2,10 @@
 //!
 //! Clients of such a route use the Service `NAME-bypass`. The leader leads it to the pods while they have requests and room for
 //! them, and to the interceptors otherwise. The interceptors are in the EndpointSlice of the route. If the Service has a
-//! selector, Kubernetes adds the pods. If not, each pod gets a slice that Kubernetes deletes with it. So no address outlasts its
-//! pod, also without a leader. Agents count the requests at the pods all the time, because clients keep their connections when
-//! the endpoints change.
+//! selector, Kubernetes adds the pods. If not, each pod gets a slice that Kubernetes deletes with it. Without a leader, an address
+//! thus stays as long as the pod's object, which an evicted pod keeps. If no interceptor is ready, pods that can have no slice are
+//! in that of the route. Agents count the requests at the pods all the time, because clients keep their connections when the
+//! endpoints change.
 
 mod backend;
 mod bypass;

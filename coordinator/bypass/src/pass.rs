@@ -10,6 +10,7 @@ use neap_units::clock::BootTime;
 
 use crate::BypassController;
 use crate::backend::Backend;
+use crate::pod_slices::WriteBudget;
 
 /// Requests to the API server in flight. A slow one delays no other route.
 pub(crate) type Calls<'a> = FuturesUnordered<BoxFuture<'a, Option<Written>>>;
@@ -35,6 +36,7 @@ pub(crate) struct Pass<'a, 'b> {
     pub(crate) interceptors: Vec<Arc<PodInfo>>,
     /// This replica stops, and there may be no other.
     pub(crate) is_leaving: bool,
+    pub(crate) pod_writes: WriteBudget,
     pub(crate) calls: &'b Calls<'a>,
 }
 
@@ -42,6 +44,7 @@ impl<'a, 'b> Pass<'a, 'b> {
     pub(crate) fn new(
         controller: &'a BypassController,
         is_leaving: bool,
+        pod_writes: WriteBudget,
         calls: &'b Calls<'a>,
     ) -> Self {
         let (namespace, selector) = &controller.interceptors;
@@ -52,6 +55,7 @@ impl<'a, 'b> Pass<'a, 'b> {
             now: controller.clock.boottime(),
             interceptors,
             is_leaving,
+            pod_writes,
             calls,
         }
     }

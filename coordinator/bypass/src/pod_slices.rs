@@ -1,7 +1,9 @@
 //! Creates and deletes the EndpointSlices of the pods of one route.
 //!
-//! The watch shows which exist, whoever has written them. Only differences from it are written.
+//! The watch shows which exist, whoever has written them. Only differences from it are written. Until it has listed them, each pod
+//! may have one.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{AddAssign, SubAssign};
 use std::time::Duration;
@@ -18,8 +20,9 @@ use crate::slice::{self, RETRY_INTERVAL, Slice};
 const MAX_PER_ROUTE: usize = 100;
 const MAX_PER_NAMESPACE: usize = 1_000;
 
-/// Requests in flight for one namespace. Further ones wait for a later pass.
-const MAX_WRITES: usize = 32;
+/// Requests in flight. Further ones wait for a later pass.
+const MAX_WRITES: usize = 128;
+const MAX_WRITES_PER_NAMESPACE: usize = 32;
 
 /// The time between repeated writes doubles up to this.
 const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -28,7 +31,10 @@ const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Usage {
     slices: usize,
+    /// In flight.
     writes: usize,
+    /// Writes that are due, and were not started.
+    waiting: usize,
 }
 
 impl Usage {
@@ -42,6 +48,7 @@ impl AddAssign for Usage {
     fn add_assign(&mut self, other: Self) {
         self.slices += other.slices;
         self.writes += other.writes;
+        self.waiting += other.waiting;
     }
 }
 
@@ -49,6 +56,36 @@ impl SubAssign for Usage {
     fn sub_assign(&mut self, other: Self) {
         self.slices -= other.slices;
         self.writes -= other.writes;
+        self.waiting -= other.waiting;
+    }
+}
+
+/// The writes that one pass may start. The namespaces that have something to write get equal shares.
+#[derive(Debug)]
+pub(crate) struct WriteBudget {
+    share: usize,
+    free: Cell<usize>,
+}
+
+impl WriteBudget {
+    pub(crate) fn new(namespaces: impl Iterator<Item = Usage>) -> Self {
+        let (mut busy, mut writes) = (0_usize, 0);
+        for usage in namespaces.filter(|usage| usage.writes + usage.waiting > 0) {
+            busy += 1;
+            writes += usage.writes;
+        }
+        Self {
+            share: (MAX_WRITES / busy.max(1)).clamp(1, MAX_WRITES_PER_NAMESPACE),
+            free: Cell::new(MAX_WRITES.saturating_sub(writes)),
+        }
+    }
+
+    /// Returns how many of `due` writes a namespace may start that has `in_flight` others.
+    fn take(&self, due: usize, in_flight: usize) -> usize {
+        let allowed = self.share.saturating_sub(in_flight).min(self.free.get());
+        let taken = due.min(allowed);
+        self.free.set(self.free.get() - taken);
+        taken
     }
 }
 
@@ -78,6 +115,9 @@ pub(crate) fn check(bypass: &Bypass, ready: &[Endpoint], others: Usage) -> Resul
 pub(crate) struct PodSlices {
     /// Number of slices that the route should have.
     wanted: usize,
+    waiting: usize,
+    /// The slices that may exist although the watch does not show them, and whether this leader has deleted each.
+    suspects: BTreeMap<ObjectKey, bool>,
     /// By the name of the slice.
     last_writes: BTreeMap<ObjectKey, Write>,
 }
@@ -101,11 +141,30 @@ impl PodSlices {
         Usage {
             slices: self.wanted,
             writes: writes.filter(|write| write.is_in_flight).count(),
+            waiting: self.waiting,
         }
     }
 
     pub(crate) fn may_exist(&self, bypass: &Bypass) -> bool {
-        !self.last_writes.is_empty() || !bypass.pod_slices.is_empty()
+        !self.last_writes.is_empty()
+            || !bypass.pod_slices.is_empty()
+            || self.suspects.values().any(|is_deleted| !is_deleted)
+    }
+
+    /// Assumes that a former leader has written a slice for each of `pods`, until its deletion succeeds.
+    pub(crate) fn suspect(&mut self, bypass: &Bypass, pods: &[Endpoint]) {
+        let former = std::mem::take(&mut self.suspects);
+        for endpoint in pods {
+            let name = slice::name_of_pod(&bypass.name, endpoint.pod.uid.as_str());
+            let is_deleted = former.get(&name) == Some(&true);
+            self.suspects.insert(name, is_deleted);
+        }
+    }
+
+    /// Whether the last write of a slice has failed.
+    pub(crate) fn has_failed(&self, name: &ObjectKey) -> bool {
+        let last = self.last_writes.get(name);
+        last.is_some_and(|write| write.error.is_some())
     }
 
     pub(crate) fn error(&self) -> Option<&StatusError> {
@@ -123,7 +182,6 @@ impl PodSlices {
     ) -> Result<(), String> {
         self.wanted = wanted.len();
         let changes = self.differences(bypass, wanted);
-        let free = MAX_WRITES.saturating_sub(others.writes + self.usage().writes);
         let due = changes.into_iter().filter(|(name, slice)| {
             let last = self.last_writes.get(name);
             last.is_none_or(|last| {
@@ -131,7 +189,11 @@ impl PodSlices {
                 !(last.is_in_flight || (last.slice == *slice && is_recent))
             })
         });
-        for (name, slice) in due.take(free).collect::<Vec<_>>() {
+        let due: Vec<_> = due.collect();
+        let in_flight = others.writes + self.usage().writes;
+        let allowed = pass.pod_writes.take(due.len(), in_flight);
+        self.waiting = due.len() - allowed;
+        for (name, slice) in due.into_iter().take(allowed) {
             self.start(&bypass.name, name, slice, pass);
         }
         self.error().map_or(Ok(()), |error| Err(error.to_string()))
@@ -142,6 +204,9 @@ impl PodSlices {
             write.is_in_flight = false;
             if result.is_ok() {
                 write.exists = write.slice.is_some();
+                if let Some(is_deleted) = self.suspects.get_mut(name) {
+                    *is_deleted = !write.exists;
+                }
             }
             write.error = result.err();
         }
@@ -155,10 +220,13 @@ impl PodSlices {
     ) -> Vec<(ObjectKey, Option<Slice>)> {
         let names: BTreeSet<_> = wanted.iter().map(|slice| slice.name.clone()).collect();
         self.last_writes.retain(|name, write| {
-            let may_exist = write.is_in_flight || write.exists;
+            let is_suspect = self.suspects.get(name) == Some(&false);
+            let may_exist = write.is_in_flight || write.exists || is_suspect;
             may_exist || names.contains(name) || bypass.pod_slices.contains_key(name)
         });
         let known = bypass.pod_slices.keys().chain(self.last_writes.keys());
+        let suspects = self.suspects.iter().filter(|(_, is_deleted)| !**is_deleted);
+        let known = known.chain(suspects.map(|(name, _)| name));
         let unwanted: BTreeSet<_> = known.filter(|name| !names.contains(name)).collect();
         let mut changes: Vec<_> = unwanted
             .into_iter()
@@ -220,6 +288,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn busy_namespaces_share_the_writes_equally() {
+        let usage = |writes, waiting| Usage {
+            slices: 0,
+            writes,
+            waiting,
+        };
+        let idle = WriteBudget::new([usage(0, 0); 8].into_iter());
+        assert_eq!([(); 5].map(|()| idle.take(100, 0)), [32, 32, 32, 32, 0]);
+
+        // Four namespaces had all the writes, of which 28 have ended. A fifth waits.
+        let busy = WriteBudget::new([usage(25, 68); 4].into_iter().chain([usage(0, 100)]));
+        assert_eq!((busy.take(68, 25), busy.take(100, 0)), (0, 25));
+
+        let crowd = WriteBudget::new(std::iter::repeat_n(usage(0, 9), 1_000));
+        let started: Vec<_> = (0..1_000).map(|_| crowd.take(9, 0)).collect();
+        assert_eq!((started[0], started.iter().sum::<usize>()), (1, 128));
+    }
+
+    #[test]
     fn a_refusal_names_the_limit_of_the_namespace_or_the_missing_right() {
         let mut bypass = Bypass {
             name: ObjectKey::new("shop", "web"),
@@ -234,7 +321,10 @@ mod tests {
             is_ready: true,
             pod: pod("shop", "web").done(),
         }];
-        let others = |slices| Usage { slices, writes: 0 };
+        let others = |slices| Usage {
+            slices,
+            ..Usage::default()
+        };
         assert_eq!((others(0).room(), others(999).room()), (100, 1));
         let error = check(&bypass, &ready, others(1_000)).unwrap_err();
         assert!(

@@ -10,7 +10,7 @@ use crate::pod_load::PodLoad;
 use crate::pod_slices::{self, PodSlices, Usage};
 use crate::route_slice::RouteSlice;
 use crate::sampling::SampledPods;
-use crate::slice::Slice;
+use crate::slice::{self, Slice};
 
 const DISABLED: &str = "a bypass is not allowed: it needs interceptor.bypass=true in Neap's chart";
 
@@ -160,10 +160,33 @@ impl RouteState {
             _ if needs_interceptors => {
                 Slice::of_route(bypass, Backend::Interceptors, &pass.interceptors)
             }
+            _ if pass.interceptors.is_empty() && !bypass.has_selector() => {
+                Slice::of_route_with_pods(bypass, &self.without_slice(bypass, ready, &pod_slices))
+            }
             _ => Slice::of_route(bypass, Backend::Pods, &pass.interceptors),
         };
         let written = self.route_slice.update(bypass, route_slice, pass);
+
+        // With a selector, a forgotten slice leads nowhere that Kubernetes does not.
+        let may_be_hidden =
+            !bypass.are_slices_known && !bypass.has_selector() && self.route_slice.avoids_pods();
+        self.pod_slices
+            .suspect(bypass, if may_be_hidden { ready } else { &[] });
         written.and(self.pod_slices.update(bypass, pod_slices, others, pass))
+    }
+
+    /// Returns the `ready` pods that get no slice, or whose slice could not be written.
+    fn without_slice<'a>(
+        &self,
+        bypass: &Bypass,
+        ready: &'a [Endpoint],
+        wanted: &[Slice],
+    ) -> Vec<&'a Endpoint> {
+        let lacks_slice = |endpoint: &&Endpoint| {
+            let name = slice::name_of_pod(&bypass.name, endpoint.pod.uid.as_str());
+            self.pod_slices.has_failed(&name) || wanted.iter().all(|slice| slice.name != name)
+        };
+        ready.iter().filter(lacks_slice).collect()
     }
 
     /// Whether the Service leads to enough pods to do without the interceptors.

@@ -89,7 +89,7 @@ impl RouteSlice {
         }
         self.is_writing = true;
         self.sent = Some((slice.clone(), pass.now));
-        let (api, route) = (&pass.controller.api, bypass.name.clone());
+        let (api, route) = (&pass.controller.route_slice_api, bypass.name.clone());
         pass.calls.push(Box::pin(async move {
             Some(Written {
                 route,

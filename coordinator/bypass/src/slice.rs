@@ -22,6 +22,9 @@ pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The interceptors' port for requests.
 const INTERCEPTOR_PORT: u16 = 8080;
 
+/// The API server accepts no more in one EndpointSlice.
+const MAX_ENDPOINTS: usize = 1_000;
+
 /// Follows the name of the route.
 const SUFFIX: &str = "-bypass-neap";
 
@@ -80,6 +83,20 @@ impl Slice {
             slice.content.leads_to_pods = true;
             slice.content.fallbacks = std::mem::take(&mut slice.content.addresses);
         }
+        Ok(slice)
+    }
+
+    /// Returns the slice of a route that leads to `pods` itself, or why there is none. Only a leader removes these addresses.
+    pub(crate) fn of_route_with_pods(bypass: &Bypass, pods: &[&Endpoint]) -> Result<Self, String> {
+        // A named port may differ between pods, and a slice has one number.
+        let port = pods.first().map_or(0, |first| first.address.port());
+        let pods = pods.iter().filter(|pod| pod.address.port() == port);
+        let pods: Vec<_> = pods
+            .take(MAX_ENDPOINTS)
+            .map(|pod| pod.pod.clone())
+            .collect();
+        let mut slice = Self::new(bypass, name_of(&bypass.name), &pods, port)?;
+        slice.content.leads_to_pods = true;
         Ok(slice)
     }
 
