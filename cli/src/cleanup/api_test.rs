@@ -211,12 +211,22 @@ async fn a_bypass_slice_stays_while_requests_depend_on_it() {
         slice("moved", "pods"),
         slice("gone", "pods"),
         slice("cold", "interceptors"),
+        slice("fallback", "pods"),
     ];
     server.get(SLICES, list(json!(slices)));
+    for (name, is_ready) in [("used", true), ("fallback", false)] {
+        let path = format!("/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices/{name}");
+        let endpoint = json!({"addresses": ["10.0.0.1"], "conditions": {"ready": is_ready}});
+        server.get(
+            &path,
+            json!({"metadata": {}, "addressType": "IPv4", "endpoints": [endpoint]}),
+        );
+    }
     let selector = json!({"selector": {"app": "web"}});
     for (name, spec) in [
         ("used", json!({})),
         ("cold", json!({})),
+        ("fallback", json!({})),
         ("moved", selector),
     ] {
         let path = format!("/api/v1/namespaces/shop/services/{name}");
@@ -225,7 +235,7 @@ async fn a_bypass_slice_stays_while_requests_depend_on_it() {
     let (out, error) = run(&client, None, false).await;
     assert!(error.contains("EndpointSlice shop/used is kept"), "{error}");
     assert!(!out.contains("shop/used"), "{out}");
-    for name in ["moved", "gone", "cold"] {
+    for name in ["moved", "gone", "cold", "fallback"] {
         assert!(out.contains(&format!("shop/{name}: deleted")), "{out}");
     }
 }

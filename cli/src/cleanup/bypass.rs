@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 use k8s_openapi::api::core::v1::{Service, ServicePort};
+use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::core::{NamespaceResourceScope, PartialObjectMeta};
 use kube::{Api, Client, Resource, ResourceExt};
@@ -58,7 +59,7 @@ impl Leftovers {
                     }
                     None if !with_slices => self.problems.push(unknown),
                     None => {
-                        let kept = take_slices_with_pods(&mut unused);
+                        let kept = take_slices_with_pods(client, &mut unused).await?;
                         self.problems.extend(kept.iter().map(|slice| format!(
                             "EndpointSlice {namespace}/{} is kept: requests to the Service {name} still reach pods through it, until these are replaced; {advice}, then run the command again",
                             slice.name_any()
@@ -82,15 +83,40 @@ impl Leftovers {
 }
 
 /// Removes the slices that have addresses of pods from those of one Service, and returns them.
-fn take_slices_with_pods(slices: &mut Vec<PartialObjectMeta>) -> Vec<PartialObjectMeta> {
-    let is_of_pod = |slice: &PartialObjectMeta| slice.labels().contains_key("neap.dev/pod");
-    let has_pod_slices = slices.iter().any(is_of_pod);
-    let with_pods = slices.extract_if(.., |slice| {
-        // 1e8d02b wrote them into the slice of the route.
-        let path = slice.labels().get("neap.dev/path");
-        is_of_pod(slice) || (!has_pod_slices && path.is_some_and(|path| path == "pods"))
-    });
-    with_pods.collect()
+async fn take_slices_with_pods(
+    client: &Client,
+    slices: &mut Vec<PartialObjectMeta>,
+) -> Result<Vec<PartialObjectMeta>, CliError> {
+    let mut with_pods = Vec::new();
+    for slice in std::mem::take(slices) {
+        if has_pods(client, &slice).await? {
+            with_pods.push(slice);
+        } else {
+            slices.push(slice);
+        }
+    }
+    Ok(with_pods)
+}
+
+async fn has_pods(client: &Client, slice: &PartialObjectMeta) -> Result<bool, CliError> {
+    let labels = slice.labels();
+    if labels.contains_key("neap.dev/pod") {
+        return Ok(true);
+    }
+    if labels
+        .get("neap.dev/path")
+        .is_none_or(|path| path != "pods")
+    {
+        return Ok(false);
+    }
+    // In the slice of such a route, pods are ready and interceptors are not.
+    let is_ready = |endpoint: &Endpoint| {
+        let conditions = endpoint.conditions.as_ref();
+        conditions.is_none_or(|conditions| conditions.ready != Some(false))
+    };
+    let namespace = slice.namespace().unwrap_or_default();
+    let slice = get::<EndpointSlice>(client, &namespace, &slice.name_any()).await?;
+    Ok(slice.is_some_and(|slice| slice.endpoints.iter().flatten().any(is_ready)))
 }
 
 fn has_selector(service: &Service) -> bool {
