@@ -12,6 +12,8 @@ const MIN_INTERVAL_SECONDS: u64 = 4;
 const MAX_INTERVAL_SECONDS: u64 = 36;
 /// Requests per second of all watches with a heartbeat, until the interval is at its maximum.
 const MAX_RATE: u64 = 10;
+/// A heartbeat may be this early, because the API server measures the interval with another clock.
+const TOLERANCE: Duration = Duration::from_millis(250);
 
 /// How often the API server has to end a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,10 +44,12 @@ impl Heartbeat {
     /// Returns the end of the validity of a heartbeat that was `due` and arrives `now`.
     ///
     /// Returns `None` if the next one would come after that end, were it as late. So an API server that is steadily slow
-    /// does not make routes switch between pods and Services.
+    /// does not make routes switch between pods and Services. Also returns `None` if it is early: the API server ends the
+    /// watch of a client that has fallen behind, and drops the events that it has not sent.
     pub(crate) fn valid_until(self, due: BootTime, now: BootTime) -> Option<BootTime> {
         let is_in_time = now.since(due) * 2 + self.interval <= self.timeout();
-        is_in_time.then(|| due.min(now) + self.timeout())
+        let is_early = now + TOLERANCE < due;
+        (is_in_time && !is_early).then(|| due.min(now) + self.timeout())
     }
 }
 
@@ -53,6 +57,15 @@ impl Heartbeat {
 mod tests {
     use super::*;
     use crate::MAX_WATCH_AGE;
+
+    #[test]
+    fn only_an_end_at_about_its_due_time_is_a_heartbeat() {
+        let at = |millis: i64| BootTime::from_micros(millis * 1_000);
+        let valid_until = |now| Heartbeat::of_watches(1).valid_until(at(4_000), at(now));
+        assert_eq!([1_000, 3_700, 7_100].map(valid_until), [None; 3]);
+        assert_eq!(valid_until(3_900), Some(at(13_900)));
+        assert_eq!([4_000, 7_000].map(valid_until), [Some(at(14_000)); 2]);
+    }
 
     #[test]
     fn many_watches_beat_more_slowly() {

@@ -7,9 +7,12 @@
 //! etcd: it waits until its own cache has caught up. Any other value would allow it to answer with an old view.
 //!
 //! A broken connection may deliver neither events nor an error. So each watch is short: the API server sends a bookmark
-//! shortly before its end. If there is no event and no bookmark for too long, the objects are listed again.
+//! shortly before its end. If there is no event and no bookmark for too long, the objects are listed again. Some resources have
+//! no bookmarks, so until the first one the end of an empty watch counts too. But an API server whose cache has stalled also ends
+//! its watches. So such ends do not count after a streamed list has timed out, and never for a watch with a [`Heartbeat`].
 //!
-//! A watch with a [`Heartbeat`] is much shorter, and its end is the heartbeat. If it goes silent, it is resumed without a list.
+//! A watch with a heartbeat is much shorter, and its end at the due time is the heartbeat. If it goes silent, or its response does
+//! not begin, it is resumed without a list.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -111,8 +114,8 @@ struct Watcher<'a, K, H> {
     deadline: BootTime,
     /// Whether the API server may support streaming lists.
     streams_lists: bool,
-    /// Whether there was a bookmark since the last list. Then a watch without one does not show that the objects are current.
-    sends_bookmarks: bool,
+    /// Whether the end of a watch without events and bookmarks shows that the objects are current.
+    trusts_empty_watches: bool,
     failing_since: Option<BootTime>,
     backoff: Duration,
     last_error: String,
@@ -138,7 +141,7 @@ pub(crate) async fn run_watch<K, H>(
         version: None,
         deadline: clock.boottime(),
         streams_lists: true,
-        sends_bookmarks: false,
+        trusts_empty_watches: false,
         failing_since: None,
         backoff: MIN_BACKOFF,
         last_error: String::new(),
@@ -162,8 +165,14 @@ where
                 Some(version) => self.watch_from(&version).await,
                 None => self.list().await,
             };
-            if let Err(error) = result {
-                self.on_failure(&error).await;
+            match result {
+                Ok(()) => {}
+                // No failure yet: another connection may work.
+                Err(WatchError::Silent) if self.clock.boottime() < self.deadline => {
+                    let resource = self.watch.age.resource();
+                    tracing::warn!(resource, "a watch has gone silent; resuming it");
+                }
+                Err(error) => self.on_failure(&error).await,
             }
         }
     }
@@ -173,6 +182,7 @@ where
         let started = self.clock.boottime();
         self.extend_deadline();
         self.handler.list_started();
+        self.trusts_empty_watches = self.watch.age.heartbeat().is_none();
         let mut listed = HashSet::new();
         let version = match self.try_stream_list(&mut listed).await? {
             Some(version) => version,
@@ -182,7 +192,6 @@ where
             }
         };
         self.version = Some(version).filter(|version| !version.is_empty());
-        self.sends_bookmarks = false;
         self.handler.list_completed(&listed);
         self.on_recovery();
         self.confirm_objects();
@@ -217,7 +226,9 @@ where
                 self.streams_lists = false;
             }
             // This may pass, and a streamed list needs less memory in the API server. So the next list tries again.
-            Some(_) => {
+            Some(code) => {
+                // With 504, the cache of the API server has not caught up. Pages come from etcd, but watches do not.
+                self.trusts_empty_watches &= code != 504;
                 tracing::debug!(resource, %error, "a streaming list was refused; reading pages")
             }
         }
@@ -230,7 +241,7 @@ where
             send_initial_events: true,
             ..WatchParams::default()
         };
-        let mut events = self.start_watch(params, "").await?;
+        let mut events = self.start_watch(params, "", self.deadline).await?;
         while let Some(event) = self.next_event(&mut events, self.deadline).await? {
             self.extend_deadline();
             match event {
@@ -284,23 +295,10 @@ where
             timeout: u32::try_from(duration.as_secs()).ok(),
             ..WatchParams::default()
         };
-        let mut events = self.start_watch(params, version).await?;
+        let mut events = self.start_watch(params, version, self.silent_at()).await?;
         self.on_recovery();
         let mut is_silent = true;
-        loop {
-            let patience = heartbeat.map_or(self.watch.max_age, Heartbeat::timeout);
-            let deadline = self.deadline.min(self.clock.boottime() + patience);
-            let event = match self.next_event(&mut events, deadline).await {
-                Ok(Some(event)) => event,
-                Ok(None) => break,
-                // No failure yet: another connection may work.
-                Err(WatchError::Silent) if self.clock.boottime() < self.deadline => {
-                    let resource = self.watch.age.resource();
-                    tracing::warn!(resource, "a watch has gone silent; resuming it");
-                    return Ok(());
-                }
-                Err(error) => return Err(error),
-            };
+        while let Some(event) = self.next_event(&mut events, self.silent_at()).await? {
             self.version = match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                     let version = object.resource_version();
@@ -313,7 +311,7 @@ where
                     version
                 }
                 WatchEvent::Bookmark(bookmark) => {
-                    self.sends_bookmarks = true;
+                    self.trusts_empty_watches = false;
                     Some(bookmark.metadata.resource_version)
                 }
                 WatchEvent::Error(status) => return Err(refusal(status)),
@@ -326,8 +324,7 @@ where
             return Err(WatchError::Ended);
         }
         self.watch.age.record_heartbeat(started + duration, now);
-        // Some resources have no bookmarks. The end of the watch then shows that the connection worked.
-        if is_silent && !self.sends_bookmarks {
+        if is_silent && self.trusts_empty_watches {
             self.confirm_objects();
         }
         // An API server sends a bookmark only if its cache has advanced. For a kind without changes, that can take as long
@@ -338,10 +335,18 @@ where
         Ok(())
     }
 
+    /// Returns when a watch counts as silent if nothing arrives from now on.
+    fn silent_at(&self) -> BootTime {
+        let heartbeat = self.watch.age.heartbeat();
+        let patience = heartbeat.map_or(self.watch.max_age, Heartbeat::timeout);
+        self.deadline.min(self.clock.boottime() + patience)
+    }
+
     async fn start_watch(
         &mut self,
         mut params: WatchParams,
         version: &str,
+        deadline: BootTime,
     ) -> Result<Lines, WatchError> {
         params.field_selector = self.field_selector();
         params.label_selector = H::LABEL_SELECTOR.map(str::to_owned);
@@ -355,7 +360,7 @@ where
         let request = request.map_err(WatchError::Request)?;
         let client = self.watch.api.clone().into_client();
         let response = client.request_stream(request);
-        let response = wait_for(response, self.clock, self.deadline).await?;
+        let response = wait_for(response, self.clock, deadline).await?;
         Ok(response.lines().boxed())
     }
 

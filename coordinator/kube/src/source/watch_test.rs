@@ -1,6 +1,7 @@
 //! Tests one watch against a fake API server. Time stands still unless a test advances it.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use http::Method;
@@ -50,6 +51,10 @@ struct Fixture {
 
 impl Fixture {
     fn start(api: ApiServer, client: kube::Client) -> Self {
+        Self::start_with(api, client, None)
+    }
+
+    fn start_with(api: ApiServer, client: kube::Client, heartbeat: Option<Heartbeat>) -> Self {
         let fixture = Self {
             api,
             clock: ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH),
@@ -57,10 +62,11 @@ impl Fixture {
             observed: Arc::default(),
         };
         let clock = fixture.clock.clone();
+        let age = (fixture.cache).add_watch("configmaps".into(), None, clock.boottime());
         let watch = Watch {
             api: Api::all(client),
             object_name: None,
-            age: (fixture.cache).add_watch("configmaps".into(), None, clock.boottime()),
+            age: age.with_heartbeat(heartbeat, clock.boottime()),
             max_age: MAX_WATCH_AGE,
             is_optional: false,
         };
@@ -276,6 +282,58 @@ async fn a_throttled_streaming_list_is_repeated_later() {
     let step = Duration::from_millis(100);
     fixture.advance_until(step, |now| now.lists() >= 3).await;
     assert!(fixture.has(&[]), "no page was read");
+}
+
+/// Starts with an API server that refuses streaming lists with `code`, and ends each watch on time and empty. It stops
+/// answering after `lists` lists, or after 5 minutes.
+fn start_with_empty_watches(code: u16, heartbeat: Option<Heartbeat>, lists: usize) -> Fixture {
+    let (api, client) = ApiServer::new();
+    let fixture = Fixture::start_with(api.clone(), client, heartbeat);
+    let (clock, listed) = (fixture.clock.clone(), AtomicUsize::new(0));
+    let end = clock.boottime() + Duration::from_secs(300);
+    fixture.api.handle(Method::GET, PATH, move |sent| {
+        if sent.query.contains("sendInitialEvents=true") {
+            return (code, vec![], status(code, "No", "no"));
+        }
+        let mut parameters = sent.query.split('&');
+        if let Some(seconds) = parameters.find_map(|pair| pair.strip_prefix("timeoutSeconds=")) {
+            clock.advance(Duration::from_secs(seconds.parse().unwrap()));
+            if clock.boottime() >= end {
+                api.silence(PATH);
+            }
+            // No event.
+            return (200, vec![], Value::Null);
+        }
+        if listed.fetch_add(1, Ordering::Relaxed) + 1 == lists {
+            api.silence(PATH);
+        }
+        let list = json!({"metadata": {"resourceVersion": "7"}, "items": [config_map("a")]});
+        (200, vec![], list)
+    });
+    fixture
+}
+
+#[tokio::test]
+async fn the_empty_watches_of_a_stalled_cache_do_not_confirm_the_objects() {
+    for (code, heartbeat) in [(504, None), (500, Some(Heartbeat::of_watches(1)))] {
+        let fixture = start_with_empty_watches(code, heartbeat, 2);
+        let elapsed = |now: &Fixture| now.clock.boottime().since(BootTime::from_micros(0));
+        let is_over = |now: &Fixture| now.lists() == 2 || elapsed(now) >= MAX_WATCH_AGE;
+        fixture.advance_until(Duration::ZERO, is_over).await;
+        assert!(elapsed(&fixture) < MAX_WATCH_AGE, "{code}");
+    }
+}
+
+#[tokio::test]
+async fn a_watch_with_a_heartbeat_is_resumed_if_its_response_does_not_begin() {
+    let heartbeat = Heartbeat::of_watches(1);
+    let fixture = start_with_empty_watches(500, Some(heartbeat), 1);
+    // A streaming list, a page and a watch.
+    fixture.api.asked(PATH, 3).await;
+    fixture.clock.advance(heartbeat.timeout());
+    fixture.api.asked(PATH, 4).await;
+    assert_eq!(fixture.lists(), 1);
+    assert!(fixture.observed.lock().unwrap().failures.is_empty());
 }
 
 /// Returns objects that are nested `depth` times.
