@@ -212,6 +212,13 @@ impl Consensus {
             .store(fit, std::sync::atomic::Ordering::Relaxed);
     }
 
+    /// Announces a shutdown. From now on this member is unfit to lead, whatever [`set_fit`](Self::set_fit) says.
+    pub fn set_stopping(&self) {
+        self.node
+            .stopping
+            .store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Hands leadership over to the fit voter whose log is closest, waits for the new leader and
     /// returns its id. From the choice of a successor on, this member has no lease and accepts no
     /// proposals, even if the hand-over fails.
@@ -415,4 +422,20 @@ fn describe_member(status: &mut Status, member: &Member) {
         }
     });
     status.members = members.collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::panic_test::open_single;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_stopping_member_does_not_become_fit_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let member = open_single(dir.path(), None).await.unwrap();
+        assert!(member.node.is_fit());
+        member.set_stopping();
+        member.set_fit(true);
+        assert!(!member.node.is_fit());
+        member.shutdown().await;
+    }
 }

@@ -45,6 +45,8 @@ pub(crate) struct Node {
     pub(crate) lease: LeaseTracker,
     /// Whether this member is fit to lead, as set by the user of this crate.
     pub(crate) fit: AtomicBool,
+    /// Whether this member is about to be shut down. It is never reset.
+    pub(crate) stopping: AtomicBool,
     /// Whether this member is leaving the cluster permanently.
     pub(crate) leaving: AtomicBool,
     /// Held while this member asks to be made a voter. It must not ask after it has left.
@@ -111,6 +113,7 @@ impl Node {
             leadership: watch::Sender::new(Leadership::default()),
             lease,
             fit: AtomicBool::new(true),
+            stopping: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             registration: Mutex::new(()),
             last_broadcast: watch::Sender::new(None),
@@ -172,7 +175,9 @@ impl Node {
 
     /// Whether leadership may be handed over to this member.
     pub(crate) fn is_fit(&self) -> bool {
-        let is_ending = self.leaving.load(Ordering::Relaxed) || self.cancel.is_cancelled();
+        let is_ending = self.stopping.load(Ordering::Relaxed)
+            || self.leaving.load(Ordering::Relaxed)
+            || self.cancel.is_cancelled();
         self.fit.load(Ordering::Relaxed) && !is_ending
     }
 
