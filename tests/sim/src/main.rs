@@ -20,6 +20,7 @@ mod time;
 mod trace;
 mod watches;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -51,8 +52,14 @@ struct Arguments {
     bug: Option<Bug>,
 }
 
+thread_local! {
+    /// The first panic in this thread.
+    static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    record_panics(arguments.seed.is_some());
     if let Some(seed) = arguments.seed {
         init_logging();
         let outcome = simulate(seed, arguments.bug, true);
@@ -62,8 +69,6 @@ fn main() -> ExitCode {
         println!("hash {:016x} of {} events", outcome.hash, outcome.events);
         return exit_code(outcome.violations.is_empty());
     }
-    // A panic ends a coordinator, which a check detects. `--seed` prints its message.
-    std::panic::set_hook(Box::new(|_| {}));
     match arguments.bug {
         Some(bug) => exit_code(detect_bug(&arguments, bug)),
         None => exit_code(check_all_seeds(&arguments)),
@@ -84,11 +89,30 @@ fn init_logging() {
     tracing_subscriber::fmt().with_env_filter(filter).init();
 }
 
-/// Runs one seed in its own thread. A panic counts as a violation.
+/// A coordinator survives most panics, so no check would notice them.
+fn record_panics(print: bool) {
+    let default_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let first = FIRST_PANIC.take();
+        FIRST_PANIC.set(first.or_else(|| Some(panic.to_string().replace('\n', " "))));
+        if print {
+            default_hook(panic);
+        }
+    }));
+}
+
+/// Runs one seed in its own thread. A panic counts as a violation, also if it is caught.
 fn simulate(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
     let thread = std::thread::Builder::new()
         .name(format!("seed {seed}"))
-        .spawn(move || sim::run(seed, bug, print));
+        .spawn(move || {
+            let mut outcome = sim::run(seed, bug, print);
+            // An injected bug may cause a panic, but it is a check that has to detect it.
+            if let Some(panic) = FIRST_PANIC.take().filter(|_| bug.is_none()) {
+                outcome.violations.insert(0, panic);
+            }
+            outcome
+        });
     thread.unwrap().join().unwrap_or_else(|_| Outcome {
         hash: 0,
         events: 0,
