@@ -169,6 +169,7 @@ impl Controllers<'_> {
         );
         let controller = BypassController {
             api: self.api(),
+            route_slice_api: self.api(),
             cache: service.cache.clone(),
             slices,
             store: service.store.clone(),

@@ -394,7 +394,7 @@ impl Service {
             ended = self.tasks.ended() => Err(ended.into()),
         };
         // A leader that stops at the same time must choose another successor.
-        self.consensus.set_fit(false);
+        self.consensus.set_stopping();
         if let (Ok(()), Some(before_stop)) = (&result, self.before_stop.take()) {
             before_stop.await;
         }
