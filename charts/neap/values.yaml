@@ -202,19 +202,19 @@ webhook:
   # budgets.scaledObjects and budgets.scaledJobs do not apply.
   enabled: true
 
-# What one namespace may use. See docs/install.md.
+# What one namespace may use. See docs/limits.md.
 budgets:
   # The webhook refuses further objects. Existing ones keep working.
   scaledObjects: 5000
   scaledJobs: 2000
   # HTTPScaledObjects and InterceptorRoutes, their combinations of a host and a path, and the size of their rules and
-  # responses. Every interceptor has all routes in its memory. See docs/http.md.
+  # responses. Every interceptor has all routes in its memory.
   routes: 2000
   routeCombinations: 20000
   routeMebibytes: 64
   # Their pods, counted once for each route. Requests of further routes go through their Services.
   routeEndpoints: 100000
-  # Reads of Secrets and ConfigMaps, by each coordinator. Further ones wait. See docs/authentication.md.
+  # Reads of Secrets and ConfigMaps, by each coordinator. Further ones wait.
   configReadsPerSecond: 200
   # The values that triggers have from them, and from variables and secret stores. Up to four times this gets a warning.
   referencedMebibytes: 128
@@ -277,7 +277,7 @@ coordinator:
   podSecurityContext: {}
   securityContext: {}
   # Storage of the decision state. Without a PersistentVolumeClaim a replica loses its copy with its pod; with three
-  # replicas the other two still have it. The disk should sync in 50 ms or less; see docs/consensus.md. An upgrade
+  # replicas the other two still have it. The disk should sync in 50 ms or less; see docs/coordinators.md. An upgrade
   # alone cannot change persistence; see docs/install.md.
   persistence:
     enabled: false
@@ -300,7 +300,7 @@ coordinator:
   terminationGracePeriodSeconds: 30
   # For a recovery by hand after the disks of a majority were lost: CLUSTER@POD, with the cluster as shown in
   # /api/v1/status and the replica to recover from. Sets the annotation neap.dev/recover of the StatefulSet. No pod
-  # restarts. Usually the coordinators recover by themselves; see docs/consensus.md.
+  # restarts. Usually the coordinators recover by themselves; see docs/coordinators.md.
   recover: ""
   tls:
     # Name of a Secret in the namespace of the release with tls.crt, tls.key and ca.crt, as cert-manager creates it. All
@@ -445,7 +445,7 @@ interceptor:
   # Whether to log each request.
   accessLog: false
   # Allows routes to bypass the interceptors while their pods are warm. Neap may then write the endpoints of Services whose
-  # names end in "-bypass". After it is turned off, those that exist lead to the interceptors.
+  # names end in "-bypass". After it is turned off, those that exist lead to the interceptors. See docs/bypass.md.
   bypass: false
   resources:
     requests:
@@ -461,7 +461,7 @@ interceptor:
   terminationGracePeriodSeconds: 45
   podLabels: {}
   podAnnotations: {}
-  # Additional environment variables of the container, as EnvVars. docs/http.md lists those of the interceptor.
+  # Additional environment variables of the container, as EnvVars. docs/http.md has the most important ones.
   extraEnv: []
 
 priorityClasses:
