@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use neap_e2e::{Bed, ready_if, until};
+use neap_e2e::{Bed, NEAP, ready_if, until};
 use serde_json::json;
 
 use crate::app::{Client, PATIENCE, await_zero, deploy, route};
@@ -30,6 +30,8 @@ fn manifests() -> Result<String> {
         "spec": {"gatewayClassName": "traefik", "listeners": [{"name": "web", "protocol": "HTTP", "port": PORT}]},
     });
     let example = example.context("docs/http.md has no HTTPRoute")?;
+    // A bed has Neap in another namespace than the manual.
+    let example = example.replace("namespace: neap", &format!("namespace: {NEAP}"));
     Ok(format!("---\n{class}\n---\n{gateway}\n---{example}"))
 }
 
