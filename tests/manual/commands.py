@@ -1,0 +1,71 @@
+"""Whether the commands of a page exist, with their flags, suites and chart values."""
+
+import functools
+import json
+import re
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from pages import Page
+
+
+def faults(page: Page, root: Path, neap: Path) -> Iterator[str]:
+    lines = page.spans()
+    for block in page.blocks():
+        if block.language == "sh":
+            syntax = subprocess.run(["bash", "-n"], input=block.text, text=True, capture_output=True, check=False)
+            if syntax.returncode:
+                yield f"the block at line {block.line} is no valid shell: {syntax.stderr.strip()}"
+            lines += block.text.replace("\\\n", " ").splitlines()
+    for line in lines:
+        for command in re.split(r" \| | && |; |\$\(", re.sub(r"(^| )#.*", "", line)):
+            words = re.sub(r"^([A-Z_]+=\S+ )*", "", command.strip()).split()
+            if words:
+                yield from (f"`{command.strip()}`: {fault}" for fault in command_faults(words, root, neap))
+
+
+def command_faults(words: list[str], root: Path, neap: Path) -> Iterator[str]:
+    program, *arguments = words
+    if program in ("neap", "target/dist/neap"):
+        yield from neap_faults(arguments, neap)
+    elif program == "helm":
+        for values in re.findall(r"--set(?:-string)?[ =]'?(\S+)", " ".join(arguments)):
+            keys = re.findall(r"(?:^|,)([\w.]+)=", values)
+            yield from (f"the chart has no value {key}" for key in keys if not is_chart_value(key, root))
+    elif program == "tests/run":
+        suites = [word for word in arguments if re.fullmatch(r"[a-z][a-z0-9-]*", word)]
+        yield from (f"there is no suite {suite}" for suite in suites if not (root / "tests/suites" / suite).is_file())
+    elif re.fullmatch(r"(tests|charts)/[a-z0-9_./-]+", program) and not (root / program).exists():
+        yield "there is no such file"
+
+
+def neap_faults(arguments: list[str], neap: Path) -> Iterator[str]:
+    command: tuple[str, ...] = ()
+    for word in arguments:
+        text = help_of(neap, command)
+        subcommands = re.findall(r"^  ([a-z-]+)  ", text.partition("Commands:\n")[2], re.MULTILINE)
+        flag = re.match(r"\[?(--[a-z][a-z-]*|-[a-zA-Z])", word)
+        if flag and not re.search(rf"^ +(-\w, )?{flag[1]}(?![\w-])", text, re.MULTILINE):
+            yield f"there is no flag {flag[1]}"
+        elif word in subcommands:
+            command += (word,)
+        elif subcommands and not flag and word.islower():
+            yield f"there is no command {word}"
+            return
+
+
+@functools.cache
+def help_of(neap: Path, command: tuple[str, ...]) -> str:
+    return subprocess.check_output([neap, *command, "--help"], text=True)
+
+
+def is_chart_value(key: str, root: Path) -> bool:
+    whole = schema = json.loads((root / "charts/neap/values.schema.json").read_text())
+    for name in key.split("."):
+        if "$ref" in schema:
+            schema = whole["definitions"][schema["$ref"].rpartition("/")[2]]
+        if name not in schema.get("properties", {}):
+            return schema.get("additionalProperties") is not False
+        schema = schema["properties"][name]
+    return True
