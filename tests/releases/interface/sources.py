@@ -12,6 +12,10 @@ def interface(tree: Path) -> Iterator[Item]:
     for program in (*PROGRAMS, "cli"):
         for code in rust(tree / program):
             yield from names_in_code(program, code)
+    # In the releases, this code is below coordinator/.
+    for folder in ("lib", "triggers"):
+        for code in rust(tree / folder):
+            yield from names_in_code("coordinator", code)
     for code in rust(tree / "cli"):
         yield from (("JSON keys in the code of neap", key) for key in json_keys(code))
     yield from chart_values(tree / "charts/neap/values.yaml")
