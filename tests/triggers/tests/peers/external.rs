@@ -59,7 +59,7 @@ async fn rows_of_a_scaler() {
     });
     for trigger in [&polling, &pushing] {
         Row {
-            peer: "example in Python",
+            peer: "fake in Python",
             trigger,
             relay: &relay,
             value: 7.0,

@@ -120,7 +120,7 @@ async fn row_of_prometheus() {
         logins[provider] =
             json!({"serverAddress": address, "@provider": provider, "awsRegion": "eu-west-1"});
     }
-    Row { peer: "real; logins: fake", trigger: &trigger, relay: &relay, value: 7.0, inactive: json!({"activationThreshold": 7}), logins, wrong_login: json!({"serverAddress": url("bearer"), "authModes": "bearer", "@token": "wrong"}), tls: json!({"serverAddress": format!("https://{}", tls.address)}) }.check().await;
+    Row { peer: "real Prometheus, fake logins", trigger: &trigger, relay: &relay, value: 7.0, inactive: json!({"activationThreshold": 7}), logins, wrong_login: json!({"serverAddress": url("bearer"), "authModes": "bearer", "@token": "wrong"}), tls: json!({"serverAddress": format!("https://{}", tls.address)}) }.check().await;
 }
 
 #[tokio::test]

@@ -141,7 +141,7 @@ async fn rows_of_kafka() {
                 .await;
         }
         Row {
-            peer: "real",
+            peer: "real Kafka",
             trigger: &trigger,
             relay: &broker.relay,
             value: 7.0,

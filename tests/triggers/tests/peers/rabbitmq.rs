@@ -183,7 +183,7 @@ async fn rows_of_rabbitmq() {
         }
         let tls = json!({"host": format!("{scheme}s://neap:{SECRET}@{secure}"), "@tls": "enable", "@ca": AUTHORITY.ca});
         Row {
-            peer: &format!("real, over {scheme}"),
+            peer: &format!("real RabbitMQ over {scheme}"),
             trigger: &trigger,
             relay: &relay,
             value: 7.0,

@@ -84,7 +84,7 @@ async fn rows_of_redis() {
         ] {
             let logins = json!({"password": {}, "user": {"@username": "reader", "@password": "other"}, "certificate": tls});
             Row {
-                peer: "real",
+                peer: "real Redis",
                 trigger: &world.trigger(&format!("{deployment}{suffix}"), fields.clone()),
                 relay: &relay,
                 value: 7.0,

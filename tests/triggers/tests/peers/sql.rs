@@ -24,7 +24,7 @@ async fn row_of_mariadb() {
     let connection = |tls| json!({"@connectionString": format!("neap:s3cret@tcp({})/?tls={tls}", relay.address)});
     trigger.fails(connection("true"), "TLS: ").await;
     Row {
-        peer: "real (MariaDB)",
+        peer: "real MariaDB",
         trigger: &trigger,
         relay: &relay,
         value: 7.0,
@@ -98,7 +98,7 @@ async fn row_of_postgresql() {
         "azure-workload (fake)": {"userName": "entra", "@provider": "azure-workload"},
     });
     Row {
-        peer: "real",
+        peer: "real PostgreSQL",
         trigger: &trigger,
         relay: &relay,
         value: 7.0,

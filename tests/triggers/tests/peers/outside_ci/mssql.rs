@@ -87,7 +87,7 @@ async fn mock_of_sql_server() {
     let mut identity = url(secure, "");
     identity["@provider"] = "azure-workload".into();
     Row {
-        peer: "Microsoft's mock",
+        peer: "Microsoft's fake mssql-mock-tds",
         value: 1.0,
         logins: json!({"password": {}, "azure-workload": identity}),
         tls: url(secure, "encrypt=true"),
