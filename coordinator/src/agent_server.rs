@@ -5,9 +5,10 @@ use std::sync::Arc;
 use neap_cluster::ConfigReader;
 use neap_identity::Identity;
 use neap_reporting::record_activations;
+use neap_routes::{RouteCollector, RouteFollower, RouteTable, interceptor_service};
 use neap_signals::ingest::{
-    CoordinatorAddresses, IngestCollector, IngestLimits, IngestParts, IngestStats, RouteCollector,
-    RouteFollower, RouteTable, StreamSlots, serve,
+    CoordinatorAddresses, IngestCollector, IngestLimits, IngestParts, IngestStats, StreamSlots,
+    serve,
 };
 use neap_signals::requests::ClusterFollower;
 use neap_units::clock::Clock;
@@ -44,10 +45,11 @@ pub(crate) fn serve_agents(
         limits: IngestLimits::default(),
         stats,
         slots,
-        routes,
         stop: service.stop.clone(),
     };
-    service.try_spawn("agent server", serve(listener, parts));
+    let interceptors = routes.map(|routes| interceptor_service(parts.clone(), routes));
+    let serving = serve(listener, parts, interceptors.unwrap_or_default());
+    service.try_spawn("agent server", serving);
 }
 
 /// Returns the routes for interceptors, and starts to keep them current. `namespace` is that of the interceptors, or `None`

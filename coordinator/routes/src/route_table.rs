@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use neap_api::http::RouteId;
 use neap_proto::http::{Route, Routes};
-use neap_triggers::RouteId;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::watch;
@@ -138,7 +138,7 @@ fn split(first: Routes, routes: Vec<&Route>) -> Vec<Routes> {
 
 #[cfg(test)]
 mod table_tests {
-    use neap_triggers::RouteKind;
+    use neap_api::http::RouteKind;
     use neap_units::ObjectKey;
 
     use super::*;

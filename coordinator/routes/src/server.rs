@@ -4,36 +4,37 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use neap_identity::Role;
-use neap_proto::http::interceptor_service_server::InterceptorService;
+use neap_proto::http::interceptor_service_server::{InterceptorService, InterceptorServiceServer};
 use neap_proto::http::{CoordinatorMessage, InterceptorMessage};
+use neap_signals::ingest::{IngestParts, Services, StreamSlots, authenticate};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::route_table::RouteTable;
 use super::session::Session;
-use crate::ingest::authentication::authenticate;
-use crate::ingest::server::{IngestParts, SEND_BUFFER};
-use crate::ingest::stream_slots::StreamSlots;
+
+/// Number of messages that are buffered for an interceptor.
+const SEND_BUFFER: usize = 16;
+
+/// Returns the service for interceptors. [`neap_signals::ingest::serve`] offers it on the port of the agents.
+pub fn interceptor_service(parts: IngestParts, routes: Arc<RouteTable>) -> Services {
+    let message_bytes = parts.limits.message_bytes;
+    let server = InterceptorServer {
+        parts: Arc::new(parts),
+        routes,
+        slots: StreamSlots::default(),
+    };
+    Services::new(InterceptorServiceServer::new(server).max_decoding_message_size(message_bytes))
+}
 
 /// Serves the streams of the interceptors.
 #[derive(Debug, Clone)]
-pub(in crate::ingest) struct InterceptorServer {
+struct InterceptorServer {
     parts: Arc<IngestParts>,
     routes: Arc<RouteTable>,
     /// Number of streams per pod.
     slots: StreamSlots,
-}
-
-impl InterceptorServer {
-    pub(in crate::ingest) fn new(parts: Arc<IngestParts>, routes: Arc<RouteTable>) -> Self {
-        let slots = StreamSlots::default();
-        Self {
-            parts,
-            routes,
-            slots,
-        }
-    }
 }
 
 #[tonic::async_trait]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::http::RouteId;
 use neap_cluster::partial::service_info;
 use neap_cluster::testing::pod;
 use neap_cluster::{MAX_WATCH_AGE, ObjectKind, PodSpec, Probe, Readiness};
@@ -12,7 +13,7 @@ use neap_proto::http::interceptor_service_client::InterceptorServiceClient;
 use neap_proto::http::{
     CoordinatorMessage, Hello, InterceptorMessage, Load, Route, RouteLoad, Routes, Via,
 };
-use neap_triggers::RouteId;
+use neap_signals::requests::InterceptorPod;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootClock, Clock};
 use prost::Message;
@@ -22,10 +23,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::ingest::stream::test_server::{
-    DEADLINE, TestServer, accept_reviews, leader, start_server,
-};
+use crate::test_server::{TestServer, leader, start_server};
 
+/// Maximum time to wait for a message. Long enough for a loaded machine.
+const DEADLINE: Duration = Duration::from_secs(60);
 const ROUTE: &str = "httpscaledobject/shop/web";
 
 struct Interceptor {
@@ -51,7 +52,6 @@ impl Interceptor {
     }
 
     async fn start(server: &TestServer) -> Self {
-        accept_reviews(&server.api, "neap-interceptor");
         let token = server
             .maker
             .interceptor("neap-interceptor-1", server.clock.wall());
@@ -240,7 +240,7 @@ async fn only_interceptors_are_accepted_and_only_as_themselves() {
     assert!(refused.message().contains("neap/neap-agent"), "{refused}");
 
     let token = server.maker.interceptor("neap-interceptor-1", now).sign();
-    let refused = server.connect(Some(&token)).await.err().unwrap();
+    let refused = server.refusal_as_agent(&token).await;
     assert_eq!(refused.code(), Code::Unauthenticated, "not an agent");
 
     let mut other = Interceptor::connect(&server, &token).await.unwrap();
@@ -299,7 +299,7 @@ async fn interceptors_share_the_requests_of_a_pod() {
         )
     };
     assert_eq!(limits(interceptor.route(|_| true).await), (2, 40));
-    let pods = ["a", "b", "c"].map(|name| crate::requests::InterceptorPod {
+    let pods = ["a", "b", "c"].map(|name| InterceptorPod {
         uid: neap_units::PodUid::new(name).unwrap(),
         name: name.to_owned(),
         is_ready: true,

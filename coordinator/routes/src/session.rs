@@ -3,21 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::http::RouteId;
 use neap_proto::http::coordinator_message::Message as ToInterceptor;
 use neap_proto::http::interceptor_message::Message as FromInterceptor;
 use neap_proto::http::{CoordinatorMessage, Hello, InterceptorMessage, Load, PROTOCOL_VERSION};
 use neap_proto::node::LeaderHint;
-use neap_triggers::RouteId;
+use neap_signals::ingest::{IngestParts, StreamSlot, StreamSlots, StreamToken, TokenEnd};
+use neap_signals::requests::{BackendId, InterceptorWriter, RequestError, RouteReport};
 use neap_units::PodUid;
 use neap_units::clock::BootTime;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
 use super::route_table::RouteTable;
-use crate::ingest::server::IngestParts;
-use crate::ingest::stream_slots::{StreamSlot, StreamSlots};
-use crate::ingest::token_watch::{StreamToken, TokenEnd};
-use crate::requests::{BackendId, InterceptorWriter, RequestError, RouteReport};
 
 /// Interval at which the silence of the interceptor is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

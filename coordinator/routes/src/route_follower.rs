@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use neap_api::http::RouteId;
 use neap_cluster::{ClusterCache, ConfigReader, HostOwners, RouteEntry};
+use neap_signals::requests::RequestStore;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 
@@ -13,7 +14,6 @@ use super::endpoint_budget::{Demand, EndpointBudget};
 use super::response_bodies::ResponseBodies;
 use super::route_message::RouteSources;
 use super::route_table::RouteTable;
-use crate::requests::RequestStore;
 
 /// Interval at which the age of the watches and of the ConfigMaps is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
