@@ -9,6 +9,7 @@ use clap::Parser;
 use clap::builder::RangedU64ValueParser;
 use neap_admission::ObjectBudget;
 use neap_cluster::{ClusterCache, RouteSize};
+use neap_membership::{dns_label, ordinal_name};
 use neap_process::LogFormat;
 
 use crate::event_sources::EventSourceFlags;
@@ -175,40 +176,11 @@ pub struct Config {
     pub log_format: LogFormat,
 }
 
-fn dns_label(text: &str) -> Result<String, String> {
-    let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if (1..=63).contains(&text.len())
-        && text.chars().all(allowed)
-        && !text.starts_with('-')
-        && !text.ends_with('-')
-    {
-        Ok(text.to_owned())
-    } else {
-        Err(
-            "it must have 1 to 63 characters of a-z, 0-9 and -, and start and end with a letter or digit"
-                .to_owned(),
-        )
-    }
-}
-
 fn dns_label_or_empty(text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Ok(String::new());
     }
     dns_label(text)
-}
-
-/// Parses the name of a StatefulSet's pod.
-pub(crate) fn ordinal_name(text: &str) -> Result<String, String> {
-    match text
-        .rsplit_once('-')
-        .map(|(name, ordinal)| (dns_label(name), ordinal.parse::<u32>()))
-    {
-        Some((Ok(_), Ok(_))) => Ok(text.to_owned()),
-        _ => {
-            Err("it must be the name of a StatefulSet's pod, such as neap-coordinator-0".to_owned())
-        }
-    }
 }
 
 fn budget() -> RangedU64ValueParser<usize> {

@@ -15,6 +15,9 @@ use neap_kube::{
     KubeScaler, KubeSource, KubeStatusWriter, KubeUsageReader, LeaderLabeler, RouteController,
     Scope, StatefulSetClient, infer_client,
 };
+use neap_membership::{
+    Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus, recover,
+};
 use neap_reporting::metrics::CertificateCollector;
 use neap_reporting::{HistoryCopier, HttpAccess};
 use neap_signals::SignalLimits;
@@ -27,9 +30,6 @@ use crate::agent_server::{follow_routes, serve_agents};
 use crate::capacity::Capacity;
 use crate::config::Config;
 use crate::controllers::Controllers;
-use crate::membership::{
-    self, Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus,
-};
 use crate::service::{Ports, Service, ServiceConfig, ServiceError};
 use crate::startup_health::serve_health_during;
 
@@ -89,7 +89,9 @@ pub async fn run(
     // an answer from this replica, those with empty disks form another cluster after one minute.
     while let Some(request) = serve(&prerequisites, &shutdown).await? {
         // The log is closed now. The next service opens the recovered one.
-        membership::recover(&prerequisites.config, &request)?;
+        let config = &prerequisites.config;
+        let address = config.own_address();
+        recover(&request, &config.data_dir, &config.pod_name, &address)?;
     }
     Ok(())
 }

@@ -14,7 +14,6 @@ mod controllers;
 mod drivers;
 mod event_sources;
 mod http_server;
-mod membership;
 mod service;
 mod startup_health;
 

@@ -56,16 +56,19 @@ pub(super) enum Action {
 
 /// Why the service has to stop.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Exit {
+pub enum Exit {
     /// This replica has to join a cluster again, because other replicas are `desired` than those that it waits for.
-    Restart { desired: Range<i32> },
+    Restart {
+        /// Ordinals of the desired replicas.
+        desired: Range<i32>,
+    },
     /// The cluster is to be recovered from this replica, whose log must be closed first.
     Recover(RecoveryRequest),
 }
 
 /// The settings of this replica that decisions depend on.
 #[derive(Debug)]
-pub(crate) struct Policy {
+pub struct Policy {
     pod_name: String,
     /// Ordinals of the desired replicas when this one started.
     bootstrap_ordinals: Range<i32>,
@@ -75,7 +78,7 @@ pub(crate) struct Policy {
 
 impl Policy {
     /// Creates the policy of the pod `pod_name`, which started when `bootstrap_ordinals` were desired.
-    pub(crate) fn new(pod_name: &str, bootstrap_ordinals: Range<i32>) -> Self {
+    pub fn new(pod_name: &str, bootstrap_ordinals: Range<i32>) -> Self {
         Self {
             pod_name: pod_name.to_owned(),
             bootstrap_ordinals,

@@ -13,7 +13,7 @@ use neap_units::clock::Clock;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Annotates the pod `pod_name` with the id of its member once this replica has one. Retries until this succeeds.
-pub(crate) async fn annotate_own_pod(
+pub async fn annotate_own_pod(
     consensus: Consensus,
     stateful_set: StatefulSetClient,
     pod_name: String,

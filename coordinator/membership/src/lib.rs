@@ -5,13 +5,15 @@
 
 mod leave;
 mod pod_annotation;
+mod pod_name;
 mod policy;
 mod reconciler;
 mod recovery;
 
-pub(crate) use leave::leave_if_surplus;
-pub(crate) use pod_annotation::annotate_own_pod;
+pub use leave::leave_if_surplus;
+pub use pod_annotation::annotate_own_pod;
+pub use pod_name::{dns_label, ordinal_name};
 use policy::{Action, Observation};
-pub(crate) use policy::{Exit, Policy};
-pub(crate) use reconciler::Reconciler;
-pub(crate) use recovery::{RecoveryRequest, recover};
+pub use policy::{Exit, Policy};
+pub use reconciler::Reconciler;
+pub use recovery::{RecoveryRequest, recover};

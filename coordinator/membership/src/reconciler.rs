@@ -16,7 +16,7 @@ const OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
 const LEADER_LOST_AFTER: Duration = Duration::from_secs(1);
 
 /// Removes dead members while this replica leads, and detects that this replica has to restart or recover the cluster.
-pub(crate) struct Reconciler {
+pub struct Reconciler {
     consensus: Consensus,
     stateful_set: StatefulSetClient,
     policy: Policy,
@@ -35,7 +35,7 @@ pub(crate) struct Reconciler {
 
 impl Reconciler {
     /// Creates the reconciler of the replica `consensus`.
-    pub(crate) fn new(
+    pub fn new(
         consensus: Consensus,
         stateful_set: StatefulSetClient,
         policy: Policy,
@@ -56,7 +56,7 @@ impl Reconciler {
     }
 
     /// Runs until the service has to stop.
-    pub(crate) async fn run(mut self) -> Exit {
+    pub async fn run(mut self) -> Exit {
         loop {
             let started = self.clock.boottime();
             if let Some(exit) = self.reconcile().await {
@@ -214,7 +214,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::membership::RecoveryRequest;
+    use crate::RecoveryRequest;
 
     /// Timeout of each wait. The tests do not measure speed.
     const DEADLINE: Duration = Duration::from_secs(60);

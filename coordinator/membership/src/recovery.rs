@@ -6,19 +6,20 @@
 
 use std::cmp::Reverse;
 use std::fmt;
+use std::path::Path;
 
 use neap_consensus::{OtherVoter, RecoverError, Status, VoterState};
 use neap_kube::CoordinatorPod;
 
-use crate::config::{Config, ordinal_name};
+use crate::pod_name::ordinal_name;
 
 /// The replica from which a cluster is to be recovered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RecoveryRequest {
+pub struct RecoveryRequest {
     /// The cluster, as in `/api/v1/status`.
-    pub(crate) cluster: String,
+    pub cluster: String,
     /// Name of the surviving pod.
-    pub(crate) pod: String,
+    pub pod: String,
 }
 
 impl RecoveryRequest {
@@ -145,13 +146,13 @@ fn ordinal(pod_name: &str) -> Option<u32> {
 ///
 /// # Errors
 /// [`RecoverError`]: nothing was changed.
-pub(crate) fn recover(config: &Config, request: &RecoveryRequest) -> Result<(), RecoverError> {
-    let recovered = neap_consensus::recover(
-        &config.data_dir,
-        &request.cluster,
-        &config.pod_name,
-        &config.own_address(),
-    )?;
+pub fn recover(
+    request: &RecoveryRequest,
+    data_dir: &Path,
+    own_pod: &str,
+    own_address: &str,
+) -> Result<(), RecoverError> {
+    let recovered = neap_consensus::recover(data_dir, &request.cluster, own_pod, own_address)?;
     tracing::warn!(
         cluster = recovered.cluster,
         former_cluster = recovered.previous_cluster,

@@ -10,7 +10,7 @@ use neap_units::clock::ManualClock;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::membership::RecoveryRequest;
+use crate::RecoveryRequest;
 
 #[path = "../../consensus/tests/common/mod.rs"]
 mod common;

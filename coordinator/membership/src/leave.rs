@@ -18,7 +18,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// Leaves the cluster if the StatefulSet does not need the pod `pod_name` any more.
-pub(crate) async fn leave_if_surplus(
+pub async fn leave_if_surplus(
     consensus: Consensus,
     stateful_set: StatefulSetClient,
     pod_name: String,
