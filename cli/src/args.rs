@@ -2,6 +2,7 @@
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
+use neap_simulator::SimulateArgs;
 
 use crate::cleanup::CleanupArgs;
 use crate::demo::DemoArgs;
@@ -14,7 +15,6 @@ use crate::init::InitArgs;
 use crate::migrate::MigrateArgs;
 use crate::pause::{PauseArgs, ResumeArgs};
 use crate::pressure::PressureArgs;
-use crate::simulate::SimulateArgs;
 use crate::status::StatusArgs;
 use crate::top::TopArgs;
 use crate::up::UpArgs;

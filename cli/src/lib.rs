@@ -10,14 +10,11 @@ mod age;
 mod args;
 mod as_of;
 mod cleanup;
-mod clock;
 mod cluster;
 mod completion;
 mod demo;
 mod diff;
 mod doctor;
-mod duration;
-mod error;
 mod explain;
 mod get;
 mod handback;
@@ -29,17 +26,13 @@ mod migrate;
 mod output;
 mod pause;
 mod pressure;
-mod reason;
 mod run;
 mod status;
-mod table;
 mod top;
 mod trigger_values;
 #[cfg_attr(not(target_os = "linux"), path = "up/unsupported.rs")]
 mod up;
 
-pub mod load;
-pub mod simulate;
+use neap_console::{clock, duration, error, reason, table};
 
-pub use error::CliError;
 pub use run::main;

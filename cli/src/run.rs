@@ -11,8 +11,8 @@ use crate::args::{Cli, Command};
 use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::{
-    completion, demo, diff, doctor, explain, get, handback, init, migrate, pause, pressure,
-    simulate, status, top, up,
+    completion, demo, diff, doctor, explain, get, handback, init, migrate, pause, pressure, status,
+    top, up,
 };
 
 /// Runs the command with `args`, which start with the name of the program. Results go to standard output, errors to
@@ -83,7 +83,7 @@ fn run(
         Command::Takeback(args) => handback::takeback(&args, out),
         Command::Migrate(args) => migrate::run(&args, clock, out),
         Command::Cleanup(args) => crate::cleanup::run(&args, out),
-        Command::Simulate(args) => simulate::run(&args, clock, out),
+        Command::Simulate(args) => neap_simulator::run(&args, clock, out),
         Command::Completion(args) => {
             let installed_name = if name == "neap" {
                 "neap"

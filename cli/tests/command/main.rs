@@ -6,6 +6,4 @@
 mod answers;
 mod asking;
 mod command;
-mod prometheus;
 mod proxy;
-mod sequences;

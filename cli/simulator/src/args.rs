@@ -31,7 +31,7 @@ as kubectl scale does.";
 /// `neap simulate`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct SimulateArgs {
+pub struct SimulateArgs {
     /// File with a ScaledObject or HorizontalPodAutoscaler; - for standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE")]
     pub(crate) filename: PathBuf,

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant, SystemTime};
 
 /// Start time of the command, and the time since then.
-pub(crate) struct CommandClock {
+pub struct CommandClock {
     /// Wall-clock time at which the command started.
-    pub(crate) started_at: jiff::Timestamp,
+    pub started_at: jiff::Timestamp,
     /// Returns the time since the command started.
-    pub(crate) elapsed: Box<dyn Fn() -> Duration>,
+    pub elapsed: Box<dyn Fn() -> Duration>,
 }
 
 impl CommandClock {
@@ -16,7 +16,7 @@ impl CommandClock {
         clippy::disallowed_methods,
         reason = "the only place where the command reads the system clocks"
     )]
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         let started = Instant::now();
         let started_at = jiff::Timestamp::try_from(SystemTime::now()).unwrap_or_default();
         Self {

@@ -5,10 +5,10 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
-use neap::load::{Point, Series};
-use neap::simulate::{Change, Input, Pace, PodModel, Scenario, simulate};
 use neap_engine::hpa_spec::HpaSpec;
 use neap_engine::{Settings, ZeroHandling};
+use neap_simulator::load::{Point, Series};
+use neap_simulator::{Change, Input, Pace, PodModel, Scenario, simulate};
 use neap_units::{MilliValue, Timestamp};
 use serde::Deserialize;
 
@@ -54,7 +54,7 @@ const UNSUPPORTED_TAGS: [&str; 4] = [
 
 #[test]
 fn simulations_reproduce_the_recorded_decisions() {
-    let folder = Path::new("../lib/engine/tests/vectors");
+    let folder = Path::new("../../lib/engine/tests/vectors");
     let path = folder.join("behavior_sequences.open.jsonl.gz");
     let file = File::open(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let lines = BufReader::new(flate2::read::MultiGzDecoder::new(file)).lines();

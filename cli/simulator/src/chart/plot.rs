@@ -4,8 +4,8 @@ use neap_units::{MilliValue, Timestamp};
 
 use super::axis;
 use super::svg::{Anchor, Svg, number};
+use crate::drive::Track;
 use crate::load::{Load, Series};
-use crate::simulate::Track;
 
 const WIDTH: f64 = 960.0;
 const LEFT: f64 = 64.0;

@@ -14,7 +14,7 @@ const UNITS: [(&str, u64); 5] = [
 ///
 /// # Errors
 /// Returns a message with the allowed format.
-pub(crate) fn parse(text: &str) -> Result<Duration, String> {
+pub fn parse(text: &str) -> Result<Duration, String> {
     let invalid =
         || format!("{text:?} is not a duration: use a value such as 250ms, 90s, 1h30m or 7d");
     if let Ok(seconds) = text.parse::<f64>() {
@@ -45,7 +45,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats a duration with its two largest units that are not zero: `1h30m`, `7d`, `1.5s`, `20ms`.
-pub(crate) fn format(duration: Duration) -> String {
+pub fn format(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     if millis == 0 {
         return "0s".to_owned();

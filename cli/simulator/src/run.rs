@@ -27,11 +27,7 @@ pub(super) struct SimulationResult {
 ///
 /// # Errors
 /// Invalid arguments, manifests or loads, and failed queries.
-pub(crate) fn run(
-    args: &SimulateArgs,
-    clock: &CommandClock,
-    out: &mut dyn Write,
-) -> Result<(), CliError> {
+pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Result<(), CliError> {
     if args.forecast.is_some() && args.output == Format::Csv {
         return Err(CliError::client(
             "--output is csv; with --forecast, it must be text or json",

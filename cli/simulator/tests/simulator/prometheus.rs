@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use neap::load::{MAX_POINTS_PER_QUERY, PrometheusError, RangeQuery, fetch_prometheus};
+use neap_simulator::load::{MAX_POINTS_PER_QUERY, PrometheusError, RangeQuery, fetch_prometheus};
 use neap_units::MilliValue;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -51,7 +51,7 @@ fn lines(faults: &[String]) -> String {
 }
 
 /// Returns the text of the error followed by its causes.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
+pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -67,9 +67,7 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
 
 /// Returns the root cause of the error, or the error itself if it has no cause. The root cause is usually the most
 /// specific.
-pub(crate) fn innermost<'a>(
-    error: &'a (dyn std::error::Error + 'static),
-) -> &'a dyn std::error::Error {
+pub fn innermost<'a>(error: &'a (dyn std::error::Error + 'static)) -> &'a dyn std::error::Error {
     let mut last = error;
     while let Some(cause) = last.source() {
         last = cause;

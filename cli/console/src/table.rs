@@ -4,18 +4,18 @@ use std::io::{self, Write};
 
 /// A table, as rows of cells.
 #[derive(Debug, Default)]
-pub(crate) struct Table {
+pub struct Table {
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
     /// Creates an empty table.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::default()
     }
 
     /// Adds a row.
-    pub(crate) fn row<I>(&mut self, cells: I)
+    pub fn row<I>(&mut self, cells: I)
     where
         I: IntoIterator,
         I::Item: Into<String>,
@@ -24,17 +24,13 @@ impl Table {
     }
 
     /// Writes the rows. The last cell of a row is not padded.
-    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         self.write_aligned(&mut Vec::new(), out)
     }
 
     /// Writes the rows in columns that are at least as wide as `widths`, and updates `widths`. Rows written later
     /// with the same `widths` are aligned with these.
-    pub(crate) fn write_aligned(
-        &self,
-        widths: &mut Vec<usize>,
-        out: &mut dyn Write,
-    ) -> io::Result<()> {
+    pub fn write_aligned(&self, widths: &mut Vec<usize>, out: &mut dyn Write) -> io::Result<()> {
         for row in &self.rows {
             for (column, cell) in row.iter().enumerate() {
                 let width = cell.chars().count();

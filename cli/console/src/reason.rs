@@ -3,7 +3,7 @@
 use neap_engine::{Bound, Direction, Event, Step};
 
 /// Returns the reason given by the event of the change, followed by the limits that were applied.
-pub(crate) fn of(events: &[Event], steps: &[Step]) -> String {
+pub fn of(events: &[Event], steps: &[Step]) -> String {
     let reason = events.last().map(|event| {
         let message = event.message.as_str();
         message

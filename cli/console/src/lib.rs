@@ -1,0 +1,8 @@
+//! What the commands of `neap` share: their error, their clock, and how they print tables, durations and reasons.
+#![forbid(unsafe_code)]
+
+pub mod clock;
+pub mod duration;
+pub mod error;
+pub mod reason;
+pub mod table;

@@ -1,0 +1,6 @@
+//! The simulator, used as a library. The tests of `neap` run it as a command.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)] // clippy does not treat helper functions as tests
+
+mod prometheus;
+mod sequences;
