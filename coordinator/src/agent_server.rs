@@ -21,7 +21,7 @@ pub(crate) const INTERCEPTORS: &str = "app.kubernetes.io/name=neap-interceptor";
 
 /// Starts the server of `service` on `listener`. Agents and interceptors use `addresses` to find the leader. Without
 /// `routes`, no interceptor can connect.
-pub(crate) fn serve_agents(
+pub fn serve_agents(
     service: &mut Service,
     listener: TcpListener,
     identity: Arc<Identity>,
@@ -54,7 +54,7 @@ pub(crate) fn serve_agents(
 
 /// Returns the routes for interceptors, and starts to keep them current. `namespace` is that of the interceptors, or `None`
 /// without a cluster.
-pub(crate) fn follow_routes(
+pub fn follow_routes(
     service: &mut Service,
     namespace: Option<String>,
     config: Arc<dyn ConfigReader>,

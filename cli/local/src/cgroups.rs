@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Mount point of the cgroup file system.
-pub const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
+pub(crate) const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 
 /// The cgroups of one `neap up`: `ROOT/kubepods/podUID/CONTAINER` in each hierarchy that measures something. Removed
 /// when dropped.

@@ -58,17 +58,17 @@ pub enum LocalError {
 }
 
 /// A folder of manifests whose workloads run as processes of this machine.
-pub struct LocalCluster {
+pub(crate) struct LocalCluster {
     /// Reads the manifests.
-    pub source: Arc<FolderSource>,
+    pub(crate) source: Arc<FolderSource>,
     /// The workloads and their scales.
-    pub store: Arc<LocalStore>,
+    pub(crate) store: Arc<LocalStore>,
     /// Canonical path of the folder for the Raft log, the scales, the journal and the output of replicas.
-    pub state_dir: PathBuf,
+    pub(crate) state_dir: PathBuf,
     /// Root of the replicas' cgroups, or why there are none.
-    pub cgroup_root: Result<PathBuf, String>,
+    pub(crate) cgroup_root: Result<PathBuf, String>,
     /// Number of processes that a killed run had left behind, and that were stopped.
-    pub stopped_orphans: usize,
+    pub(crate) stopped_orphans: usize,
     context: Arc<PodContext>,
     _lock: StateLock,
 }
@@ -86,7 +86,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// [`LocalError`].
-    pub async fn open(
+    pub(crate) async fn open(
         folder: PathBuf,
         state_dir: PathBuf,
         reports: Reports,
@@ -145,7 +145,7 @@ impl LocalCluster {
 
     /// Runs as many replicas of each workload as its scale says, and adds them to `cache` as pods. `on_pods` is called
     /// with all pods whenever they change. Stops all replicas once `stop` is cancelled.
-    pub fn run_replicas(
+    pub(crate) fn run_replicas(
         &self,
         cache: Arc<ClusterCache>,
         on_pods: Arc<dyn Fn(Vec<RunningPod>) + Send + Sync>,

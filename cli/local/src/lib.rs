@@ -7,21 +7,28 @@
 //! scaler ──────┘           └────────▶ ClusterCache (pods and targets)
 //! ```
 //!
-//! This crate makes no scaling decisions. Those come from the same code that runs in a cluster.
+//! [`Programs`] runs the coordinator, the agent and the interceptor on it. This crate makes no scaling decisions. Those
+//! come from the same code that runs in a cluster.
 
+mod agent;
 mod api_objects;
 mod atomic_write;
 mod cgroups;
 mod cluster;
+mod config;
 mod container;
+mod coordinator;
 mod environment;
-pub mod folder;
+mod error;
+mod folder;
 mod ids;
+mod interceptor;
 mod journal;
 mod lock;
 mod logs;
 mod pod;
 mod probe;
+mod programs;
 mod replica;
 mod report;
 mod rollout;
@@ -34,13 +41,13 @@ mod store;
 mod supervisor;
 mod workload;
 
-pub use cgroups::CGROUP_MOUNT;
-pub use cluster::{LocalCluster, LocalError};
-pub use replica::RunningPod;
+pub use cluster::LocalError;
+pub use config::LocalConfig;
+pub use coordinator::LocalCoordinator;
+pub use error::UpError;
+pub use folder::FolderError;
+pub use programs::Programs;
 pub use report::{Fault, Location, ReplicaChange, Report, Reports};
-pub use scaler::LocalScaler;
-pub use status_writer::LocalStatusWriter;
-pub use store::LocalStore;
 
 /// Name of the only node.
-pub const NODE: &str = "local";
+const NODE: &str = "local";

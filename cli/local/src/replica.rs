@@ -11,13 +11,13 @@ use crate::workload::WorkloadId;
 
 /// What the agent needs to know about a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RunningPod {
+pub(crate) struct RunningPod {
     /// UID of the pod.
-    pub uid: String,
+    pub(crate) uid: String,
     /// Container id and process id of each running container.
-    pub containers: Vec<(String, u32)>,
+    pub(crate) containers: Vec<(String, u32)>,
     /// Declared ports, each with the local port that replaces it.
-    pub ports: Vec<(u16, u16)>,
+    pub(crate) ports: Vec<(u16, u16)>,
 }
 
 /// State of a container.

@@ -12,14 +12,14 @@ use crate::workload::{WorkloadId, WorkloadKind};
 
 /// Reads and writes the scales in a [`LocalStore`]. The supervisor then starts and stops replicas.
 #[derive(Debug)]
-pub struct LocalScaler {
+pub(crate) struct LocalScaler {
     store: Arc<LocalStore>,
     clock: Arc<dyn Clock>,
 }
 
 impl LocalScaler {
     /// Creates a scaler for the workloads of `store`.
-    pub fn new(store: Arc<LocalStore>, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(store: Arc<LocalStore>, clock: Arc<dyn Clock>) -> Self {
         Self { store, clock }
     }
 }

@@ -5,17 +5,17 @@ use neap_cluster::{EventRecord, EventSeverity, RemovableHpa, StatusError, Status
 use neap_units::ObjectKey;
 use serde_json::Value;
 
-use crate::{Report, Reports};
+use crate::report::{Report, Reports};
 
 /// Publishes events as reports. Status updates are dropped, because the HTTP API answers with the same data.
 #[derive(Debug)]
-pub struct LocalStatusWriter {
+pub(crate) struct LocalStatusWriter {
     reports: Reports,
 }
 
 impl LocalStatusWriter {
     /// Creates a writer that publishes to `reports`.
-    pub fn new(reports: Reports) -> Self {
+    pub(crate) fn new(reports: Reports) -> Self {
         Self { reports }
     }
 }

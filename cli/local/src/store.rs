@@ -57,7 +57,7 @@ struct SavedScale {
 
 /// Objects that the folder, the supervisor and the scaler share.
 #[derive(Debug)]
-pub struct LocalStore {
+pub(crate) struct LocalStore {
     state: Mutex<State>,
     changes: watch::Sender<u64>,
     scales_file: PathBuf,
@@ -68,7 +68,7 @@ impl LocalStore {
     ///
     /// # Errors
     /// The saved scales cannot be read.
-    pub fn open(state_dir: &Path) -> io::Result<Arc<Self>> {
+    pub(crate) fn open(state_dir: &Path) -> io::Result<Arc<Self>> {
         let scales_file = state_dir.join(SCALES_FILE);
         let saved_scales = match std::fs::read(&scales_file) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {

@@ -3,28 +3,22 @@
 use std::fs;
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use neap_agent::local::LocalPods;
-use neap_coordinator::local::{LocalConfig, LocalCoordinator};
-use neap_decider::DeciderSettings;
-use neap_local::{Report, Reports};
+use neap_local::{LocalConfig, Programs, Report, Reports};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
-use super::agent;
 use super::args::UpArgs;
 use super::folder::Folder;
-use super::interceptor::Interceptor;
 use super::json::JsonView;
 use super::plain::PlainView;
 use super::rows::TargetStates;
 use super::screen::ScreenView;
 use super::view::{Startup, View};
 use crate::clock::CommandClock;
-use crate::error::CliError;
+use crate::error::{CliError, chain};
 use crate::local::{Running, registry};
 
 /// Maximum interval between updates of the view.
@@ -119,38 +113,17 @@ async fn up(
     let mut stop_signals = StopSignals::new()?;
     let reports = Reports::default();
     let mut received_reports = reports.subscribe();
-    let pods = LocalPods::new()
-        .map_err(|error| CliError::client(format!("cannot create a file descriptor: {error}")))?;
-    let agent_pods = pods.clone();
-    let mut decide = DeciderSettings::default();
-    decide.engine.reversal_hold = Duration::from_secs(u64::from(args.reversal_hold));
-    let interceptor = Interceptor::bind().await?;
-    let coordinator = LocalCoordinator::start(
-        LocalConfig {
-            folder: folder.path.clone(),
-            state_dir: state_dir.clone(),
-            http: args.http,
-            interceptor_port: interceptor.port,
-            decide,
-        },
-        reports.clone(),
-        Arc::new(move |pods| agent_pods.set(pods.into_iter().map(agent::local_pod))),
-    )
-    .await
-    .map_err(|error| CliError::client(crate::error::chain(&error)))?;
-    for limitation in agent::limitations(&coordinator) {
-        reports.note(limitation);
-    }
+    let config = LocalConfig {
+        folder: folder.path.clone(),
+        state_dir: state_dir.clone(),
+        http: args.http,
+        reversal_hold: Duration::from_secs(u64::from(args.reversal_hold)),
+    };
     let shutdown = CancellationToken::new();
-    let agent_config = agent::config(&coordinator, &state_dir)
-        .map_err(|error| CliError::client(format!("{}: {error}", state_dir.display())))?;
-    interceptor.start(&agent_config, reports.clone(), shutdown.clone());
-    let agent_local = agent::local(&coordinator, pods);
-    let mut agent = tokio::spawn(neap_agent::run_local(
-        agent_config,
-        agent_local,
-        shutdown.clone(),
-    ));
+    let programs = Programs::start(config, reports.clone(), shutdown.clone())
+        .await
+        .map_err(|error| CliError::client(chain(&error)))?;
+    let coordinator = &programs.coordinator;
 
     let http = format!("http://{}", coordinator.http);
     // Removed when dropped.
@@ -168,10 +141,10 @@ async fn up(
         folder: folder.path.display().to_string(),
         state: state_dir.display().to_string(),
         http,
-        stopped_orphans: coordinator.cluster.stopped_orphans,
+        stopped_orphans: coordinator.stopped_orphans(),
     };
-    let targets = TargetStates::new(&coordinator, reports);
-    let mut coordinator = tokio::spawn(coordinator.run_until(shutdown.clone()));
+    let targets = TargetStates::new(coordinator, reports);
+    let mut programs = tokio::spawn(programs.run());
     let mut view = create_view(args, out)?;
     let elapsed = || (clock.elapsed)();
     view.started(&startup)?;
@@ -188,18 +161,8 @@ async fn up(
         };
         let step = tokio::select! {
             report = received_reports.recv() => Step::Report(report),
-            result = &mut coordinator => break result.map_err(|error| error.to_string())
-                .and_then(|result| result.map_err(|error| crate::error::chain(&error))),
-            result = &mut agent, if !stopping => {
-                shutdown.cancel();
-                let reason = match result {
-                    Ok(Ok(())) => "it stopped by itself".to_owned(),
-                    Ok(Err(error)) => crate::error::chain(&error),
-                    Err(error) => error.to_string(),
-                };
-                let _ = (&mut coordinator).await;
-                break Err(format!("the agent ended: {reason}"));
-            }
+            result = &mut programs => break result.map_err(|error| error.to_string())
+                .and_then(|result| result.map_err(|error| chain(&error))),
             () = stop_signals.recv() => Step::StopSignal,
             _ = first_decision.changed(), if !has_decided => Step::Decision,
             () = next_update => Step::Update,

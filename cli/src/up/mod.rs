@@ -1,10 +1,8 @@
 //! `neap up`: runs the coordinator, the agent and the workloads of a folder of manifests on this machine.
 
-mod agent;
 mod args;
 mod command;
 mod folder;
-mod interceptor;
 mod json;
 mod memory;
 mod plain;

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use neap_cluster::{ClusterCache, Readiness, TargetState};
-use neap_coordinator::local::LocalCoordinator;
 use neap_engine::{Evaluation, MetricValue, TriggerExplanation, TriggerOutcome};
-use neap_local::{Fault, Location, Reports};
+use neap_local::{Fault, LocalCoordinator, Location, Reports};
 use neap_reporting::{DecisionLog, LatestDecision};
 use neap_units::ObjectKey;
 use serde::Serialize;

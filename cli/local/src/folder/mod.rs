@@ -8,4 +8,4 @@ mod scan;
 mod source;
 
 pub use scan::FolderError;
-pub use source::FolderSource;
+pub(crate) use source::FolderSource;

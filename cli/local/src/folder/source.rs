@@ -17,8 +17,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::object::{Kind, ObjectId, ParsedObject};
 use super::scan::{FolderChanges, FolderError, FolderScanner};
+use crate::report::{Fault, Location, Reports};
 use crate::routes::with_named_ports;
-use crate::{Fault, LocalStore, Location, Reports};
+use crate::store::LocalStore;
 
 /// Interval between scans. Unlike notifications, scans work on every file system.
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,7 +35,7 @@ const SYNCED_KINDS: [ObjectKind; 6] = [
 ];
 
 /// Reads a folder of manifests and follows its changes.
-pub struct FolderSource {
+pub(crate) struct FolderSource {
     folder: PathBuf,
     store: Arc<LocalStore>,
     reports: Reports,
@@ -58,7 +59,7 @@ impl FolderSource {
     ///
     /// # Errors
     /// The folder cannot be read or has no manifests.
-    pub fn new(
+    pub(crate) fn new(
         folder: PathBuf,
         store: Arc<LocalStore>,
         reports: Reports,
@@ -76,7 +77,7 @@ impl FolderSource {
     }
 
     /// Returns the file and line of a ScaledObject.
-    pub fn location(&self, key: &ObjectKey) -> Option<Location> {
+    pub(crate) fn location(&self, key: &ObjectKey) -> Option<Location> {
         self.locations.lock().get(key).cloned()
     }
 

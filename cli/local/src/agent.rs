@@ -10,15 +10,18 @@ use neap_agent::config::{LogFormat, Profile};
 use neap_agent::local::{LocalContainer, LocalPod, LocalPods};
 use neap_agent::net::diag::DiagSocket;
 use neap_agent::{Config, Local};
-use neap_coordinator::local::LocalCoordinator;
-use neap_local::{CGROUP_MOUNT, NODE, RunningPod};
+
+use crate::NODE;
+use crate::cgroups::CGROUP_MOUNT;
+use crate::coordinator::LocalCoordinator;
+use crate::replica::RunningPod;
 
 /// Returns the settings of the agent, and writes its token and certificate authority to `state_dir`, readable only for this
 /// user.
 ///
 /// # Errors
 /// A file cannot be written.
-pub(super) fn config(coordinator: &LocalCoordinator, state_dir: &Path) -> io::Result<Config> {
+pub(crate) fn config(coordinator: &LocalCoordinator, state_dir: &Path) -> io::Result<Config> {
     let folder = state_dir.join("agent");
     fs::create_dir_all(&folder)?;
     let (ca_file, token_file) = (folder.join("ca.crt"), folder.join("token"));
@@ -55,7 +58,7 @@ fn write_private(file: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Returns what the agent needs to find the pods.
-pub(super) fn local(coordinator: &LocalCoordinator, pods: Arc<LocalPods>) -> Local {
+pub(crate) fn local(coordinator: &LocalCoordinator, pods: Arc<LocalPods>) -> Local {
     Local {
         pods,
         groups: coordinator.cluster.cgroup_root.is_ok(),
@@ -63,7 +66,7 @@ pub(super) fn local(coordinator: &LocalCoordinator, pods: Arc<LocalPods>) -> Loc
 }
 
 /// Converts a pod of the supervisor for the agent.
-pub(super) fn local_pod(pod: RunningPod) -> LocalPod {
+pub(crate) fn local_pod(pod: RunningPod) -> LocalPod {
     let containers = pod.containers.into_iter();
     LocalPod {
         uid: pod.uid.into(),
@@ -75,7 +78,7 @@ pub(super) fn local_pod(pod: RunningPod) -> LocalPod {
 }
 
 /// Returns a message for each measurement that this machine or user does not support.
-pub(super) fn limitations(coordinator: &LocalCoordinator) -> Vec<String> {
+pub(crate) fn limitations(coordinator: &LocalCoordinator) -> Vec<String> {
     let mut limitations = Vec::new();
     if let Err(error) = &coordinator.cluster.cgroup_root {
         limitations.push(format!(

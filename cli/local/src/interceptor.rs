@@ -1,34 +1,31 @@
 //! The interceptor that runs in the process of `neap up`.
 
+use std::io;
 use std::net::Ipv4Addr;
 
 use clap::Parser;
+use neap_console::error::chain;
 use neap_interceptor::Config;
-use neap_local::Reports;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::error::{CliError, chain};
+use crate::report::Reports;
 
 /// The port of an interceptor that does not run yet. The coordinator needs its number, and has to start first.
-pub(super) struct Interceptor {
+pub(crate) struct Interceptor {
     listener: TcpListener,
-    pub(super) port: u16,
+    pub(crate) port: u16,
 }
 
 impl Interceptor {
-    pub(super) async fn bind() -> Result<Self, CliError> {
-        let failed =
-            |error| CliError::client(format!("cannot listen for the interceptor: {error}"));
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-            .await
-            .map_err(failed)?;
-        let port = listener.local_addr().map_err(failed)?.port();
+    pub(crate) async fn bind() -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let port = listener.local_addr()?.port();
         Ok(Self { listener, port })
     }
 
     /// Starts the interceptor with the credentials of the agent. Workloads without routes work even if that fails.
-    pub(super) fn start(
+    pub(crate) fn start(
         self,
         agent: &neap_agent::Config,
         reports: Reports,

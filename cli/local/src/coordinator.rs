@@ -1,17 +1,15 @@
 //! Runs the coordinator on a folder of manifests, without a Kubernetes cluster (`neap up`).
 
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use neap_cluster::ClusterCache;
+use neap_coordinator::{
+    EventSourceSettings, Ports, Service, ServiceConfig, follow_routes, serve_agents,
+};
 use neap_decider::poll::PollLimits;
 use neap_decider::{DeciderSettings, FORMAT};
-use neap_identity::{Identity, IdentityError, LocalCredentials};
-use neap_local::{
-    LocalCluster, LocalError, LocalScaler, LocalStatusWriter, Location, NODE, Reports, RunningPod,
-};
+use neap_identity::{Identity, LocalCredentials};
 use neap_reporting::{DecisionLog, HttpAccess};
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;
@@ -21,43 +19,17 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent_server::{follow_routes, serve_agents};
-use crate::service::{Ports, Service, ServiceConfig, ServiceError};
+use crate::NODE;
+use crate::cluster::LocalCluster;
+use crate::config::LocalConfig;
+use crate::error::UpError;
+use crate::replica::RunningPod;
+use crate::report::{Location, Reports};
+use crate::scaler::LocalScaler;
+use crate::status_writer::LocalStatusWriter;
 
 /// Neap's own namespace, from which ClusterTriggerAuthentications read.
 const NAMESPACE: &str = "default";
-
-/// Settings of a local coordinator.
-#[derive(Debug, Clone)]
-pub struct LocalConfig {
-    /// The folder of manifests.
-    pub folder: PathBuf,
-    /// The folder for the log, the scales, the journal and the output of replicas.
-    pub state_dir: PathBuf,
-    /// Address of the HTTP API. Port 0 takes any free port.
-    pub http: SocketAddr,
-    /// Port of the interceptor on 127.0.0.1.
-    pub interceptor_port: u16,
-    /// Settings of the decider.
-    pub decide: DeciderSettings,
-}
-
-/// Why a local coordinator did not start, or stopped.
-#[derive(Debug, thiserror::Error)]
-pub enum UpError {
-    /// The folder of manifests or the state folder cannot be used.
-    #[error(transparent)]
-    Local(#[from] LocalError),
-    /// Certificates or a token cannot be created.
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    /// No port can be bound for the agent.
-    #[error("cannot listen for the agent: {0}")]
-    Listen(#[source] io::Error),
-    /// The service could not start, or failed.
-    #[error(transparent)]
-    Service(#[from] ServiceError),
-}
 
 /// A running coordinator on a folder of manifests.
 #[derive(Debug)]
@@ -69,11 +41,11 @@ pub struct LocalCoordinator {
     /// Address of the HTTP API.
     pub http: SocketAddr,
     /// Address that the agent connects to.
-    pub agents: SocketAddr,
+    pub(crate) agents: SocketAddr,
     /// Token and certificate authority for the agent.
-    pub credentials: LocalCredentials,
+    pub(crate) credentials: LocalCredentials,
     /// The folder and its processes.
-    pub cluster: LocalCluster,
+    pub(crate) cluster: LocalCluster,
     service: Service,
     replicas: JoinHandle<()>,
     stop: CancellationToken,
@@ -84,8 +56,9 @@ impl LocalCoordinator {
     ///
     /// # Errors
     /// [`UpError`].
-    pub async fn start(
+    pub(crate) async fn start(
         config: LocalConfig,
+        interceptor_port: u16,
         reports: Reports,
         on_pods: Arc<dyn Fn(Vec<RunningPod>) + Send + Sync>,
     ) -> Result<Self, UpError> {
@@ -99,12 +72,14 @@ impl LocalCoordinator {
         .await?;
         let (identity, credentials) = Identity::local(NODE, clock.clone())?;
         let state_dir = &cluster.state_dir;
-        let mut event_sources = crate::EventSourceSettings::local();
+        let mut event_sources = EventSourceSettings::local();
         event_sources.network.environment = neap_connect::Environment::of_process();
+        let mut decide = DeciderSettings::default();
+        decide.engine.reversal_hold = config.reversal_hold;
         let mut service = Service::start(
             ServiceConfig {
                 consensus: neap_consensus::Config::single(state_dir.join("raft"), FORMAT),
-                decide: config.decide,
+                decide,
                 signals: SignalLimits::default(),
                 polls: PollLimits::default(),
                 event_sources,
@@ -127,8 +102,8 @@ impl LocalCoordinator {
             .await?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
             .await
-            .map_err(UpError::Listen)?;
-        let agents = listener.local_addr().map_err(UpError::Listen)?;
+            .map_err(UpError::AgentPort)?;
+        let agents = listener.local_addr().map_err(UpError::AgentPort)?;
         let addresses = CoordinatorAddresses {
             own_address: agents.to_string(),
             expected_replicas: Vec::new(),
@@ -148,7 +123,7 @@ impl LocalCoordinator {
         let replicas = cluster.run_replicas(
             service.cache.clone(),
             on_pods,
-            config.interceptor_port,
+            interceptor_port,
             stop.clone(),
         );
         Ok(Self {
@@ -170,11 +145,16 @@ impl LocalCoordinator {
         move |key| source.location(key)
     }
 
+    /// Returns the number of processes that a killed run had left behind, and that were stopped.
+    pub fn stopped_orphans(&self) -> usize {
+        self.cluster.stopped_orphans
+    }
+
     /// Runs until `shutdown` is cancelled or the coordinator fails, then stops deciding and all replicas.
     ///
     /// # Errors
     /// Why the coordinator failed.
-    pub async fn run_until(self, shutdown: CancellationToken) -> Result<(), UpError> {
+    pub(crate) async fn run_until(self, shutdown: CancellationToken) -> Result<(), UpError> {
         let result = self.service.run_until(shutdown).await;
         self.stop.cancel();
         // Each replica has its own grace period. A panic of the task has been logged.

@@ -1,0 +1,18 @@
+//! Settings of `neap up`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Where the manifests and the state are, and what differs from the defaults.
+#[derive(Debug, Clone)]
+pub struct LocalConfig {
+    /// The folder of manifests.
+    pub folder: PathBuf,
+    /// The folder for the log, the scales, the journal and the output of replicas.
+    pub state_dir: PathBuf,
+    /// Address of the HTTP API. Port 0 takes any free port.
+    pub http: SocketAddr,
+    /// Minimum time between two changes of a target in opposite directions.
+    pub reversal_hold: Duration,
+}
