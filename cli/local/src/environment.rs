@@ -6,12 +6,10 @@ use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource};
 use neap_cluster::{ConfigData, expand_references};
 use neap_units::ObjectKey;
 
+use crate::journal::STATE_VARIABLE;
 use crate::pod::PodSpec;
 use crate::report::InvalidField;
 use crate::store::LocalStore;
-
-/// Variable with the path of the state folder. The next start finds the processes of a killed run by it.
-pub(crate) const STATE_VARIABLE: &str = "NEAP_UP_STATE";
 
 /// Returns the environment of a container. Of variables with the same name the last one wins, in this order:
 /// `inherited` variables, Services, `envFrom`, `env`, variables of the replica.

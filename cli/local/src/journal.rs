@@ -11,8 +11,9 @@ use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
 use crate::atomic_write::write_atomically;
-use crate::environment::STATE_VARIABLE;
 
+/// Variable with the path of the state folder. The next start finds the processes of a killed run by it.
+pub(crate) const STATE_VARIABLE: &str = "NEAP_UP_STATE";
 const FILE_NAME: &str = "processes.json";
 /// Time that processes have to end after each of SIGTERM and SIGKILL.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);

@@ -2,7 +2,7 @@
 //! server, the workload controllers, the kubelet and kube-proxy, as far as trying out Neap needs them.
 //!
 //! ```text
-//! folder ──▶ store ──▶ supervisor ──▶ pod ──▶ container (spawn, probe, environment)
+//! folder ──▶ store ──▶ supervisor ──▶ pod_runner ──▶ container (spawn, probe, environment)
 //!              ▲           │  └─────▶ service_proxy
 //! scaler ──────┘           └────────▶ ClusterCache (pods and targets)
 //! ```
@@ -27,6 +27,7 @@ mod journal;
 mod lock;
 mod logs;
 mod pod;
+mod pod_runner;
 mod probe;
 mod programs;
 mod replica;

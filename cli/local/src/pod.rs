@@ -1,15 +1,12 @@
-//! One replica: runs its containers until it is stopped.
+//! What the parts of a replica share: its spec, its events and its context.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use neap_units::clock::Clock;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 
 use crate::cgroups::Cgroups;
-use crate::container::ContainerRunner;
 use crate::journal::Journal;
 use crate::report::Reports;
 use crate::spawn::Spawner;
@@ -70,32 +67,4 @@ pub(crate) struct PodContext {
     pub(crate) inherited_env: Vec<(String, String)>,
     /// Folder for the output of containers.
     pub(crate) log_dir: PathBuf,
-}
-
-/// Runs a replica until `stop` is cancelled and all of its containers have stopped.
-pub(crate) async fn run_pod(
-    spec: Arc<PodSpec>,
-    context: Arc<PodContext>,
-    stop: CancellationToken,
-    events: PodEventSender,
-) {
-    let mut containers = JoinSet::new();
-    for (index, container) in spec.workload.containers().iter().enumerate() {
-        let runner = ContainerRunner {
-            pod: spec.clone(),
-            context: context.clone(),
-            events: events.clone(),
-            index,
-            container: container.clone(),
-        };
-        let stop = stop.clone();
-        let running = async move { runner.run(stop).await };
-        containers.spawn(neap_tasks::counted("container", running));
-    }
-    while containers.join_next().await.is_some() {}
-    if let Some(cgroups) = &context.cgroups {
-        cgroups.remove_pod(&spec.uid);
-    }
-    // Fails if the supervisor has ended.
-    let _ = events.send((spec.uid.clone(), PodEvent::Stopped)).await;
 }

@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use super::drive::{Change, Outcome, Track};
 use super::forecast::ForecastCost;
-use super::run::SimulationResult;
 use super::summary::Summary;
 use crate::duration;
 use crate::load::Load;
@@ -18,6 +17,14 @@ use crate::table::Table;
 const MAX_LISTED_CHANGES: usize = 40;
 /// Number of periods.
 const PERIODS: i64 = 24;
+
+/// The result of simulating one object.
+pub(super) struct SimulationResult {
+    pub(super) label: String,
+    pub(super) outcome: Outcome,
+    /// Empty without `--forecast`.
+    pub(super) forecasts: Vec<ForecastCost>,
+}
 
 /// Writes tables.
 pub(super) fn text(

@@ -7,21 +7,13 @@ use neap_units::MilliValue;
 
 use super::args::{Format, SimulateArgs};
 use super::chart;
-use super::drive::{Outcome, Scenario, simulate};
-use super::forecast::{self, ForecastCost};
+use super::drive::{Scenario, simulate};
+use super::forecast;
 use super::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject, read_object};
-use super::print;
+use super::print::{self, SimulationResult};
 use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::load::{Column, Load, LoadSource, RangeQuery, fetch_prometheus, merge};
-
-/// The result of simulating one object.
-pub(super) struct SimulationResult {
-    pub(super) label: String,
-    pub(super) outcome: Outcome,
-    /// Empty without `--forecast`.
-    pub(super) forecasts: Vec<ForecastCost>,
-}
 
 /// Runs `neap simulate`.
 ///

@@ -7,6 +7,7 @@ use neap_reporting::answers::{Status, TargetList};
 
 use super::backup::Backup;
 use super::dependencies::dependencies;
+use super::findings::{Findings, message};
 use super::removal::Removal;
 use super::restore::restore;
 use super::scaling;
@@ -96,17 +97,6 @@ pub(crate) fn run(
             restore(&client, &backup, out).await
         }),
     }
-}
-
-/// The results of the checks.
-#[derive(Debug, Default)]
-pub(super) struct Findings {
-    /// What would be lost, or no longer be scaled.
-    pub(super) problems: Vec<String>,
-    /// Objects with triggers of which it is not known whether they work.
-    pub(super) unchecked: Vec<String>,
-    /// Triggers that have nothing to measure, with KEDA as with Neap.
-    pub(super) notes: Vec<String>,
 }
 
 /// Saves all objects to `file`, and prints how to remove KEDA. `answers` are those of the coordinator.
@@ -201,12 +191,6 @@ async fn check_cluster(
     let losses = removal.losses(client, &needed, out).await?;
     findings.problems.extend(losses);
     Ok(removal)
-}
-
-/// Returns the text of an error as one of several problems.
-pub(super) fn message(error: &CliError) -> String {
-    let text = error.to_string();
-    text.strip_prefix("error: ").unwrap_or(&text).to_owned()
 }
 
 /// Returns a problem for each definition that is being deleted.

@@ -3,6 +3,7 @@
 mod backup;
 mod command;
 mod dependencies;
+mod findings;
 mod installer;
 mod release;
 mod removal;

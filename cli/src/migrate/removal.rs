@@ -7,8 +7,8 @@ use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 
 use super::backup::Backup;
-use super::command::message;
 use super::dependencies::{DEFINITION, Dependency};
+use super::findings::message;
 use super::installer::{Installer, Parent};
 use super::release::{Release, ReleaseName};
 use crate::cluster::from_api;

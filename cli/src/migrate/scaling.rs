@@ -9,7 +9,7 @@ use neap_reporting::answers::TargetList;
 use serde_json::Value;
 
 use super::backup::Backup;
-use super::command::Findings;
+use super::findings::Findings;
 use super::restore::full_name;
 use crate::cluster::{Right, service_account};
 use crate::error::CliError;
