@@ -7,12 +7,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::EventSeverity;
 use neap_consensus::{
     ApplyError, Config, Consensus, LogPosition, NodeId, RestoreError, SnapshotWriter, StateMachine,
 };
 use neap_engine::DecisionState;
 use neap_fakes::Replicas;
-use neap_local::{LocalStatusWriter, Report, Reports};
 use neap_reporting::StatusReporter;
 use neap_units::clock::{BootClock, SystemClock};
 use neap_units::{ObjectKey, Timestamp};
@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use self::unpack::{RELEASES, unpack};
+use crate::fake_cluster::EmptyCluster;
 use crate::leadership_test::{TestDecider, key};
 use crate::{Command, DecisionTable, FORMAT, LogOpenTime, TargetRecord};
 
@@ -192,11 +193,11 @@ async fn a_later_format_is_written_only_when_all_members_read_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_that_cannot_be_read_is_reported_and_starts_window_and_cooldown_again() {
     let mut test = TestDecider::start().await;
-    let reports = Reports::default();
-    let mut received = reports.subscribe();
+    let cluster = Arc::new(EmptyCluster::default());
+    let mut events = cluster.events.subscribe();
     let parts = &mut test.decider.parts;
     parts.status_reporter = StatusReporter::new(
-        Arc::new(LocalStatusWriter::new(reports)),
+        cluster.clone(),
         parts.consensus.clone(),
         Arc::new(SystemClock),
         parts.metrics.clone(),
@@ -213,18 +214,12 @@ async fn a_state_that_cannot_be_read_is_reported_and_starts_window_and_cooldown_
     log.apply(POSITION, &entry.encode()).unwrap();
 
     lead_idle_target(&mut test, 4);
-    let report = tokio::time::timeout(Duration::from_secs(60), received.recv()).await;
-    let Ok(Ok(Report::Event {
-        reason,
-        message,
-        warning: true,
-        ..
-    })) = report
-    else {
-        panic!("{report:?}");
-    };
-    assert_eq!(reason, "DecisionStateLost");
-    assert!(message.contains("1 trailing bytes"), "{message}");
+    let written = tokio::time::timeout(Duration::from_secs(60), events.changed()).await;
+    written.unwrap().unwrap();
+    let event = events.borrow()[0].clone();
+    assert_eq!(event.severity, EventSeverity::Warning);
+    assert_eq!(event.reason, "DecisionStateLost");
+    assert!(event.note.contains("1 trailing bytes"), "{event:?}");
     assert_eq!(write_after(&mut test, 0), None);
     assert_eq!(write_after(&mut test, 899), None);
     assert_eq!(write_after(&mut test, 2), Some(1));

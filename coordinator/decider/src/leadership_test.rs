@@ -14,7 +14,6 @@ use neap_consensus::{
 };
 use neap_engine::DecisionState;
 use neap_fakes::Replicas;
-use neap_local::{LocalScaler, LocalStatusWriter, LocalStore, Reports};
 use neap_reporting::metrics::Metrics;
 use neap_reporting::{DecisionLog, History, StatusReporter};
 use neap_signals::{SignalLimits, SignalStore};
@@ -31,6 +30,8 @@ use super::references::References;
 use super::scale_write_limiter::ScaleWrite;
 use super::scale_writes::FinishedWrite;
 use super::target::{Target, UnconfirmedWrite};
+use crate::fake_cluster::EmptyCluster;
+use crate::fake_secrets::FakeSecrets;
 use crate::poll::{AuthContext, PollEvent, PollLimits, PollResult, Poller, Resolved};
 
 /// A decider whose methods the tests call directly, in place of its event loop.
@@ -61,18 +62,15 @@ impl TestDecider {
         let metrics = Arc::new(Metrics::new());
         let (poller, poll_events) =
             Poller::new(shared.clone(), metrics.clone(), PollLimits::default());
-        // The folder has no objects, and the reports are not read.
-        let folder = tempfile::tempdir().unwrap();
-        let objects = LocalStore::open(folder.path()).unwrap();
         let status_reporter = StatusReporter::new(
-            Arc::new(LocalStatusWriter::new(Reports::default())),
+            Arc::new(EmptyCluster::default()),
             consensus.clone(),
             shared.clone(),
             metrics.clone(),
         );
         let auth = AuthContext {
             cache: cache.clone(),
-            secrets: objects.clone(),
+            secrets: FakeSecrets::new(Duration::ZERO),
             stores: Arc::default(),
             values: Arc::default(),
             cluster_namespaces: ["neap".into()].into(),
@@ -85,7 +83,7 @@ impl TestDecider {
             poll_events,
             consensus,
             table: DecisionTable::new(shared.clone()),
-            scaler: Arc::new(LocalScaler::new(objects, shared.clone())),
+            scaler: Arc::new(EmptyCluster::default()),
             status_reporter,
             decision_log: Arc::new(DecisionLog::new(
                 shared.clone(),

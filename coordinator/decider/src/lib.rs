@@ -41,6 +41,8 @@ mod evaluation;
 mod evaluation_schedule;
 mod fair_slots;
 #[cfg(test)]
+mod fake_cluster;
+#[cfg(test)]
 mod fake_secrets;
 mod formula_resources;
 mod invalid_triggers;

@@ -19,7 +19,7 @@ pub struct CoordinatorAddresses {
 
 impl CoordinatorAddresses {
     /// Returns the message that names the current leader.
-    pub(super) fn leader_hint(&self, view: &LeaderView) -> LeaderHint {
+    pub fn leader_hint(&self, view: &LeaderView) -> LeaderHint {
         let leader = view.leadership.leader.as_ref();
         LeaderHint {
             is_leader: view.leadership.is_self,

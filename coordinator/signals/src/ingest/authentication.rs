@@ -13,7 +13,7 @@ use super::token_watch::StreamToken;
 ///
 /// # Errors
 /// The status with which the call ends.
-pub(super) async fn authenticate<T>(
+pub async fn authenticate<T>(
     request: &Request<T>,
     role: Role,
     identity: &Arc<Identity>,

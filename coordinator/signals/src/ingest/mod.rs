@@ -1,14 +1,15 @@
-//! Serves the gRPC streams of the agents and interceptors.
+//! Serves the gRPC streams of the agents.
 //!
 //! Each stream has one task. On the leader, it writes samples to the [`SignalStore`](crate::SignalStore). It also sends
 //! directives: what the agent has to read, according to the [`SamplingPlan`](crate::SamplingPlan). On other replicas
-//! the streams are idle, so that they are ready when the replica becomes leader. The protocols are
-//! described in `node.proto` and `http.proto`.
+//! the streams are idle, so that they are ready when the replica becomes leader. The protocol is described in
+//! `node.proto`.
+//!
+//! The service for interceptors, which is in `neap-routes`, shares the port, the limits and the checks of tokens.
 
 mod addresses;
 mod authentication;
 mod directives;
-mod interceptors;
 mod limits;
 mod pod_bindings;
 mod series_definition;
@@ -20,10 +21,11 @@ mod stream_slots;
 mod token_watch;
 
 pub use addresses::CoordinatorAddresses;
-pub use interceptors::{RouteCollector, RouteFollower, RouteTable};
+pub use authentication::authenticate;
 pub use limits::IngestLimits;
-pub use server::{IngestParts, ServeError, serve};
+pub use server::{IngestParts, ServeError, Services, serve};
 pub use stats::{IngestCollector, IngestStats};
 #[cfg(feature = "fuzzing")]
 pub use stream::fuzzing;
-pub use stream_slots::StreamSlots;
+pub use stream_slots::{StreamSlot, StreamSlots};
+pub use token_watch::{StreamToken, TokenEnd};

@@ -8,7 +8,6 @@ use futures::stream::BoxStream;
 use neap_cluster::ClusterCache;
 use neap_consensus::LeaderView;
 use neap_identity::{Identity, IdentityError, Role, TlsIncoming};
-use neap_proto::http::interceptor_service_server::InterceptorServiceServer;
 use neap_proto::node::node_service_server::{NodeService, NodeServiceServer};
 use neap_proto::node::{AgentMessage, CoordinatorMessage};
 use neap_units::clock::Clock;
@@ -20,7 +19,6 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::addresses::CoordinatorAddresses;
 use super::authentication::authenticate;
-use super::interceptors::{InterceptorServer, RouteTable};
 use super::limits::IngestLimits;
 use super::stats::IngestStats;
 use super::stream::Connection;
@@ -37,7 +35,10 @@ const STREAMS_PER_CONNECTION: u32 = 8;
 const STREAM_WINDOW: u32 = 16 << 10;
 
 /// Number of messages that are buffered for an agent.
-pub(super) const SEND_BUFFER: usize = 16;
+const SEND_BUFFER: usize = 16;
+
+/// A set of gRPC services.
+pub type Services = tonic::service::Routes;
 
 /// What the server needs from the rest of the coordinator.
 #[derive(Debug, Clone)]
@@ -62,25 +63,23 @@ pub struct IngestParts {
     pub stats: Arc<IngestStats>,
     /// Number of streams per node.
     pub slots: StreamSlots,
-    /// The routes for interceptors. Without them, no interceptor can connect.
-    pub routes: Option<Arc<RouteTable>>,
     /// Cancelling it ends all streams and the server.
     pub stop: CancellationToken,
 }
 
-/// Serves agents and interceptors on `listener` until `parts.stop` is cancelled.
+/// Serves agents and the `others` on `listener` until `parts.stop` is cancelled.
 ///
 /// # Errors
 /// Returns an error if TLS cannot be set up, or if the server ends for another reason.
-pub async fn serve(listener: TcpListener, parts: IngestParts) -> Result<(), ServeError> {
+pub async fn serve(
+    listener: TcpListener,
+    parts: IngestParts,
+    others: Services,
+) -> Result<(), ServeError> {
     let tls = parts.identity.node_server_tls()?;
     let incoming = TlsIncoming::new(listener, tls);
     let (stop, message_bytes) = (parts.stop.clone(), parts.limits.message_bytes);
     let parts = Arc::new(parts);
-    let interceptors = parts.routes.clone().map(|routes| {
-        let server = InterceptorServer::new(parts.clone(), routes);
-        InterceptorServiceServer::new(server).max_decoding_message_size(message_bytes)
-    });
     let service = NodeServiceServer::new(NodeServer { parts });
     let service = service.max_decoding_message_size(message_bytes);
     tonic::transport::Server::builder()
@@ -88,8 +87,8 @@ pub async fn serve(listener: TcpListener, parts: IngestParts) -> Result<(), Serv
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .max_concurrent_streams(Some(STREAMS_PER_CONNECTION))
+        .add_routes(others)
         .add_service(service)
-        .add_optional_service(interceptors)
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())

@@ -11,14 +11,14 @@ pub struct StreamSlots(Arc<Mutex<HashMap<Arc<str>, usize>>>);
 
 /// Permission for one stream. Dropping it releases the slot.
 #[derive(Debug)]
-pub(super) struct StreamSlot {
+pub struct StreamSlot {
     slots: StreamSlots,
     owner: Arc<str>,
 }
 
 impl StreamSlots {
     /// Acquires a slot for a stream of `owner`. Returns `None` if it has `limit` streams already.
-    pub(super) fn acquire(&self, owner: &str, limit: usize) -> Option<StreamSlot> {
+    pub fn acquire(&self, owner: &str, limit: usize) -> Option<StreamSlot> {
         let owner: Arc<str> = owner.into();
         let mut counts = self.0.lock();
         let count = counts.entry(owner.clone()).or_insert(0);

@@ -14,17 +14,17 @@ const EXPIRY_GRACE: Duration = Duration::from_secs(5);
 
 /// The token of a stream.
 #[derive(Debug, Clone)]
-pub(super) struct StreamToken {
+pub struct StreamToken {
     pub(super) identity: Arc<Identity>,
     pub(super) clock: Arc<dyn Clock>,
     /// Identity from the token.
-    pub(super) caller: Caller,
+    pub caller: Caller,
     pub(super) token: Arc<str>,
 }
 
 /// Why a token no longer counts.
 #[derive(Debug)]
-pub(super) enum TokenEnd {
+pub enum TokenEnd {
     /// It has expired.
     Expired(Status),
     /// The API server no longer accepts it.
@@ -34,7 +34,7 @@ pub(super) enum TokenEnd {
 impl StreamToken {
     /// Waits until the token has expired, or until the API server no longer accepts it. It is asked now, and then every
     /// `interval`.
-    pub(super) async fn wait_for_end(self, interval: Duration) -> TokenEnd {
+    pub async fn wait_for_end(self, interval: Duration) -> TokenEnd {
         let expires = self.caller.expires;
         let lifetime = Duration::try_from(self.clock.wall().duration_until(expires));
         let lifetime = lifetime.unwrap_or(Duration::ZERO) + EXPIRY_GRACE;

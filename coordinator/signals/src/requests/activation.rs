@@ -54,7 +54,7 @@ impl RequestStore {
     }
 
     /// Records how far the pods of a route have come.
-    pub(crate) fn observe_pods(&self, route: &RouteId, pods: &[Arc<PodInfo>], now: BootTime) {
+    pub fn observe_pods(&self, route: &RouteId, pods: &[Arc<PodInfo>], now: BootTime) {
         let mut state = self.state.lock();
         let route = state.routes.get_mut(&route.object);
         let Some(activation) = route.and_then(|route| route.activation.as_mut()) else {
@@ -72,7 +72,7 @@ impl RequestStore {
     }
 
     /// Ends the cold start of a route with the first interceptor that reports a response.
-    pub(crate) fn finish_activation(&self, route: &RouteId, end: &ColdStart, now: BootTime) {
+    pub fn finish_activation(&self, route: &RouteId, end: &ColdStart, now: BootTime) {
         let mut state = self.state.lock();
         let route = state.routes.get_mut(&route.object);
         let Some(pending) = route.and_then(|route| route.activation.take()) else {

@@ -19,7 +19,7 @@ pub enum BackendId {
 
 impl BackendId {
     /// Parses the text that `Display` writes, which is `RouteLoad.route`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         match text.strip_prefix(FALLBACK) {
             // Both kinds allow the same names.
             Some(name) => RouteId::parse(&format!("interceptorroute/{name}"))

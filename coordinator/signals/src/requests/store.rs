@@ -230,7 +230,7 @@ impl RequestStore {
     }
 
     /// Returns the number of interceptors, and its changes.
-    pub(crate) fn watch_interceptor_count(&self) -> watch::Receiver<usize> {
+    pub fn watch_interceptor_count(&self) -> watch::Receiver<usize> {
         self.interceptor_count.subscribe()
     }
 

@@ -6,7 +6,7 @@ mod connection;
 pub mod fuzzing;
 mod session;
 #[cfg(test)]
-pub(super) mod test_server;
+mod test_server;
 #[cfg(test)]
 mod tests;
 

@@ -26,8 +26,7 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Status, Streaming};
 
 use crate::ingest::{
-    CoordinatorAddresses, IngestLimits, IngestParts, IngestStats, RouteFollower, RouteTable,
-    StreamSlots, serve,
+    CoordinatorAddresses, IngestLimits, IngestParts, IngestStats, Services, StreamSlots, serve,
 };
 use crate::{SamplingPlan, SeriesKey, Signal, SignalLimits, SignalStore};
 
@@ -103,7 +102,7 @@ pub(in crate::ingest) async fn start_server() -> TestServer {
     let clock = ManualClock::new(BootTime::from_micros(1_000_000_000), SystemClock.wall());
     let stop = CancellationToken::new();
     let config = IdentityConfig::new("neap", "neap-coordinator-0");
-    let identity = Identity::start(client.clone(), config, Arc::new(clock.clone()), &stop)
+    let identity = Identity::start(client, config, Arc::new(clock.clone()), &stop)
         .await
         .unwrap()
         .unwrap();
@@ -112,7 +111,6 @@ pub(in crate::ingest) async fn start_server() -> TestServer {
     let sampling_plan = Arc::new(SamplingPlan::default());
     let (leader_view, view_receiver) = watch::channel(leader(true, 3));
     let stats = Arc::new(IngestStats::default());
-    let routes = Arc::new(RouteTable::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let parts = IngestParts {
@@ -130,18 +128,9 @@ pub(in crate::ingest) async fn start_server() -> TestServer {
         limits: IngestLimits::default(),
         stats: stats.clone(),
         slots: StreamSlots::default(),
-        routes: Some(routes.clone()),
         stop: stop.clone(),
     };
-    tokio::spawn(serve(listener, parts));
-    let reader = Arc::new(neap_kube::KubeReader::new(client));
-    let follower = RouteFollower::new(
-        cache.clone(),
-        store.requests().clone(),
-        reader,
-        Arc::new(clock.clone()),
-    );
-    tokio::spawn(follower.run(routes));
+    tokio::spawn(serve(listener, parts, Services::default()));
     let certificate = Certificate::from_pem(bundle.lock().unwrap().as_str());
     let tls = ClientTlsConfig::new()
         .ca_certificate(certificate)

@@ -1,0 +1,63 @@
+//! A fake cluster without objects, for tests. It keeps the events that are written to it.
+
+use futures::future::BoxFuture;
+use neap_cluster::{
+    EventRecord, Precondition, RemovableHpa, Scale, ScaleError, Scaler, StatusError, StatusWriter,
+    UpdatedScale,
+};
+use neap_units::clock::BootTime;
+use neap_units::{LeaderId, ObjectKey, TargetRef};
+use serde_json::Value;
+use tokio::sync::watch;
+
+#[derive(Default)]
+pub(crate) struct EmptyCluster {
+    pub(crate) events: watch::Sender<Vec<EventRecord>>,
+}
+
+impl Scaler for EmptyCluster {
+    fn read<'a>(&'a self, _: &'a TargetRef) -> BoxFuture<'a, Result<Scale, ScaleError>> {
+        Box::pin(async { Err(ScaleError::NotFound) })
+    }
+
+    fn write<'a>(
+        &'a self,
+        _: &'a TargetRef,
+        _: i32,
+        _: Precondition<'a>,
+        _: LeaderId,
+        _: BootTime,
+    ) -> BoxFuture<'a, Result<UpdatedScale, ScaleError>> {
+        Box::pin(async { Err(ScaleError::NotFound) })
+    }
+}
+
+impl StatusWriter for EmptyCluster {
+    fn patch_status<'a>(
+        &'a self,
+        _: &'a ObjectKey,
+        _: &'a Value,
+    ) -> BoxFuture<'a, Result<(), StatusError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn create_event<'a>(
+        &'a self,
+        event: &'a EventRecord,
+    ) -> BoxFuture<'a, Result<(), StatusError>> {
+        self.events.send_modify(|events| events.push(event.clone()));
+        Box::pin(async { Ok(()) })
+    }
+
+    fn remove_finalizer<'a>(&'a self, _: &'a ObjectKey) -> BoxFuture<'a, Result<(), StatusError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn remove_hpa<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a RemovableHpa,
+    ) -> BoxFuture<'a, Result<(), StatusError>> {
+        Box::pin(async { Ok(()) })
+    }
+}
