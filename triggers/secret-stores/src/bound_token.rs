@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::trigger_authentication::BoundServiceAccountToken;
-use neap_cluster::{ConfigReader, ReadError};
 use neap_connect::FieldError;
 
 use crate::scope::Scope;
 use crate::settings::{StoreSettings, TokenAudience};
 use crate::store::{Fetch, Fetched, Store};
+use crate::token_issuer::{TokenError, TokenIssuer};
 
 /// Every API server allows this lifetime.
 const LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// A ServiceAccount for which tokens may be created.
 pub(crate) struct Account {
-    api: Arc<dyn ConfigReader>,
+    issuer: Arc<dyn TokenIssuer>,
     listed: TokenAudience,
 }
 
@@ -38,18 +38,18 @@ impl Account {
         let listed =
             listed.ok_or_else(|| FieldError::invalid("serviceAccountName", name, allowed))?;
         Ok(Self {
-            api: scope.api.clone(),
+            issuer: scope.token_issuer.clone(),
             listed: listed.clone(),
         })
     }
 
-    pub(crate) async fn token(&self) -> Result<String, ReadError> {
+    pub(crate) async fn token(&self) -> Result<String, TokenError> {
         let TokenAudience {
             namespace,
             name,
             audience,
         } = &self.listed;
-        self.api
+        self.issuer
             .create_token(namespace, name, audience, LIFETIME)
             .await
     }

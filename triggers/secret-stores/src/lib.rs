@@ -15,6 +15,7 @@ mod settings;
 mod sources;
 mod store;
 mod stores;
+mod token_issuer;
 mod vault;
 
 pub use lease::Lease;
@@ -22,3 +23,4 @@ pub use scope::{Scope, secret_refs, uses_workload_role};
 pub use settings::{StoreBudget, StoreSettings, TokenAudience};
 pub use store::StoreError;
 pub use stores::{SecretStores, SourceError};
+pub use token_issuer::{TokenError, TokenIssuer};

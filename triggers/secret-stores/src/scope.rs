@@ -6,9 +6,10 @@ use neap_api::TriggerAuthenticationSpec;
 use neap_api::trigger_authentication::{
     AuthPodIdentity, IdentityOwner, PodIdentityProvider, SecretKeyRef, ValueFromSecret,
 };
-use neap_cluster::ConfigReader;
 use neap_connect::identity::PodIdentity;
 use neap_connect::{Digest, FieldError};
+
+use crate::token_issuer::TokenIssuer;
 
 /// The surroundings of one use of an authentication.
 pub struct Scope<'a> {
@@ -20,8 +21,8 @@ pub struct Scope<'a> {
     pub secrets: Vec<(&'a SecretKeyRef, String)>,
     /// The AWS role of the workload's ServiceAccount, if the authentication [`uses_workload_role`].
     pub workload_role: Option<String>,
-    /// Creates tokens.
-    pub api: Arc<dyn ConfigReader>,
+    /// Creates tokens of ServiceAccounts.
+    pub token_issuer: Arc<dyn TokenIssuer>,
 }
 
 /// Returns the keys of Secrets with which the sources log in.

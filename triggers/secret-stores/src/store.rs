@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use neap_cluster::ReadError;
 use neap_connect::{FieldError, PollError};
 use neap_tasks::Panic;
+
+use crate::token_issuer::TokenError;
 
 /// Time after which a secret that does not expire is read again. Cloud providers charge for each read.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(300);
@@ -83,7 +84,7 @@ pub enum StoreError {
     Store(#[from] PollError),
     /// The API server created no token.
     #[error(transparent)]
-    Token(#[from] ReadError),
+    Token(#[from] TokenError),
     /// Reading the source panicked.
     #[error(transparent)]
     Panic(#[from] Panic),
@@ -99,6 +100,6 @@ impl StoreError {
     /// Whether the API server did not answer. A store that does not answer is a fault of its trigger alone.
     #[must_use]
     pub fn is_temporary(&self) -> bool {
-        matches!(self, Self::Token(ReadError::Unreachable { .. }))
+        matches!(self, Self::Token(error) if error.is_temporary)
     }
 }

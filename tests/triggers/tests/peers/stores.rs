@@ -4,34 +4,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use neap_cluster::{ConfigData, ConfigReader, ReadError};
-use neap_secret_stores::{Lease, Scope, SecretStores, StoreSettings, secret_refs};
+use neap_secret_stores::{
+    Lease, Scope, SecretStores, StoreSettings, TokenError, TokenIssuer, secret_refs,
+};
 use serde_json::{Value, json};
 
 use crate::fakes::{SECRET, key_file};
 use crate::support::World;
 
-/// Has no objects. A token states whose it is, and for whom.
+/// A token states whose it is, and for whom.
 struct FakeApiServer;
 
-type Read<'a, T> = BoxFuture<'a, Result<T, ReadError>>;
-
-impl ConfigReader for FakeApiServer {
-    fn secret<'a>(&'a self, _: &'a str, _: &'a str) -> Read<'a, Option<ConfigData>> {
-        Box::pin(async { Ok(None) })
-    }
-
-    fn config_map<'a>(&'a self, _: &'a str, _: &'a str) -> Read<'a, Option<ConfigData>> {
-        Box::pin(async { Ok(None) })
-    }
-
+impl TokenIssuer for FakeApiServer {
     fn create_token<'a>(
         &'a self,
         namespace: &'a str,
         name: &'a str,
         audience: &'a str,
         _: Duration,
-    ) -> Read<'a, String> {
+    ) -> BoxFuture<'a, Result<String, TokenError>> {
         Box::pin(async move { Ok(format!("{namespace}/{name} for {audience}")) })
     }
 }
@@ -67,7 +58,7 @@ async fn lease_from(stores: &SecretStores, spec: &Value) -> Result<Lease, String
             .map(|secret| (secret, secret.key.clone()))
             .collect(),
         workload_role: None,
-        api: Arc::new(FakeApiServer),
+        token_issuer: Arc::new(FakeApiServer),
     };
     let leases = stores.read(&typed, &scope).await;
     Ok(leases.map_err(|failed| failed.error.to_string())?.remove(0))

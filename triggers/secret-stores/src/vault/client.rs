@@ -9,13 +9,12 @@ use reqwest::Url;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::connection::Connection;
+use super::connection::{Connection, NAME};
 use crate::bound_token::Account;
 use crate::scope::Scope;
 use crate::settings::StoreSettings;
 use crate::store::StoreError;
 
-pub(super) const NAME: &str = "Vault";
 /// Names the file with a token of the coordinator's pod whose audience is Vault.
 const POD_TOKEN_FILE: &str = "NEAP_VAULT_TOKEN_FILE";
 /// In manifests for KEDA, these paths mean the operator's own token. They are never read.

@@ -6,7 +6,7 @@ use neap_connect::encoding::escape_path;
 use neap_connect::{FieldError, Http, Network, TlsOptions, secret_header};
 use parking_lot::Mutex;
 
-use super::client::NAME;
+pub(super) const NAME: &str = "Vault";
 
 pub(super) struct Connection {
     network: Network,

@@ -8,7 +8,7 @@ use neap_connect::{FieldError, PollError};
 use tokio::time::Instant;
 
 use super::client::{Token, VaultClient};
-use super::{certificate_request, lifetime, request_key, value};
+use super::secret::{certificate_request, lifetime, request_key, value};
 use crate::store::{Fetched, MAX_AGE, MIN_AGE};
 
 /// A token that Vault has refused from the start is replaced at this age: its role may have other policies by now.
