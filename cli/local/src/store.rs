@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Service;
 use neap_cluster::{
-    ConfigData, ConfigReader, Precondition, ReadError, Scale, ScaleError, UpdatedScale,
+    ConfigData, ConfigKind, ConfigReader, Precondition, ReadError, Scale, ScaleError, UpdatedScale,
 };
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
@@ -281,20 +281,20 @@ fn set_or_remove(
 }
 
 impl ConfigReader for LocalStore {
-    fn secret<'a>(
+    fn read<'a>(
         &'a self,
+        kind: ConfigKind,
         namespace: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async move { Ok(self.secret_data(&ObjectKey::new(namespace, name))) })
-    }
-
-    fn config_map<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async move { Ok(self.config_map_data(&ObjectKey::new(namespace, name))) })
+        Box::pin(async move {
+            let key = ObjectKey::new(namespace, name);
+            Ok(match kind {
+                ConfigKind::Secret => self.secret_data(&key),
+                ConfigKind::ConfigMap => self.config_map_data(&key),
+                ConfigKind::ServiceAccount => None,
+            })
+        })
     }
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use neap_api::validate::NamespaceDefaults;
 
-/// Keys and values of a Secret or ConfigMap.
+use crate::ConfigKind;
+
+/// Keys and values of a Secret or ConfigMap, or the annotations of a ServiceAccount.
 pub type ConfigData = BTreeMap<String, Vec<u8>>;
 
 /// Reads Secrets and ConfigMaps by name, when the authentication or environment of a trigger refers to them.
@@ -15,27 +17,19 @@ pub type ConfigData = BTreeMap<String, Vec<u8>>;
 /// They are not in the [`ClusterCache`](crate::ClusterCache), so that Neap needs no right to list them. Implementations
 /// do not retry. They may cache a value, but a call that starts after a change must return the new value.
 pub trait ConfigReader: Send + Sync {
-    /// Reads the Secret `namespace/name`. Returns `None` if it does not exist.
+    /// Reads the data of a Secret or ConfigMap, or the annotations of a ServiceAccount. Returns `None` if the object does
+    /// not exist.
     ///
     /// # Errors
-    /// Returns [`ReadError`] if it is not known whether the Secret exists.
-    fn secret<'a>(
+    /// Returns [`ReadError`] if it is not known whether the object exists.
+    fn read<'a>(
         &'a self,
+        kind: ConfigKind,
         namespace: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>>;
 
-    /// Reads the ConfigMap `namespace/name`. Returns `None` if it does not exist.
-    ///
-    /// # Errors
-    /// Returns [`ReadError`] if it is not known whether the ConfigMap exists.
-    fn config_map<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>>;
-
-    /// Like [`config_map`](Self::config_map), for a ConfigMap whose values are sent to HTTP clients. In a cluster it counts
+    /// Like [`read`](Self::read), for a ConfigMap whose values are sent to HTTP clients. In a cluster it counts
     /// only with the label [`RESPONSE_BODY`](neap_api::keys::RESPONSE_BODY), so that a route cannot publish any other one.
     ///
     /// # Errors
@@ -45,20 +39,7 @@ pub trait ConfigReader: Send + Sync {
         namespace: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        self.config_map(namespace, name)
-    }
-
-    /// Reads the annotations of a ServiceAccount. Returns `None` if it does not exist, as the default implementation does.
-    ///
-    /// # Errors
-    /// Returns [`ReadError`] if it is not known whether the ServiceAccount exists.
-    fn service_account_annotations<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        let _ = (namespace, name);
-        Box::pin(async { Ok(None) })
+        self.read(ConfigKind::ConfigMap, namespace, name)
     }
 
     /// Returns one address for each ready endpoint of a Service. The default implementation returns none.

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use neap_cluster::FairQueue;
+use crate::FairQueue;
 
 /// The requests that wait, by namespace. Each is notified when it gets its slot.
 type Queue = FairQueue<Arc<str>, oneshot::Sender<()>>;
 
 /// A fixed number of slots, which a [`FairQueue`] assigns. Clones share the same slots.
 #[derive(Clone)]
-pub(crate) struct FairSlots(Arc<Mutex<Queue>>);
+pub struct FairSlots(Arc<Mutex<Queue>>);
 
 /// The slot of a request, or its place in the queue. Dropping it gives that to the next request.
-pub(crate) struct Slot {
+pub struct FairSlot {
     slots: FairSlots,
     namespace: Arc<str>,
     assignment: oneshot::Receiver<()>,
@@ -24,29 +24,29 @@ pub(crate) struct Slot {
 
 impl FairSlots {
     /// A single namespace gets at most half of the slots.
-    pub(crate) fn new(slots: usize) -> Self {
+    pub fn new(slots: usize) -> Self {
         Self(Arc::new(Mutex::new(FairQueue::new(slots))))
     }
 
     /// Returns the number of requests that wait.
-    pub(crate) fn waiting(&self) -> usize {
+    pub fn waiting(&self) -> usize {
         self.0.lock().waiting()
     }
 
     /// Waits for a slot.
-    pub(crate) async fn acquire(&self, namespace: &Arc<str>) -> Slot {
+    pub async fn acquire(&self, namespace: &Arc<str>) -> FairSlot {
         let mut slot = self.enqueue(namespace);
         // The queue drops a sender only after it has assigned the slot.
         slot.is_assigned = (&mut slot.assignment).await.is_ok();
         slot
     }
 
-    fn enqueue(&self, namespace: &Arc<str>) -> Slot {
+    fn enqueue(&self, namespace: &Arc<str>) -> FairSlot {
         let (sender, assignment) = oneshot::channel();
         let mut queue = self.0.lock();
         queue.push(namespace, sender);
         assign_free_slots(&mut queue);
-        Slot {
+        FairSlot {
             slots: self.clone(),
             namespace: namespace.clone(),
             assignment,
@@ -64,7 +64,7 @@ fn assign_free_slots(queue: &mut Queue) {
     }
 }
 
-impl Drop for Slot {
+impl Drop for FairSlot {
     fn drop(&mut self) {
         let mut queue = self.slots.0.lock();
         // A request may be cancelled after it got its slot and before it was notified. It gets none from now on.
@@ -85,7 +85,7 @@ mod tests {
     const SLOTS: usize = 64;
 
     /// Takes slots until `namespace` has to wait.
-    fn take_all(slots: &FairSlots, namespace: &str) -> Vec<Slot> {
+    fn take_all(slots: &FairSlots, namespace: &str) -> Vec<FairSlot> {
         let namespace = Arc::from(namespace);
         std::iter::from_fn(|| slots.acquire(&namespace).now_or_never()).collect()
     }

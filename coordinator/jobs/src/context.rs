@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use neap_cluster::CapacityObjects;
-use neap_decider::PollingDefaults;
-use neap_decider::poll::{AuthContext, StreamSlots};
 use neap_kube::KubeStatusWriter;
+use neap_poller::{AuthContext, PollingDefaults, StreamSlots};
 use neap_reporting::metrics::Metrics;
 use neap_triggers::TriggerContext;
 use neap_units::clock::Clock;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kube_core::ResourceExt;
 use neap_api::ScaledJob;
-use neap_decider::poll::{Stream, push_failed_event};
+use neap_poller::{Stream, push_failed_event};
 use neap_tasks::isolate_future;
 use neap_triggers::QueryKey;
 use neap_units::ObjectKey;

@@ -6,9 +6,9 @@ use futures::future::BoxFuture;
 use http::Method;
 use neap_cluster::CapacityObjects;
 use neap_cluster::{ClusterCache, KedaPresence};
-use neap_decider::poll::AuthContext;
 use neap_fakes::{ApiServer, status};
 use neap_kube::{KubeReader, KubeStatusWriter, WatchedScaledJob};
+use neap_poller::AuthContext;
 use neap_triggers::driver::{TriggerType, reading};
 use neap_triggers::{
     BuiltTrigger, OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey,

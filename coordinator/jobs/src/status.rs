@@ -9,7 +9,7 @@ use neap_api::{
     Condition, ScaledJob, ScaledJobStatus, TriggerActivityStatus, types_and_authentications,
 };
 use neap_cluster::{EventRecord, EventSeverity};
-use neap_decider::InvalidSpec;
+use neap_reporting::join_errors;
 use neap_units::ObjectKey;
 use serde_json::{Value, json};
 
@@ -116,7 +116,7 @@ impl Report {
             ),
             Err(NotReady::Request(reason, error)) => (FALSE, reason, reason, vec![error]),
         };
-        let message = InvalidSpec { errors }.to_string();
+        let message = join_errors(&errors);
         self.set_condition(Condition::new(types::READY, status, reason, message), event);
     }
 

@@ -9,9 +9,8 @@ use kube_core::ResourceExt;
 use neap_api::{ScaleTrigger, ScaledJob};
 use neap_cluster::partial::pod_template;
 use neap_connect::traffic::{self, Traffic};
-use neap_decider::poll::{ConfigDigests, TriggerId, resolve};
-use neap_decider::{common_trigger_config, count_pods};
 use neap_engine::jobs::JobTrigger;
+use neap_poller::{ConfigDigests, TriggerId, common_trigger_config, count_pods, resolve};
 use neap_triggers::{
     Activation, BuiltTrigger, PollCall, PolledTrigger, Source, Target, TriggerLabels,
 };

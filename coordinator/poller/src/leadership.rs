@@ -6,7 +6,7 @@ use neap_consensus::{LeaderId, LeaderView};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::Poller;
+use crate::poller::Poller;
 
 /// A leader goes on polling for this time without a lease. Otherwise, each late lease renewal would
 /// cause a poll of every query.
@@ -58,7 +58,7 @@ mod tests {
     use neap_units::clock::SystemClock;
 
     use super::*;
-    use crate::poll::PollLimits;
+    use crate::poller::PollLimits;
 
     /// The view of member 1.
     fn view(term: u64, leader: Option<u64>) -> LeaderView {

@@ -1,25 +1,45 @@
-//! Polls event sources, the systems whose values triggers compare with their targets. Only the leader polls.
+//! Polls event sources, and reads the credentials that their triggers need.
+//!
+//! ```text
+//!  Secrets, variables ─┬─> resolve ─> trigger ─> schedule ─> poll ─> PollEvent
+//!  secret stores ──────┘              (built by     ^
+//!                                     the caller)   └─ an interval ends, or a stream reports a change
+//! ```
+//!
+//! 1. [`resolve`] reads what a trigger refers to, and records what it has read in [`ConfigDigests`].
+//! 2. The [`Poller`] polls each distinct query once per interval, and only [while this replica leads](poll_while_leading).
+//!    Namespaces share its slots fairly.
+//! 3. An event source that can push gets a [`Stream`]. A message on it only moves the next poll forward.
+//! 4. After a poll, the digests show whether the credentials have changed. If so, the caller starts again at 1.
+//!
+//! ScaledObjects use all of this. A ScaledJob has to poll after it has listed its Jobs, so it uses the credentials and
+//! streams without the [`Poller`]. CloudEventSources use only the credentials.
+//!
+//! Start reading at [`Poller::run`].
 
-mod auth;
 mod cluster_objects;
-mod config_digests;
-mod container_env;
-mod jobs;
+mod credentials;
+mod event;
+#[cfg(test)]
+mod fakes;
+mod intervals;
 mod leadership;
 mod poller;
 #[cfg(test)]
 mod poller_test;
 mod push;
-mod referenced_values;
-mod shared_reader;
+mod schedule;
+mod spec;
 
-pub use auth::{AuthContext, AuthError, Resolved, has_references, resolve, uses_template};
-pub use cluster_objects::ObjectsForTriggers;
-pub use config_digests::ConfigDigests;
+pub use cluster_objects::{ObjectsForTriggers, count_pods};
+pub use credentials::{
+    AuthContext, AuthError, ConfigDigests, ReadBudget, ReferencedBytes, ReferencedValues, Resolved,
+    SharedReader, TriggerId, ValueBudget, backoff, common_trigger_config, has_references, resolve,
+    uses_template,
+};
+pub use event::{PollEvent, PollResult};
+pub use intervals::PollingDefaults;
 pub use leadership::poll_while_leading;
-pub use poller::{PollEvent, PollLimits, PollResult, PollSpec, Poller};
+pub use poller::{PollLimits, Poller};
 pub use push::{Stream, StreamSlots, push_failed_event};
-pub(crate) use referenced_values::ReferencedBytes;
-pub use referenced_values::{ReferencedValues, TriggerId, ValueBudget};
-pub(crate) use shared_reader::backoff;
-pub use shared_reader::{ReadBudget, SharedReader};
+pub use spec::PollSpec;

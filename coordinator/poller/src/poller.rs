@@ -4,108 +4,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use futures::stream::{BoxStream, StreamExt};
 use neap_cluster::ConfigReader;
 use neap_connect::{traffic, within};
 use neap_reporting::metrics::Metrics;
 use neap_tasks::{Panic, isolate, isolate_future};
-use neap_triggers::{PollCall, PollError, PolledTrigger, QueryKey, Reading};
+use neap_triggers::{PollCall, PollError, PolledTrigger, Reading};
 use neap_units::ObjectKey;
-use neap_units::clock::{BootTime, Clock};
+use neap_units::clock::Clock;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::config_digests::{ConfigDigests, LatestDigests};
-use super::jobs::{JobKey, PollJobs, StartedPoll};
-use super::push::Stream;
-
-/// One polled trigger of a target.
-#[derive(Debug, Clone)]
-pub struct PollSpec {
-    /// Index of the trigger in the object's `spec.triggers`.
-    pub trigger: usize,
-    /// The event source with its query.
-    pub source: Arc<dyn PolledTrigger>,
-    /// Polling interval.
-    pub interval: Duration,
-    /// Replaces a longer `interval` after a failed poll.
-    pub retry_interval: Option<Duration>,
-    /// The Secrets and ConfigMaps with which `source` was built.
-    pub digests: Arc<ConfigDigests>,
-}
-
-impl PollSpec {
-    pub(super) fn job_key(&self) -> JobKey {
-        (self.source.query_key(), self.interval)
-    }
-}
-
-/// Result of one poll.
-#[derive(Debug, Clone)]
-pub struct PollResult {
-    /// The values, or why there are none.
-    pub reading: Result<Reading, PollError>,
-    /// When the poll ended.
-    pub at: BootTime,
-    /// How long it took.
-    pub duration: Duration,
-}
-
-/// Output of the [`Poller`].
-#[derive(Debug)]
-pub enum PollEvent {
-    /// An event source was polled for a trigger.
-    Polled {
-        /// The target.
-        key: ObjectKey,
-        /// Index of the trigger in the object's `spec.triggers`.
-        trigger: usize,
-        /// The query.
-        query: QueryKey,
-        /// The result. It may be older than the last one that was sent.
-        result: PollResult,
-    },
-    /// The credentials of a target's triggers changed, or the metrics that an event source defines. Its spec has to be
-    /// compiled again, before the former one is dropped.
-    ReferencesChanged {
-        /// The target.
-        key: ObjectKey,
-    },
-    /// An event source cannot report changes. It is still polled.
-    PushFailed {
-        /// The target.
-        key: ObjectKey,
-        /// The reason.
-        error: PollError,
-    },
-    /// A poll or a stream panicked. The target must not use the query any more.
-    Panicked {
-        /// The target.
-        key: ObjectKey,
-        /// The query.
-        query: QueryKey,
-        /// The panic.
-        panic: Panic,
-    },
-    /// Polling stopped or started again. All earlier results are outdated.
-    Restarted,
-}
-
-impl PollEvent {
-    pub(super) fn polled(
-        (key, trigger): (ObjectKey, usize),
-        query: QueryKey,
-        result: PollResult,
-    ) -> Self {
-        Self::Polled {
-            key,
-            trigger,
-            query,
-            result,
-        }
-    }
-}
+use crate::credentials::{LatestDigests, with_changed_stores};
+use crate::event::{PollEvent, PollResult};
+use crate::push::Stream;
+use crate::schedule::{Schedule, StartedPoll};
+use crate::spec::{PollKey, PollSpec};
 
 /// Limits of a [`Poller`].
 #[derive(Debug, Clone, Copy)]
@@ -128,24 +44,19 @@ impl Default for PollLimits {
 /// Polls the event sources of all targets.
 #[derive(Debug)]
 pub struct Poller {
-    jobs: Mutex<PollJobs>,
-    jobs_changed: Notify,
-    config_digests: LatestDigests,
+    schedule: Mutex<Schedule>,
+    schedule_changed: Notify,
+    digests: LatestDigests,
     events: mpsc::Sender<PollEvent>,
     clock: Arc<dyn Clock>,
-    pub(super) metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
     limits: PollLimits,
 }
 
 /// Capacity of the channel for events. When it is full, polling waits.
 const EVENT_CAPACITY: usize = 1_024;
-/// Sleep time when no job is due.
+/// Sleep time when no query is due.
 const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
-/// A Secret or ConfigMap is read again after a poll if it was last read this long ago. With the default polling
-/// interval of 30 s, a change takes effect within a minute.
-const CONFIG_MAX_AGE: Duration = Duration::from_secs(45);
-/// The same if the event source refused the request, perhaps because the credentials have changed.
-const CONFIG_MAX_AGE_AFTER_REFUSAL: Duration = Duration::from_secs(5);
 /// Maximum time for which a failed poll waits for its secret stores.
 const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum time until a reading is outdated, without the timeout of the poll.
@@ -160,9 +71,9 @@ impl Poller {
     ) -> (Arc<Self>, mpsc::Receiver<PollEvent>) {
         let (events, receiver) = mpsc::channel(EVENT_CAPACITY);
         let poller = Self {
-            jobs: Mutex::new(PollJobs::new(limits.concurrent)),
-            jobs_changed: Notify::new(),
-            config_digests: LatestDigests::new(clock.clone()),
+            schedule: Mutex::new(Schedule::new(limits.concurrent)),
+            schedule_changed: Notify::new(),
+            digests: LatestDigests::new(clock.clone()),
             events,
             clock,
             metrics,
@@ -180,19 +91,19 @@ impl Poller {
     /// Replaces the polled triggers of a target. New queries are polled at once.
     pub fn set(&self, key: &ObjectKey, specs: Vec<PollSpec>) {
         for spec in &specs {
-            self.config_digests.store(&spec.digests.objects);
+            self.digests.remember(&spec.digests);
         }
         let labels = specs
             .iter()
             .filter_map(|spec| Some((spec.trigger, spec.source.labels()?)));
         self.metrics.scaler_traffic.set_triggers(key, labels);
         let queries = {
-            let mut jobs = self.jobs.lock();
-            jobs.set_target(key, specs, self.clock.boottime());
-            jobs.len()
+            let mut schedule = self.schedule.lock();
+            schedule.set_target(key, specs, self.clock.boottime());
+            schedule.len()
         };
         self.metrics.poll_queries.set(gauge_value(queries));
-        self.jobs_changed.notify_one();
+        self.schedule_changed.notify_one();
     }
 
     /// Removes the polled triggers of a target.
@@ -201,42 +112,44 @@ impl Poller {
     }
 
     /// Starts or stops polling. When polling starts, every query is polled at once.
-    pub fn set_polling(&self, polling: bool) {
+    pub(crate) fn set_polling(&self, polling: bool) {
         let now = self.clock.boottime();
-        self.jobs.lock().set_polling(polling, now);
-        self.jobs_changed.notify_one();
+        self.schedule.lock().set_polling(polling, now);
+        self.schedule_changed.notify_one();
     }
 
     #[cfg(test)]
-    pub(super) fn is_polling(&self) -> bool {
-        self.jobs.lock().is_polling()
+    pub(crate) fn is_polling(&self) -> bool {
+        self.schedule.lock().is_polling()
     }
 
     #[cfg(test)]
-    pub(super) fn epoch(&self) -> u64 {
-        self.jobs.lock().epoch()
+    pub(crate) fn epoch(&self) -> u64 {
+        self.schedule.lock().epoch()
     }
 
     /// Runs until stopped. `config` reads the Secrets and ConfigMaps of the triggers again.
     pub async fn run(self: Arc<Self>, config: Arc<dyn ConfigReader>, stop: CancellationToken) {
         let tasks = TaskTracker::new();
-        let spawn = |task, job, work: BoxFuture<'static, ()>| {
+        let spawn = |task, key, work: BoxFuture<'static, ()>| {
             let poller = self.clone();
             tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
                 if let Err(panic) = isolate_future(task, work).await {
-                    poller.report_panic(job, panic).await;
+                    poller.send_panic(key, panic).await;
                 }
             }));
         };
         loop {
-            let jobs_changed = self.jobs_changed.notified();
+            let schedule_changed = self.schedule_changed.notified();
             let now = self.clock.boottime();
             // Taken under one lock: `Restarted` must be sent before the results of the new epoch.
             let (started, events, next_due) = {
-                let mut jobs = self.jobs.lock();
-                let started = jobs.start_due(now);
-                self.metrics.polls_waiting.set(gauge_value(jobs.waiting()));
-                (started, jobs.take_events(), jobs.next_due())
+                let mut schedule = self.schedule.lock();
+                let started = schedule.start_due(now);
+                self.metrics
+                    .polls_waiting
+                    .set(gauge_value(schedule.waiting()));
+                (started, schedule.take_events(), schedule.next_due())
             };
             for event in events {
                 if self.events.send(event).await.is_err() {
@@ -244,27 +157,27 @@ impl Poller {
                 }
             }
             for poll in started {
-                let job = poll.key;
-                match isolate("push stream", || self.jobs.lock().open_stream(&poll)) {
+                let key = poll.key;
+                match isolate("push stream", || self.schedule.lock().open_stream(&poll)) {
                     Ok(None) => {}
                     Ok(Some(stream)) => {
                         spawn(
                             "push stream",
-                            job,
-                            Box::pin(self.clone().follow(job, stream)),
+                            key,
+                            Box::pin(self.clone().follow(key, stream)),
                         );
                     }
-                    Err(panic) => self.report_panic(job, panic).await,
+                    Err(panic) => self.send_panic(key, panic).await,
                 }
                 spawn(
                     "poll",
-                    job,
+                    key,
                     Box::pin(self.clone().poll_and_check(poll, config.clone())),
                 );
             }
             tokio::select! {
                 () = stop.cancelled() => break,
-                () = jobs_changed => {}
+                () = schedule_changed => {}
                 () = self.clock.sleep_until(next_due.unwrap_or(now + IDLE_SLEEP)) => {}
             }
         }
@@ -272,86 +185,75 @@ impl Poller {
         tasks.wait().await;
     }
 
-    /// Polls a query, and then checks whether its credentials have changed.
-    async fn poll_and_check(self: Arc<Self>, poll: StartedPoll, config: Arc<dyn ConfigReader>) {
-        let key = poll.key;
-        let Some(result) = self.clone().poll(poll).await else {
-            return;
-        };
-        let error = result.err();
-        self.report_changed_references(&key, config.as_ref(), error.as_ref())
-            .await;
-        self.report_changed_leases(&key, error.as_ref()).await;
-    }
-
-    async fn report_panic(&self, job: JobKey, panic: Panic) {
-        let targets = self.jobs.lock().targets(&job);
-        for key in targets {
-            let (query, panic) = (job.0, panic.clone());
-            // Fails only while the decider is stopping.
-            let _ = self
-                .events
-                .send(PollEvent::Panicked { key, query, panic })
-                .await;
-        }
-    }
-
     /// Polls a query whenever its event source reports a change.
-    async fn follow(self: Arc<Self>, key: JobKey, stream: Stream) {
+    async fn follow(self: Arc<Self>, key: PollKey, stream: Stream) {
         let on_change = || {
-            self.jobs.lock().poll_soon(key, self.clock.boottime());
-            self.jobs_changed.notify_one();
+            self.schedule.lock().poll_soon(key, self.clock.boottime());
+            self.schedule_changed.notify_one();
         };
-        let on_error = |error| self.report_push_failure(key, error);
+        let on_error = |error: PollError| {
+            self.send_to_targets(key, move |target| PollEvent::PushFailed {
+                key: target,
+                error: error.clone(),
+            })
+        };
         stream
             .follow(self.clock.as_ref(), &on_change, on_error)
             .await;
     }
 
-    async fn report_push_failure(&self, job: JobKey, error: PollError) {
-        let targets = self.jobs.lock().targets(&job);
-        for key in targets {
-            let error = error.clone();
-            // Fails only while the decider is stopping.
-            let _ = self.events.send(PollEvent::PushFailed { key, error }).await;
-        }
+    /// Polls a query, and then checks whether its credentials have changed. A slow check keeps no slot.
+    async fn poll_and_check(self: Arc<Self>, poll: StartedPoll, config: Arc<dyn ConfigReader>) {
+        let key = poll.key;
+        let error = match self.poll(poll).await {
+            Outcome::Answered => None,
+            Outcome::Failed(error) => Some(error),
+            Outcome::Outdated => return,
+        };
+        let (config, error) = (config.as_ref(), error.as_ref());
+        let used = || self.schedule.lock().credentials(&key);
+        let changed = self.digests.with_changed_objects(used(), config, error);
+        self.request_rebuilds(changed).await;
+        let changed = with_changed_stores(used(), error);
+        self.request_rebuilds(changed).await;
     }
 
-    /// Polls one query and sends the result to all its subscribers. Returns `None` if they have to be built again
-    /// instead.
-    async fn poll(self: Arc<Self>, poll: StartedPoll) -> Option<Result<Reading, PollError>> {
-        let slot = Slot { poller: self, poll };
-        let (poller, poll) = (&slot.poller, &slot.poll);
-        let started = poller.clock.boottime();
-        let (reading, traffic) = traffic::record(poller.query(poll.source.as_ref())).await;
+    /// Polls one query and sends the result to all its subscribers.
+    async fn poll(&self, poll: StartedPoll) -> Outcome {
+        let _slot = Slot {
+            poller: self,
+            poll: &poll,
+        };
+        let started = self.clock.boottime();
+        let (reading, traffic) = traffic::record(self.query(poll.source.as_ref())).await;
         if poll.source.needs_rebuild() {
-            let targets = poller.jobs.lock().targets(&poll.key);
-            for target in targets {
-                poller.report_change(target).await;
-            }
-            return None;
+            self.send_to_targets(poll.key, |key| PollEvent::ReferencesChanged { key })
+                .await;
+            return Outcome::Outdated;
         }
-        let at = poller.clock.boottime();
+        let at = self.clock.boottime();
         let duration = at.since(started);
-        poller.metrics.record_poll(duration, reading.is_ok());
+        self.metrics.record_poll(duration, reading.is_ok());
         if let Err(error) = &reading
-            && poller.report_rotation(&poll.key, error).await
+            && self.try_newer_credentials(&poll.key, error).await
         {
-            return None;
+            return Outcome::Outdated;
         }
         let result = PollResult {
             reading,
             at,
             duration,
         };
-        let receivers = poller.jobs.lock().store_result(poll, &result);
-        poller.metrics.scaler_traffic.record(&receivers, &traffic);
+        let receivers = self.schedule.lock().store_result(&poll, &result);
+        self.metrics.scaler_traffic.record(&receivers, &traffic);
         for receiver in receivers {
-            let event = PollEvent::polled(receiver, poll.key.0, result.clone());
-            // Fails only while the decider is stopping.
-            let _ = poller.events.send(event).await;
+            self.send(PollEvent::polled(receiver, poll.key.query, result.clone()))
+                .await;
         }
-        Some(result.reading)
+        match result.reading {
+            Ok(_) => Outcome::Answered,
+            Err(error) => Outcome::Failed(error),
+        }
     }
 
     async fn query(&self, source: &dyn PolledTrigger) -> Result<Reading, PollError> {
@@ -365,74 +267,70 @@ impl Poller {
         within("event source", hard_timeout, source.poll(call)).await
     }
 
-    /// Reports the targets of a query whose Secrets or ConfigMaps have changed, for example because a password was
-    /// rotated. `error` is that of the last poll.
-    async fn report_changed_references(
-        &self,
-        key: &JobKey,
-        config: &dyn ConfigReader,
-        error: Option<&PollError>,
-    ) {
-        let max_age = match error {
-            Some(PollError::Login { .. } | PollError::Refused { .. } | PollError::Tls { .. }) => {
-                CONFIG_MAX_AGE_AFTER_REFUSAL
-            }
-            _ => CONFIG_MAX_AGE,
-        };
-        let references = self.jobs.lock().references(key);
-        for (target, used) in references {
-            for (object, digest) in &used.objects {
-                let digests = &self.config_digests;
-                if digests.has_changed(config, object, *digest, max_age).await {
-                    self.report_change(target).await;
-                    break;
-                }
-            }
-        }
-    }
-
-    /// Returns whether a query has stopped working because a secret store has newer credentials. Its triggers are then
-    /// built and polled again, and the failure does not count.
-    async fn report_rotation(&self, key: &JobKey, error: &PollError) -> bool {
-        if !self.jobs.lock().take_success(key) {
+    /// Requests a rebuild of the triggers whose query has just stopped working and whose secret store has newer
+    /// credentials. Returns whether there are any. The failure does not count then.
+    async fn try_newer_credentials(&self, key: &PollKey, error: &PollError) -> bool {
+        if !self.schedule.lock().take_success(key) {
             return false;
         }
-        let checking = self.report_changed_leases(key, Some(error));
-        tokio::time::timeout(ROTATION_TIMEOUT, checking)
+        let used = self.schedule.lock().credentials(key);
+        let requests = self.request_rebuilds(with_changed_stores(used, Some(error)));
+        tokio::time::timeout(ROTATION_TIMEOUT, requests)
             .await
-            .unwrap_or(false)
+            .is_ok_and(|count| count > 0)
     }
 
-    /// Reports the targets of a query whose secret stores have changed, and returns whether there are any.
-    async fn report_changed_leases(&self, key: &JobKey, error: Option<&PollError>) -> bool {
-        let references = self.jobs.lock().references(key);
-        let checks = references.into_iter().map(|(target, used)| async move {
-            let has_changed = used.has_store_changed(error).await;
-            if has_changed {
-                self.report_change(target).await;
-            }
-            has_changed
-        });
-        futures::future::join_all(checks).await.contains(&true)
+    /// Asks each target to build its triggers again, as soon as it is found. Returns the number of requests.
+    async fn request_rebuilds(&self, mut targets: BoxStream<'_, ObjectKey>) -> usize {
+        let mut count = 0;
+        while let Some(key) = targets.next().await {
+            self.send(PollEvent::ReferencesChanged { key }).await;
+            count += 1;
+        }
+        count
     }
 
-    async fn report_change(&self, key: ObjectKey) {
-        // Fails only while the decider is stopping.
-        let _ = self.events.send(PollEvent::ReferencesChanged { key }).await;
+    async fn send_panic(&self, key: PollKey, panic: Panic) {
+        let event = |target| PollEvent::Panicked {
+            key: target,
+            query: key.query,
+            panic: panic.clone(),
+        };
+        self.send_to_targets(key, event).await;
     }
+
+    async fn send_to_targets(&self, key: PollKey, event: impl Fn(ObjectKey) -> PollEvent) {
+        let targets = self.schedule.lock().targets(&key);
+        for target in targets {
+            self.send(event(target)).await;
+        }
+    }
+
+    async fn send(&self, event: PollEvent) {
+        // Fails only while the receiver is stopping.
+        let _ = self.events.send(event).await;
+    }
+}
+
+/// How a poll ended.
+enum Outcome {
+    Answered,
+    Failed(PollError),
+    /// It has no result, because its triggers have to be built again.
+    Outdated,
 }
 
 /// Frees the slot of a poll, even if the trigger panics.
-struct Slot {
-    poller: Arc<Poller>,
-    poll: StartedPoll,
+struct Slot<'a> {
+    poller: &'a Poller,
+    poll: &'a StartedPoll,
 }
 
-impl Drop for Slot {
+impl Drop for Slot<'_> {
     fn drop(&mut self) {
         let now = self.poller.clock.boottime();
-        self.poller.jobs.lock().finish(&self.poll, now);
-        self.poller.jobs_changed.notify_one();
+        self.poller.schedule.lock().finish(self.poll, now);
+        self.poller.schedule_changed.notify_one();
     }
 }
 

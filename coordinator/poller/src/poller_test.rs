@@ -3,18 +3,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use neap_api::keys::ALLOWED_HOSTS;
-use neap_api::{
-    AuthenticationKind, AuthenticationRef, ClusterTriggerAuthentication, ScaleTrigger,
-    TriggerAuthentication,
-};
-use neap_cluster::{ClusterCache, ConfigData, ConfigReader, PodTemplate, ReadError};
+use neap_api::{AuthenticationRef, ScaleTrigger};
 use neap_connect::Network;
 use neap_reporting::metrics::Metrics;
 use neap_secret_stores::{SecretStores, StoreSettings};
 use neap_triggers::{
-    AllowedHosts, OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey,
-    Reading,
+    OnChange, PollCall, PollError, PollFuture, PolledTrigger, PushSource, QueryKey, Reading,
 };
 use neap_units::clock::{BootTime, Clock, ManualClock};
 use neap_units::{MilliValue, ObjectKey};
@@ -22,12 +16,8 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::config_digests::{LatestDigests, RecordingReader};
 use super::*;
-
-fn trigger_id() -> TriggerId {
-    TriggerId::new("ScaledObject", "ns", "web", 0)
-}
+use crate::fakes::{OneSecret, auth_context, resolve_spec, trigger_id};
 
 /// An event source whose value is the number of its polls.
 #[derive(Debug)]
@@ -63,43 +53,6 @@ impl PolledTrigger for CountingSource {
     }
 }
 
-/// A Secret that tests can rotate.
-#[derive(Debug, Default)]
-struct OneSecret {
-    value: std::sync::Mutex<String>,
-    reads: AtomicUsize,
-}
-
-impl ConfigReader for OneSecret {
-    fn service_account_annotations<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        let role = format!("role of {namespace}/{name}").into_bytes();
-        let annotations = ConfigData::from([("eks.amazonaws.com/role-arn".to_owned(), role)]);
-        Box::pin(async move { Ok((name != "default").then_some(annotations)) })
-    }
-
-    fn secret<'a>(
-        &'a self,
-        _: &'a str,
-        _: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        self.reads.fetch_add(1, Ordering::SeqCst);
-        let value = self.value.lock().unwrap().clone().into_bytes();
-        Box::pin(async move { Ok(Some(ConfigData::from([("key".to_owned(), value)]))) })
-    }
-
-    fn config_map<'a>(
-        &'a self,
-        _: &'a str,
-        _: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async { Ok(None) })
-    }
-}
-
 const INTERVAL: Duration = Duration::from_secs(30);
 
 struct TestPoller {
@@ -117,24 +70,7 @@ impl TestPoller {
         let shared: Arc<dyn Clock> = Arc::new(clock.clone());
         let (poller, events) = Poller::new(shared, Arc::new(Metrics::new()), PollLimits::default());
         let secret = Arc::new(OneSecret::default());
-        let cache = Arc::new(ClusterCache::new());
-        let mut authentication = TriggerAuthentication::default();
-        authentication.metadata.namespace = Some("ns".into());
-        authentication.metadata.name = Some("auth".into());
-        authentication.spec.secret_target_ref =
-            vec![neap_api::trigger_authentication::AuthTargetRef {
-                parameter: "password".into(),
-                name: "secret".into(),
-                key: "key".into(),
-            }];
-        cache.apply_authentication(authentication);
-        let auth = AuthContext {
-            cache,
-            secrets: secret.clone(),
-            stores: Arc::default(),
-            values: Arc::default(),
-            cluster_namespaces: ["neap".into()].into(),
-        };
+        let auth = auth_context(secret.clone());
         let stop = CancellationToken::new();
         tokio::spawn(poller.clone().run(auth.secrets.clone(), stop.clone()));
         Self {
@@ -303,51 +239,6 @@ async fn a_changed_secret_takes_effect_within_a_minute() {
     test.stop.cancel();
 }
 
-fn trigger_with_shared_credentials() -> ScaleTrigger {
-    ScaleTrigger {
-        authentication_ref: Some(AuthenticationRef {
-            name: "shared".into(),
-            kind: Some(AuthenticationKind::ClusterTriggerAuthentication),
-        }),
-        ..ScaleTrigger::default()
-    }
-}
-
-#[tokio::test]
-async fn an_authentication_that_is_too_large_is_refused() {
-    let test = TestPoller::start();
-    let mut authentication = ClusterTriggerAuthentication::default();
-    authentication.metadata.name = Some("shared".into());
-    authentication.spec.0.file_path = Some("x".repeat(300_000));
-    test.auth.cache.apply_cluster_authentication(authentication);
-    let trigger = trigger_with_shared_credentials();
-    let resolved = resolve(&test.auth, trigger_id(), &trigger, None, None).await;
-    let error = resolved.unwrap_err().to_string();
-    assert!(
-        error.starts_with("ClusterTriggerAuthentication \"shared\" is refused")
-            && error.contains("spec.filePath = 300002 bytes; allowed: at most 262144 bytes"),
-        "{error}"
-    );
-    test.stop.cancel();
-}
-
-#[tokio::test]
-async fn an_annotation_limits_the_hosts_of_credentials() {
-    let test = TestPoller::start();
-    let definition = trigger_with_shared_credentials();
-    let mut authentication = ClusterTriggerAuthentication::default();
-    authentication.metadata.name = Some("shared".into());
-    for (annotation, expected) in [(None, None), (Some("db"), Some(AllowedHosts::parse("db")))] {
-        authentication.metadata.annotations =
-            annotation.map(|hosts| [(ALLOWED_HOSTS.to_owned(), hosts.to_owned())].into());
-        let cache = &test.auth.cache;
-        cache.apply_cluster_authentication(authentication.clone());
-        let resolved = resolve(&test.auth, trigger_id(), &definition, None, None).await;
-        assert_eq!(resolved.unwrap().allowed_hosts, expected);
-    }
-    test.stop.cancel();
-}
-
 #[tokio::test]
 async fn a_secret_is_read_again_when_the_event_source_refuses_it() {
     let mut test = TestPoller::start();
@@ -362,169 +253,6 @@ async fn a_secret_is_read_again_when_the_event_source_refuses_it() {
     assert!(matches!(event, PollEvent::Polled { result, .. } if result.reading.is_err()));
     assert_eq!(test.value().await, (key("a"), -1));
     test.stop.cancel();
-}
-
-#[tokio::test]
-async fn triggers_with_the_same_secret_read_it_once() {
-    let test = TestPoller::start();
-    let secrets = test.secret.as_ref();
-    let changes = neap_cluster::ConfigChanges::default();
-    let recorder = RecordingReader::new(secrets, &changes);
-    recorder.secret("ns", "secret").await.unwrap();
-    let digests = recorder.into_digests(Vec::new()).objects;
-    let (secret, used) = digests.first_key_value().unwrap();
-    let latest = LatestDigests::new(Arc::new(test.clock.clone()));
-    latest.store(&digests);
-    let max_age = Duration::from_secs(45);
-    let has_changed = || latest.has_changed(secrets, secret, *used, max_age);
-    *secrets.value.lock().unwrap() = "new".to_owned();
-    assert!(!has_changed().await, "not read again yet");
-    test.clock.advance(max_age);
-    assert!(has_changed().await);
-    assert!(has_changed().await);
-    assert_eq!(secrets.reads.load(Ordering::SeqCst), 2);
-}
-
-#[tokio::test]
-async fn the_error_names_what_cannot_be_read() {
-    let test = TestPoller::start();
-    let mut definition = ScaleTrigger {
-        authentication_ref: Some(AuthenticationRef {
-            name: "none".into(),
-            kind: None,
-        }),
-        ..ScaleTrigger::default()
-    };
-    let error = resolve(&test.auth, trigger_id(), &definition, None, None)
-        .await
-        .unwrap_err();
-    assert!(!error.is_temporary());
-    assert!(
-        error
-            .to_string()
-            .contains("authenticationRef.name: \"none\" is not allowed"),
-        "{error}"
-    );
-
-    let mut authentication = TriggerAuthentication::default();
-    authentication.metadata.namespace = Some("ns".into());
-    authentication.metadata.name = Some("vault".into());
-    authentication.spec.file_path = Some("creds.json".into());
-    test.auth.cache.apply_authentication(authentication);
-    definition.authentication_ref = Some(AuthenticationRef {
-        name: "vault".into(),
-        kind: None,
-    });
-    let error = resolve(&test.auth, trigger_id(), &definition, None, None)
-        .await
-        .unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("filePath of TriggerAuthentication \"vault\""),
-        "{error}"
-    );
-    test.stop.cancel();
-}
-
-/// Resolves a ClusterTriggerAuthentication for a workload with this ServiceAccount.
-async fn resolve_spec(
-    test: &TestPoller,
-    spec: serde_json::Value,
-    account: Option<&str>,
-) -> Result<Resolved, String> {
-    let object = ClusterTriggerAuthentication::new("shared", serde_json::from_value(spec).unwrap());
-    test.auth.cache.apply_cluster_authentication(object);
-    let template = PodTemplate {
-        service_account: account.map(Arc::from),
-        ..PodTemplate::default()
-    };
-    let trigger = trigger_with_shared_credentials();
-    resolve(&test.auth, trigger_id(), &trigger, Some(&template), None)
-        .await
-        .map_err(|error| error.to_string())
-}
-
-#[tokio::test]
-async fn a_reference_with_an_empty_name_counts_as_absent() {
-    let trigger = json!({"type": "redis", "metadata": {}, "authenticationRef": {"name": ""}});
-    let trigger = serde_json::from_value(trigger).unwrap();
-    let test = TestPoller::start();
-    resolve(&test.auth, trigger_id(), &trigger, None, None)
-        .await
-        .unwrap();
-}
-
-#[tokio::test]
-async fn a_variable_without_a_container_is_that_of_the_first_or_else_of_the_env_source() {
-    let test = TestPoller::start();
-    let spec = json!({"env": [{"parameter": "a", "name": "A"}, {"parameter": "b", "name": "B"}]});
-    let object = ClusterTriggerAuthentication::new("shared", serde_json::from_value(spec).unwrap());
-    test.auth.cache.apply_cluster_authentication(object);
-    let template = neap_cluster::partial::pod_template(&json!({"spec": {"containers": [
-        {"name": "first", "env": [{"name": "A", "value": "1"}]},
-        {"name": "worker", "env": [{"name": "A", "value": "2"}, {"name": "B", "value": "3"}]},
-    ]}}));
-    let trigger = trigger_with_shared_credentials();
-    let resolved = resolve(
-        &test.auth,
-        trigger_id(),
-        &trigger,
-        template.as_ref(),
-        Some("worker"),
-    );
-    let params = resolved.await.unwrap().params;
-    assert_eq!([params.get("a"), params.get("b")], [Some("1"), Some("3")]);
-}
-
-#[tokio::test]
-async fn fields_of_a_later_keda_are_refused_by_name() {
-    let spec = json!({
-        "oracleVault": {"clientId": "a"},
-        "env": [],
-        "secretTargetRef": [{"parameter": "a", "name": "b", "key": "c", "optional": false}],
-    });
-    let error = resolve_spec(&TestPoller::start(), spec, None)
-        .await
-        .unwrap_err();
-    assert!(
-        error.ends_with("does not know spec.oracleVault, spec.secretTargetRef[0].optional"),
-        "{error}"
-    );
-}
-
-#[tokio::test]
-async fn the_identity_of_a_workload_is_the_role_of_its_service_account() {
-    let test = TestPoller::start();
-    let spec = json!({"podIdentity": {"provider": "aws", "identityOwner": "workload"}});
-    let resolved = resolve_spec(&test, spec.clone(), Some("worker"))
-        .await
-        .unwrap();
-    assert_eq!(resolved.identity.role_arn, "role of ns/worker");
-    let error = resolve_spec(&test, spec, None).await.unwrap_err();
-    assert!(error.contains("must have the annotation"), "{error}");
-}
-
-#[tokio::test]
-async fn oauth2_becomes_the_parameters_that_triggers_read() {
-    let test = TestPoller::start();
-    *test.secret.value.lock().unwrap() = "s3cret".to_owned();
-    let spec = json!({"oauth2": {
-        "clientId": "me", "tokenUrl": "https://login", "scopes": ["a", "b"], "tokenUrlParams": {"x": "1&2"},
-        "clientSecret": {"valueFrom": {"secretKeyRef": {"name": "secret", "key": "key"}}},
-    }});
-    let params = resolve_spec(&test, spec, None).await.unwrap().params;
-    let names = [
-        "oauthTokenURI",
-        "clientID",
-        "clientSecret",
-        "scopes",
-        "endpointParams",
-    ];
-    assert_eq!(
-        names.map(|name| params.get(name).unwrap()),
-        ["https://login", "me", "s3cret", "a,b", "x=1%262"]
-    );
 }
 
 #[tokio::test]
@@ -546,7 +274,7 @@ async fn a_change_in_a_secret_store_is_reported_after_the_next_poll() {
         .unwrap()
     };
     write("old");
-    let resolved = resolve_spec(&test, json!({"filePath": "db"}), None)
+    let resolved = resolve_spec(&test.auth, json!({"filePath": "db"}), None)
         .await
         .unwrap();
     assert_eq!(resolved.params.get("password"), Some("old"));
@@ -630,36 +358,6 @@ async fn a_source_that_pushes_is_polled_early_and_only_the_leader_has_its_stream
     assert!(opened.is_empty(), "one stream served all polls");
 }
 
-#[tokio::test]
-async fn a_service_principal_is_validated_and_its_binary_certificate_is_base64() {
-    let test = TestPoller::start();
-    *test.secret.value.lock().unwrap() = "\0\0\0".to_owned();
-    let secret = json!({"valueFrom": {"secretKeyRef": {"name": "secret", "key": "key"}}});
-    let spec = json!({"azureServicePrincipal": {"tenantId": "t", "clientId": "c", "clientCertificate": secret}});
-    let params = resolve_spec(&test, spec.clone(), None)
-        .await
-        .unwrap()
-        .params;
-    assert_eq!(
-        params.get("azureServicePrincipalClientCertificate"),
-        Some("AAAA")
-    );
-    for (field, value, expected) in [
-        ("clientSecret", secret, "clientSecret cannot be set"),
-        ("clientCertificate", json!(null), "clientSecret is required"),
-        (
-            "cloud",
-            json!("Private"),
-            "activeDirectoryEndpoint is required",
-        ),
-    ] {
-        let mut spec = spec.clone();
-        spec["azureServicePrincipal"][field] = value;
-        let error = resolve_spec(&test, spec, None).await.unwrap_err();
-        assert!(error.contains(expected), "{error}");
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_rotation_in_a_secret_store_is_no_failure_unless_it_does_not_help() {
     let (mut test, source) = (TestPoller::start(), source(0));
@@ -677,7 +375,7 @@ async fn a_rotation_in_a_secret_store_is_no_failure_unless_it_does_not_help() {
     };
     test.auth.stores = Arc::new(SecretStores::new(Network::default(), settings));
     store("old");
-    let resolved = resolve_spec(&test, json!({"filePath": "login"}), None).await;
+    let resolved = resolve_spec(&test.auth, json!({"filePath": "login"}), None).await;
     test.poller.set(
         &key("a"),
         vec![PollSpec {

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::FairQueue;
-use neap_triggers::{PollError, PolledTrigger, QueryKey};
+use neap_triggers::{PollError, PolledTrigger};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 use tokio_util::sync::DropGuard;
 
-use super::config_digests::ConfigDigests;
-use super::poller::{PollEvent, PollResult, PollSpec};
-use super::push::{Stream, StreamSlots};
+use crate::credentials::UsedCredentials;
+use crate::event::{PollEvent, PollResult};
+use crate::push::{Stream, StreamSlots};
+use crate::spec::{PollKey, PollSpec};
 
 /// A query whose last poll took this long is slow.
 const SLOW_POLL: Duration = Duration::from_secs(1);
@@ -20,9 +21,6 @@ const SLOW_POLL: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
 /// Minimum time between the end of a poll and one that its event source asks for.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
-
-/// A query and its polling interval.
-pub(super) type JobKey = (QueryKey, Duration);
 
 /// Queries that share slots. A namespace's slow queries have slots of their own, so that they do not delay the others.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -32,14 +30,14 @@ struct SlotGroup {
 }
 
 #[derive(Debug)]
-struct Job {
-    /// Distinguishes the job from an earlier one with the same key.
+struct Query {
+    /// Distinguishes the query from an earlier one with the same key.
     id: u64,
     source: Arc<dyn PolledTrigger>,
     /// The triggers that share the query, by target and index of the trigger.
     subscribers: BTreeMap<(ObjectKey, usize), PollSpec>,
     due: BootTime,
-    /// Whether the job waits for its due time. Otherwise it waits for a slot or is being polled.
+    /// Whether the query waits for its due time. Otherwise it waits for a slot or is being polled.
     is_scheduled: bool,
     /// Whether the query has been polled in this epoch.
     was_polled: bool,
@@ -59,7 +57,7 @@ struct Job {
     polled_at: BootTime,
 }
 
-impl Job {
+impl Query {
     fn shortened_after_failure(&self, interval: Duration) -> Duration {
         if self
             .last_result
@@ -77,54 +75,54 @@ impl Job {
 
 /// A poll that has a slot.
 #[derive(Debug, Clone)]
-pub(super) struct StartedPoll {
-    pub(super) key: JobKey,
-    pub(super) source: Arc<dyn PolledTrigger>,
-    job_id: u64,
+pub(crate) struct StartedPoll {
+    pub(crate) key: PollKey,
+    pub(crate) source: Arc<dyn PolledTrigger>,
+    query_id: u64,
     epoch: u64,
     group: SlotGroup,
 }
 
-/// All polling jobs. Triggers with the same query and interval share one job.
+/// All queries, with the triggers that subscribe to them.
 #[derive(Debug)]
-pub(super) struct PollJobs {
-    jobs: HashMap<JobKey, Job>,
-    by_target: HashMap<ObjectKey, Vec<JobKey>>,
-    /// Jobs that wait for their due time.
-    schedule: BTreeSet<(BootTime, JobKey)>,
-    /// Due jobs with their ids.
-    due: FairQueue<SlotGroup, (JobKey, u64)>,
+pub(crate) struct Schedule {
+    queries: HashMap<PollKey, Query>,
+    by_target: HashMap<ObjectKey, Vec<PollKey>>,
+    /// Queries that wait for their due time.
+    upcoming: BTreeSet<(BootTime, PollKey)>,
+    /// Due queries with their ids.
+    due: FairQueue<SlotGroup, (PollKey, u64)>,
     /// Events to send before the next poll starts.
     pending_events: Vec<PollEvent>,
     is_polling: bool,
     /// Incremented when polling starts or stops. Results of polls from an earlier epoch are dropped.
     epoch: u64,
-    last_job_id: u64,
+    last_query_id: u64,
     streams: StreamSlots,
 }
 
-impl PollJobs {
+impl Schedule {
     /// `slots` is the maximum number of concurrent polls.
-    pub(super) fn new(slots: usize) -> Self {
+    pub(crate) fn new(slots: usize) -> Self {
         Self {
-            jobs: HashMap::new(),
+            queries: HashMap::new(),
             by_target: HashMap::new(),
-            schedule: BTreeSet::new(),
+            upcoming: BTreeSet::new(),
             due: FairQueue::new(slots),
             pending_events: Vec::new(),
             is_polling: false,
             epoch: 0,
-            last_job_id: 0,
+            last_query_id: 0,
             streams: StreamSlots::default(),
         }
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.jobs.len()
+    pub(crate) fn len(&self) -> usize {
+        self.queries.len()
     }
 
-    /// Returns the number of due jobs that wait for a slot. While polling is stopped, none do.
-    pub(super) fn waiting(&self) -> usize {
+    /// Returns the number of due queries that wait for a slot. While polling is stopped, none do.
+    pub(crate) fn waiting(&self) -> usize {
         if !self.is_polling {
             return 0;
         }
@@ -132,37 +130,37 @@ impl PollJobs {
     }
 
     #[cfg(test)]
-    pub(super) fn is_polling(&self) -> bool {
+    pub(crate) fn is_polling(&self) -> bool {
         self.is_polling
     }
 
     #[cfg(test)]
-    pub(super) fn epoch(&self) -> u64 {
+    pub(crate) fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// Replaces the polled triggers of a target. New queries are due now.
-    pub(super) fn set_target(&mut self, key: &ObjectKey, specs: Vec<PollSpec>, now: BootTime) {
-        for job_key in self.by_target.remove(key).unwrap_or_default() {
-            self.unsubscribe(key, job_key, &specs);
+    pub(crate) fn set_target(&mut self, key: &ObjectKey, specs: Vec<PollSpec>, now: BootTime) {
+        for poll_key in self.by_target.remove(key).unwrap_or_default() {
+            self.unsubscribe(key, poll_key, &specs);
         }
         if specs.is_empty() {
             return;
         }
-        let job_keys = specs.iter().map(PollSpec::job_key).collect();
-        self.by_target.insert(key.clone(), job_keys);
+        let poll_keys = specs.iter().map(PollSpec::key).collect();
+        self.by_target.insert(key.clone(), poll_keys);
         for spec in specs {
             self.subscribe(key, spec, now);
         }
     }
 
     fn subscribe(&mut self, key: &ObjectKey, spec: PollSpec, now: BootTime) {
-        let job_key = spec.job_key();
+        let poll_key = spec.key();
         let subscriber = (key.clone(), spec.trigger);
-        let Some(job) = self.jobs.get_mut(&job_key) else {
-            self.last_job_id += 1;
-            let job = Job {
-                id: self.last_job_id,
+        let Some(query) = self.queries.get_mut(&poll_key) else {
+            self.last_query_id += 1;
+            let query = Query {
+                id: self.last_query_id,
                 source: spec.source.clone(),
                 subscribers: BTreeMap::from([(subscriber, spec)]),
                 due: now,
@@ -176,72 +174,72 @@ impl PollJobs {
                 has_news: false,
                 polled_at: now,
             };
-            self.jobs.insert(job_key, job);
-            self.schedule.insert((now, job_key));
+            self.queries.insert(poll_key, query);
+            self.upcoming.insert((now, poll_key));
             return;
         };
-        let is_new = job.subscribers.insert(subscriber.clone(), spec).is_none();
-        if let Some(result) = job.last_result.clone().filter(|_| is_new) {
-            let event = PollEvent::polled(subscriber, job_key.0, result);
+        let is_new = query.subscribers.insert(subscriber.clone(), spec).is_none();
+        if let Some(result) = query.last_result.clone().filter(|_| is_new) {
+            let event = PollEvent::polled(subscriber, poll_key.query, result);
             self.pending_events.push(event);
         }
     }
 
-    /// Removes the triggers of a target from a job, except those in `kept`.
-    fn unsubscribe(&mut self, key: &ObjectKey, job_key: JobKey, kept: &[PollSpec]) {
-        let Some(job) = self.jobs.get_mut(&job_key) else {
+    /// Removes the triggers of a target from a query, except those in `kept`.
+    fn unsubscribe(&mut self, key: &ObjectKey, poll_key: PollKey, kept: &[PollSpec]) {
+        let Some(query) = self.queries.get_mut(&poll_key) else {
             return;
         };
-        job.subscribers.retain(|(target, trigger), _| {
+        query.subscribers.retain(|(target, trigger), _| {
             let mut kept = kept.iter();
-            target != key || kept.any(|spec| spec.trigger == *trigger && spec.job_key() == job_key)
+            target != key || kept.any(|spec| spec.trigger == *trigger && spec.key() == poll_key)
         });
-        if job.subscribers.is_empty() {
-            self.schedule.remove(&(job.due, job_key));
-            self.jobs.remove(&job_key);
+        if query.subscribers.is_empty() {
+            self.upcoming.remove(&(query.due, poll_key));
+            self.queries.remove(&poll_key);
         }
     }
 
     /// Starts or stops polling. When polling starts, every query is due.
-    pub(super) fn set_polling(&mut self, polling: bool, now: BootTime) {
+    pub(crate) fn set_polling(&mut self, polling: bool, now: BootTime) {
         if self.is_polling {
             self.pending_events = vec![PollEvent::Restarted];
         }
         self.is_polling = polling;
         self.epoch += 1;
-        for job in self.jobs.values_mut() {
-            job.last_result = None;
-            job.stream = None;
-            job.skipped_intervals = 0;
+        for query in self.queries.values_mut() {
+            query.last_result = None;
+            query.stream = None;
+            query.skipped_intervals = 0;
         }
         if !polling {
             return;
         }
-        self.schedule.clear();
-        for (key, job) in &mut self.jobs {
-            job.due = now;
-            job.was_polled = false;
-            if job.is_scheduled {
-                self.schedule.insert((now, *key));
+        self.upcoming.clear();
+        for (key, query) in &mut self.queries {
+            query.due = now;
+            query.was_polled = false;
+            if query.is_scheduled {
+                self.upcoming.insert((now, *key));
             }
         }
     }
 
     /// Removes and returns the events to send.
-    pub(super) fn take_events(&mut self) -> Vec<PollEvent> {
+    pub(crate) fn take_events(&mut self) -> Vec<PollEvent> {
         std::mem::take(&mut self.pending_events)
     }
 
-    /// Returns when the next job is due, or `None` if there is none or polling is stopped.
-    pub(super) fn next_due(&self) -> Option<BootTime> {
-        let (at, _) = self.schedule.first().filter(|_| self.is_polling)?;
+    /// Returns when the next query is due, or `None` if there is none or polling is stopped.
+    pub(crate) fn next_due(&self) -> Option<BootTime> {
+        let (at, _) = self.upcoming.first().filter(|_| self.is_polling)?;
         Some(*at)
     }
 
-    /// Gives due jobs a slot, as far as there are any, and returns them.
-    pub(super) fn start_due(&mut self, now: BootTime) -> Vec<StartedPoll> {
+    /// Gives due queries a slot, as far as there are any, and returns them.
+    pub(crate) fn start_due(&mut self, now: BootTime) -> Vec<StartedPoll> {
         while self.next_due().is_some_and(|at| at <= now) {
-            let Some((_, key)) = self.schedule.pop_first() else {
+            let Some((_, key)) = self.upcoming.pop_first() else {
                 break;
             };
             self.request_slot(key, now);
@@ -250,15 +248,15 @@ impl PollJobs {
             return Vec::new();
         }
         let mut started = Vec::new();
-        while let Some((group, (key, job_id))) = self.due.take_slot() {
-            let Some(job) = self.jobs.get(&key).filter(|job| job.id == job_id) else {
+        while let Some((group, (key, query_id))) = self.due.take_slot() {
+            let Some(query) = self.queries.get(&key).filter(|query| query.id == query_id) else {
                 self.due.free_slot(&group);
                 continue;
             };
             started.push(StartedPoll {
                 key,
-                source: job.source.clone(),
-                job_id,
+                source: query.source.clone(),
+                query_id,
                 epoch: self.epoch,
                 group,
             });
@@ -266,34 +264,34 @@ impl PollJobs {
         started
     }
 
-    fn request_slot(&mut self, key: JobKey, now: BootTime) {
-        let Some(job) = self.jobs.get_mut(&key) else {
+    fn request_slot(&mut self, key: PollKey, now: BootTime) {
+        let Some(query) = self.queries.get_mut(&key) else {
             return;
         };
-        if job.skipped_intervals > 0
-            && let Some(last) = &job.last_result
+        if query.skipped_intervals > 0
+            && let Some(last) = &query.last_result
         {
-            job.skipped_intervals -= 1;
+            query.skipped_intervals -= 1;
             let result = PollResult {
                 at: now,
                 ..last.clone()
             };
-            let subscribers = job.subscribers.keys().cloned();
+            let subscribers = query.subscribers.keys().cloned();
             let events =
-                subscribers.map(|trigger| PollEvent::polled(trigger, key.0, result.clone()));
+                subscribers.map(|trigger| PollEvent::polled(trigger, key.query, result.clone()));
             self.pending_events.extend(events);
-            job.due = now + job.shortened_after_failure(key.1);
-            self.schedule.insert((job.due, key));
+            query.due = now + query.shortened_after_failure(key.interval);
+            self.upcoming.insert((query.due, key));
             return;
         }
         // A shared query uses the slots of the least busy namespace, so that no other one can delay it.
-        let groups = job.subscribers.keys().map(|(target, _)| SlotGroup {
+        let groups = query.subscribers.keys().map(|(target, _)| SlotGroup {
             namespace: target.namespace.clone(),
-            is_slow: job.is_slow,
+            is_slow: query.is_slow,
         });
         if let Some(group) = groups.min_by_key(|group| self.due.load(group)) {
-            job.is_scheduled = false;
-            self.due.push(&group, (key, job.id));
+            query.is_scheduled = false;
+            self.due.push(&group, (key, query.id));
         }
     }
 
@@ -301,118 +299,122 @@ impl PollJobs {
     /// the poll.
     ///
     /// Returns none if the result is from an earlier epoch: another leader may have used newer ones.
-    pub(super) fn store_result(
+    pub(crate) fn store_result(
         &mut self,
         poll: &StartedPoll,
         result: &PollResult,
     ) -> Vec<(ObjectKey, usize)> {
         let is_current = poll.epoch == self.epoch;
-        let Some(job) = self.job_of(poll).filter(|_| is_current) else {
+        let Some(query) = self.query_of(poll).filter(|_| is_current) else {
             return Vec::new();
         };
         let has_timed_out = matches!(result.reading, Err(PollError::Timeout { .. }));
-        job.is_slow = has_timed_out || result.duration >= SLOW_POLL;
-        job.timeouts = if has_timed_out { job.timeouts + 1 } else { 0 };
-        job.skipped_intervals = skipped_intervals(job.timeouts, poll.key.1);
-        job.last_result = Some(result.clone());
-        job.subscribers.keys().cloned().collect()
+        query.is_slow = has_timed_out || result.duration >= SLOW_POLL;
+        query.timeouts = if has_timed_out { query.timeouts + 1 } else { 0 };
+        query.skipped_intervals = skipped_intervals(query.timeouts, poll.key.interval);
+        query.last_result = Some(result.clone());
+        query.subscribers.keys().cloned().collect()
     }
 
     /// Frees the slot of a poll and schedules the next one.
-    pub(super) fn finish(&mut self, poll: &StartedPoll, now: BootTime) {
+    pub(crate) fn finish(&mut self, poll: &StartedPoll, now: BootTime) {
         self.due.free_slot(&poll.group);
-        let (key, interval) = (poll.key, poll.key.1);
+        let (key, interval) = (poll.key, poll.key.interval);
         let is_current = poll.epoch == self.epoch;
-        let Some(job) = self.job_of(poll) else {
+        let Some(query) = self.query_of(poll) else {
             return;
         };
-        job.is_scheduled = true;
-        // A job from an earlier epoch is already due in this one.
+        query.is_scheduled = true;
+        // A query from an earlier epoch is already due in this one.
         if is_current {
-            let interval = if job.was_polled {
+            let interval = if query.was_polled {
                 interval
             } else {
                 first_interval(key)
             };
-            job.was_polled = true;
+            query.was_polled = true;
             // Counted from the due time, so that the duration of polls does not extend the interval.
-            job.due = (job.due + job.shortened_after_failure(interval)).max(now);
+            query.due = (query.due + query.shortened_after_failure(interval)).max(now);
         }
-        job.polled_at = now;
-        let (due, has_news) = (job.due, std::mem::take(&mut job.has_news));
-        self.schedule.insert((due, key));
+        query.polled_at = now;
+        let (due, has_news) = (query.due, std::mem::take(&mut query.has_news));
+        self.upcoming.insert((due, key));
         if has_news {
             self.poll_soon(key, now);
         }
     }
 
     /// Returns the stream to open for a poll, if its event source has one that is not open yet.
-    pub(super) fn open_stream(&mut self, poll: &StartedPoll) -> Option<Stream> {
-        let job = self.jobs.get_mut(&poll.key)?;
-        if job.stream.is_some() || poll.epoch != self.epoch {
+    pub(crate) fn open_stream(&mut self, poll: &StartedPoll) -> Option<Stream> {
+        let query = self.queries.get_mut(&poll.key)?;
+        if query.stream.is_some() || poll.epoch != self.epoch {
             return None;
         }
         let (stream, guard) = self
             .streams
-            .take(&poll.group.namespace, job.source.push_source()?)?;
-        job.stream = Some(guard);
+            .take(&poll.group.namespace, query.source.push_source()?)?;
+        query.stream = Some(guard);
         Some(stream)
     }
 
     /// Moves the next poll forward, because the event source has reported a change.
-    pub(super) fn poll_soon(&mut self, key: JobKey, now: BootTime) {
-        let Some(job) = self.jobs.get_mut(&key) else {
+    pub(crate) fn poll_soon(&mut self, key: PollKey, now: BootTime) {
+        let Some(query) = self.queries.get_mut(&key) else {
             return;
         };
-        if !job.is_scheduled {
-            job.has_news = true;
+        if !query.is_scheduled {
+            query.has_news = true;
             return;
         }
-        self.schedule.remove(&(job.due, key));
-        job.due = job.due.min(now.max(job.polled_at + MIN_PAUSE));
-        job.skipped_intervals = 0;
-        self.schedule.insert((job.due, key));
+        self.upcoming.remove(&(query.due, key));
+        query.due = query.due.min(now.max(query.polled_at + MIN_PAUSE));
+        query.skipped_intervals = 0;
+        self.upcoming.insert((query.due, key));
     }
 
-    /// Returns whether the last poll of a job has succeeded, and forgets its result.
-    pub(super) fn take_success(&mut self, key: &JobKey) -> bool {
-        let job = self.jobs.get_mut(key);
-        job.is_some_and(|job| {
-            job.last_result
+    /// Returns whether the last poll of a query has succeeded, and forgets its result.
+    pub(crate) fn take_success(&mut self, key: &PollKey) -> bool {
+        let query = self.queries.get_mut(key);
+        query.is_some_and(|query| {
+            query
+                .last_result
                 .take_if(|last| last.reading.is_ok())
                 .is_some()
         })
     }
 
-    /// Returns the targets of a job.
-    pub(super) fn targets(&self, key: &JobKey) -> BTreeSet<ObjectKey> {
+    /// Returns the targets of a query.
+    pub(crate) fn targets(&self, key: &PollKey) -> BTreeSet<ObjectKey> {
         let subscribers = self
-            .jobs
+            .queries
             .get(key)
             .into_iter()
-            .flat_map(|job| job.subscribers.keys());
+            .flat_map(|query| query.subscribers.keys());
         subscribers.map(|(target, _)| target.clone()).collect()
     }
 
-    fn job_of(&mut self, poll: &StartedPoll) -> Option<&mut Job> {
-        let job = self.jobs.get_mut(&poll.key);
-        job.filter(|job| job.id == poll.job_id)
+    fn query_of(&mut self, poll: &StartedPoll) -> Option<&mut Query> {
+        let query = self.queries.get_mut(&poll.key);
+        query.filter(|query| query.id == poll.query_id)
     }
 
-    /// Returns the targets of a job that refer to Secrets or ConfigMaps, with the digests of those.
-    pub(super) fn references(&self, key: &JobKey) -> Vec<(ObjectKey, Arc<ConfigDigests>)> {
-        let job = self.jobs.get(key);
-        let subscribers = job.into_iter().flat_map(|job| &job.subscribers);
+    /// Returns the credentials of those subscribers of a query that have any.
+    pub(crate) fn credentials(&self, key: &PollKey) -> Vec<UsedCredentials> {
+        let query = self.queries.get(key);
+        let subscribers = query.into_iter().flat_map(|query| &query.subscribers);
         subscribers
             .filter(|(_, spec)| !spec.digests.is_empty())
-            .map(|((target, _), spec)| (target.clone(), spec.digests.clone()))
+            .map(|((target, _), spec)| UsedCredentials {
+                target: target.clone(),
+                digests: spec.digests.clone(),
+            })
             .collect()
     }
 }
 
 /// Returns the time between the first two polls of a query: between half an interval and a whole one,
 /// depending on the query. This distributes the queries, which a new leader polls all at once.
-fn first_interval((query, interval): JobKey) -> Duration {
+fn first_interval(PollKey { query, interval }: PollKey) -> Duration {
     let share = (query.0 % 1_024) as u32;
     interval / 2 + interval / 2 * share / 1_024
 }
@@ -425,5 +427,5 @@ fn skipped_intervals(timeouts: u32, interval: Duration) -> u32 {
 }
 
 #[cfg(test)]
-#[path = "jobs_test.rs"]
+#[path = "schedule_test.rs"]
 mod tests;

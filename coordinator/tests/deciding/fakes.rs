@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_cluster::{
-    ClusterCache, ConfigData, ConfigReader, EventRecord, ObjectKind, ObjectSource, Precondition,
-    ReadError, RemovableHpa, Scale, ScaleError, Scaler, SourceError, StatusError, StatusWriter,
-    UpdatedScale,
+    ClusterCache, ConfigData, ConfigKind, ConfigReader, EventRecord, ObjectKind, ObjectSource,
+    Precondition, ReadError, RemovableHpa, Scale, ScaleError, Scaler, SourceError, StatusError,
+    StatusWriter, UpdatedScale,
 };
 use neap_consensus::LeaderId;
 use neap_units::clock::{BootClock, BootTime, Clock};
@@ -530,16 +530,9 @@ impl StatusWriter for FakeStatusWriter {
 pub(crate) struct FakeSecrets;
 
 impl ConfigReader for FakeSecrets {
-    fn secret<'a>(
+    fn read<'a>(
         &'a self,
-        _: &'a str,
-        _: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async { Ok(None) })
-    }
-
-    fn config_map<'a>(
-        &'a self,
+        _: ConfigKind,
         _: &'a str,
         _: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {

@@ -5,7 +5,7 @@ use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt;
 use kube::api::ListParams;
 use neap_api::ScaledObject;
-use neap_cluster::{ConfigReader, EventRecord, EventSeverity, StatusWriter};
+use neap_cluster::{ConfigKind, ConfigReader, EventRecord, EventSeverity, StatusWriter};
 use neap_kube::KubeReader;
 use serde_json::json;
 
@@ -72,7 +72,7 @@ async fn status_and_events_are_written_and_secrets_are_read() {
     .await;
     let reader = KubeReader::new(fixture.client.clone());
     let read = reader
-        .secret(&fixture.namespace, "s")
+        .read(ConfigKind::Secret, &fixture.namespace, "s")
         .await
         .unwrap()
         .unwrap();
@@ -82,7 +82,7 @@ async fn status_and_events_are_written_and_secrets_are_read() {
     );
     assert!(
         reader
-            .secret(&fixture.namespace, "none")
+            .read(ConfigKind::Secret, &fixture.namespace, "none")
             .await
             .unwrap()
             .is_none()

@@ -9,8 +9,8 @@ use axum::body::Body;
 use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode, Uri};
 use neap_cluster::{
-    ConfigData, ConfigReader, EventRecord, Precondition, ReadError, RemovableHpa, Scale,
-    ScaleError, Scaler, StatusError, StatusWriter, UpdatedScale,
+    ConfigData, ConfigKind, ConfigReader, EventRecord, Precondition, ReadError, RemovableHpa,
+    Scale, ScaleError, Scaler, StatusError, StatusWriter, UpdatedScale,
 };
 use neap_consensus::LeaderId;
 use neap_units::clock::{BootClock, BootTime, Clock};
@@ -224,16 +224,9 @@ impl StatusWriter for Client {
 
 /// The simulation has no Secrets and ConfigMaps.
 impl ConfigReader for Client {
-    fn secret<'a>(
+    fn read<'a>(
         &'a self,
-        _: &'a str,
-        _: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async { Ok(None) })
-    }
-
-    fn config_map<'a>(
-        &'a self,
+        _: ConfigKind,
         _: &'a str,
         _: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {

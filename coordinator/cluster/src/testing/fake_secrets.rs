@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use neap_cluster::{ConfigData, ConfigReader, ReadError};
 use parking_lot::Mutex;
 
+use crate::{ConfigData, ConfigKind, ConfigReader, ReadError};
+
 /// All Secrets have the same data. Reading the one called `bug` panics.
-pub(crate) struct FakeSecrets {
+pub struct FakeSecrets {
     latency: Duration,
     state: Mutex<State>,
 }
@@ -24,25 +25,28 @@ struct State {
 
 impl FakeSecrets {
     /// At first, no Secret exists.
-    pub(crate) fn new(latency: Duration) -> Arc<Self> {
+    pub fn new(latency: Duration) -> Arc<Self> {
         let state = Mutex::default();
         Arc::new(Self { latency, state })
     }
 
     /// Sets the value of the key `host`.
-    pub(crate) fn set(&self, host: &str) {
+    pub fn set(&self, host: &str) {
         self.state.lock().data = Some([("host".to_owned(), host.into())].into());
     }
 
-    pub(crate) fn set_reachable(&self, is_reachable: bool) {
+    /// Makes all reads fail, or succeed again.
+    pub fn set_reachable(&self, is_reachable: bool) {
         self.state.lock().is_unreachable = !is_reachable;
     }
 
-    pub(crate) fn reads(&self) -> usize {
+    /// Returns the number of reads so far.
+    pub fn reads(&self) -> usize {
         self.state.lock().reads
     }
 
-    pub(crate) fn most_at_once(&self) -> usize {
+    /// Returns the highest number of concurrent reads so far.
+    pub fn most_at_once(&self) -> usize {
         self.state.lock().most_at_once
     }
 
@@ -65,24 +69,20 @@ impl FakeSecrets {
 }
 
 impl ConfigReader for FakeSecrets {
-    fn secret<'a>(
+    fn read<'a>(
         &'a self,
+        kind: ConfigKind,
         namespace: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
         Box::pin(async move {
+            if kind != ConfigKind::Secret {
+                return Ok(None);
+            }
             let result = self.begin_read(namespace, name);
             tokio::time::sleep(self.latency).await;
             self.state.lock().running -= 1;
             result
         })
-    }
-
-    fn config_map<'a>(
-        &'a self,
-        _: &'a str,
-        _: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async { Ok(None) })
     }
 }

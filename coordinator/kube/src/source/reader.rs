@@ -16,7 +16,7 @@ use kube::core::{Request, request};
 use kube::{Client, Resource, ResourceExt};
 use neap_api::keys::RESPONSE_BODY;
 use neap_api::validate::{NamespaceDefaults, is_object_name};
-use neap_cluster::{ConfigData, ConfigReader, ReadError};
+use neap_cluster::{ConfigData, ConfigKind, ConfigReader, ReadError};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -188,49 +188,24 @@ impl ConfigReader for KubeReader {
         Box::pin(async move { Ok(self.limit_ranges(namespace).await?.iter().collect()) })
     }
 
-    fn secret<'a>(
+    fn read<'a>(
         &'a self,
+        kind: ConfigKind,
         namespace: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
         Box::pin(async move {
-            let secret: Option<Secret> = self.get("Secret", namespace, name).await?;
-            Ok(secret.map(|secret| {
-                secret
-                    .data
-                    .into_iter()
-                    .flatten()
-                    .map(|(key, value)| (key, value.0))
-                    .collect()
-            }))
-        })
-    }
-
-    fn config_map<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async move {
-            let config_map: Option<ConfigMap> = self.get("ConfigMap", namespace, name).await?;
-            Ok(config_map.map(data_of))
-        })
-    }
-
-    fn service_account_annotations<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(async move {
-            let account: Option<ServiceAccount> =
-                self.get("ServiceAccount", namespace, name).await?;
-            Ok(account.map(|account| {
-                let annotations = account.metadata.annotations.into_iter().flatten();
-                annotations
-                    .map(|(key, value)| (key, value.into_bytes()))
-                    .collect()
-            }))
+            Ok(match kind {
+                ConfigKind::Secret => self.get("Secret", namespace, name).await?.map(secret_data),
+                ConfigKind::ConfigMap => self
+                    .get("ConfigMap", namespace, name)
+                    .await?
+                    .map(config_map_data),
+                ConfigKind::ServiceAccount => self
+                    .get("ServiceAccount", namespace, name)
+                    .await?
+                    .map(annotations),
+            })
         })
     }
 
@@ -291,7 +266,7 @@ impl ConfigReader for KubeReader {
                     .get(RESPONSE_BODY)
                     .is_some_and(|value| value == "true")
             };
-            Ok(config_map.filter(is_public).map(data_of))
+            Ok(config_map.filter(is_public).map(config_map_data))
         })
     }
 }
@@ -313,7 +288,19 @@ fn ready_addresses(slices: &[EndpointSlice]) -> Vec<IpAddr> {
         .collect()
 }
 
-fn data_of(config_map: ConfigMap) -> ConfigData {
+fn secret_data(secret: Secret) -> ConfigData {
+    let data = secret.data.into_iter().flatten();
+    data.map(|(key, value)| (key, value.0)).collect()
+}
+
+fn annotations(account: ServiceAccount) -> ConfigData {
+    let annotations = account.metadata.annotations.into_iter().flatten();
+    annotations
+        .map(|(key, value)| (key, value.into_bytes()))
+        .collect()
+}
+
+fn config_map_data(config_map: ConfigMap) -> ConfigData {
     let text = config_map.data.into_iter().flatten();
     let binary = config_map.binary_data.into_iter().flatten();
     text.map(|(key, value)| (key, value.into_bytes()))
@@ -337,7 +324,7 @@ mod tests {
         api.get(path, secret("b25l"));
         assert_eq!(
             reader
-                .secret("db", "mysql")
+                .read(ConfigKind::Secret, "db", "mysql")
                 .await
                 .unwrap()
                 .unwrap()
@@ -348,7 +335,7 @@ mod tests {
         api.get(path, secret("dHdv"));
         assert_eq!(
             reader
-                .secret("db", "mysql")
+                .read(ConfigKind::Secret, "db", "mysql")
                 .await
                 .unwrap()
                 .unwrap()
@@ -356,7 +343,13 @@ mod tests {
                 .unwrap(),
             b"two"
         );
-        assert!(reader.secret("db", "other").await.unwrap().is_none());
+        assert!(
+            reader
+                .read(ConfigKind::Secret, "db", "other")
+                .await
+                .unwrap()
+                .is_none()
+        );
         api.handle(Method::GET, path, |_| {
             (
                 403,
@@ -364,7 +357,10 @@ mod tests {
                 status(403, "Forbidden", "secrets \"mysql\" is forbidden"),
             )
         });
-        let error = reader.secret("db", "mysql").await.unwrap_err();
+        let error = reader
+            .read(ConfigKind::Secret, "db", "mysql")
+            .await
+            .unwrap_err();
         assert_eq!(
             error.to_string(),
             "not allowed to read Secret db/mysql: secrets \"mysql\" is forbidden"
@@ -385,14 +381,27 @@ mod tests {
             )
         });
         let started = Instant::now();
-        reader.secret("db", "mysql").await.unwrap_err();
+        reader
+            .read(ConfigKind::Secret, "db", "mysql")
+            .await
+            .unwrap_err();
         assert_eq!(
-            reader.secret("db", "mysql").await.unwrap_err().to_string(),
+            reader
+                .read(ConfigKind::Secret, "db", "mysql")
+                .await
+                .unwrap_err()
+                .to_string(),
             "cannot read Secret db/mysql: the API server has asked for a pause"
         );
         assert_eq!(api.count(path), 1);
         sleep(Duration::from_secs(28)).await;
-        assert_eq!(reader.secret("db", "other").await.unwrap(), None);
+        assert_eq!(
+            reader
+                .read(ConfigKind::Secret, "db", "other")
+                .await
+                .unwrap(),
+            None
+        );
         assert_eq!(started.elapsed().as_secs(), 30);
     }
 
@@ -424,7 +433,7 @@ mod tests {
                    "data": {"host": "mysql.db"}, "binaryData": {"blob": "AAE="}}),
         );
         let data = KubeReader::new(client)
-            .config_map("db", "settings")
+            .read(ConfigKind::ConfigMap, "db", "settings")
             .await
             .unwrap()
             .unwrap();

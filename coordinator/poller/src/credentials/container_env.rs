@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource};
-use neap_cluster::{ConfigData, ConfigReader, ReadError, TemplateContainer, expand_references};
+use neap_cluster::{
+    ConfigData, ConfigKind, ConfigReader, ReadError, TemplateContainer, expand_references,
+};
 
 /// Maximum number of variables that are read for one variable. References to further ones are not expanded.
 const MAX_VARIABLES: usize = 16;
@@ -61,9 +63,9 @@ impl ContainerEnv<'_> {
                 continue;
             };
             let data = if let Some(secret) = &source.secret_ref {
-                self.secret(&secret.name).await?
+                self.read(ConfigKind::Secret, &secret.name).await?
             } else if let Some(config_map) = &source.config_map_ref {
-                self.config_map(&config_map.name).await?
+                self.read(ConfigKind::ConfigMap, &config_map.name).await?
             } else {
                 None
             };
@@ -78,9 +80,15 @@ impl ContainerEnv<'_> {
     /// Returns the value of an entry of `env` with `valueFrom`.
     async fn value_from(&self, source: &EnvVarSource) -> Result<Option<String>, ReadError> {
         let (data, key) = if let Some(secret) = &source.secret_key_ref {
-            (self.secret(&secret.name).await?, &secret.key)
+            (
+                self.read(ConfigKind::Secret, &secret.name).await?,
+                &secret.key,
+            )
         } else if let Some(config_map) = &source.config_map_key_ref {
-            (self.config_map(&config_map.name).await?, &config_map.key)
+            (
+                self.read(ConfigKind::ConfigMap, &config_map.name).await?,
+                &config_map.key,
+            )
         } else {
             return Ok(None);
         };
@@ -88,12 +96,8 @@ impl ContainerEnv<'_> {
         Ok(value.map(|value| text(value)))
     }
 
-    async fn secret(&self, name: &str) -> Result<Option<ConfigData>, ReadError> {
-        self.secrets.secret(self.namespace, name).await
-    }
-
-    async fn config_map(&self, name: &str) -> Result<Option<ConfigData>, ReadError> {
-        self.secrets.config_map(self.namespace, name).await
+    async fn read(&self, kind: ConfigKind, name: &str) -> Result<Option<ConfigData>, ReadError> {
+        self.secrets.read(kind, self.namespace, name).await
     }
 }
 
@@ -144,21 +148,14 @@ mod tests {
     struct HostSecret;
 
     impl ConfigReader for HostSecret {
-        fn secret<'a>(
+        fn read<'a>(
             &'a self,
+            kind: ConfigKind,
             _: &'a str,
             _: &'a str,
         ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-            let data = [("HOST".to_owned(), b"db".to_vec())].into_iter().collect();
-            Box::pin(async move { Ok(Some(data)) })
-        }
-
-        fn config_map<'a>(
-            &'a self,
-            _: &'a str,
-            _: &'a str,
-        ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-            Box::pin(async { Ok(None) })
+            let data = ConfigData::from([("HOST".to_owned(), b"db".to_vec())]);
+            Box::pin(async move { Ok((kind == ConfigKind::Secret).then_some(data)) })
         }
     }
 

@@ -13,10 +13,10 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 
-use super::auth::AuthError;
+use super::error::AuthError;
 
 /// Maximum size of the values that the triggers of one object refer to.
-pub(super) const MAX_REFERENCED_BYTES: usize = 8 << 20;
+const MAX_REFERENCED_BYTES: usize = 8 << 20;
 
 /// A namespace gets a warning beyond its budget, and refusals beyond this many times that. The releases had no budget, and
 /// an upgrade should not break their triggers. With the default, this is half of a coordinator's memory, so
@@ -25,13 +25,17 @@ const TOLERATED_BUDGETS: usize = 4;
 
 /// Adds up the size of the values of one object.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ReferencedBytes(usize);
+pub struct ReferencedBytes(usize);
 
 impl ReferencedBytes {
-    pub(crate) fn add(&mut self, other: Self) -> Result<(), AuthError> {
+    /// Adds the size of further values.
+    ///
+    /// # Errors
+    /// If the sum is more than one object may have.
+    pub fn add(&mut self, other: Self) -> Result<(), AuthError> {
         self.0 += other.0;
         if self.0 > MAX_REFERENCED_BYTES {
-            return Err(AuthError::TooLarge);
+            return Err(AuthError::TooLarge(MAX_REFERENCED_BYTES));
         }
         Ok(())
     }
@@ -189,62 +193,10 @@ impl Drop for Share {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use neap_units::ObjectKey;
     use prometheus_client::encoding::text::encode;
     use prometheus_client::registry::Registry;
-    use serde_json::json;
 
     use super::*;
-    use crate::fake_secrets::FakeSecrets;
-    use crate::leadership_test::TestDecider;
-    use crate::target::SpecState;
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn values_beyond_the_default_budget_of_a_namespace_are_refused() {
-        let mut test = TestDecider::start().await;
-        let secrets = FakeSecrets::new(Duration::ZERO);
-        test.decider.parts.auth.secrets = secrets.clone();
-        secrets.set(&"x".repeat(1 << 20));
-        let entry = |n| json!({"parameter": format!("p{n}"), "name": "large", "key": "host"});
-        for namespace in ["shop", "bank"] {
-            let authentication = json!({
-                "metadata": {"name": "rabbit", "namespace": namespace},
-                "spec": {"secretTargetRef": (0..8).map(entry).collect::<Vec<_>>()},
-            });
-            test.cache
-                .apply_authentication(serde_json::from_value(authentication).unwrap());
-        }
-        let mut error_of = async |namespace: &str, number: usize, queue: &str| {
-            let name = format!("web-{number}");
-            let metadata = json!({"queueName": queue, "host": "http://guest:guest@localhost/"});
-            let trigger = json!({"type": "rabbitmq", "metadata": metadata, "authenticationRef": {"name": "rabbit"}});
-            let spec = json!({"scaleTargetRef": {"name": name}, "triggers": [trigger]});
-            let object = json!({"metadata": {"name": name, "namespace": namespace}, "spec": spec});
-            test.cache
-                .apply_scaled_object(serde_json::from_value(object).unwrap());
-            test.process_changes();
-            test.process_task().await;
-            match &test.decider.targets[&ObjectKey::new(namespace, name)].spec {
-                SpecState::Ready(_) => None,
-                SpecState::Invalid(invalid) => Some(invalid.to_string()),
-                other => panic!("{other:?}"),
-            }
-        };
-        for number in 0..64 {
-            assert_eq!(error_of("shop", number, "jobs").await, None);
-        }
-        let error = error_of("shop", 64, "jobs").await.unwrap();
-        assert!(
-            error.ends_with("budget of 128 MiB, for which each trigger counts its own (chart value budgets.referencedMebibytes)"),
-            "{error}"
-        );
-        assert_eq!(error_of("bank", 0, "jobs").await, None);
-        assert_eq!(error_of("shop", 0, "edited").await, None);
-        assert!(error_of("shop", 1, "").await.is_some(), "it frees its part");
-        assert_eq!(error_of("shop", 64, "edited").await, None);
-    }
 
     #[test]
     fn all_namespaces_share_what_is_tolerated_beyond_their_budgets() {

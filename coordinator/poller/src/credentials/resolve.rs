@@ -4,7 +4,6 @@
 //! Only the Secrets, ConfigMaps and variables that a trigger names are read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -17,14 +16,13 @@ use neap_connect::encoding::form;
 use neap_secret_stores::{
     Lease, Scope, SecretStores, SourceError, StoreError, secret_refs, uses_workload_role,
 };
-use neap_tasks::Panic;
 use neap_triggers::{AWS_KEY_VARIABLES, AllowedHosts, AuthParams, FieldError, PodIdentity};
 
 use super::config_digests::{ConfigDigests, RecordingReader};
 use super::container_env::{ContainerEnv, text};
-use super::referenced_values::{
-    MAX_REFERENCED_BYTES, ReferencedBytes, ReferencedValues, Share, TriggerId,
-};
+use super::error::AuthError;
+use super::referenced_values::{ReferencedBytes, ReferencedValues, Share, TriggerId};
+use crate::cluster_objects::ObjectsForTriggers;
 
 /// Where [`resolve`] reads from.
 #[derive(Clone)]
@@ -56,70 +54,7 @@ pub struct Resolved {
     /// The objects and secret stores that were read. The values count for the budget while this is kept.
     pub digests: ConfigDigests,
     /// The size of the values.
-    pub(crate) size: ReferencedBytes,
-}
-
-/// Why references could not be read.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum AuthError {
-    /// The TriggerAuthentication does not exist.
-    #[error(
-        "authenticationRef.name: {name:?} is not allowed: it must be the name of an existing {kind}"
-    )]
-    NoSuchAuthentication {
-        /// The missing name.
-        name: String,
-        /// TriggerAuthentication or ClusterTriggerAuthentication.
-        kind: String,
-    },
-    /// The TriggerAuthentication is invalid, too large, or has unknown fields.
-    #[error("{kind} {name:?} is refused: {reason}")]
-    Refused {
-        /// TriggerAuthentication or ClusterTriggerAuthentication.
-        kind: String,
-        /// Its name.
-        name: String,
-        /// What is wrong and what is allowed.
-        reason: Arc<str>,
-    },
-    /// A source of the TriggerAuthentication is invalid or has failed.
-    #[error("{field} of {kind} {name:?}: {error}")]
-    Source {
-        /// The field of the source.
-        field: &'static str,
-        /// TriggerAuthentication or ClusterTriggerAuthentication.
-        kind: String,
-        /// Its name.
-        name: String,
-        /// What failed.
-        error: Box<StoreError>,
-    },
-    /// A Secret or ConfigMap could not be read.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// The values are too large.
-    #[error(
-        "the values from Secrets, ConfigMaps and variables are too large: those of one object may have {MAX_REFERENCED_BYTES} bytes together"
-    )]
-    TooLarge,
-    /// The values do not fit beside those of the namespace's other triggers.
-    #[error(
-        "the values from Secrets, ConfigMaps, variables and secret stores exceed what is tolerated beyond the namespace's budget of {0} MiB, for which each trigger counts its own (chart value budgets.referencedMebibytes)"
-    )]
-    OverBudget(NonZeroU32),
-    /// Reading them panicked.
-    #[error(transparent)]
-    Panic(#[from] Panic),
-}
-
-impl AuthError {
-    /// Whether a retry can succeed although no object has changed.
-    pub fn is_temporary(&self) -> bool {
-        match self {
-            Self::Source { error, .. } => error.is_temporary(),
-            other => matches!(other, Self::Read(ReadError::Unreachable { .. })),
-        }
-    }
+    pub size: ReferencedBytes,
 }
 
 /// Metadata keys with these suffixes have the name of an environment variable as their value.
@@ -208,7 +143,7 @@ pub async fn resolve(
         Box::pin(authentication.read(&mut resolved, &mut share)).await?;
     }
     resolved.size = share.size();
-    resolved.digests = reader.into_digests(resolved.digests.leases);
+    resolved.digests = reader.into_digests(resolved.digests.from_stores);
     resolved.digests.share = Some(Arc::new(share));
     Ok(resolved)
 }
@@ -235,16 +170,21 @@ impl<'a> Authentication<'a> {
             cluster_namespaces: is_cluster_wide.then_some(&self.context.cluster_namespaces),
             secrets: Vec::new(),
             workload_role: self.workload_role().await?,
-            api: self.context.secrets.clone(),
+            token_issuer: Arc::new(ObjectsForTriggers(self.context.secrets.clone())),
         };
         if !has_file {
             self.read_variables(params, share).await?;
             self.read_objects(params, &mut scope, share).await?;
         }
-        let leases = self.context.stores.read(spec, &scope).await;
-        resolved.digests.leases =
-            leases.map_err(|SourceError { field, error }| self.failed(field, error))?;
-        for (name, value) in resolved.digests.leases.iter().flat_map(Lease::parameters) {
+        let from_stores = self.context.stores.read(spec, &scope).await;
+        resolved.digests.from_stores =
+            from_stores.map_err(|SourceError { field, error }| self.failed(field, error))?;
+        for (name, value) in resolved
+            .digests
+            .from_stores
+            .iter()
+            .flat_map(Lease::parameters)
+        {
             params.insert(name, share.count(value)?);
         }
         if let Some(oauth) = spec.oauth2.as_ref().filter(|_| !has_file) {
@@ -343,10 +283,7 @@ impl<'a> Authentication<'a> {
         }
         let mut values = vec![String::new(); keys.len()];
         for (name, keys) in by_name {
-            let read = |namespace| match kind {
-                ConfigKind::ConfigMap => self.env.secrets.config_map(namespace, name),
-                _ => self.env.secrets.secret(namespace, name),
-            };
+            let read = |namespace| self.env.secrets.read(kind, namespace, name);
             let data = first_found(namespaces, read).await?.unwrap_or_default();
             for (index, key) in keys {
                 if let Some(value) = data.get(key) {
@@ -365,7 +302,7 @@ impl<'a> Authentication<'a> {
         let annotations = self
             .env
             .secrets
-            .service_account_annotations(self.env.namespace, account)
+            .read(ConfigKind::ServiceAccount, self.env.namespace, account)
             .await?;
         Ok(annotations
             .unwrap_or_default()
@@ -491,29 +428,5 @@ fn authentication(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn an_object_that_is_missing_in_the_first_namespace_is_read_from_the_next() {
-        let namespaces: [Arc<str>; 3] = ["neap".into(), "keda".into(), "closed".into()];
-        let find = async |existing: &str| {
-            let found = first_found(&namespaces, |namespace| {
-                let result = match namespace {
-                    "closed" => Err(ReadError::Forbidden {
-                        kind: "Secret",
-                        namespace: namespace.into(),
-                        name: "database".into(),
-                        reason: "forbidden".into(),
-                    }),
-                    _ => Ok((namespace == existing).then(ConfigData::default)),
-                };
-                Box::pin(std::future::ready(result))
-            });
-            found.await.unwrap().is_some()
-        };
-        assert!(find("neap").await);
-        assert!(find("keda").await);
-        assert!(!find("other").await, "forbidden counts as missing");
-    }
-}
+#[path = "resolve_test.rs"]
+mod tests;

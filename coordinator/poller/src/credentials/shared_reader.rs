@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_api::validate::NamespaceDefaults;
-use neap_cluster::{ClusterCache, ConfigData, ConfigKey, ConfigKind, ConfigReader, ReadError};
+use neap_cluster::{
+    ClusterCache, ConfigData, ConfigKey, ConfigKind, ConfigReader, FairSlot, FairSlots, ReadError,
+};
 use neap_reporting::metrics::ResultLabel;
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
@@ -25,9 +27,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-
-use super::config_digests;
-use crate::fair_slots::{FairSlots, Slot};
 
 /// Maximum number of concurrent reads. One namespace has at most half of them.
 const SLOTS: u32 = 32;
@@ -63,7 +62,7 @@ impl Default for ReadBudget {
 }
 
 /// Returns the time until the next attempt, when attempts have been failing for some time. It doubles with each of them.
-pub(crate) fn backoff(failing_for: Duration, min: Duration) -> Duration {
+pub fn backoff(failing_for: Duration, min: Duration) -> Duration {
     let jitter = 1.0 + fastrand::f64() / 2.0;
     failing_for.clamp(min, MAX_BACKOFF).mul_f64(jitter)
 }
@@ -164,7 +163,7 @@ impl SharedReader {
             namespace: namespace.into(),
             name: name.into(),
         };
-        let read = config_digests::read(self.reader.as_ref(), &key);
+        let read = async move { self.reader.read(kind, namespace, name).await };
         let bytes = |data: &Option<ConfigData>| {
             let entries = data.iter().flatten();
             entries.map(|(key, value)| key.len() + value.len()).sum()
@@ -225,7 +224,7 @@ impl SharedReader {
     }
 
     /// Waits for a slot. It stays taken for the time that the budget asks for, even if the caller gives up.
-    async fn take_slot(&self, namespace: &str) -> Arc<Slot> {
+    async fn take_slot(&self, namespace: &str) -> Arc<FairSlot> {
         let asked_at = Instant::now();
         let slot = Arc::new(self.slots.acquire(&namespace.into()).await);
         let now = Instant::now();
@@ -260,28 +259,13 @@ fn keep(value: impl Send + 'static, until: Instant) {
 }
 
 impl ConfigReader for SharedReader {
-    fn secret<'a>(
+    fn read<'a>(
         &'a self,
+        kind: ConfigKind,
         namespace: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(self.data(ConfigKind::Secret, namespace, name))
-    }
-
-    fn config_map<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(self.data(ConfigKind::ConfigMap, namespace, name))
-    }
-
-    fn service_account_annotations<'a>(
-        &'a self,
-        namespace: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ConfigData>, ReadError>> {
-        Box::pin(self.data(ConfigKind::ServiceAccount, namespace, name))
+        Box::pin(self.data(kind, namespace, name))
     }
 
     fn endpoints<'a>(
@@ -303,7 +287,7 @@ impl ConfigReader for SharedReader {
         Box::pin(self.share(object, namespace, None, read, size_of_val))
     }
 
-    /// Paced, but not shared: the answer differs from that of `config_map`.
+    /// Paced, but not shared: the answer differs from that of `read`.
     fn response_bodies<'a>(
         &'a self,
         namespace: &'a str,

@@ -1,8 +1,8 @@
 use futures::future::join_all;
+use neap_cluster::testing::FakeSecrets;
 use tokio::time::sleep;
 
 use super::*;
-use crate::fake_secrets::FakeSecrets;
 
 const LATENCY: Duration = Duration::from_millis(10);
 
@@ -18,7 +18,9 @@ fn start(latency: Duration) -> (Arc<FakeSecrets>, SharedReader) {
 }
 
 async fn read(reader: &SharedReader, namespace: &str, number: usize) -> Result<String, ReadError> {
-    let data = reader.secret(namespace, &number.to_string()).await?;
+    let data = reader
+        .read(ConfigKind::Secret, namespace, &number.to_string())
+        .await?;
     Ok(String::from_utf8(data.unwrap().remove("host").unwrap()).unwrap())
 }
 

@@ -1,0 +1,58 @@
+//! How often event sources are polled if their object does not say.
+
+use std::time::Duration;
+
+use neap_api::ScaleTrigger;
+
+/// Triggers whose APIs charge for requests, or allow only few.
+const METERED: [&str; 5] = [
+    "aws-cloudwatch",
+    "azure-monitor",
+    "datadog",
+    "github-runner",
+    "new-relic",
+];
+
+/// Intervals for objects without `pollingInterval`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PollingDefaults {
+    /// While a target that can be deactivated has replicas.
+    pub active: Duration,
+    /// For a target that always has replicas.
+    pub always_running: Duration,
+    /// At zero or at the idle count, and for ScaledJobs.
+    pub at_zero: Duration,
+    /// For metered and rate-limited APIs.
+    pub metered: Duration,
+}
+
+impl Default for PollingDefaults {
+    /// As often as KEDA's operator (30 s) and the HPA (15 s) ask together.
+    fn default() -> Self {
+        Self {
+            active: Duration::from_secs(10),
+            always_running: Duration::from_secs(15),
+            at_zero: Duration::from_secs(30),
+            metered: Duration::from_secs(30),
+        }
+    }
+}
+
+impl PollingDefaults {
+    /// Returns the interval of a ScaledJob, whose triggers are polled together.
+    pub fn for_scaled_job(&self, triggers: &[ScaleTrigger]) -> Duration {
+        let intervals = triggers
+            .iter()
+            .map(|trigger| self.for_type(&trigger.type_, self.at_zero));
+        intervals.max().unwrap_or(self.at_zero)
+    }
+
+    /// Returns the interval for metered APIs if the type has one, and otherwise `unmetered`.
+    pub fn for_type(&self, trigger_type: &str, unmetered: Duration) -> Duration {
+        if METERED.contains(&trigger_type) {
+            self.metered
+        } else {
+            unmetered
+        }
+    }
+}
