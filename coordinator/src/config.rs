@@ -213,9 +213,9 @@ impl Config {
     }
 
     /// Returns the intervals for objects without `pollingInterval`.
-    pub fn polling(&self) -> neap_decider::PollingDefaults {
+    pub fn polling(&self) -> neap_poller::PollingDefaults {
         let seconds = |seconds: u32| Duration::from_secs(seconds.into());
-        neap_decider::PollingDefaults {
+        neap_poller::PollingDefaults {
             active: seconds(self.polling_active),
             always_running: seconds(self.polling_always_running),
             at_zero: seconds(self.polling_at_zero),

@@ -8,13 +8,13 @@ use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_bypass::BypassController;
 use neap_cloudevents::{DeliveryContext, Subscribers};
 use neap_cluster::CapacityObjects;
-use neap_decider::poll::StreamSlots;
 use neap_identity::Identity;
 use neap_jobs::JobContext;
 use neap_kube::{
     AuthenticationController, Client, Discovery, KubeReader, KubeStatusWriter, LifecycleEvents,
     ObjectWatcher, ScaledJobs, Scope, WatchedKind, WatchedObjects,
 };
+use neap_poller::StreamSlots;
 use neap_resource_metrics::{ResourceMetricsServer, Usage};
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use neap_connect::{
     AddressFilter, AllowedHosts, Environment, NetworkConfig, NetworkSettings, TlsVersion,
 };
-use neap_decider::poll::{ReadBudget, ValueBudget};
+use neap_poller::{ReadBudget, ValueBudget};
 use neap_secret_stores::{StoreBudget, StoreSettings, TokenAudience};
 
 /// How event sources and secret stores are reached.

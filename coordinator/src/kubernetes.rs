@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use neap_cluster::ClusterCache;
 use neap_consensus::{Bootstrap, PeerConfig, RecoverError};
-use neap_decider::poll::PollLimits;
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_identity::{Identity, IdentityConfig, IdentityError};
 use neap_kube::{
@@ -18,6 +17,7 @@ use neap_kube::{
 use neap_membership::{
     Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus, recover,
 };
+use neap_poller::PollLimits;
 use neap_reporting::metrics::CertificateCollector;
 use neap_reporting::{HistoryCopier, HttpAccess};
 use neap_signals::SignalLimits;

@@ -12,8 +12,8 @@ use neap_connect::Network;
 use neap_consensus::{
     Consensus, HandOverError, LeaderView, OpenError, leader_view_channel, publish_leader_view,
 };
-use neap_decider::poll::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReader};
-use neap_decider::{Decider, DeciderParts, DeciderSettings, DecisionTable, LogOpenTime, poll};
+use neap_decider::{Decider, DeciderParts, DeciderSettings, DecisionTable, LogOpenTime};
+use neap_poller::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReader};
 use neap_reporting::metrics::{ClusterCollector, Metrics, RaftCollector};
 use neap_reporting::{
     DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica, ReportReplicator,
@@ -212,7 +212,7 @@ impl Service {
         }));
         let triggers = triggers
             .with_network(network)
-            .with_objects(Arc::new(poll::ObjectsForTriggers(secrets)));
+            .with_objects(Arc::new(neap_poller::ObjectsForTriggers(secrets)));
         let decider = Decider::new(
             DeciderParts {
                 cache: cache.clone(),
@@ -432,7 +432,7 @@ async fn run_poller(
         () = poller.clone().run(config, stop) => {}
         // `poll_while_leading` ends when the leader view is closed, which may happen before the poller has stopped.
         () = async {
-            poll::poll_while_leading(&poller, leader_view).await;
+            neap_poller::poll_while_leading(&poller, leader_view).await;
             std::future::pending().await
         } => {}
     }

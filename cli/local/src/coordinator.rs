@@ -7,9 +7,9 @@ use neap_cluster::ClusterCache;
 use neap_coordinator::{
     EventSourceSettings, Ports, Service, ServiceConfig, follow_routes, serve_agents,
 };
-use neap_decider::poll::PollLimits;
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_identity::{Identity, LocalCredentials};
+use neap_poller::PollLimits;
 use neap_reporting::{DecisionLog, HttpAccess};
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;

@@ -172,7 +172,7 @@ fn scaled_object(
     }
     // A simulation has one pace, that of a running target.
     let intervals = compiled.triggers.iter().map(|trigger| {
-        neap_decider::PollingDefaults::default().interval(&compiled, trigger, i32::MAX)
+        compiled.interval(&neap_poller::PollingDefaults::default(), trigger, i32::MAX)
     });
     let polling_interval = intervals.min().unwrap_or_default();
     let mut spec = Arc::unwrap_or_clone(compiled.spec);

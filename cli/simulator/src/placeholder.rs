@@ -2,7 +2,7 @@
 //! event sources; it only needs names and targets.
 
 use neap_api::{ScaleTrigger, ScaledObject, TriggerAuthentication};
-use neap_decider::poll::Resolved;
+use neap_poller::Resolved;
 use neap_triggers::{TriggerConfig, TriggerContext};
 
 /// Value of all credentials and environment variables.

@@ -1,12 +1,16 @@
-//! Builds pods for tests.
+//! Pods and fake Secrets for tests.
 
 #![allow(clippy::unwrap_used)] // only tests use this module
+
+mod fake_secrets;
 
 use std::sync::Arc;
 
 use neap_units::{NodeName, PodUid};
 
 use crate::{Labels, PodInfo, PodPhase, Readiness};
+
+pub use fake_secrets::FakeSecrets;
 
 /// Builds a pod.
 #[derive(Debug, Clone)]

@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, select_all};
 use neap_api::ScaledObject;
 use neap_cluster::Selector;
+use neap_poller::{AuthError, ConfigDigests, PollSpec, backoff, has_references, uses_template};
 use neap_tasks::{Panic, isolate};
 use neap_triggers::{QueryKey, Source};
 use neap_units::ObjectKey;
@@ -16,7 +17,6 @@ use super::decider::{Decider, TaskResult};
 use super::polled_reading::PolledReading;
 use super::references::References;
 use super::target::{SpecState, Target};
-use crate::poll::{AuthError, ConfigDigests, PollSpec, backoff, has_references, uses_template};
 
 /// Minimum time until references are read again after the API server did not answer, or after a Secret has changed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);

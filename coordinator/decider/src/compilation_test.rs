@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::testing::FakeSecrets;
 use neap_cluster::{ConfigKey, ConfigKind, TargetId, TargetInfo};
+use neap_poller::{ReadBudget, SharedReader};
 use neap_triggers::Source;
+use neap_units::ObjectKey;
 use neap_units::clock::BootClock;
 use serde_json::{Value, json};
 
 use super::compilation::{INVALID_RETRY_INTERVAL, MAX_UNREADABLE};
-use super::fake_secrets::FakeSecrets;
 use super::leadership_test::{TestDecider, key};
 use super::target::SpecState;
-use crate::poll::{ReadBudget, SharedReader};
 
 const HOST: &str = "http://guest:guest@rabbit:15672/";
 
@@ -285,4 +286,49 @@ async fn a_trigger_that_fails_without_the_template_names_the_missing_right() {
     // Triggers that can be built go on. The hint is for their failed polls.
     assert_eq!(invalid, [false, false, false, true]);
     assert!(compiled.hints.keys().eq(&[1, 2, 3]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_beyond_the_default_budget_of_a_namespace_are_refused() {
+    let mut test = TestDecider::start().await;
+    let secrets = FakeSecrets::new(Duration::ZERO);
+    test.decider.parts.auth.secrets = secrets.clone();
+    secrets.set(&"x".repeat(1 << 20));
+    let entry = |n| json!({"parameter": format!("p{n}"), "name": "large", "key": "host"});
+    for namespace in ["shop", "bank"] {
+        let authentication = json!({
+            "metadata": {"name": "rabbit", "namespace": namespace},
+            "spec": {"secretTargetRef": (0..8).map(entry).collect::<Vec<_>>()},
+        });
+        test.cache
+            .apply_authentication(serde_json::from_value(authentication).unwrap());
+    }
+    let mut error_of = async |namespace: &str, number: usize, queue: &str| {
+        let name = format!("web-{number}");
+        let metadata = json!({"queueName": queue, "host": "http://guest:guest@localhost/"});
+        let trigger = json!({"type": "rabbitmq", "metadata": metadata, "authenticationRef": {"name": "rabbit"}});
+        let spec = json!({"scaleTargetRef": {"name": name}, "triggers": [trigger]});
+        let object = json!({"metadata": {"name": name, "namespace": namespace}, "spec": spec});
+        test.cache
+            .apply_scaled_object(serde_json::from_value(object).unwrap());
+        test.process_changes();
+        test.process_task().await;
+        match &test.decider.targets[&ObjectKey::new(namespace, name)].spec {
+            SpecState::Ready(_) => None,
+            SpecState::Invalid(invalid) => Some(invalid.to_string()),
+            other => panic!("{other:?}"),
+        }
+    };
+    for number in 0..64 {
+        assert_eq!(error_of("shop", number, "jobs").await, None);
+    }
+    let error = error_of("shop", 64, "jobs").await.unwrap();
+    assert!(
+        error.ends_with("budget of 128 MiB, for which each trigger counts its own (chart value budgets.referencedMebibytes)"),
+        "{error}"
+    );
+    assert_eq!(error_of("bank", 0, "jobs").await, None);
+    assert_eq!(error_of("shop", 0, "edited").await, None);
+    assert!(error_of("shop", 1, "").await.is_some(), "it frees its part");
+    assert_eq!(error_of("shop", 64, "edited").await, None);
 }

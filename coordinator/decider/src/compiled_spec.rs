@@ -17,16 +17,14 @@ use neap_engine::{
     ScalingModifiers, ScalingSpec, Settings, ZeroHandling,
 };
 use neap_formula::Formula;
-use neap_triggers::{
-    BuiltTrigger, QueryKey, RequestMetric, ScalableObject, Source, TriggerConfig, TriggerContext,
-};
+use neap_poller::{Resolved, common_trigger_config};
+use neap_triggers::{BuiltTrigger, QueryKey, RequestMetric, Source, TriggerConfig, TriggerContext};
 use neap_units::{MilliValue, Timestamp};
 
 use super::references::References;
 use super::replica_schedule::ReplicaSchedule;
 use super::{behavior, trigger_specs};
 use super::{formula_resources, invalid_triggers};
-use crate::poll::Resolved;
 
 /// A valid ScaledObject in the form that the decider works with.
 #[derive(Debug, Clone)]
@@ -68,9 +66,6 @@ impl CompiledSpec {
     }
 }
 
-/// Maximum number of characters in the text of an [`InvalidSpec`]. It is written to the status of the object.
-const MAX_ERROR_LENGTH: usize = 4_000;
-
 /// Why a ScaledObject cannot be scaled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidSpec {
@@ -89,11 +84,7 @@ impl InvalidSpec {
 
 impl std::fmt::Display for InvalidSpec {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let text = self.errors.join("; ");
-        match text.char_indices().nth(MAX_ERROR_LENGTH) {
-            Some((end, _)) => write!(f, "{}...", &text[..end]),
-            None => f.write_str(&text),
-        }
+        f.write_str(&neap_reporting::join_errors(&self.errors))
     }
 }
 
@@ -338,32 +329,6 @@ fn trigger_config(input: &CompileInput<'_>, index: usize, resolved: &Resolved) -
         request_metrics: input.request_metrics.get(index).cloned().flatten(),
         as_metric_source: has_formula && trigger.name().is_some() && !trigger.is_pod_local(),
         ..common_trigger_config(object, trigger, index, resolved, input.context)
-    }
-}
-
-/// Returns the configuration of a trigger, as far as it is the same in a ScaledObject and a ScaledJob.
-pub fn common_trigger_config<K: ResourceExt<DynamicType = ()>>(
-    object: &K,
-    trigger: &neap_api::ScaleTrigger,
-    index: usize,
-    resolved: &Resolved,
-    context: &TriggerContext,
-) -> TriggerConfig {
-    TriggerConfig {
-        name: trigger.name().map(str::to_owned),
-        metadata: trigger.metadata.clone(),
-        auth_params: resolved.params.clone(),
-        resolved_env: resolved.env.clone(),
-        pod_identity: resolved.identity.clone(),
-        allowed_hosts: resolved.allowed_hosts.clone(),
-        metric_type: trigger.metric_type().map(str::to_owned),
-        index: u32::try_from(index).unwrap_or(u32::MAX),
-        object: ScalableObject {
-            namespace: object.namespace().unwrap_or_default(),
-            name: object.name_any(),
-            kind: K::kind(&()).into_owned(),
-        },
-        ..TriggerConfig::new(trigger.type_.clone(), context.clone())
     }
 }
 

@@ -10,6 +10,8 @@ use neap_cluster::{
 };
 use neap_consensus::{Consensus, Leadership};
 use neap_engine::Settings;
+use neap_poller::PollingDefaults;
+use neap_poller::{AuthContext, AuthError, PollEvent, Poller};
 use neap_reporting::metrics::Metrics;
 use neap_reporting::{DecisionLog, StatusReporter};
 use neap_signals::{SamplingPlan, SignalStore};
@@ -27,14 +29,12 @@ use super::decision_table::DecisionTable;
 use super::evaluation_schedule::EvaluationSchedule;
 use super::leadership::LeaderTerm;
 use super::mass_scale_down::SourceActivity;
-use super::polling_intervals::PollingDefaults;
 use super::references::References;
 use super::scale_write_limiter::ScaleWriteLimiter;
 use super::scale_writes::FinishedWrite;
 use super::signal_requests::SignalRequests;
 use super::target::Target;
 use super::usage_reads::USAGE_READ_SLOTS;
-use crate::poll::{AuthContext, AuthError, PollEvent, Poller};
 
 /// What a [`Decider`] works with.
 pub struct DeciderParts {

@@ -14,6 +14,7 @@ use neap_consensus::{
 };
 use neap_engine::DecisionState;
 use neap_fakes::Replicas;
+use neap_poller::{AuthContext, PollEvent, PollLimits, PollResult, Poller, Resolved};
 use neap_reporting::metrics::Metrics;
 use neap_reporting::{DecisionLog, History, StatusReporter};
 use neap_signals::{SignalLimits, SignalStore};
@@ -31,8 +32,6 @@ use super::scale_write_limiter::ScaleWrite;
 use super::scale_writes::FinishedWrite;
 use super::target::{Target, UnconfirmedWrite};
 use crate::fake_cluster::EmptyCluster;
-use crate::fake_secrets::FakeSecrets;
-use crate::poll::{AuthContext, PollEvent, PollLimits, PollResult, Poller, Resolved};
 
 /// A decider whose methods the tests call directly, in place of its event loop.
 pub(super) struct TestDecider {

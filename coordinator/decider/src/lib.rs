@@ -39,11 +39,8 @@ mod decision_clock;
 mod decision_table;
 mod evaluation;
 mod evaluation_schedule;
-mod fair_slots;
 #[cfg(test)]
 mod fake_cluster;
-#[cfg(test)]
-mod fake_secrets;
 mod formula_resources;
 mod invalid_triggers;
 mod isolation;
@@ -54,7 +51,6 @@ mod mass_scale_down;
 mod partial_count;
 mod pod_samples;
 mod pods;
-pub mod poll;
 mod poll_events;
 mod polled_reading;
 mod polling_intervals;
@@ -75,10 +71,8 @@ mod usage_reads;
 mod usage_reads_test;
 mod write_throttle;
 
-pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, common_trigger_config, compile};
+pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, compile};
 pub use decider::{Decider, DeciderParts, DeciderSettings};
 pub use decision_clock::{CommittedTime, DecisionClock, LogOpenTime};
 pub use decision_table::{Command, DecisionStateMachine, DecisionTable, FORMAT, TargetRecord};
-pub use polling_intervals::PollingDefaults;
-pub use readings::count_pods;
 pub use references::References;

@@ -2,15 +2,15 @@
 
 use kube_core::ResourceExt;
 use neap_engine::ScalingSpec;
+use neap_poller::push_failed_event;
+use neap_poller::{PollEvent, PollResult};
 use neap_triggers::{PollError, QueryKey};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
 use super::decider::Decider;
-use super::poll::push_failed_event;
 use super::polled_reading::PolledReading;
 use super::target::Target;
-use crate::poll::{PollEvent, PollResult};
 
 impl Decider {
     pub(super) fn on_poll_event(&mut self, event: PollEvent) {
@@ -79,11 +79,8 @@ impl Decider {
             }
         }
         let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
-        let interval =
-            self.parts
-                .settings
-                .polling
-                .interval(compiled, &compiled.triggers[trigger], replicas);
+        let defaults = &self.parts.settings.polling;
+        let interval = compiled.interval(defaults, &compiled.triggers[trigger], replicas);
         let mut reading = PolledReading {
             at: result.at,
             outdated_at: result.at + self.parts.poller.max_reading_age(interval),

@@ -2,86 +2,36 @@
 
 use std::time::Duration;
 
-use neap_api::ScaleTrigger;
+use neap_poller::PollingDefaults;
 use neap_triggers::BuiltTrigger;
 
 use super::compiled_spec::CompiledSpec;
 use super::target::{SpecState, Target};
 
-/// Triggers whose APIs charge for requests, or allow only few.
-const METERED: [&str; 5] = [
-    "aws-cloudwatch",
-    "azure-monitor",
-    "datadog",
-    "github-runner",
-    "new-relic",
-];
-
-/// Intervals for objects without `pollingInterval`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PollingDefaults {
-    /// While a target that can be deactivated has replicas.
-    pub active: Duration,
-    /// For a target that always has replicas.
-    pub always_running: Duration,
-    /// At zero or at the idle count, and for ScaledJobs.
-    pub at_zero: Duration,
-    /// For metered and rate-limited APIs.
-    pub metered: Duration,
-}
-
-impl Default for PollingDefaults {
-    /// As often as KEDA's operator (30 s) and the HPA (15 s) ask together.
-    fn default() -> Self {
-        Self {
-            active: Duration::from_secs(10),
-            always_running: Duration::from_secs(15),
-            at_zero: Duration::from_secs(30),
-            metered: Duration::from_secs(30),
-        }
-    }
-}
-
-impl PollingDefaults {
-    /// Returns the interval of a trigger while its target has `replicas`.
+impl CompiledSpec {
+    /// Returns the polling interval of a trigger while the target has `replicas`.
     pub fn interval(
         &self,
-        compiled: &CompiledSpec,
+        defaults: &PollingDefaults,
         trigger: &BuiltTrigger,
         replicas: i32,
     ) -> Duration {
-        let default = self.for_type(trigger.trigger_type, self.by_state(compiled, replicas));
-        match own_interval(compiled, replicas) {
+        let default = defaults.for_type(trigger.trigger_type, by_state(defaults, self, replicas));
+        match own_interval(self, replicas) {
             // Such an object must not react later than with KEDA.
-            Some(interval) if compiled.keda_ignores_polling_interval => interval.min(default),
+            Some(interval) if self.keda_ignores_polling_interval => interval.min(default),
             interval => interval.unwrap_or(default),
         }
     }
+}
 
-    /// Returns the interval of a ScaledJob, whose triggers are polled together.
-    pub fn for_scaled_job(&self, triggers: &[ScaleTrigger]) -> Duration {
-        let intervals = triggers
-            .iter()
-            .map(|trigger| self.for_type(&trigger.type_, self.at_zero));
-        intervals.max().unwrap_or(self.at_zero)
-    }
-
-    fn for_type(&self, trigger_type: &str, unmetered: Duration) -> Duration {
-        if METERED.contains(&trigger_type) {
-            self.metered
-        } else {
-            unmetered
-        }
-    }
-
-    fn by_state(&self, compiled: &CompiledSpec, replicas: i32) -> Duration {
-        if is_at_zero(compiled, replicas) {
-            self.at_zero
-        } else if compiled.spec.min_replicas == 0 || compiled.spec.idle_replicas.is_some() {
-            self.active
-        } else {
-            self.always_running
-        }
+fn by_state(defaults: &PollingDefaults, compiled: &CompiledSpec, replicas: i32) -> Duration {
+    if is_at_zero(compiled, replicas) {
+        defaults.at_zero
+    } else if compiled.spec.min_replicas == 0 || compiled.spec.idle_replicas.is_some() {
+        defaults.active
+    } else {
+        defaults.always_running
     }
 }
 
@@ -98,7 +48,7 @@ impl Target {
             .map(|_| failure_interval(compiled, replicas));
         let mut has_changed = false;
         for poll in &mut self.polls {
-            let interval = defaults.interval(compiled, &compiled.triggers[poll.trigger], replicas);
+            let interval = compiled.interval(defaults, &compiled.triggers[poll.trigger], replicas);
             has_changed |= (poll.interval, poll.retry_interval) != (interval, retry_interval);
             (poll.interval, poll.retry_interval) = (interval, retry_interval);
         }
@@ -119,7 +69,7 @@ pub(super) fn failure_interval(compiled: &CompiledSpec, replicas: i32) -> Durati
             let rate = interval.as_secs_f64().recip() + hpa.as_secs_f64().recip();
             Duration::from_secs(rate.recip().round() as u64).max(Duration::from_secs(1))
         }
-        None => keda.by_state(compiled, replicas),
+        None => by_state(&keda, compiled, replicas),
     }
 }
 
@@ -160,7 +110,7 @@ mod tests {
         let mut compiled = compile(&input).unwrap();
         compiled.triggers[0].trigger_type = trigger_type;
         let interval = |replicas| {
-            PollingDefaults::default().interval(&compiled, &compiled.triggers[0], replicas)
+            compiled.interval(&PollingDefaults::default(), &compiled.triggers[0], replicas)
         };
         [interval(0), interval(1), failure_interval(&compiled, 1)]
             .map(|interval| interval.as_secs())

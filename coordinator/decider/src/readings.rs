@@ -1,14 +1,14 @@
 //! Collects the current reading of each trigger for the engine.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, MAX_WATCH_AGE, ObjectKind, Selector};
+use neap_cluster::{ClusterCache, MAX_WATCH_AGE, ObjectKind};
 use neap_engine::{
     DecisionState, Evaluation, Failure, FailureCause, MetricSpec, Observation, PodReadings,
     Reading, Sample, ScalingSpec, ValueReading, evaluate,
 };
+use neap_poller::count_pods;
 use neap_signals::SignalStore;
 use neap_triggers::{Activation, BuiltTrigger, Source};
 use neap_units::clock::{BootTime, Clock};
@@ -446,21 +446,4 @@ fn workload_reading(trigger: &BuiltTrigger, count: Option<usize>, now: Timestamp
         Activation::Reported | Activation::Never => false,
     };
     OwnedReading::count(count as u64, Some(active), now)
-}
-
-/// Counts the selected pods that have not terminated, or the nodes that they run on.
-pub fn count_pods(
-    cache: &ClusterCache,
-    namespace: &str,
-    selector: &Selector,
-    group_by_node: bool,
-) -> usize {
-    let pods = cache.pods_matching(namespace, selector);
-    let running = pods.iter().filter(|pod| !pod.phase.is_terminated());
-    if group_by_node {
-        let nodes: HashSet<_> = running.filter_map(|pod| pod.node.as_ref()).collect();
-        nodes.len()
-    } else {
-        running.count()
-    }
 }

@@ -6,7 +6,7 @@ use neap_api::ScaledObject;
 use neap_api::validate::NamespaceDefaults;
 use neap_cluster::{PodTemplate, TargetInfo};
 
-use crate::poll::{
+use neap_poller::{
     AuthContext, AuthError, ReferencedBytes, Resolved, TriggerId, has_references, resolve,
     uses_template,
 };

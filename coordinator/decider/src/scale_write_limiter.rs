@@ -11,7 +11,7 @@ use neap_tasks::isolate_future;
 use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
 
-use super::fair_slots::FairSlots;
+use neap_cluster::FairSlots;
 
 /// Maximum number of concurrent writes.
 const SLOTS: usize = 64;

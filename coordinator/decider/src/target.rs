@@ -10,6 +10,7 @@ use neap_cluster::{
     is_older_version,
 };
 use neap_engine::{Condition, DecisionState, Evaluation};
+use neap_poller::PollSpec;
 use neap_reporting::Verdict;
 use neap_signals::{PodNetwork, SamplingKind, SamplingRequest, Subscription, pod_sample};
 use neap_units::clock::{BootTime, Clock};
@@ -24,7 +25,6 @@ use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
 use super::mass_scale_down::TargetActivity;
 use super::pods::PodView;
-use super::poll::PollSpec;
 use super::polled_reading::PolledReading;
 use super::requests::listeners;
 use super::write_throttle::WriteThrottle;

@@ -8,6 +8,7 @@ mod activations;
 pub mod answers;
 mod compat_series;
 mod decision_log;
+mod error_list;
 #[cfg(test)]
 mod golden;
 mod history;
@@ -28,6 +29,7 @@ mod trigger_summary;
 
 pub use activations::record_activations;
 pub use decision_log::{DecisionLog, LatestDecision};
+pub use error_list::join_errors;
 pub use history::{History, HistoryStore};
 pub use history_copier::HistoryCopier;
 pub use http::{HttpState, router};

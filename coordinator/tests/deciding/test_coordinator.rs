@@ -8,7 +8,7 @@ use neap_api::ScaledObject;
 use neap_cluster::{ClusterCache, ScaleError, TargetInfo, TargetState};
 use neap_coordinator::{Ports, Service, ServiceConfig, trigger_context};
 use neap_decider::DeciderSettings;
-use neap_decider::poll::PollLimits;
+use neap_poller::PollLimits;
 use neap_reporting::{HttpState, router};
 use neap_signals::{
     NodeTime, SamplingPlan, SamplingRequest, SeriesKey, Signal, SignalLimits, SignalSet,

@@ -1,11 +1,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::testing::FakeSecrets;
 use neap_engine::DecisionState;
 use neap_units::clock::BootClock;
 use serde_json::{Value, json};
 
-use crate::fake_secrets::FakeSecrets;
 use crate::leadership_test::{TestDecider, key};
 use crate::target::SpecState;
 

@@ -14,7 +14,7 @@ use neap_cluster::ClusterCache;
 use neap_consensus::{Consensus, HandOverError, LeaderView};
 use neap_coordinator::{Ports, Service, ServiceConfig};
 use neap_decider::DeciderSettings;
-use neap_decider::poll::PollLimits;
+use neap_poller::PollLimits;
 use neap_reporting::metrics::Metrics;
 use neap_reporting::{HistoryCopier, HttpState, router};
 use neap_signals::{SignalLimits, SignalSet, SignalStore};
