@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::decider::{Decider, TaskResult};
 use super::readings::CollectedReadings;
-use super::scale_write_limiter::{ScaleWrite, ScaleWriteLimiter};
+use super::scale_client::{ScaleClient, ScaleWrite};
 use super::target::Target;
 
 /// Time between two attempts.
@@ -158,15 +158,12 @@ impl Decider {
             return;
         };
         // The end of a write or cleanup in progress schedules another evaluation.
-        if target.write_throttle.is_in_flight() || target.cleanup_in_progress {
+        if target.throttle.is_in_flight() || target.cleanup_in_progress {
             return;
         }
         // A write that is applied late would replace the restored replicas.
         let restores = matches!(&cleanup, Cleanup::RemoveFinalizer { original_replicas } if original_replicas.is_some());
-        let writes_end = target
-            .write_throttle
-            .earlier_writes_end()
-            .filter(|_| restores);
+        let writes_end = target.throttle.earlier_writes_end().filter(|_| restores);
         let start_at = target.next_cleanup.max(writes_end);
         if let Some(start_at) = start_at.filter(|at| *at > now) {
             self.schedule.schedule_by(key, start_at);
@@ -180,7 +177,7 @@ impl Decider {
         let (key, reference) = (key.clone(), target.reference.clone());
         let status_reporter = self.parts.status_reporter.clone();
         let scaler = self.parts.scaler.clone();
-        let limiter = self.scale_write_limiter.clone();
+        let client = self.scale_client.clone();
         let finished = {
             let (key, cleanup) = (key.clone(), cleanup.clone());
             |result: Result<_, Panic>| TaskResult::CleanupFinished {
@@ -202,7 +199,7 @@ impl Decider {
                             let checked = writer.check_deletion(&key).await;
                             checked.map_err(|error| error.to_string())?;
                             let restore =
-                                restore_replicas(&*scaler, &limiter, &reference, *replicas, leader);
+                                restore_replicas(&*scaler, &client, &reference, *replicas, leader);
                             let restored = restore_cancelled.run_until_cancelled(restore).await;
                             restored
                                 .unwrap_or(Err(ScaleError::Cancelled))
@@ -253,7 +250,7 @@ impl Decider {
 /// restoring.
 async fn restore_replicas(
     scaler: &dyn Scaler,
-    limiter: &ScaleWriteLimiter,
+    client: &ScaleClient,
     target: &TargetRef,
     replicas: i32,
     leader: LeaderId,
@@ -268,7 +265,7 @@ async fn restore_replicas(
                 resource_version: scale.resource_version.into(),
                 leader,
             };
-            limiter.write(&write).await?;
+            client.write(&write).await?;
         }
         Ok(())
     };

@@ -78,21 +78,22 @@ impl Decider {
         target.owner = self.parts.cache.owner(key);
         target.capacity = self.parts.cache.capacity_bounds(key);
         if target.is_deleting() || !target.owner.is_neap() {
-            target.write_throttle.cancel_write();
+            target.throttle.cancel_write();
         }
         if !target.owner.is_neap() {
             target.restore_in_progress = None;
         }
         match self.parts.cache.target(&target.reference) {
             TargetState::Pending => false,
-            TargetState::Found(facts) => {
+            TargetState::Found(workload) => {
                 target.problem = None;
-                let known = target.facts.as_ref();
+                let known = target.workload.as_ref();
                 let template_changed = known.is_none_or(|known| {
-                    known.template != facts.template || known.template_error != facts.template_error
+                    known.template != workload.template
+                        || known.template_error != workload.template_error
                 });
                 let is_first = target.scale.is_none();
-                let replicas_changed = target.update_scale(facts);
+                let replicas_changed = target.update_scale(workload);
                 // A follower observes the writes of the leader.
                 if replicas_changed && leads {
                     target.on_replicas_changed(now);
@@ -106,7 +107,7 @@ impl Decider {
             TargetState::Unavailable(problem) => {
                 target.problem = Some(problem);
                 target.scale = None;
-                target.facts.take().is_some()
+                target.workload.take().is_some()
             }
         }
     }
@@ -129,10 +130,10 @@ impl Decider {
             self.parts.clock.as_ref(),
         );
         // Without the workload, its selector is unknown, and `current` is empty.
-        target.pods_listed |= pods_listed && target.facts.is_some();
+        target.pods_listed |= pods_listed && target.workload.is_some();
         let mut pods = target.pods.iter();
-        let pod = pods.find(|pod| pod.facts.is_active());
-        let shape = pod.map(|pod| pod.facts.spec.clone());
+        let pod = pods.find(|pod| pod.info.is_active());
+        let shape = pod.map(|pod| pod.info.spec.clone());
         if shape.is_none() || shape == target.pod_shape {
             return false;
         }

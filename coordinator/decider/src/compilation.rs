@@ -47,8 +47,10 @@ impl Decider {
         if let Some(error) = target.parse_error.clone() {
             return self.set_invalid(key, InvalidSpec::from_error(error));
         }
-        let facts = target.facts.clone();
-        let template = facts.as_ref().and_then(|facts| facts.template.as_deref());
+        let workload = target.workload.clone();
+        let template = workload
+            .as_ref()
+            .and_then(|workload| workload.template.as_deref());
         if let Some(references) = References::without_lookup(&target.object, template) {
             target.unreadable_since = None;
             self.compile_with(key, &references);
@@ -58,7 +60,7 @@ impl Decider {
         apply_pause(target);
         let (compile_id, object) = (target.compile_id, target.object.clone());
         let mut triggers = object.spec.triggers.iter();
-        let awaits_workload = facts.is_none()
+        let awaits_workload = workload.is_none()
             && target.problem.is_none()
             && triggers.any(|trigger| uses_template(&self.parts.cache, &key.namespace, trigger));
         if awaits_workload || !self.cache_synced {
@@ -73,7 +75,7 @@ impl Decider {
                     key.namespace.clone(),
                     object.clone(),
                 );
-                async move { References::read(&auth, &namespace, &object, facts.as_deref()).await }
+                async move { References::read(&auth, &namespace, &object, workload.as_deref()).await }
             };
             let key = key.clone();
             self.spawn("read of references", cancelled, reading, move |result| {
@@ -247,14 +249,14 @@ impl Decider {
         {
             return false;
         }
-        let pods: Vec<_> = target.pods.iter().map(|pod| pod.facts.clone()).collect();
+        let pods: Vec<_> = target.pods.iter().map(|pod| pod.info.clone()).collect();
         let request_metrics = target.object.spec.triggers.iter().map(|trigger| {
             let route = cache.route(&trigger.route(&key.namespace)?)?.route?;
             Some(Arc::from(route.metrics.as_slice()))
         });
         let input = CompileInput {
             object: &target.object,
-            target: target.facts.as_deref(),
+            target: target.workload.as_deref(),
             pods: &pods,
             references,
             request_metrics: &request_metrics.collect::<Vec<_>>(),

@@ -266,10 +266,10 @@ async fn a_trigger_that_fails_without_the_template_names_the_missing_right() {
     test.process_task().await;
     assert!(test.target().compiled().unwrap().hints.is_empty());
 
-    let mut facts = TargetInfo::clone(test.target().facts.as_ref().unwrap());
-    facts.template_error = Some("a right is missing".into());
+    let mut workload = TargetInfo::clone(test.target().workload.as_ref().unwrap());
+    workload.template_error = Some("a right is missing".into());
     let id = TargetId::from(&test.target().reference);
-    test.cache.apply_target_info(&id, facts);
+    test.cache.apply_target_info(&id, workload);
     test.process_changes();
     test.process_task().await;
     let compiled = test.target().compiled().unwrap();

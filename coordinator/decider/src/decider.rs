@@ -29,7 +29,7 @@ use super::leadership::LeaderTerm;
 use super::mass_scale_down::SourceActivity;
 use super::polling_intervals::PollingDefaults;
 use super::references::References;
-use super::scale_write_limiter::ScaleWriteLimiter;
+use super::scale_client::ScaleClient;
 use super::scale_writes::FinishedWrite;
 use super::signal_requests::SignalRequests;
 use super::target::Target;
@@ -168,7 +168,7 @@ pub struct Decider {
     pub(super) cache_synced: bool,
     /// Whether the entries that were on the local disk at startup have been applied.
     pub(super) log_replayed: bool,
-    pub(super) scale_write_limiter: ScaleWriteLimiter,
+    pub(super) scale_client: ScaleClient,
     /// Number of scale writes that were sent. It is the id of the last one.
     pub(super) writes_sent: u64,
     pub(super) source_activity: SourceActivity,
@@ -195,7 +195,7 @@ impl Decider {
     ) -> Self {
         let (task_results, task_results_rx) = mpsc::channel(TASK_RESULTS);
         let now = parts.clock.boottime();
-        let scale_write_limiter = ScaleWriteLimiter::new(
+        let scale_client = ScaleClient::new(
             parts.scaler.clone(),
             parts.consensus.clone(),
             parts.clock.clone(),
@@ -214,7 +214,7 @@ impl Decider {
             next_lease_check: now,
             cache_synced: false,
             log_replayed: false,
-            scale_write_limiter,
+            scale_client,
             writes_sent: 0,
             source_activity: SourceActivity::default(),
             signal_requests: SignalRequests::default(),

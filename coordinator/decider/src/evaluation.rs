@@ -18,11 +18,11 @@ use neap_units::{ObjectKey, Timestamp};
 use super::capacity_bounds::bounded_spec;
 use super::compiled_spec::InvalidSpec;
 use super::decider::{Decider, DeciderParts};
+use super::http_requests::spec_while_held;
 use super::invalid_triggers;
 use super::leadership::LeaderTerm;
 use super::mass_scale_down;
 use super::readings::{CollectedReadings, ReadingSources, collect_readings, describe_outdated};
-use super::requests::spec_while_held;
 use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 
@@ -188,7 +188,7 @@ impl Decider {
             return None;
         }
         // The end of a write in flight schedules another evaluation.
-        if target.write_throttle.is_in_flight() {
+        if target.throttle.is_in_flight() {
             return None;
         }
         target.last_evaluated = Some(now);
@@ -224,7 +224,7 @@ impl Decider {
             target.state.mark_active(last_request);
         }
         target.totals = readings.totals().collect();
-        target.write_throttle.has_held_requests = readings.has_held_requests;
+        target.throttle.has_held_requests = readings.has_held_requests;
         let started = self.parts.clock.boottime();
         let evaluation = run_engine(target, &readings, decision_time)?;
         let duration = self.parts.clock.boottime().since(started);
@@ -243,13 +243,13 @@ impl Decider {
         evaluation: Evaluation,
         now: BootTime,
     ) -> Evaluation {
-        let facts = self
+        let workload = self
             .targets
             .get(key)
-            .and_then(|target| target.facts.as_ref());
+            .and_then(|target| target.workload.as_ref());
         let cache = &self.parts.cache;
-        let outdated =
-            facts.and_then(|facts| cache.outdated_resource(&key.namespace, &facts.resource, now));
+        let outdated = workload
+            .and_then(|workload| cache.outdated_resource(&key.namespace, &workload.resource, now));
         let Some(resource) = outdated else {
             return evaluation;
         };
@@ -321,9 +321,9 @@ impl Decider {
         let write = evaluation.write.filter(|_| is_scaled);
         if let Some(to) = write {
             let scales_down = to < evaluation.explanation.current;
-            let throttle = &target.write_throttle;
+            let throttle = &target.throttle;
             let target_delay = throttle.delayed_until(now, contested, scales_down);
-            let server_delay = self.scale_write_limiter.delayed_until(now);
+            let server_delay = self.scale_client.delayed_until(now);
             if let Some(allowed_at) = target_delay.max(server_delay) {
                 // The next evaluation decides again. As in the HPA, this one's recommendation counts for
                 // stabilization, but its change does not count for policies.
@@ -397,7 +397,7 @@ impl Decider {
 fn run_engine(target: &Target, readings: &CollectedReadings, now: Timestamp) -> Option<Evaluation> {
     let compiled = target.compiled()?;
     let scale = target.scale.as_ref()?;
-    let selector = &target.facts.as_ref()?.selector;
+    let selector = &target.workload.as_ref()?.selector;
     let selector_error = selector.as_ref().err().map(ToString::to_string);
     let selector_error = match &selector_error {
         Some(error) => Some(SelectorError::Invalid(error)),
@@ -435,11 +435,11 @@ impl DeciderParts {
     /// Updates the fields of a target that change without a notification from the cache.
     fn refresh_status_and_version(&self, target: &mut Target) {
         let entry = self.cache.scaled_object(&target.key);
-        let facts = match self.cache.target(&target.reference) {
-            TargetState::Found(facts) => Some(facts),
+        let workload = match self.cache.target(&target.reference) {
+            TargetState::Found(workload) => Some(workload),
             TargetState::Pending | TargetState::Unavailable(_) => None,
         };
-        target.refresh_status_and_version(entry.map(|entry| entry.object), facts.as_deref());
+        target.refresh_status_and_version(entry.map(|entry| entry.object), workload.as_deref());
     }
 
     /// Publishes the result of an evaluation in the ScaledObject's status, unless KEDA owns the target.
@@ -458,7 +458,10 @@ impl DeciderParts {
                 .map(|compiled| compiled.trigger_indexes.clone())
                 .unwrap_or_default(),
             totals: target.totals.clone(),
-            resource: target.facts.as_ref().map(|facts| facts.resource.clone()),
+            resource: target
+                .workload
+                .as_ref()
+                .map(|workload| workload.resource.clone()),
             owner: target.owner.clone(),
             hpa_kept_for: target.hpa_kept_for.clone(),
             hpa_removal_error: target.cleanup_error.clone(),

@@ -38,7 +38,7 @@ pub(super) fn average(
         }
     );
     let (mut usage, mut divisor) = (0.0, 0.0);
-    for (pod, sample) in pods.iter().map(|view| &view.facts).zip(samples) {
+    for (pod, sample) in pods.iter().map(|view| &view.info).zip(samples) {
         if let Some(sample) = sample
             && pod.is_active()
             && pod.ready == Readiness::True

@@ -6,8 +6,8 @@ use neap_units::ObjectKey;
 
 use super::compiled_spec::InvalidSpec;
 use super::decider::Decider;
-use super::scale_write_limiter::MAX_WRITE_TIME;
-use super::write_throttle::WriteThrottle;
+use super::scale_client::MAX_WRITE_TIME;
+use super::target_throttle::TargetThrottle;
 
 impl Decider {
     /// Runs `work`, which changes one target. After a panic, [resets](Self::reset_target) the target and returns `None`.
@@ -34,7 +34,7 @@ impl Decider {
             };
             target.reset();
             let writes_end = self.parts.clock.boottime() + MAX_WRITE_TIME;
-            target.write_throttle = WriteThrottle::after_earlier_writes(writes_end);
+            target.throttle = TargetThrottle::after_earlier_writes(writes_end);
             target.owner = self.parts.cache.owner(key);
             let error =
                 format!("{panic}; not scaled until the object, its workload or its pods change");

@@ -98,7 +98,7 @@ async fn a_pod_that_causes_a_panic_costs_its_target_until_it_is_gone() {
     let other = json!({"metadata": {"name": "other", "namespace": "ns"}, "spec": spec("other", 0)});
     test.cache
         .apply_scaled_object(serde_json::from_value(other).unwrap());
-    let in_flight = test.target().write_throttle.on_sent(1);
+    let in_flight = test.target().throttle.on_sent(1);
     test.add_pod(POISON);
     test.process_changes();
     assert!(in_flight.is_cancelled());

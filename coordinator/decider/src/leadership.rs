@@ -12,9 +12,9 @@ use super::conflict_detector::ConflictDetector;
 use super::decider::Decider;
 use super::decision_clock::DecisionClock;
 use super::mass_scale_down::TargetActivity;
-use super::scale_write_limiter::MAX_WRITE_TIME;
+use super::scale_client::MAX_WRITE_TIME;
 use super::target::Target;
-use super::write_throttle::WriteThrottle;
+use super::target_throttle::TargetThrottle;
 
 /// A new leader keeps records without a ScaledObject for this time. Deleting the record of an object that
 /// still exists would lose the history of its target.
@@ -136,7 +136,7 @@ impl Decider {
         let record = self.parts.table.record(key);
         target.committed = record.filter(|_| !self.removed_records.contains_key(key));
         // The former leader, or this one for an earlier ScaledObject, may have written to the target just before.
-        target.write_throttle = WriteThrottle::after_earlier_writes(boottime + MAX_WRITE_TIME);
+        target.throttle = TargetThrottle::after_earlier_writes(boottime + MAX_WRITE_TIME);
         target.conflicts.on_write_answered();
         target.unconfirmed_writes.clear();
         target.activity = TargetActivity::default();

@@ -28,7 +28,7 @@ use super::decider::{Decider, DeciderParts, DeciderSettings};
 use super::decision_clock::LogOpenTime;
 use super::decision_table::{Command, DecisionTable, TargetRecord};
 use super::references::References;
-use super::scale_write_limiter::ScaleWrite;
+use super::scale_client::ScaleWrite;
 use super::scale_writes::FinishedWrite;
 use super::target::{Target, UnconfirmedWrite};
 use crate::poll::{AuthContext, PollEvent, PollLimits, PollResult, Poller, Resolved};
@@ -161,7 +161,7 @@ impl TestDecider {
     /// Reports a new version of the Deployment with these replicas.
     pub(super) fn observe_replicas(&mut self, replicas: i32) {
         self.version += 1;
-        let facts = TargetInfo {
+        let workload = TargetInfo {
             resource: Arc::new(ScaleResource {
                 group: "apps".into(),
                 version: "v1".into(),
@@ -181,7 +181,7 @@ impl TestDecider {
         };
         let target = TargetRef::new("ns", "apps/v1", "Deployment", "web");
         self.cache
-            .apply_target_info(&TargetId::from(&target), facts);
+            .apply_target_info(&TargetId::from(&target), workload);
         self.process_changes();
     }
 
@@ -426,7 +426,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
     let now = test.clock.boottime();
     let write = test.decider.evaluate_target(&key(), &term, now);
     let write = write.expect("a scale write");
-    let first = test.target().write_throttle.on_sent(1);
+    let first = test.target().throttle.on_sent(1);
     // The same object disappears and reappears, as after a relist.
     test.cache.remove_scaled_object(&key());
     test.process_changes();
@@ -434,7 +434,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     let delay = |test: &mut TestDecider, scales_down| {
-        let throttle = &test.target().write_throttle;
+        let throttle = &test.target().throttle;
         throttle.delayed_until(now, false, scales_down)
     };
     assert_eq!(delay(&mut test, false), None);
@@ -443,7 +443,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         "the first write may still be applied"
     );
 
-    let _second = test.target().write_throttle.on_sent(2);
+    let _second = test.target().throttle.on_sent(2);
     let written = UpdatedScale {
         replicas: write.to,
         resource_version: "99".to_owned(),
@@ -464,7 +464,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         sent_at: now,
         duration: Duration::ZERO,
     });
-    assert!(test.target().write_throttle.is_in_flight());
+    assert!(test.target().throttle.is_in_flight());
     let scale = test.target().scale.clone().unwrap();
     assert_eq!((scale.replicas, &*scale.resource_version), (1, "2"));
 }
@@ -538,7 +538,7 @@ async fn a_pause_during_an_evaluation_cancels_the_write() {
     test.cache.apply_scaled_object(paused);
     let write = test.decider.evaluate_target(&key(), &term, now);
     assert!(write.is_some());
-    let sent = test.target().write_throttle.on_sent(1);
+    let sent = test.target().throttle.on_sent(1);
     test.process_changes();
     assert!(sent.is_cancelled());
 }
@@ -608,7 +608,7 @@ async fn pods_that_existed_before_their_target_was_observed_keep_their_start_tim
     let early = jiff::Timestamp::from_second(-300).unwrap();
     let web_pod = |name: &str| {
         let pod = pods::pod("ns", name).label("app", "web");
-        pod.with(|facts| facts.started = Some(early)).done()
+        pod.with(|info| info.started = Some(early)).done()
     };
     // The workload is watched once a ScaledObject refers to it, so it is observed later.
     test.apply_scaled_object("first", &workload_trigger());

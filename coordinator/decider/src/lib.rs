@@ -43,6 +43,7 @@ mod fair_slots;
 #[cfg(test)]
 mod fake_secrets;
 mod formula_resources;
+mod http_requests;
 mod invalid_triggers;
 mod isolation;
 mod leadership;
@@ -61,17 +62,16 @@ mod readings;
 mod readings_test;
 mod references;
 mod replica_schedule;
-mod requests;
-mod scale_write_limiter;
+mod scale_client;
 mod scale_writes;
 mod signal_requests;
 mod spool;
 mod target;
+mod target_throttle;
 mod trigger_specs;
 mod usage_reads;
 #[cfg(test)]
 mod usage_reads_test;
-mod write_throttle;
 
 pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, common_trigger_config, compile};
 pub use decider::{Decider, DeciderParts, DeciderSettings};

@@ -95,7 +95,7 @@ impl PodSamples {
     }
 
     fn push(&mut self, pod: &PodView, state: SampleState, sources: &ReadingSources<'_>) {
-        self.current_pods += u32::from(pod.facts.is_active());
+        self.current_pods += u32::from(pod.info.is_active());
         if let SampleState::CoveredAt(at) = state {
             self.next_covered_at = self.next_covered_at.into_iter().chain([at]).min();
         }
@@ -200,15 +200,15 @@ pub(super) fn collect_pod_samples(
                 .map(|index| sample_state(view, pod, &triggers[*index].source))
                 .collect()
         };
-        let node = pod.facts.node.as_ref();
+        let node = pod.info.node.as_ref();
         let states = node.and_then(|node| sources.store.read(node, sources.now, read));
-        let has_no_agent = states.is_none() && node.is_some() && pod.facts.is_active();
+        let has_no_agent = states.is_none() && node.is_some() && pod.info.is_active();
         collected.pods_without_agent += usize::from(has_no_agent);
         let (mut is_unmeasured, mut is_from_api) = (false, false);
         for (position, index) in pod_triggers.iter().enumerate() {
             let mut state = match &states {
                 Some(states) => states[position],
-                None if has_no_agent && pod.facts.phase == PodPhase::Running => {
+                None if has_no_agent && pod.info.phase == PodPhase::Running => {
                     SampleState::Unmeasured
                 }
                 None => SampleState::Missing,
@@ -218,8 +218,7 @@ pub(super) fn collect_pod_samples(
                 && !matches!(state, SampleState::Available(_))
             {
                 is_unmeasured |= lacks_agent;
-                let sample =
-                    api_usage.and_then(|api| api.sample(&pod.facts, resource, sources.now));
+                let sample = api_usage.and_then(|api| api.sample(&pod.info, resource, sources.now));
                 is_from_api |= sample.is_some();
                 state = sample.map_or(state, SampleState::Available);
             }
@@ -229,7 +228,7 @@ pub(super) fn collect_pod_samples(
         }
         pods_from_api += usize::from(has_no_agent && is_from_api);
         if is_unmeasured {
-            collected.unmeasured_pods.push(pod.facts.uid.clone());
+            collected.unmeasured_pods.push(pod.info.uid.clone());
         }
     }
     let needs_agents = |trigger: &BuiltTrigger| matches!(trigger.source, Source::NodeLocal(_));
@@ -244,15 +243,15 @@ pub(super) fn collect_pod_samples(
 }
 
 fn sample_state(view: &NodeView<'_>, pod: &PodView, source: &Source) -> SampleState {
-    if let Some(sample) = pod_sample::sample(view, &pod.facts, source) {
+    if let Some(sample) = pod_sample::sample(view, &pod.info, source) {
         return SampleState::Available(sample);
     }
     if let Source::Resource(resource) = source
-        && pod.facts.is_active()
-        && pod_sample::is_unreported(view, &pod.facts, resource)
+        && pod.info.is_active()
+        && pod_sample::is_unreported(view, &pod.info, resource)
     {
         return SampleState::Unmeasured;
     }
-    let covered_at = pod_sample::covered_at(view, &pod.facts, source);
+    let covered_at = pod_sample::covered_at(view, &pod.info, source);
     covered_at.map_or(SampleState::Missing, SampleState::CoveredAt)
 }

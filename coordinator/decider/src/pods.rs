@@ -13,7 +13,7 @@ use super::decision_clock::{DecisionClock, boottime_of_wall};
 /// A pod as the cache and as the engine represent it.
 #[derive(Debug, Clone)]
 pub(super) struct PodView {
-    pub(super) facts: Arc<PodInfo>,
+    pub(super) info: Arc<PodInfo>,
     pub(super) pod: Pod,
     /// When the pod started. Boot time, because a replica may observe pods before it receives the
     /// decision time.
@@ -24,14 +24,14 @@ pub(super) struct PodView {
 
 impl PodView {
     fn new(
-        facts: &Arc<PodInfo>,
+        info: &Arc<PodInfo>,
         started_at: Option<BootTime>,
         ready_changed_at: Option<BootTime>,
         decision_clock: &DecisionClock,
     ) -> Self {
         let mut view = Self {
-            facts: facts.clone(),
-            pod: engine_pod(facts),
+            info: info.clone(),
+            pod: engine_pod(info),
             started_at,
             ready_changed_at,
         };
@@ -65,34 +65,34 @@ pub(super) fn update_views(
     let now = clock.boottime();
     let former = former.into_iter();
     let mut former: HashMap<PodUid, PodView> =
-        former.map(|view| (view.facts.uid.clone(), view)).collect();
-    let update = |facts: &Arc<PodInfo>| match former.remove(&facts.uid) {
-        Some(view) if Arc::ptr_eq(&view.facts, facts) => view,
+        former.map(|view| (view.info.uid.clone(), view)).collect();
+    let update = |info: &Arc<PodInfo>| match former.remove(&info.uid) {
+        Some(view) if Arc::ptr_eq(&view.info, info) => view,
         Some(view) => {
-            let started_at = view.started_at.or(facts.started.map(|_| now));
-            let ready_changed_at = if view.facts.ready == facts.ready {
+            let started_at = view.started_at.or(info.started.map(|_| now));
+            let ready_changed_at = if view.info.ready == info.ready {
                 view.ready_changed_at
             } else {
                 Some(now)
             };
-            PodView::new(facts, started_at, ready_changed_at, decision_clock)
+            PodView::new(info, started_at, ready_changed_at, decision_clock)
         }
         None if is_listing => {
             let boottime = |wall: jiff::Timestamp| boottime_of_wall(wall, clock);
-            let started_at = facts.started.map(boottime);
-            let ready_changed_at = facts.ready_changed.map(boottime);
-            PodView::new(facts, started_at, ready_changed_at, decision_clock)
+            let started_at = info.started.map(boottime);
+            let ready_changed_at = info.ready_changed.map(boottime);
+            PodView::new(info, started_at, ready_changed_at, decision_clock)
         }
         None => {
-            let started_at = facts.started.map(|_| now);
-            PodView::new(facts, started_at, Some(now), decision_clock)
+            let started_at = info.started.map(|_| now);
+            PodView::new(info, started_at, Some(now), decision_clock)
         }
     };
     pods.iter().map(update).collect()
 }
 
 /// Converts a pod. [`PodView::update_timestamps`] sets its times.
-fn engine_pod(facts: &PodInfo) -> Pod {
+fn engine_pod(info: &PodInfo) -> Pod {
     let ready = |status| {
         Some(Ready {
             status,
@@ -100,23 +100,23 @@ fn engine_pod(facts: &PodInfo) -> Pod {
         })
     };
     Pod {
-        name: facts.name.to_string(),
-        phase: match facts.phase {
+        name: info.name.to_string(),
+        phase: match info.phase {
             Phase::Pending => PodPhase::Pending,
             Phase::Running => PodPhase::Running,
             Phase::Succeeded => PodPhase::Succeeded,
             Phase::Failed => PodPhase::Failed,
             Phase::Unknown => PodPhase::Unknown,
         },
-        deleting: facts.deleting,
+        deleting: info.deleting,
         started: None,
-        ready: match facts.ready {
+        ready: match info.ready {
             Readiness::Absent => None,
             Readiness::True => ready(ReadyStatus::True),
             Readiness::False => ready(ReadyStatus::False),
             Readiness::Unknown => ready(ReadyStatus::Unknown),
         },
-        containers: facts
+        containers: info
             .spec
             .containers
             .iter()
@@ -134,8 +134,8 @@ fn engine_pod(facts: &PodInfo) -> Pod {
                 })
             })
             .collect(),
-        pod_requests: facts.spec.pod_requests.as_ref().map(requests),
-        overhead: requests(&facts.spec.overhead),
+        pod_requests: info.spec.pod_requests.as_ref().map(requests),
+        overhead: requests(&info.spec.overhead),
     }
 }
 
@@ -167,7 +167,7 @@ mod tests {
         let pod = |ready, name| {
             testing::pod("ns", name)
                 .ready(ready, early)
-                .with(|facts| facts.started = Some(early))
+                .with(|info| info.started = Some(early))
                 .done()
         };
         let old = pod(Readiness::True, "old");
@@ -206,7 +206,7 @@ mod tests {
         let unknown = DecisionClock::resume(None, log_opened, &clock);
         let starting = testing::pod("ns", "starting")
             .ready(Readiness::False, wall(9_990))
-            .with(|facts| facts.started = Some(wall(9_940)))
+            .with(|info| info.started = Some(wall(9_940)))
             .done();
         let mut views = update_views(&[starting], Vec::new(), true, &unknown, &clock);
 

@@ -17,12 +17,12 @@ use neap_units::{MilliValue, PodUid, Timestamp};
 use super::api_usage::{ApiUsage, NOT_READ_YET};
 use super::decision_clock::DecisionClock;
 use super::formula_resources;
+use super::http_requests::{self, RequestFailure};
 use super::partial_count::start_of_interval;
 use super::partial_count::{RECHECK_INTERVAL, count_to_keep};
 use super::pod_samples::{PodSamples, ScaleUpThreshold, TargetSamples, collect_pod_samples};
 use super::polled_reading::PolledReading;
 use super::polling_intervals::failure_interval;
-use super::requests::{self, RequestFailure};
 use super::spool;
 use super::target::Target;
 
@@ -332,14 +332,14 @@ pub(super) fn collect_readings(
                 let reading = sources.store.requests().read(&source.route, sources.now);
                 let last_request = reading.last_request.map(|at| sources.decision_clock.at(at));
                 let last_active = target.state.last_active();
-                let is_active = requests::is_active(&reading, last_request, last_active);
+                let is_active = http_requests::is_active(&reading, last_request, last_active);
                 collected.last_request = collected.last_request.max(last_request);
                 collected.has_held_requests |= reading.has_held;
-                collected.recheck_within(requests::next_change(&reading, is_active));
+                collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;
                 let to_keep = count_to_keep(metric_target, &compiled.spec, replicas);
                 let request_metric = &source.metrics[metric];
-                match requests::measure(&reading, request_metric, to_keep, interval, now) {
+                match http_requests::measure(&reading, request_metric, to_keep, interval, now) {
                     Ok(value) => OwnedReading::Value {
                         values: [value],
                         active: Some(is_active),

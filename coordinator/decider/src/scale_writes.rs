@@ -13,7 +13,7 @@ use neap_units::clock::BootTime;
 
 use super::decider::{Decider, TaskResult};
 use super::leadership::LeaderTerm;
-use super::scale_write_limiter::ScaleWrite;
+use super::scale_client::ScaleWrite;
 use super::target::{ScaleView, Target, UnconfirmedWrite};
 
 const TASK: &str = "scale write";
@@ -81,7 +81,7 @@ impl Decider {
         };
         self.writes_sent += 1;
         let id = self.writes_sent;
-        let cancelled = target.write_throttle.on_sent(id);
+        let cancelled = target.throttle.on_sent(id);
         target.conflicts.on_write_sent(write.to);
         tracing::info!(target = %write.key, from = write.from, to = write.to, "scaling");
 
@@ -103,12 +103,12 @@ impl Decider {
 
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = self.parts.clock.clone();
-        let limiter = self.scale_write_limiter.clone();
+        let client = self.scale_client.clone();
         let results = self.task_results.clone();
         self.tasks.spawn(counted(TASK, async move {
             let sent_at = clock.boottime();
             // Without a result, the target would wait for this write for ever.
-            let writing = isolate_future(TASK, limiter.write_after(drain.as_mut(), &scale_write));
+            let writing = isolate_future(TASK, client.write_after(drain.as_mut(), &scale_write));
             let result = match cancelled.run_until_cancelled(writing).await {
                 Some(Ok(result)) => result,
                 Some(Err(panic)) => Err(ScaleError::Unreachable(panic.to_string())),
@@ -118,7 +118,7 @@ impl Decider {
             let duration = clock.boottime().since(sent_at);
             let scale_after = if is_unknown || result == Err(ScaleError::Conflict) {
                 tokio::select! {
-                    scale = limiter.read_after(&scale_write) => scale,
+                    scale = client.read_after(&scale_write) => scale,
                     () = results.closed() => None,
                 }
             } else {
@@ -140,7 +140,7 @@ impl Decider {
                 .await;
             if let Some(drain) = drain.filter(|_| is_unknown).or(former_drain) {
                 tokio::select! {
-                    () = limiter.resume_if_running(&drain, &scale_write) => {}
+                    () = client.resume_if_running(&drain, &scale_write) => {}
                     () = results.closed() => {}
                 }
             }
@@ -161,8 +161,7 @@ impl Decider {
         };
         // The ScaledObject may have been deleted and created again, or refer to another workload now.
         let target = self.targets.get_mut(&write.key);
-        let Some(target) = target.filter(|target| target.write_throttle.has_in_flight(write.id))
-        else {
+        let Some(target) = target.filter(|target| target.throttle.has_in_flight(write.id)) else {
             return;
         };
         target.conflicts.on_write_answered();
@@ -183,9 +182,7 @@ impl Decider {
             return;
         };
         target.unconfirmed_writes.clear();
-        target
-            .write_throttle
-            .on_success(write.sent_at + write.duration);
+        target.throttle.on_success(write.sent_at + write.duration);
         target.conflicts.on_write_succeeded(written.replicas);
         // The watch may already have reported a newer version.
         if let Some(scale) = &mut target.scale
@@ -220,7 +217,7 @@ impl Decider {
                 state: write.evaluation.state.clone(),
             });
             let end = now + write.sent.max_time();
-            target.write_throttle.delay_scale_down(end);
+            target.throttle.delay_scale_down(end);
         }
         if let Some(scale) = write.scale_after {
             update_scale_after_failure(target, scale, now);
@@ -233,15 +230,15 @@ impl Decider {
         let retry_at = match error {
             _ if is_outdated => {
                 tracing::debug!(target = %write.key, %error, "not scaled; evaluating again");
-                target.write_throttle.on_conflict(now);
+                target.throttle.on_conflict(now);
                 now
             }
             ScaleError::Throttled { retry_after } => {
-                target.write_throttle.on_failure(now, Some(*retry_after))
+                target.throttle.on_failure(now, Some(*retry_after))
             }
             _ => {
                 tracing::warn!(target = %write.key, %error, "cannot scale the target");
-                target.write_throttle.on_failure(now, None)
+                target.throttle.on_failure(now, None)
             }
         };
         // The throttle has no write in flight any more: an unconfirmed write can now count.

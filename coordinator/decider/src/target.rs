@@ -22,12 +22,12 @@ use super::compiled_spec::{CompiledSpec, InvalidSpec, measures_requests};
 use super::conflict_detector::ConflictDetector;
 use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
+use super::http_requests::listeners;
 use super::mass_scale_down::TargetActivity;
 use super::pods::PodView;
 use super::poll::PollSpec;
 use super::polled_reading::PolledReading;
-use super::requests::listeners;
-use super::write_throttle::WriteThrottle;
+use super::target_throttle::TargetThrottle;
 
 /// The compiled spec of a ScaledObject.
 #[derive(Debug, Clone)]
@@ -90,7 +90,7 @@ pub(super) struct Target {
     /// Since when the API server has not answered the reads of the references.
     pub(super) unreadable_since: Option<BootTime>,
     /// The workload, if the cache has found it.
-    pub(super) facts: Option<Arc<TargetInfo>>,
+    pub(super) workload: Option<Arc<TargetInfo>>,
     /// Why the workload cannot be scaled.
     pub(super) problem: Option<Arc<TargetProblem>>,
     pub(super) scale: Option<ScaleView>,
@@ -116,7 +116,7 @@ pub(super) struct Target {
     pub(super) last_evaluated: Option<BootTime>,
     /// The activity of the triggers that poll metrics servers.
     pub(super) activity: TargetActivity,
-    pub(super) write_throttle: WriteThrottle,
+    pub(super) throttle: TargetThrottle,
     pub(super) conflicts: ConflictDetector,
     /// Why Neap keeps the replicas although the last evaluation asked for fewer.
     pub(super) scale_down_held: Option<Arc<str>>,
@@ -156,7 +156,7 @@ impl Target {
             is_edited: false,
             reference_task: None,
             unreadable_since: None,
-            facts: None,
+            workload: None,
             problem: None,
             scale: None,
             owner: Owner::Neap,
@@ -171,7 +171,7 @@ impl Target {
             committed: None,
             last_evaluated: None,
             activity: TargetActivity::default(),
-            write_throttle: WriteThrottle::default(),
+            throttle: TargetThrottle::default(),
             conflicts: ConflictDetector::default(),
             scale_down_held: None,
             capacity: None,
@@ -225,7 +225,7 @@ impl Target {
 
     /// The target's pods that are running or pending, and not terminating.
     fn current_pods(&self) -> impl Iterator<Item = &PodView> {
-        self.pods.iter().filter(|pod| pod.facts.is_active())
+        self.pods.iter().filter(|pod| pod.info.is_active())
     }
 
     /// Updates object and reference. Cancels the write in flight if scaling was paused or resumed. If the
@@ -233,19 +233,19 @@ impl Target {
     pub(super) fn update_object(&mut self, entry: ScaledObjectEntry) -> bool {
         let has_moved = self.reference != entry.target;
         if pauses(&entry.object) != pauses(&self.object) {
-            self.write_throttle.cancel_write();
+            self.throttle.cancel_write();
         }
         self.object = entry.object;
         self.reference = entry.target;
         self.parse_error = entry.decode_error;
         if has_moved {
             self.scale = None;
-            self.facts = None;
+            self.workload = None;
             self.problem = None;
             self.pods.clear();
             self.pods_listed = false;
             self.api_usage = None;
-            self.write_throttle = WriteThrottle::default();
+            self.throttle = TargetThrottle::default();
             self.conflicts = ConflictDetector::default();
             self.unconfirmed_writes.clear();
         }
@@ -254,13 +254,13 @@ impl Target {
 
     /// Updates the scale from the cache. Returns whether the replicas changed since the latest known
     /// scale.
-    pub(super) fn update_scale(&mut self, facts: Arc<TargetInfo>) -> bool {
+    pub(super) fn update_scale(&mut self, workload: Arc<TargetInfo>) -> bool {
         let observed = ScaleView {
-            replicas: facts.replicas,
-            status_replicas: facts.status_replicas,
-            resource_version: facts.resource_version.clone(),
+            replicas: workload.replicas,
+            status_replicas: workload.status_replicas,
+            resource_version: workload.resource_version.clone(),
         };
-        self.facts = Some(facts);
+        self.workload = Some(workload);
         let Some(known) = &mut self.scale else {
             self.scale = Some(observed);
             return false;
@@ -282,7 +282,7 @@ impl Target {
     pub(super) fn refresh_status_and_version(
         &mut self,
         object: Option<Arc<ScaledObject>>,
-        facts: Option<&TargetInfo>,
+        workload: Option<&TargetInfo>,
     ) {
         if let Some(object) = object
             && object.uid() == self.object.uid()
@@ -290,13 +290,13 @@ impl Target {
         {
             self.object = object;
         }
-        let uid = self.facts.as_ref().map(|known| &known.uid);
-        if let Some(facts) = facts.filter(|facts| Some(&facts.uid) == uid)
+        let uid = self.workload.as_ref().map(|known| &known.uid);
+        if let Some(workload) = workload.filter(|workload| Some(&workload.uid) == uid)
             && let Some(scale) = &mut self.scale
-            && scale.replicas == facts.replicas
-            && !is_older_version(&facts.resource_version, &scale.resource_version)
+            && scale.replicas == workload.replicas
+            && !is_older_version(&workload.resource_version, &scale.resource_version)
         {
-            scale.resource_version = facts.resource_version.clone();
+            scale.resource_version = workload.resource_version.clone();
         }
     }
 
@@ -335,7 +335,7 @@ impl Target {
             return false;
         };
         self.conflicts.on_write_succeeded(write.replicas);
-        if !self.write_throttle.is_in_flight() {
+        if !self.throttle.is_in_flight() {
             self.state.restore_change(&write.state);
             self.unconfirmed_writes.clear();
         }
@@ -427,9 +427,9 @@ impl Target {
 
     /// Returns the name of the client that last set the replicas, for messages.
     pub(super) fn last_writer(&self) -> &str {
-        let facts = self.facts.as_ref();
-        facts
-            .and_then(|facts| facts.last_writer.as_deref())
+        let workload = self.workload.as_ref();
+        workload
+            .and_then(|workload| workload.last_writer.as_deref())
             .unwrap_or("an unknown client")
     }
 
@@ -444,7 +444,7 @@ impl Target {
         let watched: HashMap<PodUid, Subscription> = self
             .current_pods()
             .filter(|_| signals != Subscription::default())
-            .map(|pod| (pod.facts.cgroup_uid.clone(), signals))
+            .map(|pod| (pod.info.cgroup_uid.clone(), signals))
             .collect();
         let former = std::mem::take(&mut self.watched_signals);
         let removed = former.keys().filter(|pod| !watched.contains_key(*pod));
@@ -471,10 +471,10 @@ impl Target {
             .collect();
         if triggers.iter().any(measures_requests) {
             for pod in self.current_pods() {
-                let Some(node) = &pod.facts.node else {
+                let Some(node) = &pod.info.node else {
                     continue;
                 };
-                for listener in listeners(&pod.facts) {
+                for listener in listeners(&pod.info) {
                     requests.entry(node.clone()).or_default().push(listener);
                 }
             }
@@ -483,17 +483,17 @@ impl Target {
             return requests;
         }
         for pod in self.current_pods() {
-            let Some(node) = &pod.facts.node else {
+            let Some(node) = &pod.info.node else {
                 continue;
             };
             let of_pod = signals.iter().map(|(kind, interval)| SamplingRequest {
-                pod: pod.facts.cgroup_uid.clone(),
+                pod: pod.info.cgroup_uid.clone(),
                 kind: kind.clone(),
                 interval: *interval,
                 network: match kind {
                     SamplingKind::AcceptQueue { .. } => PodNetwork {
-                        ips: pod.facts.ips.clone(),
-                        is_host: pod.facts.spec.host_network,
+                        ips: pod.info.ips.clone(),
+                        is_host: pod.info.spec.host_network,
                     },
                     _ => PodNetwork::default(),
                 },

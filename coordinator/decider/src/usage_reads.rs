@@ -61,7 +61,7 @@ impl Decider {
             && let Some(usage) = &mut target.api_usage
             && usage.read == Read::Running
         {
-            let pods = target.pods.iter().map(|pod| &*pod.facts);
+            let pods = target.pods.iter().map(|pod| &*pod.info);
             usage.receive(result, pods, self.parts.clock.as_ref());
             self.schedule_evaluation(key);
         }
@@ -107,7 +107,7 @@ impl Decider {
             .api_usage
             .take_if(|usage| usage.read == Read::Queued)?;
         // Without a selector the target has no pods, and needs no state.
-        let selector = target.facts.as_ref()?.selector.clone().ok().flatten()?;
+        let selector = target.workload.as_ref()?.selector.clone().ok().flatten()?;
         usage.read = Read::Running;
         target.api_usage = Some(usage);
         Some(selector)

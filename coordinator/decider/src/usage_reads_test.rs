@@ -367,12 +367,12 @@ async fn a_namespace_with_many_targets_leaves_slots_for_others() {
     let busy: Vec<_> = (0..100)
         .map(|n| ObjectKey::new("busy", format!("web-{n}")))
         .collect();
-    let facts = cluster.test.target().facts.clone();
+    let workload = cluster.test.target().workload.clone();
     let entry = cluster.test.cache.scaled_object(&key()).unwrap();
     let (decider, start) = (&mut cluster.test.decider, cluster.test.clock.boottime());
     for key in &busy {
         let mut target = Target::new(key.clone(), entry.clone());
-        target.facts.clone_from(&facts);
+        target.workload.clone_from(&workload);
         decider.targets.insert(key.clone(), Box::new(target));
     }
     for now in [start, start + Duration::from_secs(15)] {

@@ -1,4 +1,4 @@
-//! Limits how often the scale of one target is written.
+//! Limits how often the scale of one target is written. The limits of all targets together are those of the `ScaleClient`.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// Spaces the scale writes of one target and backs off after failures. Dropping it cancels the write in flight.
 #[derive(Debug, Default)]
-pub(super) struct WriteThrottle {
+pub(super) struct TargetThrottle {
     /// HTTP requests waited for a pod at the last evaluation.
     pub(super) has_held_requests: bool,
     /// The id of the write in flight.
@@ -35,7 +35,7 @@ pub(super) struct WriteThrottle {
     conflicts: u32,
 }
 
-impl WriteThrottle {
+impl TargetThrottle {
     /// Creates the throttle of a target to which others have written. Their writes may be applied until `end`.
     pub(super) fn after_earlier_writes(end: BootTime) -> Self {
         Self {
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn writes_after_the_first_are_spaced() {
-        let mut throttle = WriteThrottle::default();
+        let mut throttle = TargetThrottle::default();
         assert_eq!(
             throttle.delayed_until(s(0), false, false),
             None,
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn failures_back_off_and_honour_retry_after() {
-        let mut throttle = WriteThrottle::default();
+        let mut throttle = TargetThrottle::default();
         assert_eq!(throttle.on_failure(s(0), None), s(1));
         assert_eq!(throttle.on_failure(s(1), None), s(3));
         let retry_after = Some(Duration::from_secs(40));
@@ -175,8 +175,8 @@ mod tests {
 
     #[test]
     fn scaling_down_waits_for_the_end_of_earlier_writes() {
-        let mut throttle = WriteThrottle::after_earlier_writes(s(10));
-        let delays = |throttle: &WriteThrottle, now| {
+        let mut throttle = TargetThrottle::after_earlier_writes(s(10));
+        let delays = |throttle: &TargetThrottle, now| {
             [false, true].map(|scales_down| throttle.delayed_until(now, false, scales_down))
         };
         assert_eq!(delays(&throttle, s(0)), [None, Some(s(10))]);
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_cancelled_write_stays_in_flight_until_its_result_is_recorded() {
-        let mut throttle = WriteThrottle::default();
+        let mut throttle = TargetThrottle::default();
         let first = throttle.on_sent(1);
         assert!(!first.is_cancelled());
         throttle.cancel_write();
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn only_the_first_conflicts_are_retried_without_delay() {
-        let mut throttle = WriteThrottle::default();
+        let mut throttle = TargetThrottle::default();
         for _ in 0..IMMEDIATE_RETRIES {
             throttle.on_sent(1);
             throttle.on_conflict(s(0));

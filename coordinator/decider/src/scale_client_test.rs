@@ -126,8 +126,8 @@ async fn queued_writes_are_not_sent_after_the_server_throttles() {
     let member = replicas.members()[0].clone();
     let write = write(member.lease().expect("a lease").leader());
     let scaler = SlowScaler::new(OF_ONE_NAMESPACE, Err(ScaleError::Throttled { retry_after }));
-    let limiter = ScaleWriteLimiter::new(scaler.clone(), member, Arc::new(SystemClock));
-    let all = join_all((0..2 * OF_ONE_NAMESPACE).map(|_| limiter.write(&write)));
+    let client = ScaleClient::new(scaler.clone(), member, Arc::new(SystemClock));
+    let all = join_all((0..2 * OF_ONE_NAMESPACE).map(|_| client.write(&write)));
     let done = tokio::time::timeout(retry_after, all).await;
     for result in done.expect("no write waits for the delay") {
         let Err(ScaleError::Throttled { retry_after: left }) = result else {
@@ -149,8 +149,8 @@ async fn slow_writes_do_not_stop_the_others() {
     };
     let scaler = SlowScaler::new(OF_ONE_NAMESPACE + 1, Ok(written));
     let clock = ManualClock::new(BootTime::default(), jiff::Timestamp::UNIX_EPOCH);
-    let limiter = ScaleWriteLimiter::new(scaler.clone(), member, Arc::new(clock.clone()));
-    let all = join_all((0..=OF_ONE_NAMESPACE).map(|_| limiter.write(&write)));
+    let client = ScaleClient::new(scaler.clone(), member, Arc::new(clock.clone()));
+    let all = join_all((0..=OF_ONE_NAMESPACE).map(|_| client.write(&write)));
     let advance = async {
         scaler.wait_for(OF_ONE_NAMESPACE).await;
         clock.advance(MAX_SLOT_TIME);
@@ -172,8 +172,8 @@ async fn slow_requests_scale_down_during_a_rollout() {
     let scaler = Arc::new(RolloutScaler {
         clock: clock.clone(),
     });
-    let limiter = ScaleWriteLimiter::new(scaler, member, Arc::new(clock));
-    let written = limiter.write(&write).await.map(|scale| scale.replicas);
+    let client = ScaleClient::new(scaler, member, Arc::new(clock));
+    let written = client.write(&write).await.map(|scale| scale.replicas);
     assert_eq!(written, Ok(1));
 }
 
@@ -183,7 +183,7 @@ async fn a_hand_over_cancels_the_writes_and_no_further_one_is_sent() {
     let member = replicas.members()[replicas.leader().await].clone();
     let write = write(member.lease().expect("a lease").leader());
     let scaler = SlowScaler::new(usize::MAX, Err(ScaleError::NotFound));
-    let limiter = ScaleWriteLimiter::new(scaler.clone(), member.clone(), Arc::new(SystemClock));
+    let client = ScaleClient::new(scaler.clone(), member.clone(), Arc::new(SystemClock));
     let hand_over = async {
         scaler.wait_for(1).await;
         // On a busy machine the successor may not answer in time.
@@ -191,9 +191,9 @@ async fn a_hand_over_cancels_the_writes_and_no_further_one_is_sent() {
             drop(member.hand_over().await);
         }
     };
-    let (result, ()) = tokio::join!(limiter.write(&write), hand_over);
+    let (result, ()) = tokio::join!(client.write(&write), hand_over);
     assert_eq!(result, Err(ScaleError::Cancelled));
-    assert_eq!(limiter.write(&write).await, Err(ScaleError::Cancelled));
+    assert_eq!(client.write(&write).await, Err(ScaleError::Cancelled));
     assert_eq!(*scaler.in_flight.borrow(), 1);
 }
 
@@ -202,6 +202,6 @@ async fn a_panic_of_the_read_after_a_failed_write_leaves_the_scale_unknown() {
     let replicas = Replicas::formed(1).await;
     let member = replicas.members()[0].clone();
     let write = write(member.lease().expect("a lease").leader());
-    let limiter = ScaleWriteLimiter::new(Arc::new(PanickingScaler), member, Arc::new(SystemClock));
-    assert!(limiter.read_after(&write).await.is_none());
+    let client = ScaleClient::new(Arc::new(PanickingScaler), member, Arc::new(SystemClock));
+    assert!(client.read_after(&write).await.is_none());
 }

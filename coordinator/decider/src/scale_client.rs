@@ -1,4 +1,4 @@
-//! Sends scale writes, under a valid lease and limited across all targets.
+//! Sends the scale writes of all targets to the API server: under a valid lease, and no more at once than it can take.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -56,7 +56,7 @@ impl ScaleWrite {
 
 /// Sends scale writes, each under a valid lease. Clones share the same limits.
 #[derive(Clone)]
-pub(super) struct ScaleWriteLimiter {
+pub(super) struct ScaleClient {
     scaler: Arc<dyn Scaler>,
     consensus: Consensus,
     clock: Arc<dyn Clock>,
@@ -66,7 +66,7 @@ pub(super) struct ScaleWriteLimiter {
     retry_at_micros: Arc<AtomicI64>,
 }
 
-impl ScaleWriteLimiter {
+impl ScaleClient {
     pub(super) fn new(
         scaler: Arc<dyn Scaler>,
         consensus: Consensus,
@@ -236,5 +236,5 @@ impl ScaleWriteLimiter {
 }
 
 #[cfg(test)]
-#[path = "scale_write_limiter_test.rs"]
+#[path = "scale_client_test.rs"]
 mod tests;
