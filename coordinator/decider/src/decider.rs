@@ -1,5 +1,20 @@
 //! The decider's event loop and the state that it owns.
 
+#[cfg(test)]
+mod compilation_test;
+#[cfg(test)]
+mod evaluation_test;
+#[cfg(test)]
+pub(super) mod isolation_test;
+#[cfg(test)]
+mod leadership_formats_test;
+#[cfg(test)]
+pub(super) mod leadership_test;
+#[cfg(test)]
+mod readings_test;
+#[cfg(test)]
+mod usage_reads_test;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,6 @@
 //! Evaluates the targets that are due: runs the engine on each, commits the results together, and sends
 //! the scale writes.
 
-#[cfg(test)]
-mod evaluation_test;
 mod limits_only;
 
 use std::sync::Arc;

@@ -42,7 +42,3 @@ impl Decider {
         });
     }
 }
-
-#[cfg(test)]
-#[path = "isolation_test.rs"]
-pub(super) mod tests;

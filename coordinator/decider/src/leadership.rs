@@ -186,7 +186,3 @@ fn state_lost_event(target: &Target, error: &StateError) -> EventRecord {
         ),
     }
 }
-
-#[cfg(test)]
-#[path = "leadership_formats_test.rs"]
-mod formats_test;

@@ -30,8 +30,6 @@ mod cleanup;
 mod cluster_changes;
 mod commit;
 mod compilation;
-#[cfg(test)]
-mod compilation_test;
 mod compiled_spec;
 mod conflict_detector;
 mod decider;
@@ -47,8 +45,6 @@ mod http_requests;
 mod invalid_triggers;
 mod isolation;
 mod leadership;
-#[cfg(test)]
-mod leadership_test;
 mod mass_scale_down;
 mod partial_count;
 mod pod_samples;
@@ -58,8 +54,6 @@ mod poll_events;
 mod polled_reading;
 mod polling_intervals;
 mod readings;
-#[cfg(test)]
-mod readings_test;
 mod references;
 mod replica_schedule;
 mod scale_client;
@@ -70,8 +64,6 @@ mod target;
 mod target_throttle;
 mod trigger_specs;
 mod usage_reads;
-#[cfg(test)]
-mod usage_reads_test;
 
 pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, common_trigger_config, compile};
 pub use decider::{Decider, DeciderParts, DeciderSettings};

@@ -42,7 +42,7 @@ impl PodView {
     /// Converts the pod's times to decision time.
     pub(super) fn update_timestamps(&mut self, decision_clock: &DecisionClock) {
         #[cfg(test)]
-        assert_ne!(self.pod.name, crate::isolation::tests::POISON);
+        assert_ne!(self.pod.name, crate::decider::isolation_test::POISON);
         self.pod.started = self.started_at.map(|at| decision_clock.at(at));
         if let Some(ready) = &mut self.pod.ready {
             ready.since = self.ready_changed_at.map(|at| decision_clock.at(at));

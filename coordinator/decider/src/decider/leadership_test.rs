@@ -24,26 +24,26 @@ use neap_units::{MilliValue, ObjectKey, TargetRef, Timestamp};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::decider::{Decider, DeciderParts, DeciderSettings};
-use super::decision_clock::LogOpenTime;
-use super::decision_table::{Command, DecisionTable, TargetRecord};
-use super::references::References;
-use super::scale_client::ScaleWrite;
-use super::scale_writes::FinishedWrite;
-use super::target::{Target, UnconfirmedWrite};
+use crate::decider::{Decider, DeciderParts, DeciderSettings};
+use crate::decision_clock::LogOpenTime;
+use crate::decision_table::{Command, DecisionTable, TargetRecord};
 use crate::poll::{AuthContext, PollEvent, PollLimits, PollResult, Poller, Resolved};
+use crate::references::References;
+use crate::scale_client::ScaleWrite;
+use crate::scale_writes::FinishedWrite;
+use crate::target::{Target, UnconfirmedWrite};
 
 /// A decider whose methods the tests call directly, in place of its event loop.
-pub(super) struct TestDecider {
-    pub(super) clock: ManualClock,
-    pub(super) cache: Arc<ClusterCache>,
+pub(crate) struct TestDecider {
+    pub(crate) clock: ManualClock,
+    pub(crate) cache: Arc<ClusterCache>,
     changes: ChangeReceiver,
-    pub(super) decider: Decider,
+    pub(crate) decider: Decider,
     replicas: Replicas,
     version: u64,
 }
 
-pub(super) fn key() -> ObjectKey {
+pub(crate) fn key() -> ObjectKey {
     ObjectKey::new("ns", "web")
 }
 
@@ -52,7 +52,7 @@ fn workload_trigger() -> Value {
 }
 
 impl TestDecider {
-    pub(super) async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let clock = ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH);
         let shared: Arc<dyn Clock> = Arc::new(clock.clone());
         let replicas = Replicas::formed(1).await;
@@ -111,7 +111,7 @@ impl TestDecider {
     }
 
     /// Makes `node` the leader. The decider runs on node 1.
-    pub(super) fn set_leader(&mut self, node: u64, term: u64) {
+    pub(crate) fn set_leader(&mut self, node: u64, term: u64) {
         let node = NodeId(node);
         let leader = Leader {
             id: LeaderId { term, node },
@@ -127,7 +127,7 @@ impl TestDecider {
     }
 
     /// Processes the changes of the cache.
-    pub(super) fn process_changes(&mut self) {
+    pub(crate) fn process_changes(&mut self) {
         let changes = self.changes.drain();
         self.decider.on_cluster_changes(changes);
     }
@@ -141,7 +141,7 @@ impl TestDecider {
         self.apply_spec(uid, &spec);
     }
 
-    pub(super) fn apply_spec(&mut self, uid: &str, spec: &Value) {
+    pub(crate) fn apply_spec(&mut self, uid: &str, spec: &Value) {
         self.apply_object(uid, spec, &Value::Null);
     }
 
@@ -159,7 +159,7 @@ impl TestDecider {
     }
 
     /// Reports a new version of the Deployment with these replicas.
-    pub(super) fn observe_replicas(&mut self, replicas: i32) {
+    pub(crate) fn observe_replicas(&mut self, replicas: i32) {
         self.version += 1;
         let workload = TargetInfo {
             resource: Arc::new(ScaleResource {
@@ -186,7 +186,7 @@ impl TestDecider {
     }
 
     /// Waits for the result of a task and processes it.
-    pub(super) async fn process_task(&mut self) {
+    pub(crate) async fn process_task(&mut self) {
         let result = self.decider.task_results_rx.recv().await.unwrap();
         self.decider.on_task_result(result);
     }
@@ -200,7 +200,7 @@ impl TestDecider {
         self.process_changes();
     }
 
-    pub(super) fn target(&mut self) -> &mut Target {
+    pub(crate) fn target(&mut self) -> &mut Target {
         self.decider.targets.get_mut(&key()).unwrap()
     }
 
@@ -213,7 +213,7 @@ impl TestDecider {
     }
 
     /// Delivers a poll result for the first trigger.
-    pub(super) fn deliver(&mut self, reading: Result<Reading, PollError>) {
+    pub(crate) fn deliver(&mut self, reading: Result<Reading, PollError>) {
         let compiled = self.target().compiled().unwrap();
         let Source::Polled(source) = &compiled.triggers[0].source else {
             panic!("a polled trigger");

@@ -8,11 +8,11 @@ use neap_triggers::Source;
 use neap_units::clock::BootClock;
 use serde_json::{Value, json};
 
-use super::compilation::{INVALID_RETRY_INTERVAL, MAX_UNREADABLE};
-use super::fake_secrets::FakeSecrets;
 use super::leadership_test::{TestDecider, key};
-use super::target::SpecState;
+use crate::compilation::{INVALID_RETRY_INTERVAL, MAX_UNREADABLE};
+use crate::fake_secrets::FakeSecrets;
 use crate::poll::{ReadBudget, SharedReader};
+use crate::target::SpecState;
 
 const HOST: &str = "http://guest:guest@rabbit:15672/";
 

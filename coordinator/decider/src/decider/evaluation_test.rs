@@ -5,8 +5,8 @@ use neap_engine::DecisionState;
 use neap_units::clock::BootClock;
 use serde_json::{Value, json};
 
+use super::leadership_test::{TestDecider, key};
 use crate::fake_secrets::FakeSecrets;
-use crate::leadership_test::{TestDecider, key};
 use crate::target::SpecState;
 
 fn spec(min: i32) -> Value {

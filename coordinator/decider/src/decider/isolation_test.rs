@@ -9,7 +9,7 @@ use neap_units::ObjectKey;
 use neap_units::clock::{BootClock, BootTime, Clock, ManualClock};
 use serde_json::{Value, json};
 
-use crate::leadership_test::{TestDecider, key};
+use super::leadership_test::{TestDecider, key};
 use crate::target::SpecState;
 
 /// In tests, the view of a pod with this name panics.

@@ -13,9 +13,9 @@ use neap_units::{BootId, ContainerId, MilliValue, NodeName, ObjectKey, PodUid};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::api_usage::Read;
 use super::leadership_test::{TestDecider, key};
-use super::target::Target;
+use crate::api_usage::Read;
+use crate::target::Target;
 
 /// Reports the same usage for every pod.
 struct FakeServer {

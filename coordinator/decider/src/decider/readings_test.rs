@@ -8,8 +8,8 @@ use neap_units::clock::BootClock;
 use neap_units::{MilliValue, Timestamp};
 use serde_json::{Value, json};
 
-use super::decision_table::Command;
 use super::leadership_test::{TestDecider, key};
+use crate::decision_table::Command;
 
 fn reading(messages: Option<i64>) -> Reading {
     let value = messages.unwrap_or(0);

@@ -1,6 +1,6 @@
 //! Tests that the decider continues with what other versions have stored, and stores what they can read.
 
-#[path = "../../../tests/releases/golden/unpack.rs"]
+#[path = "../../../../tests/releases/golden/unpack.rs"]
 mod unpack;
 
 use std::path::Path;
@@ -21,11 +21,11 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use self::unpack::{RELEASES, unpack};
-use crate::leadership_test::{TestDecider, key};
+use super::leadership_test::{TestDecider, key};
 use crate::{Command, DecisionTable, FORMAT, LogOpenTime, TargetRecord};
 
 /// The decision states that the releases were given, by name.
-const STATES: &str = include_str!("../../../tests/releases/golden/writers/states.json");
+const STATES: &str = include_str!("../../../../tests/releases/golden/writers/states.json");
 const POSITION: LogPosition = LogPosition {
     term: 1,
     node: NodeId(1),
