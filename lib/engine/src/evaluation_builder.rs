@@ -1,7 +1,6 @@
 //! Collects the parts of an [`Evaluation`] while a decision is made.
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
@@ -9,7 +8,9 @@ use neap_units::{MilliValue, Timestamp};
 use crate::evaluation::{
     Condition, ConditionStatus, ConditionType, Evaluation, Event, EventKind, MetricStatus,
 };
-use crate::explanation::{Direction, Explanation, NextCause, NextChange, Step, TriggerExplanation};
+use crate::explanation::{
+    Direction, Explanation, NextCause, NextChange, Step, TriggerExplanation, direction_of,
+};
 use crate::observation::Observation;
 use crate::rate_limits;
 use crate::spec::ScalingSpec;
@@ -215,14 +216,5 @@ impl<'a> EvaluationBuilder<'a> {
         };
         let delta = to.saturating_sub(from).saturating_abs();
         rate_limits::record(events, delta, longest_period, self.now);
-    }
-}
-
-/// Returns the direction of a change. `None` if both counts are equal.
-pub(crate) fn direction_of(from: i32, to: i32) -> Option<Direction> {
-    match to.cmp(&from) {
-        Ordering::Greater => Some(Direction::Up),
-        Ordering::Less => Some(Direction::Down),
-        Ordering::Equal => None,
     }
 }

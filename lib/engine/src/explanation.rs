@@ -1,5 +1,6 @@
 //! The explanation of a decision, as data. `explanation_text.rs` prints it.
 
+use std::cmp::Ordering;
 use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
@@ -266,6 +267,15 @@ pub enum Direction {
     Up,
     /// Fewer replicas.
     Down,
+}
+
+/// Returns the direction of a change. `None` if both counts are equal.
+pub(crate) fn direction_of(from: i32, to: i32) -> Option<Direction> {
+    match to.cmp(&from) {
+        Ordering::Greater => Some(Direction::Up),
+        Ordering::Less => Some(Direction::Down),
+        Ordering::Equal => None,
+    }
 }
 
 /// A bound of the replica count.

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use neap_units::Timestamp;
 
-use crate::evaluation_builder::{EvaluationBuilder, direction_of};
-use crate::explanation::{Direction, NextCause, Step};
+use crate::evaluation_builder::EvaluationBuilder;
+use crate::explanation::{Direction, NextCause, Step, direction_of};
 use crate::metrics::tolerances;
 use crate::noise::NoiseDetector;
 use crate::pause::effective_behavior;

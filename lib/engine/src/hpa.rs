@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 
 use crate::evaluation::{ConditionStatus, ConditionType, EventKind};
-use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules, direction_of};
-use crate::explanation::{Bound, Step};
+use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
+use crate::explanation::{Bound, Step, direction_of};
 use crate::messages::MetricError;
 use crate::metrics::{
     CombinedProposal, Replicas, TriggerInputs, combine, not_computed, single_value,

@@ -84,15 +84,6 @@ pub fn validate_hpa(spec: &HpaSpec, allow_zero: bool) -> Vec<FieldError> {
     errors.0
 }
 
-/// Validates a `behavior` with defaults filled in. `path` is its path in the object, e.g.
-/// `spec.advanced.horizontalPodAutoscalerConfig.behavior`.
-#[must_use]
-pub fn validate_behavior(behavior: &HpaBehavior, path: &str) -> Vec<FieldError> {
-    let mut errors = Errors(Vec::new());
-    errors.behavior(behavior, path);
-    errors.0
-}
-
 struct Errors(Vec<FieldError>);
 
 impl Errors {

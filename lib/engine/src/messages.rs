@@ -1,7 +1,7 @@
 //! Names of metrics and error messages, worded as in the HPA controller.
 
+use crate::error::CalculationError;
 use crate::observation::{Failure, FailureCause};
-use crate::replica_calculator::CalculationError;
 use crate::spec::{MetricSpec, ResourceTarget, TriggerSpec, ValueTarget};
 
 /// KEDA's name for the metric that a formula computes.

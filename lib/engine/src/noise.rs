@@ -227,7 +227,7 @@ mod tests {
         for (second, ratio) in ratios.into_iter().enumerate() {
             let now = Timestamp::from_millis(second as i64 * 1000);
             let recommendation = (ratio * 10.0).ceil() as i32;
-            let proposed = crate::evaluation_builder::direction_of(10, recommendation);
+            let proposed = crate::explanation::direction_of(10, recommendation);
             detector = Some(NoiseDetector::with_observation(
                 detector,
                 ratio,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::behavior::{Behavior, SelectPolicy};
 use crate::evaluation::{ConditionStatus, ConditionType};
-use crate::evaluation_builder::{EvaluationBuilder, direction_of};
-use crate::explanation::{Bound, Direction, NextCause, Step};
+use crate::evaluation_builder::EvaluationBuilder;
+use crate::explanation::{Bound, Direction, NextCause, Step, direction_of};
 use crate::pause::effective_behavior;
 use crate::rate_limits::{self, Events};
 use crate::stabilization::{self, Stabilized, Windows};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
 
+use crate::error::CalculationError;
 use crate::explanation::PodCounts;
 use crate::observation::{Container, ContainerKind, Pod, PodPhase, ReadyStatus, Requests, Sample};
-use crate::replica_calculator::CalculationError;
 use crate::spec::Resource;
 
 /// How a metric treats a pod.

@@ -5,8 +5,7 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 use crate::behavior::Behavior;
-use crate::evaluation_builder::direction_of;
-use crate::explanation::Direction;
+use crate::explanation::{Direction, direction_of};
 use crate::history::{History, Recommendation};
 use crate::spec::Settings;
 
