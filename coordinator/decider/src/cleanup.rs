@@ -1,46 +1,24 @@
 //! Removes HPAs that KEDA left behind, and manages the finalizer that lets the replicas be restored when a ScaledObject is
 //! deleted. It is KEDA's finalizer, so that KEDA can take over again.
 
-use std::fmt;
 use std::time::Duration;
 
-use neap_cluster::{Owner, RemovableHpa, ScaleError, Scaler, TargetProblem};
+use neap_cluster::{Owner, ScaleError, Scaler, TargetProblem};
 use neap_consensus::LeaderId;
 use neap_engine::{Evaluation, MetricSpec, Reading, TriggerOutcome};
 use neap_tasks::Panic;
+use neap_units::TargetRef;
 use neap_units::clock::BootTime;
-use neap_units::{ObjectKey, TargetRef};
 use tokio_util::sync::CancellationToken;
 
-use super::decider::{Decider, TaskResult};
+use super::context::Context;
 use super::readings::CollectedReadings;
 use super::scale_client::{ScaleClient, ScaleWrite};
 use super::target::Target;
+use super::tasks::{Cleanup, TaskResult};
 
 /// Time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-
-/// A change that a target needs apart from scaling.
-#[derive(Debug, Clone)]
-pub(super) enum Cleanup {
-    /// Sets the finalizer of a ScaledObject whose replicas are to be restored when it is deleted.
-    SetFinalizer,
-    /// Removes the finalizer of a ScaledObject that is being deleted. The replicas are restored first, if the
-    /// object asks for that.
-    RemoveFinalizer { original_replicas: Option<i32> },
-    /// Deletes the HPA that KEDA created. Neap does not scale the target before it is gone.
-    DeleteHpa(RemovableHpa),
-}
-
-impl fmt::Display for Cleanup {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::SetFinalizer => f.write_str("set the finalizer"),
-            Self::RemoveFinalizer { .. } => f.write_str("remove the finalizer"),
-            Self::DeleteHpa(hpa) => write!(f, "delete the HPA {} of KEDA", hpa.name),
-        }
-    }
-}
 
 impl Target {
     fn required_cleanup(&self) -> Option<Cleanup> {
@@ -113,137 +91,134 @@ impl Target {
     }
 }
 
-impl Decider {
-    /// Sets or removes the finalizer, if the target needs that. Failed attempts are repeated every
-    /// [`RETRY_INTERVAL`].
-    pub(super) fn start_cleanup(&mut self, key: &ObjectKey, leader: LeaderId, now: BootTime) {
-        let target = self.targets.get(key);
-        if let Some(cleanup) = target.and_then(|target| target.required_cleanup()) {
-            self.spawn_cleanup(key, cleanup, leader, now);
-        }
+/// Sets or removes the finalizer, if the target needs that. Failed attempts are repeated every [`RETRY_INTERVAL`].
+pub(super) fn update_finalizer(
+    target: &mut Target,
+    client: &ScaleClient,
+    leader: LeaderId,
+    now: BootTime,
+    context: &mut Context,
+) {
+    if let Some(cleanup) = target.required_cleanup() {
+        start(target, cleanup, client, leader, now, context);
     }
+}
 
-    /// Starts the deletion of an HPA that KEDA left behind, if each trigger has a value in this evaluation. Until then,
-    /// the HPA is better than no autoscaler. Earlier values do not count, so a new leader needs no state for this.
-    pub(super) fn start_hpa_removal(
-        &mut self,
-        key: &ObjectKey,
-        readings: &CollectedReadings,
-        evaluation: &Evaluation,
-        leader: LeaderId,
-        now: BootTime,
-    ) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
-        target.hpa_kept_for = None;
-        let Owner::LeftoverHpa(hpa) = &target.owner else {
-            return;
-        };
-        let cleanup = Cleanup::DeleteHpa(hpa.clone());
-        target.hpa_kept_for = target.missing_value(&readings.for_engine(), evaluation);
-        if target.hpa_kept_for.is_none() {
-            self.spawn_cleanup(key, cleanup, leader, now);
-        }
+/// Starts the deletion of an HPA that KEDA left behind, if each trigger has a value in this evaluation. Until then,
+/// the HPA is better than no autoscaler. Earlier values do not count, so a new leader needs no state for this.
+pub(super) fn remove_leftover_hpa(
+    target: &mut Target,
+    readings: &CollectedReadings,
+    evaluation: &Evaluation,
+    client: &ScaleClient,
+    leader: LeaderId,
+    now: BootTime,
+    context: &mut Context,
+) {
+    target.hpa_kept_for = None;
+    let Owner::LeftoverHpa(hpa) = &target.owner else {
+        return;
+    };
+    let cleanup = Cleanup::DeleteHpa(hpa.clone());
+    target.hpa_kept_for = target.missing_value(&readings.for_engine(), evaluation);
+    if target.hpa_kept_for.is_none() {
+        start(target, cleanup, client, leader, now, context);
     }
+}
 
-    fn spawn_cleanup(
-        &mut self,
-        key: &ObjectKey,
-        cleanup: Cleanup,
-        leader: LeaderId,
-        now: BootTime,
-    ) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
-        // The end of a write or cleanup in progress schedules another evaluation.
-        if target.throttle.is_in_flight() || target.cleanup_in_progress {
-            return;
-        }
-        // A write that is applied late would replace the restored replicas.
-        let restores = matches!(&cleanup, Cleanup::RemoveFinalizer { original_replicas } if original_replicas.is_some());
-        let writes_end = target.throttle.earlier_writes_end().filter(|_| restores);
-        let start_at = target.next_cleanup.max(writes_end);
-        if let Some(start_at) = start_at.filter(|at| *at > now) {
-            self.schedule.schedule_by(key, start_at);
-            return;
-        }
-        target.cleanup_in_progress = true;
-        target.next_cleanup = Some(now + RETRY_INTERVAL);
-        let restore_cancelled = CancellationToken::new();
-        target.restore_in_progress = restores.then(|| restore_cancelled.clone().drop_guard());
+fn start(
+    target: &mut Target,
+    cleanup: Cleanup,
+    client: &ScaleClient,
+    leader: LeaderId,
+    now: BootTime,
+    context: &mut Context,
+) {
+    // The end of a write or cleanup in progress schedules another evaluation.
+    if target.throttle.is_in_flight() || target.cleanup_in_progress {
+        return;
+    }
+    // A write that is applied late would replace the restored replicas.
+    let restores = matches!(&cleanup, Cleanup::RemoveFinalizer { original_replicas } if original_replicas.is_some());
+    let writes_end = target.throttle.earlier_writes_end().filter(|_| restores);
+    let start_at = target.next_cleanup.max(writes_end);
+    if let Some(start_at) = start_at.filter(|at| *at > now) {
+        context.schedule.schedule_by(&target.key, start_at);
+        return;
+    }
+    target.cleanup_in_progress = true;
+    target.next_cleanup = Some(now + RETRY_INTERVAL);
+    let restore_cancelled = CancellationToken::new();
+    target.restore_in_progress = restores.then(|| restore_cancelled.clone().drop_guard());
 
-        let (key, reference) = (key.clone(), target.reference.clone());
-        let status_reporter = self.parts.status_reporter.clone();
-        let scaler = self.parts.scaler.clone();
-        let client = self.scale_client.clone();
-        let finished = {
-            let (key, cleanup) = (key.clone(), cleanup.clone());
-            |result: Result<_, Panic>| TaskResult::CleanupFinished {
-                key,
-                cleanup,
-                result: result.unwrap_or_else(|panic| Err(panic.to_string())),
+    let (key, reference) = (target.key.clone(), target.reference.clone());
+    let status_reporter = context.parts.status_reporter.clone();
+    let scaler = context.parts.scaler.clone();
+    let client = client.clone();
+    let finished = {
+        let (key, cleanup) = (key.clone(), cleanup.clone());
+        |result: Result<_, Panic>| TaskResult::CleanupFinished {
+            key,
+            cleanup,
+            result: result.unwrap_or_else(|panic| Err(panic.to_string())),
+        }
+    };
+    let cleaning = async move {
+        let writer = status_reporter.status_writer();
+        match &cleanup {
+            Cleanup::SetFinalizer => {
+                let set = writer.set_finalizer(&key).await;
+                set.map_err(|error| error.to_string())
             }
-        };
-        let cleaning = async move {
-            let writer = status_reporter.status_writer();
-            match &cleanup {
-                Cleanup::SetFinalizer => {
-                    let set = writer.set_finalizer(&key).await;
-                    set.map_err(|error| error.to_string())
-                }
-                Cleanup::RemoveFinalizer { original_replicas } => {
-                    let complete_deletion = async {
-                        if let Some(replicas) = original_replicas {
-                            let checked = writer.check_deletion(&key).await;
-                            checked.map_err(|error| error.to_string())?;
-                            let restore =
-                                restore_replicas(&*scaler, &client, &reference, *replicas, leader);
-                            let restored = restore_cancelled.run_until_cancelled(restore).await;
-                            restored
-                                .unwrap_or(Err(ScaleError::Cancelled))
-                                .map_err(|error| error.to_string())?;
-                        }
-                        let removed = writer.remove_finalizer(&key).await;
-                        removed.map_err(|error| error.to_string())
-                    };
-                    complete_deletion.await
-                }
-                Cleanup::DeleteHpa(hpa) => {
-                    let removed = writer.remove_hpa(&key.namespace, hpa).await;
+            Cleanup::RemoveFinalizer { original_replicas } => {
+                let complete_deletion = async {
+                    if let Some(replicas) = original_replicas {
+                        let checked = writer.check_deletion(&key).await;
+                        checked.map_err(|error| error.to_string())?;
+                        let restore =
+                            restore_replicas(&*scaler, &client, &reference, *replicas, leader);
+                        let restored = restore_cancelled.run_until_cancelled(restore).await;
+                        restored
+                            .unwrap_or(Err(ScaleError::Cancelled))
+                            .map_err(|error| error.to_string())?;
+                    }
+                    let removed = writer.remove_finalizer(&key).await;
                     removed.map_err(|error| error.to_string())
-                }
+                };
+                complete_deletion.await
             }
-        };
-        // A stop waits for it.
-        self.spawn("cleanup", CancellationToken::new(), cleaning, finished);
-    }
+            Cleanup::DeleteHpa(hpa) => {
+                let removed = writer.remove_hpa(&key.namespace, hpa).await;
+                removed.map_err(|error| error.to_string())
+            }
+        }
+    };
+    // A stop waits for it.
+    context
+        .tasks
+        .spawn("cleanup", CancellationToken::new(), cleaning, finished);
+}
 
-    pub(super) fn on_cleanup_finished(
-        &mut self,
-        key: &ObjectKey,
-        cleanup: &Cleanup,
-        result: Result<(), String>,
-    ) {
-        let now = self.parts.clock.boottime();
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
-        target.cleanup_in_progress = false;
-        target.restore_in_progress = None;
-        if let Err(error) = &result
-            && target.cleanup_error.as_ref() != Some(error)
-        {
-            tracing::warn!(target = %key, %error, "cannot {cleanup}; retrying");
-        }
-        // The status has to show an error, and the next attempt has to be scheduled.
-        self.schedule.schedule_by(key, now);
-        if result.is_ok() {
-            tracing::info!(target = %key, "done: {cleanup}");
-        }
-        target.cleanup_error = result.err();
+pub(super) fn on_finished(
+    target: &mut Target,
+    cleanup: &Cleanup,
+    result: Result<(), String>,
+    context: &mut Context,
+) {
+    let now = context.parts.clock.boottime();
+    target.cleanup_in_progress = false;
+    target.restore_in_progress = None;
+    if let Err(error) = &result
+        && target.cleanup_error.as_ref() != Some(error)
+    {
+        tracing::warn!(target = %target.key, %error, "cannot {cleanup}; retrying");
     }
+    // The status has to show an error, and the next attempt has to be scheduled.
+    context.schedule.schedule_by(&target.key, now);
+    if result.is_ok() {
+        tracing::info!(target = %target.key, "done: {cleanup}");
+    }
+    target.cleanup_error = result.err();
 }
 
 /// Sets the replicas that the target had before Neap scaled it. A target that no longer exists needs no

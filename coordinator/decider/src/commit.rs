@@ -1,16 +1,16 @@
 //! Commits decision state to the replicated log.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kube_core::ResourceExt;
 use neap_consensus::ProposeError;
 use neap_engine::DecisionState;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, Timestamp};
 
-use super::decider::Decider;
+use super::context::{Context, DeciderParts};
 use super::decision_table::{Command, TargetRecord, writable_format};
-use super::leadership::LeaderTerm;
-use super::scale_writes::PlannedWrite;
 use super::target::Target;
 
 /// Approximate maximum size of the records in one log entry.
@@ -18,105 +18,186 @@ const MAX_ENTRY_BYTES: usize = 1 << 20;
 /// While a target is active, a later activity alone is committed at most this often. Together with
 /// `commit_interval`, a new leader may miss at most 5 s of activity.
 const ACTIVITY_COMMIT_INTERVAL: Duration = Duration::from_secs(4);
+/// A new leader keeps records without a ScaledObject for this time. Deleting the record of an object that
+/// still exists would lose the history of its target.
+const KEEP_ORPHANED_RECORDS: Duration = Duration::from_secs(60);
 
 /// A record to set, or to delete if `None`.
-type RecordChange = (ObjectKey, Option<TargetRecord>);
+pub(super) type RecordChange = (ObjectKey, Option<TargetRecord>);
 
-impl Decider {
-    pub(super) fn has_uncommitted_changes(&self) -> bool {
-        !self.uncommitted.is_empty() || !self.removed_records.is_empty()
+/// What the log does not have yet.
+#[derive(Default)]
+pub(super) struct Uncommitted {
+    /// Targets whose decision state differs from the committed one.
+    pub(super) changed: BTreeSet<ObjectKey>,
+    /// Records to delete from the log, each with the UID of its ScaledObject if that is known.
+    pub(super) removed: BTreeMap<ObjectKey, Option<String>>,
+}
+
+/// Knows what has to be committed, and when.
+pub(super) struct Committer {
+    uncommitted: Uncommitted,
+    /// When to delete the records that have no ScaledObject. Set once per leader term.
+    orphan_removal_at: Option<BootTime>,
+    /// Earliest time of the next commit, if no scale write needs it before.
+    next_commit: BootTime,
+    /// The time from which `time_commit_interval` counts.
+    last_commit: BootTime,
+}
+
+impl Committer {
+    /// Creates a committer that has nothing to commit.
+    pub(super) fn new(now: BootTime) -> Self {
+        Self {
+            uncommitted: Uncommitted::default(),
+            orphan_removal_at: None,
+            next_commit: now,
+            last_commit: now,
+        }
+    }
+
+    /// Creates the committer of a leader term that starts `now`.
+    pub(super) fn for_term(now: BootTime) -> Self {
+        Self {
+            orphan_removal_at: Some(now + KEEP_ORPHANED_RECORDS),
+            ..Self::new(now)
+        }
+    }
+
+    /// Drops what a former leader has not committed.
+    pub(super) fn end_term(&mut self) {
+        self.uncommitted = Uncommitted::default();
+        self.orphan_removal_at = None;
+    }
+
+    /// Returns when the next commit is due if no scale write needs it before.
+    pub(super) fn due_at(&self, context: &Context) -> BootTime {
+        let time_due = self.last_commit + context.parts.settings.time_commit_interval;
+        if self.uncommitted.changed.is_empty() && self.uncommitted.removed.is_empty() {
+            time_due
+        } else {
+            time_due.min(self.next_commit)
+        }
+    }
+
+    /// Lets no commit be due before `at`.
+    pub(super) fn postpone(&mut self, at: BootTime, context: &Context) {
+        self.next_commit = self.next_commit.max(at);
+        let time_commit_interval = context.parts.settings.time_commit_interval;
+        self.last_commit = self.last_commit.max(at - time_commit_interval);
+    }
+
+    /// Adds the target to the next commit.
+    pub(super) fn add(&mut self, key: &ObjectKey) {
+        self.uncommitted.changed.insert(key.clone());
     }
 
     /// Adds the target to the next commit if its record has changed.
-    pub(super) fn mark_uncommitted(&mut self, key: &ObjectKey, now: Timestamp) {
-        let Some(target) = self.targets.get(key) else {
-            return;
-        };
+    pub(super) fn add_if_changed(&mut self, target: &Target, now: Timestamp) {
         let Some(record) = target.record() else {
             return;
         };
         match &target.committed {
             Some(committed) if *committed == record => {
-                self.uncommitted.remove(key);
+                self.uncommitted.changed.remove(&target.key);
             }
             Some(committed) if only_activity_advanced(target, committed, &record, now) => {}
-            _ => {
-                self.uncommitted.insert(key.clone());
+            _ => self.add(&target.key),
+        }
+    }
+
+    /// If this replica leads, lets its next commit delete the record of a target that is gone.
+    pub(super) fn on_target_removed(&mut self, target: &Target, context: &Context) {
+        self.uncommitted.changed.remove(&target.key);
+        // Even if no record is known: after a failed commit, the log may hold one.
+        if context.term.is_some() {
+            let uid = target.object.uid();
+            self.uncommitted.removed.insert(target.key.clone(), uid);
+        }
+    }
+
+    /// The same object can reappear, for example after a relist. Then its record stays in the log.
+    pub(super) fn on_target_added(&mut self, key: &ObjectKey, uid: Option<&str>) {
+        let removed_uid = self.uncommitted.removed.get(key);
+        if removed_uid.is_some_and(|removed| removed.is_none() || removed.as_deref() == uid) {
+            self.uncommitted.removed.remove(key);
+        }
+    }
+
+    /// Whether the record of `key` waits for its deletion.
+    pub(super) fn is_removed(&self, key: &ObjectKey) -> bool {
+        self.uncommitted.removed.contains_key(key)
+    }
+
+    /// Deletes the records of ScaledObjects that were deleted while no replica led. Runs once per term.
+    pub(super) fn remove_orphaned_records(
+        &mut self,
+        has_target: impl Fn(&ObjectKey) -> bool,
+        context: &Context,
+    ) {
+        let now = context.parts.clock.boottime();
+        if self.orphan_removal_at.is_none_or(|at| now < at) {
+            return;
+        }
+        self.orphan_removal_at = None;
+        for key in context.parts.table.keys() {
+            let is_unreadable = context.parts.cache.is_unreadable(&key.namespace);
+            if !has_target(&key) && !is_unreadable {
+                self.uncommitted.removed.entry(key).or_default();
             }
         }
     }
 
-    /// Commits the decision state of `writes`, of all other changed targets, and the removed records.
-    /// Uses one log entry if they fit.
+    /// Returns what the next commit has to include. Pass it on to [`commit`](Self::commit).
+    pub(super) fn take_uncommitted(&mut self) -> Uncommitted {
+        std::mem::take(&mut self.uncommitted)
+    }
+
+    /// Appends `changes` to the log, in one entry if they fit. If that fails, the next commit includes `uncommitted` again.
     pub(super) async fn commit(
         &mut self,
-        term: &LeaderTerm,
-        now: BootTime,
-        writes: &[PlannedWrite],
+        uncommitted: Uncommitted,
+        changes: &[RecordChange],
+        at: Timestamp,
+        parts: &DeciderParts,
     ) -> Result<(), ProposeError> {
-        let removed = std::mem::take(&mut self.removed_records);
-        let mut uncommitted = std::mem::take(&mut self.uncommitted);
-        for write in writes {
-            uncommitted.remove(&write.key);
-        }
-        // Removals come first: a ScaledObject of the same name may have been created since.
-        let mut changes: Vec<RecordChange> =
-            removed.keys().map(|key| (key.clone(), None)).collect();
-        changes.extend(writes.iter().map(|write| {
-            let record = TargetRecord {
-                replicas: write.to,
-                state: write.evaluation.state.encode(),
-            };
-            (write.key.clone(), Some(record))
-        }));
-        changes.extend(uncommitted.iter().filter_map(|key| {
-            let record = |decider: &mut Self| decider.targets.get(key)?.record();
-            let record = self.isolate_target("commit", key, record).flatten()?;
-            Some((key.clone(), Some(record)))
-        }));
-
-        let result = self.propose(&changes, term.clock.at(now)).await;
-        let after = self.parts.clock.boottime();
-        self.next_commit = after + self.parts.settings.commit_interval;
+        let result = propose(changes, at, parts).await;
+        let after = parts.clock.boottime();
+        self.next_commit = after + parts.settings.commit_interval;
         if result.is_ok() {
             self.last_commit = after;
         } else {
             self.uncommitted = uncommitted;
-            self.uncommitted
-                .extend(writes.iter().map(|write| write.key.clone()));
-            self.removed_records = removed;
-        }
-        for (key, record) in changes {
-            if let Some(target) = self.targets.get_mut(&key) {
-                // After an error, the log may hold the old record or the new one.
-                target.committed = record.filter(|_| result.is_ok());
-            }
         }
         result
     }
+}
 
-    /// Appends `changes` to the log. Without changes, appends one entry that carries only the time.
-    async fn propose(&self, changes: &[RecordChange], at: Timestamp) -> Result<(), ProposeError> {
-        let mut remaining = changes;
-        loop {
-            let (entry, rest) = remaining.split_at(entry_len(remaining));
-            let command = Command {
-                at,
-                wall_micros: self.parts.clock.wall().as_microsecond(),
-                changes: entry.to_vec(),
-            };
-            let consensus = &self.parts.consensus;
-            let format = writable_format(consensus.format());
-            let started = self.parts.clock.boottime();
-            let result = consensus.propose(format, command.encode_as(format)).await;
-            let duration = self.parts.clock.boottime().since(started);
-            self.parts.metrics.record_commit(duration, result.is_ok());
-            result?;
-            if rest.is_empty() {
-                return Ok(());
-            }
-            remaining = rest;
+/// Appends `changes` to the log. Without changes, appends one entry that carries only the time.
+async fn propose(
+    changes: &[RecordChange],
+    at: Timestamp,
+    parts: &DeciderParts,
+) -> Result<(), ProposeError> {
+    let mut remaining = changes;
+    loop {
+        let (entry, rest) = remaining.split_at(entry_len(remaining));
+        let command = Command {
+            at,
+            wall_micros: parts.clock.wall().as_microsecond(),
+            changes: entry.to_vec(),
+        };
+        let consensus = &parts.consensus;
+        let format = writable_format(consensus.format());
+        let started = parts.clock.boottime();
+        let result = consensus.propose(format, command.encode_as(format)).await;
+        let duration = parts.clock.boottime().since(started);
+        parts.metrics.record_commit(duration, result.is_ok());
+        result?;
+        if rest.is_empty() {
+            return Ok(());
         }
+        remaining = rest;
     }
 }
 

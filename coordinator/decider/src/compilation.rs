@@ -7,15 +7,19 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, select_all};
 use neap_api::ScaledObject;
 use neap_cluster::Selector;
+use neap_signals::SamplingPlan;
 use neap_tasks::{Panic, isolate};
-use neap_triggers::{QueryKey, Source};
-use neap_units::ObjectKey;
+use neap_triggers::{QueryKey, Source, TriggerContext};
 
-use super::compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, compile, pause};
-use super::decider::{Decider, TaskResult};
+use super::compiled_spec::{CompileInput, CompiledSpec, compile, pause};
+use super::context::Context;
+use super::invalid_spec::InvalidSpec;
 use super::polled_reading::PolledReading;
 use super::references::References;
-use super::target::{SpecState, Target};
+use super::signal_requests::SignalRequests;
+use super::spool;
+use super::target::{Awaited, SpecState, Target};
+use super::tasks::TaskResult;
 use crate::poll::{AuthError, ConfigDigests, PollSpec, backoff, has_references, uses_template};
 
 /// Minimum time until references are read again after the API server did not answer, or after a Secret has changed.
@@ -27,25 +31,36 @@ pub(super) const MAX_UNREADABLE: Duration = Duration::from_secs(300);
 /// Maximum time for which a compilation delays the evaluation. A pause or a deletion needs no new spec.
 const MAX_EVALUATION_DELAY: Duration = Duration::from_secs(1);
 
-/// What a compilation waits for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Awaited {
-    /// The first list of all kinds, or the workload. Without them, a valid object could seem invalid.
-    Listing,
-    /// An answer of the API server, or of a secret store.
-    References,
+/// Compiles specs and puts them in force: it asks the poller and the agents for what their triggers need.
+pub(super) struct Compiler {
+    trigger_context: TriggerContext,
+    signal_requests: SignalRequests,
 }
 
-impl Decider {
+impl Compiler {
+    pub(super) fn new(trigger_context: TriggerContext) -> Self {
+        Self {
+            trigger_context,
+            signal_requests: SignalRequests::default(),
+        }
+    }
+
+    /// Returns the signals that the agents have to report.
+    pub(super) fn sampling_plan(&self) -> Arc<SamplingPlan> {
+        self.signal_requests.published()
+    }
+
+    /// Publishes the changes of that plan since the last call.
+    pub(super) fn publish_sampling_plan(&mut self) {
+        self.signal_requests.publish();
+    }
+
     /// Compiles the spec: now if it refers to no other object, else when its references have been read.
-    pub(super) fn compile(&mut self, key: &ObjectKey) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
+    pub(super) fn compile(&mut self, target: &mut Target, context: &mut Context) {
         target.compile_id += 1;
         (target.awaited, target.reference_task) = (None, None);
         if let Some(error) = target.parse_error.clone() {
-            return self.set_invalid(key, InvalidSpec::from_error(error));
+            return self.set_invalid(target, InvalidSpec::from_error(error), context);
         }
         let workload = target.workload.clone();
         let template = workload
@@ -53,7 +68,7 @@ impl Decider {
             .and_then(|workload| workload.template.as_deref());
         if let Some(references) = References::without_lookup(&target.object, template) {
             target.unreadable_since = None;
-            self.compile_with(key, &references);
+            self.compile_with(target, &references, context);
             return;
         }
         // The former spec stays in force until the references have been read. A pause applies at once.
@@ -62,64 +77,56 @@ impl Decider {
         let mut triggers = object.spec.triggers.iter();
         let awaits_workload = workload.is_none()
             && target.problem.is_none()
-            && triggers.any(|trigger| uses_template(&self.parts.cache, &key.namespace, trigger));
-        if awaits_workload || !self.cache_synced {
+            && triggers
+                .any(|trigger| uses_template(&context.parts.cache, &target.key.namespace, trigger));
+        if awaits_workload || !context.cache_synced {
             target.awaited = Some(Awaited::Listing);
         } else {
             target.awaited = Some(Awaited::References);
-            let cancelled = self.stop.child_token();
+            let cancelled = context.tasks.cancellation();
             target.reference_task = Some(cancelled.clone().drop_guard());
             let reading = {
                 let (auth, namespace, object) = (
-                    self.parts.auth.clone(),
-                    key.namespace.clone(),
+                    context.parts.auth.clone(),
+                    target.key.namespace.clone(),
                     object.clone(),
                 );
                 async move { References::read(&auth, &namespace, &object, workload.as_deref()).await }
             };
-            let key = key.clone();
-            self.spawn("read of references", cancelled, reading, move |result| {
-                TaskResult::ReferencesRead {
-                    key,
-                    compile_id,
-                    object,
-                    result: result.unwrap_or_else(|panic| Err(panic.into())),
-                }
-            });
+            let key = target.key.clone();
+            context
+                .tasks
+                .spawn("read of references", cancelled, reading, move |result| {
+                    TaskResult::ReferencesRead {
+                        key,
+                        compile_id,
+                        object,
+                        result: result.unwrap_or_else(|panic| Err(panic.into())),
+                    }
+                });
         }
-        self.request_signals(key);
-        let now = self.parts.clock.boottime();
-        self.schedule.schedule_by(key, now + MAX_EVALUATION_DELAY);
-    }
-
-    /// Compiles the specs that have waited for the first list of all kinds.
-    pub(super) fn compile_after_listing(&mut self) {
-        let targets = self.targets.values();
-        let waiting = targets.filter(|target| target.awaited == Some(Awaited::Listing));
-        let keys: Vec<_> = waiting.map(|target| target.key.clone()).collect();
-        for key in &keys {
-            self.isolate_target("compilation", key, |decider| decider.compile(key));
-        }
+        self.request_signals(target, context);
+        let now = context.parts.clock.boottime();
+        context
+            .schedule
+            .schedule_by(&target.key, now + MAX_EVALUATION_DELAY);
     }
 
     /// Each poll reports a change until the spec is compiled again. That must not start a slow read anew.
-    pub(super) fn on_references_changed(&mut self, key: &ObjectKey) {
-        let target = self.targets.get(key);
-        if target.is_some_and(|target| target.awaited.is_none() && target.compiled().is_some()) {
-            self.compile(key);
+    pub(super) fn on_references_changed(&mut self, target: &mut Target, context: &mut Context) {
+        if target.awaited.is_none() && target.compiled().is_some() {
+            self.compile(target, context);
         }
     }
 
     pub(super) fn on_references_read(
         &mut self,
-        key: &ObjectKey,
+        target: &mut Target,
         compile_id: u64,
         object: &ScaledObject,
         result: Result<References, AuthError>,
+        context: &mut Context,
     ) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
         // If the triggers have changed, the references do not match them. The cache has then reported a change,
         // which compiles the spec again.
         if target.compile_id != compile_id || target.object.spec != object.spec {
@@ -130,128 +137,118 @@ impl Decider {
         }
         match result {
             Ok(references) => {
-                let may_become_valid = self.compile_with(key, &references)
+                let may_become_valid = self.compile_with(target, &references, context)
                     && object.spec.triggers.iter().any(has_references);
                 let digests = references.triggers.iter().map(|trigger| &trigger.digests);
                 let delay = may_become_valid.then_some(INVALID_RETRY_INTERVAL);
-                self.read_references_again(key, ConfigDigests::next_change(digests), delay);
+                read_references_again(target, ConfigDigests::next_change(digests), delay, context);
             }
-            Err(AuthError::Panic(panic)) => self.on_panic(key, &panic),
-            Err(error) if error.is_temporary() => self.on_references_unreadable(key, &error),
+            Err(AuthError::Panic(panic)) => self.on_panic(target, &panic, context),
+            Err(error) if error.is_temporary() => {
+                self.on_references_unreadable(target, &error, context)
+            }
             Err(error) => {
-                self.discard_triggers(key, &error.to_string());
-                self.read_references_again(key, None, Some(INVALID_RETRY_INTERVAL));
+                self.discard_triggers(target, &error.to_string(), context);
+                read_references_again(target, None, Some(INVALID_RETRY_INTERVAL), context);
             }
         }
     }
 
     /// While the API server does not answer, the former spec stays in force.
-    fn on_references_unreadable(&mut self, key: &ObjectKey, error: &AuthError) {
-        let now = self.parts.clock.boottime();
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
+    fn on_references_unreadable(
+        &mut self,
+        target: &mut Target,
+        error: &AuthError,
+        context: &mut Context,
+    ) {
+        let now = context.parts.clock.boottime();
         if target.unreadable_since.is_none() {
-            tracing::warn!(target = %key, %error, "cannot read the references of the triggers; retrying");
+            tracing::warn!(target = %target.key, %error, "cannot read the references of the triggers; retrying");
         }
         let failing_for = now.since(*target.unreadable_since.get_or_insert(now));
         let is_paused = pause(&target.object).0.is_full();
         if target.compiled().is_none() && (is_paused || failing_for >= MAX_UNREADABLE) {
-            self.discard_triggers(key, &error.to_string());
+            self.discard_triggers(target, &error.to_string(), context);
         }
-        self.read_references_again(key, None, Some(backoff(failing_for, RETRY_INTERVAL)));
+        let delay = backoff(failing_for, RETRY_INTERVAL);
+        read_references_again(target, None, Some(delay), context);
     }
 
-    /// Reads the references again after a `change` of one of them, or after `delay`.
-    fn read_references_again(
+    pub(super) fn retry_references(
         &mut self,
-        key: &ObjectKey,
-        change: Option<BoxFuture<'static, ()>>,
-        delay: Option<Duration>,
+        target: &mut Target,
+        compile_id: u64,
+        context: &mut Context,
     ) {
-        let clock = &self.parts.clock;
-        let after = |delay| clock.sleep_until(clock.boottime() + delay);
-        let change = change.map(|change| {
-            let earliest = after(RETRY_INTERVAL);
-            change.then(|()| earliest).boxed()
-        });
-        let events: Vec<_> = change.into_iter().chain(delay.map(after)).collect();
-        let Some(target) = self.targets.get_mut(key).filter(|_| !events.is_empty()) else {
-            return;
-        };
-        let (key, compile_id, cancelled) =
-            (key.clone(), target.compile_id, self.stop.child_token());
-        target.reference_task = Some(cancelled.clone().drop_guard());
-        self.spawn(
-            "watch of references",
-            cancelled,
-            select_all(events),
-            move |_| TaskResult::RetryReferences { key, compile_id },
-        );
-    }
-
-    pub(super) fn retry_references(&mut self, key: &ObjectKey, compile_id: u64) {
-        let target = self.targets.get(key);
-        if target.is_some_and(|target| target.compile_id == compile_id) {
-            self.compile(key);
+        if target.compile_id == compile_id {
+            self.compile(target, context);
         }
     }
 
-    pub(super) fn on_query_panicked(&mut self, key: &ObjectKey, query: QueryKey, panic: &Panic) {
+    pub(super) fn on_query_panicked(
+        &mut self,
+        target: &mut Target,
+        query: QueryKey,
+        panic: &Panic,
+        context: &mut Context,
+    ) {
         // The trigger may have changed since the poll started.
-        let mut polls = self
-            .targets
-            .get(key)
-            .into_iter()
-            .flat_map(|target| &target.polls);
+        let mut polls = target.polls.iter();
         if polls.any(|poll| poll.source.query_key() == query) {
-            self.on_panic(key, panic);
+            self.on_panic(target, panic, context);
         }
     }
 
     /// The same input would cause the same panic, so only a change compiles the spec again.
-    fn on_panic(&mut self, key: &ObjectKey, panic: &Panic) {
-        self.discard_triggers(key, &format!("{panic}; edit the object to try again"));
+    fn on_panic(&mut self, target: &mut Target, panic: &Panic, context: &mut Context) {
+        let error = format!("{panic}; edit the object to try again");
+        self.discard_triggers(target, &error, context);
     }
 
     /// Makes the object invalid, unless it is paused. A pause needs no triggers, but it does need a compiled spec.
-    fn discard_triggers(&mut self, key: &ObjectKey, error: &str) {
-        let object = self.targets.get(key).map(|target| &target.object);
-        let paused = object.filter(|object| pause(object).0.is_full());
-        if let Some(references) = paused.map(|object| References::unreadable(object, error))
-            && isolate("compilation", || self.build(key, &references)).is_ok()
+    fn discard_triggers(&mut self, target: &mut Target, error: &str, context: &mut Context) {
+        let is_paused = pause(&target.object).0.is_full();
+        if let Some(references) = is_paused.then(|| References::unreadable(&target.object, error))
+            && isolate("compilation", || self.build(target, &references, context)).is_ok()
         {
             return;
         }
-        self.set_invalid(key, InvalidSpec::from_error(error));
+        self.set_invalid(target, InvalidSpec::from_error(error), context);
     }
 
     /// Returns whether the spec or one of its triggers is invalid. A panic does not count.
-    fn compile_with(&mut self, key: &ObjectKey, references: &References) -> bool {
-        isolate("compilation", || self.build(key, references)).unwrap_or_else(|panic| {
-            self.on_panic(key, &panic);
+    fn compile_with(
+        &mut self,
+        target: &mut Target,
+        references: &References,
+        context: &mut Context,
+    ) -> bool {
+        isolate("compilation", || self.build(target, references, context)).unwrap_or_else(|panic| {
+            self.on_panic(target, &panic, context);
             false
         })
     }
 
     /// Runs the builders of the triggers, and puts the spec in force. Returns whether it has errors.
-    fn build(&mut self, key: &ObjectKey, references: &References) -> bool {
-        let decision_clock = self.decision_clock();
-        let clock = self.parts.clock.clone();
-        let Some(target) = self.targets.get_mut(key) else {
-            return false;
-        };
-        let cache = &self.parts.cache;
+    fn build(
+        &mut self,
+        target: &mut Target,
+        references: &References,
+        context: &mut Context,
+    ) -> bool {
+        let decision_clock = context.decision_clock();
+        let clock = context.parts.clock.clone();
+        let cache = &context.parts.cache;
         let mut triggers = target.object.spec.triggers.iter();
         // Its route may not be listed yet. The end of that list compiles the spec again.
-        if triggers.any(|trigger| trigger.route(&key.namespace).is_some())
+        if triggers.any(|trigger| trigger.route(&target.key.namespace).is_some())
             && cache.is_listing_routes()
         {
             return false;
         }
         let pods: Vec<_> = target.pods.iter().map(|pod| pod.info.clone()).collect();
         let request_metrics = target.object.spec.triggers.iter().map(|trigger| {
-            let route = cache.route(&trigger.route(&key.namespace)?)?.route?;
+            let route = cache.route(&trigger.route(&target.key.namespace)?)?.route?;
             Some(Arc::from(route.metrics.as_slice()))
         });
         let input = CompileInput {
@@ -262,24 +259,24 @@ impl Decider {
             request_metrics: &request_metrics.collect::<Vec<_>>(),
             context: &self.trigger_context,
             created_at: target.created_at(&decision_clock, clock.as_ref()),
-            settings: self.parts.settings.engine,
+            settings: context.parts.settings.engine,
         };
         let result = compile(&input);
         let has_errors = !matches!(&result, Ok(compiled) if compiled.trigger_errors.is_none());
-        if has_errors && !self.cache_synced {
+        if has_errors && !context.cache_synced {
             target.awaited = Some(Awaited::Listing);
             return true;
         }
         let compiled = match result {
             Ok(compiled) => Arc::new(compiled),
             Err(invalid) => {
-                self.set_invalid(key, invalid);
+                self.set_invalid(target, invalid, context);
                 return true;
             }
         };
         log_new_warnings(target, &compiled);
-        if compiled.trigger_errors.is_some() && self.leader_term.is_some() {
-            self.parts.metrics.compat.record_error(key);
+        if compiled.trigger_errors.is_some() && context.term.is_some() {
+            context.parts.metrics.compat.record_error(&target.key);
         }
         target.polled = still_valid_readings(target, &compiled);
         target.workload_selectors = workload_selectors(&compiled);
@@ -289,32 +286,100 @@ impl Decider {
             .flatten()
             .cloned()
             .collect();
-        self.parts.cache.set_pod_selectors(key, &selectors);
+        cache.set_pod_selectors(&target.key, &selectors);
         target.polls = poll_specs(&compiled, references);
         target.spec = SpecState::Ready(compiled);
         target.is_edited = false;
-        target.update_polling_intervals(&self.parts.settings.polling);
-        self.parts.poller.set(key, target.polls.clone());
-        self.request_signals(key);
-        self.schedule_evaluation(key);
+        target.update_polling_intervals(&context.parts.settings.polling);
+        context.parts.poller.set(&target.key, target.polls.clone());
+        self.request_signals(target, context);
+        context.schedule_evaluation(target);
         has_errors
     }
 
-    pub(super) fn set_invalid(&mut self, key: &ObjectKey, invalid: InvalidSpec) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
+    pub(super) fn set_invalid(
+        &mut self,
+        target: &mut Target,
+        invalid: InvalidSpec,
+        context: &mut Context,
+    ) {
         if !matches!(&target.spec, SpecState::Invalid(known) if *known == invalid) {
-            tracing::warn!(target = %key, error = %invalid, "invalid ScaledObject; it is not scaled");
+            tracing::warn!(target = %target.key, error = %invalid, "invalid ScaledObject; it is not scaled");
         }
         target.spec = SpecState::Invalid(invalid);
         target.polls.clear();
         target.polled.clear();
         target.workload_selectors.clear();
-        self.parts.poller.remove(key);
-        self.request_signals(key);
-        self.schedule_evaluation(key);
+        context.parts.poller.remove(&target.key);
+        self.request_signals(target, context);
+        context.schedule_evaluation(target);
     }
+
+    /// Updates the signals that the agents report for the target, and those that cause an evaluation.
+    pub(super) fn request_signals(&mut self, target: &mut Target, context: &Context) {
+        let (key, store) = (&target.key.clone(), &context.parts.store);
+        for (pod, signals) in target.update_watched_signals() {
+            store.set_subscription(&pod, key, signals);
+        }
+        self.signal_requests.set(key, target.signal_requests());
+        let compiled = target.compiled();
+        let triggers = compiled.map_or(&[][..], |compiled| &compiled.triggers);
+        let requests = triggers.iter().filter_map(|trigger| match &trigger.source {
+            Source::Requests(requests) => Some(requests),
+            _ => None,
+        });
+        let requests: Vec<_> = requests.collect();
+        let now = context.parts.clock.boottime();
+        store.requests().set_subscriptions(key, &requests, now);
+        let spools = compiled.map_or_else(Vec::new, |compiled| spool::signals(compiled));
+        let spools_changed = self.signal_requests.set_spools(key, &spools);
+        if spools_changed {
+            store.set_spool_subscriptions(key, &spools);
+        }
+    }
+
+    /// Withdraws all that was requested for a target that is gone.
+    pub(super) fn release(&mut self, target: &mut Target, context: &Context) {
+        let (key, store) = (&target.key.clone(), &context.parts.store);
+        target.spec = SpecState::Pending;
+        for (pod, signals) in target.update_watched_signals() {
+            store.set_subscription(&pod, key, signals);
+        }
+        self.signal_requests.set(key, Default::default());
+        self.signal_requests.set_spools(key, &[]);
+        store.set_spool_subscriptions(key, &[]);
+        let now = context.parts.clock.boottime();
+        store.requests().set_subscriptions(key, &[], now);
+        context.parts.poller.remove(key);
+    }
+}
+
+/// Reads the references again after a `change` of one of them, or after `delay`.
+fn read_references_again(
+    target: &mut Target,
+    change: Option<BoxFuture<'static, ()>>,
+    delay: Option<Duration>,
+    context: &Context,
+) {
+    let clock = &context.parts.clock;
+    let after = |delay| clock.sleep_until(clock.boottime() + delay);
+    let change = change.map(|change| {
+        let earliest = after(RETRY_INTERVAL);
+        change.then(|()| earliest).boxed()
+    });
+    let events: Vec<_> = change.into_iter().chain(delay.map(after)).collect();
+    if events.is_empty() {
+        return;
+    }
+    let (key, compile_id) = (target.key.clone(), target.compile_id);
+    let cancelled = context.tasks.cancellation();
+    target.reference_task = Some(cancelled.clone().drop_guard());
+    context.tasks.spawn(
+        "watch of references",
+        cancelled,
+        select_all(events),
+        move |_| TaskResult::RetryReferences { key, compile_id },
+    );
 }
 
 /// Gives the former spec the pause that the object has now.

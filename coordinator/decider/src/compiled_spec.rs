@@ -22,6 +22,7 @@ use neap_triggers::{
 };
 use neap_units::{MilliValue, Timestamp};
 
+use super::invalid_spec::InvalidSpec;
 use super::references::References;
 use super::replica_schedule::ReplicaSchedule;
 use super::{behavior, trigger_specs};
@@ -53,7 +54,8 @@ pub struct CompiledSpec {
     /// Replaces it at zero and at the idle count.
     pub polling_interval_at_zero: Option<Duration>,
     pub(super) keda_ignores_polling_interval: bool,
-    pub(super) replica_schedule: ReplicaSchedule,
+    /// The periods in which other limits apply than those of `spec`.
+    pub replica_schedule: ReplicaSchedule,
     /// For each trigger of `spec`, the metrics server that it polls, as host and port.
     pub metrics_servers: Vec<Option<Arc<str>>>,
 }
@@ -64,35 +66,6 @@ impl CompiledSpec {
         match &self.triggers.get(trigger)?.source {
             Source::Polled(source) => Some(source.query_key()),
             _ => None,
-        }
-    }
-}
-
-/// Maximum number of characters in the text of an [`InvalidSpec`]. It is written to the status of the object.
-const MAX_ERROR_LENGTH: usize = 4_000;
-
-/// Why a ScaledObject cannot be scaled.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InvalidSpec {
-    /// One message per error, with the field, its value and what is allowed.
-    pub errors: Vec<String>,
-}
-
-impl InvalidSpec {
-    /// Creates an `InvalidSpec` with a single error.
-    pub fn from_error(error: impl ToString) -> Self {
-        Self {
-            errors: vec![error.to_string()],
-        }
-    }
-}
-
-impl std::fmt::Display for InvalidSpec {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let text = self.errors.join("; ");
-        match text.char_indices().nth(MAX_ERROR_LENGTH) {
-            Some((end, _)) => write!(f, "{}...", &text[..end]),
-            None => f.write_str(&text),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The decider's event loop and the state that it owns.
+//! The decider's event loop. It passes each event to one of its parts, and keeps the order of commit and write.
 
 #[cfg(test)]
 mod compilation_test;
@@ -15,191 +15,56 @@ mod readings_test;
 #[cfg(test)]
 mod usage_reads_test;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_api::ScaledObject;
-use neap_cluster::{
-    ChangeReceiver, ClusterCache, FairQueue, PodUsage, Scaler, UsageError, UsageReader,
-};
-use neap_consensus::{Consensus, Leadership};
-use neap_engine::Settings;
-use neap_reporting::metrics::Metrics;
-use neap_reporting::{DecisionLog, StatusReporter};
-use neap_signals::{SamplingPlan, SignalStore};
-use neap_tasks::{Panic, isolate_future};
+use neap_cluster::{ChangeReceiver, ChangeSet};
+use neap_consensus::{LeaderId, Leadership, ProposeError};
+use neap_signals::SamplingPlan;
 use neap_triggers::TriggerContext;
 use neap_units::ObjectKey;
-use neap_units::clock::{BootTime, Clock};
+use neap_units::clock::BootTime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use super::cleanup::Cleanup;
-use super::decision_clock::LogOpenTime;
-use super::decision_table::DecisionTable;
+use super::commit::{Committer, RecordChange};
+use super::compilation::Compiler;
+use super::context::{Context, DeciderParts, LeaderTerm};
+use super::decision_table::TargetRecord;
+use super::evaluation::Evaluator;
 use super::evaluation_schedule::EvaluationSchedule;
-use super::leadership::LeaderTerm;
-use super::mass_scale_down::SourceActivity;
-use super::polling_intervals::PollingDefaults;
-use super::references::References;
 use super::scale_client::ScaleClient;
-use super::scale_writes::FinishedWrite;
-use super::signal_requests::SignalRequests;
-use super::target::Target;
-use super::usage_reads::USAGE_READ_SLOTS;
-use crate::poll::{AuthContext, AuthError, PollEvent, Poller};
-
-/// What a [`Decider`] works with.
-pub struct DeciderParts {
-    /// Kubernetes objects.
-    pub cache: Arc<ClusterCache>,
-    /// Signals from the agents.
-    pub store: Arc<SignalStore>,
-    /// Reads the usage of pods that no agent measures. `None` without a cluster.
-    pub usage: Option<Arc<dyn UsageReader>>,
-    /// Polls event sources.
-    pub poller: Arc<Poller>,
-    /// Results of the poller.
-    pub poll_events: mpsc::Receiver<PollEvent>,
-    /// The replicated log.
-    pub consensus: Consensus,
-    /// The committed decision state.
-    pub table: DecisionTable,
-    /// Writes the scale subresource.
-    pub scaler: Arc<dyn Scaler>,
-    /// Publishes status and events.
-    pub status_reporter: Arc<StatusReporter>,
-    /// The latest decisions, as shown by `neap explain`.
-    pub decision_log: Arc<DecisionLog>,
-    /// Metrics.
-    pub metrics: Arc<Metrics>,
-    /// Reads TriggerAuthentications, Secrets and ConfigMaps.
-    pub auth: AuthContext,
-    /// Boot time and wall clock.
-    pub clock: Arc<dyn Clock>,
-    /// When this process opened the log.
-    pub log_opened: LogOpenTime,
-    /// Settings.
-    pub settings: DeciderSettings,
-}
+use super::scale_writes::{self, PlannedWrite, ScaleWriter};
+use super::target_set::TargetSet;
+use super::tasks::{TaskResult, Tasks};
+use super::{cleanup, usage_reads};
 
 /// Minimum time between two evaluations for which only the usage of pods has changed. It is averaged over many seconds, and
 /// each node of a target reports it once a second.
 const USAGE_INTERVAL: Duration = Duration::from_millis(500);
-
 /// From this number of targets on, that time is twice as long.
 const MANY_TARGETS: usize = 5_000;
-
-/// Settings of the decider.
-#[derive(Debug, Clone)]
-pub struct DeciderSettings {
-    /// Settings of the engine: the flags of the HPA controller, and Neap's own.
-    pub engine: Settings,
-    /// Intervals for objects without `pollingInterval`.
-    pub polling: PollingDefaults,
-    /// Minimum time between two evaluations of a target. Changes within it are evaluated together.
-    pub coalesce: Duration,
-    /// Interval at which changed decision state is committed if no scale write needs it earlier.
-    pub commit_interval: Duration,
-    /// Maximum time between two log entries. Each entry carries the decision time.
-    pub time_commit_interval: Duration,
-}
-
-impl Default for DeciderSettings {
-    fn default() -> Self {
-        Self {
-            engine: Settings::default(),
-            polling: PollingDefaults::default(),
-            coalesce: Duration::from_millis(20),
-            commit_interval: Duration::from_secs(1),
-            time_commit_interval: Duration::from_secs(10),
-        }
-    }
-}
-
-/// Result of a task that the decider spawned.
-pub(super) enum TaskResult {
-    /// The references of a target's triggers were read. `compile_id` is [`Target::compile_id`] at the
-    /// start of the task, and `object` has the triggers.
-    ReferencesRead {
-        key: ObjectKey,
-        compile_id: u64,
-        object: Arc<ScaledObject>,
-        result: Result<References, AuthError>,
-    },
-    /// It is time to read the references again.
-    RetryReferences { key: ObjectKey, compile_id: u64 },
-    /// A scale write ended.
-    WriteFinished(Box<FinishedWrite>),
-    /// A read of `metrics.k8s.io` ended.
-    UsageRead {
-        key: ObjectKey,
-        result: Result<Vec<PodUsage>, UsageError>,
-    },
-    /// A cleanup ended.
-    CleanupFinished {
-        key: ObjectKey,
-        cleanup: Cleanup,
-        result: Result<(), String>,
-    },
-}
-
-impl TaskResult {
-    fn key(&self) -> &ObjectKey {
-        match self {
-            Self::ReferencesRead { key, .. }
-            | Self::RetryReferences { key, .. }
-            | Self::UsageRead { key, .. }
-            | Self::CleanupFinished { key, .. } => key,
-            Self::WriteFinished(write) => &write.key,
-        }
-    }
-}
+/// Sleep time when nothing is scheduled.
+const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
+/// Delay before a failed commit or an unsent write is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Interval at which a leader without a lease checks for one.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Decides the replicas of all targets. See [`Decider::run`].
 pub struct Decider {
-    pub(super) parts: DeciderParts,
-    pub(super) trigger_context: TriggerContext,
-    /// Boxed, because a target is large and up to half of the map is empty.
-    pub(super) targets: HashMap<ObjectKey, Box<Target>>,
-    pub(super) schedule: EvaluationSchedule,
-    /// Targets whose decision state differs from the committed one.
-    pub(super) uncommitted: BTreeSet<ObjectKey>,
-    /// Records to delete from the log, each with the UID of its ScaledObject if that is known.
-    pub(super) removed_records: BTreeMap<ObjectKey, Option<String>>,
-    /// When to delete the records that have no ScaledObject. Set once per leader term.
-    pub(super) orphan_removal_at: Option<BootTime>,
-    /// Earliest time of the next commit, if no scale write needs it before.
-    pub(super) next_commit: BootTime,
-    /// The time from which [`DeciderSettings::time_commit_interval`] counts.
-    pub(super) last_commit: BootTime,
-    /// Set while this replica leads.
-    pub(super) leader_term: Option<LeaderTerm>,
+    context: Context,
+    targets: TargetSet,
+    evaluator: Evaluator,
+    committer: Committer,
+    writer: ScaleWriter,
+    task_results: mpsc::Receiver<TaskResult>,
+    stop: CancellationToken,
     /// A leader without a lease checks for one again at this time.
-    pub(super) next_lease_check: BootTime,
-    /// Whether every kind of object has been listed. Before that, the owner of a target may be unknown.
-    pub(super) cache_synced: bool,
+    next_lease_check: BootTime,
     /// Whether the entries that were on the local disk at startup have been applied.
-    pub(super) log_replayed: bool,
-    pub(super) scale_client: ScaleClient,
-    /// Number of scale writes that were sent. It is the id of the last one.
-    pub(super) writes_sent: u64,
-    pub(super) source_activity: SourceActivity,
-    pub(super) signal_requests: SignalRequests,
-    /// The targets that wait to read `metrics.k8s.io`, by namespace.
-    pub(super) usage_reads: FairQueue<Arc<str>, ObjectKey>,
-    pub(super) task_results: mpsc::Sender<TaskResult>,
-    pub(super) task_results_rx: mpsc::Receiver<TaskResult>,
-    pub(super) tasks: TaskTracker,
-    pub(super) stop: CancellationToken,
+    log_replayed: bool,
 }
-
-/// Capacity of the channel for task results. When it is full, the tasks wait.
-const TASK_RESULTS: usize = 1_024;
-/// Sleep time when nothing is scheduled.
-const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
 
 impl Decider {
     /// Creates a decider. It does nothing until [`run`](Self::run).
@@ -208,49 +73,42 @@ impl Decider {
         trigger_context: TriggerContext,
         stop: CancellationToken,
     ) -> Self {
-        let (task_results, task_results_rx) = mpsc::channel(TASK_RESULTS);
+        let (tasks, task_results) = Tasks::new(stop.clone());
         let now = parts.clock.boottime();
-        let scale_client = ScaleClient::new(
+        let client = ScaleClient::new(
             parts.scaler.clone(),
             parts.consensus.clone(),
             parts.clock.clone(),
         );
         Self {
-            parts,
-            trigger_context,
-            targets: HashMap::new(),
-            schedule: EvaluationSchedule::default(),
-            uncommitted: BTreeSet::new(),
-            removed_records: BTreeMap::new(),
-            orphan_removal_at: None,
-            next_commit: now,
-            last_commit: now,
-            leader_term: None,
-            next_lease_check: now,
-            cache_synced: false,
-            log_replayed: false,
-            scale_client,
-            writes_sent: 0,
-            source_activity: SourceActivity::default(),
-            signal_requests: SignalRequests::default(),
-            usage_reads: FairQueue::new(USAGE_READ_SLOTS),
+            context: Context {
+                parts,
+                term: None,
+                cache_synced: false,
+                schedule: EvaluationSchedule::default(),
+                tasks,
+            },
+            targets: TargetSet::new(Compiler::new(trigger_context)),
+            evaluator: Evaluator::new(client.clone()),
+            committer: Committer::new(now),
+            writer: ScaleWriter::new(client),
             task_results,
-            task_results_rx,
-            tasks: TaskTracker::new(),
             stop,
+            next_lease_check: now,
+            log_replayed: false,
         }
     }
 
     /// Returns the signals that the agents have to report. Every replica publishes the same ones.
     pub fn signal_requests(&self) -> Arc<SamplingPlan> {
-        self.signal_requests.published()
+        self.targets.compiler().sampling_plan()
     }
 
     /// Runs until stopped. Every replica keeps its targets up to date. Only the leader evaluates them.
     pub async fn run(mut self) {
-        let mut changes = self.parts.cache.subscribe();
-        let mut sync_status = self.parts.cache.sync_status();
-        let mut leadership = self.parts.consensus.leadership();
+        let mut changes = self.context.parts.cache.subscribe();
+        let mut sync_status = self.context.parts.cache.sync_status();
+        let mut leadership = self.context.parts.consensus.leadership();
         // Processes the current leadership first.
         leadership.mark_changed();
         let stop = self.stop.clone();
@@ -267,30 +125,32 @@ impl Decider {
                     // Consensus has stopped for good. The service ends the process.
                     Err(_) => break,
                 },
-                Some(result) = self.task_results_rx.recv() => self.on_task_result(result),
+                Some(result) = self.task_results.recv() => self.on_task_result(result),
                 batch = changes.recv() => self.on_cluster_changes(batch),
-                Some(event) = self.parts.poll_events.recv() => self.on_poll_event(event),
-                () = self.parts.store.changed_targets().wait() => self.on_signal_changes(),
-                Ok(()) = sync_status.changed(), if !self.cache_synced => {}
-                () = self.parts.clock.sleep_until(wakeup) => {}
+                Some(event) = self.context.parts.poll_events.recv() => {
+                    self.targets.on_poll_event(event, &mut self.context);
+                }
+                () = self.context.parts.store.changed_targets().wait() => self.on_signal_changes(),
+                Ok(()) = sync_status.changed(), if !self.context.cache_synced => {}
+                () = self.context.parts.clock.sleep_until(wakeup) => {}
             }
             // Checked before the pending changes are processed, so that these include every listed object.
-            let is_newly_synced = !self.cache_synced && self.parts.cache.is_synced();
-            self.cache_synced |= is_newly_synced;
+            let is_newly_synced =
+                !self.context.cache_synced && self.context.parts.cache.is_synced();
+            self.context.cache_synced |= is_newly_synced;
             self.process_pending(&mut changes, &mut leadership);
             if is_newly_synced {
-                self.compile_after_listing();
+                self.targets.compile_after_listing(&mut self.context);
             }
-            self.signal_requests.publish();
-            if self.cache_synced {
+            self.targets.compiler_mut().publish_sampling_plan();
+            if self.context.cache_synced {
                 self.remove_orphaned_records();
                 self.evaluate_due_targets().await;
             }
         }
         // Closes the channel first: a task that waits for space in it would never end.
-        self.task_results_rx.close();
-        self.tasks.close();
-        self.tasks.wait().await;
+        self.task_results.close();
+        self.context.tasks.wait().await;
     }
 
     /// Processes everything that is already queued, so that one evaluation covers it.
@@ -305,82 +165,70 @@ impl Decider {
         }
         let batch = changes.drain();
         self.on_cluster_changes(batch);
-        while let Ok(result) = self.task_results_rx.try_recv() {
+        while let Ok(result) = self.task_results.try_recv() {
             self.on_task_result(result);
         }
-        while let Ok(event) = self.parts.poll_events.try_recv() {
-            self.on_poll_event(event);
+        while let Ok(event) = self.context.parts.poll_events.try_recv() {
+            self.targets.on_poll_event(event, &mut self.context);
         }
         self.on_signal_changes();
     }
 
     /// Returns when the event loop has to continue even if no event arrives.
     fn next_wakeup(&mut self) -> BootTime {
-        let idle_until = self.parts.clock.boottime() + IDLE_SLEEP;
-        if self.leader_term.is_none() || !self.cache_synced {
+        let idle_until = self.context.parts.clock.boottime() + IDLE_SLEEP;
+        if self.context.term.is_none() || !self.context.cache_synced {
             return idle_until;
         }
-        let next_evaluation = self.schedule.next_due().unwrap_or(idle_until);
-        let next_commit = if self.has_uncommitted_changes() {
-            self.next_commit
-        } else {
-            idle_until
-        };
+        let next_evaluation = self.context.schedule.next_due().unwrap_or(idle_until);
         next_evaluation
-            .min(next_commit)
-            .min(self.last_commit + self.parts.settings.time_commit_interval)
+            .min(self.committer.due_at(&self.context))
             // Without a lease, nothing can be evaluated or committed.
             .max(self.next_lease_check)
     }
 
-    /// Runs `work` in a task until it is cancelled. `result` converts its output or its panic for the event loop, so that no
-    /// target waits for a task that has died.
-    pub(super) fn spawn<T: Send + 'static>(
-        &self,
-        task: &'static str,
-        cancelled: CancellationToken,
-        work: impl Future<Output = T> + Send + 'static,
-        result: impl FnOnce(Result<T, Panic>) -> TaskResult + Send + 'static,
-    ) {
-        let (work, results) = (isolate_future(task, work), self.task_results.clone());
-        self.tasks
-            .spawn(cancelled.run_until_cancelled_owned(async move {
-                // Fails only while the decider is stopping.
-                let _ = results.send(result(work.await)).await;
-            }));
-    }
-
-    pub(super) fn on_task_result(&mut self, result: TaskResult) {
-        let key = result.key().clone();
-        let is_usage_read = matches!(result, TaskResult::UsageRead { .. });
-        self.isolate_target("result of a task", &key, |decider| {
-            decider.apply_task_result(result);
-        });
-        // Also after a panic, because other targets wait for the slot.
-        if is_usage_read {
-            self.end_usage_read(&key);
+    fn on_leadership_change(&mut self, leadership: &Leadership) {
+        let leader = leadership.leader.as_ref();
+        let follows = leader.is_some_and(|leader| Some(leader.id.node) != leadership.node);
+        if !self.log_replayed && (leadership.is_self || follows) {
+            self.log_replayed = true;
+            self.context.parts.log_opened.replayed_until = self.context.parts.clock.boottime();
+        }
+        let former = self.context.term.map(|term| term.id);
+        match leadership.own().map(|leader| leader.id) {
+            current if current == former => {}
+            Some(id) => self.start_leading(id),
+            None => self.stop_leading(),
         }
     }
 
-    fn apply_task_result(&mut self, result: TaskResult) {
-        match result {
-            TaskResult::ReferencesRead {
-                key,
-                compile_id,
-                object,
-                result,
-            } => self.on_references_read(&key, compile_id, &object, result),
-            TaskResult::RetryReferences { key, compile_id } => {
-                self.retry_references(&key, compile_id);
-            }
-            TaskResult::WriteFinished(write) => self.on_write_finished(*write),
-            TaskResult::UsageRead { key, result } => self.on_usage_read(&key, result),
-            TaskResult::CleanupFinished {
-                key,
-                cleanup,
-                result,
-            } => self.on_cleanup_finished(&key, &cleanup, result),
+    fn start_leading(&mut self, id: LeaderId) {
+        let clock = self.context.resume_decision_clock();
+        let term = LeaderTerm { id, clock };
+        let now = self.context.parts.clock.boottime();
+        self.context.term = Some(term);
+        self.context.parts.store.begin_leadership(now);
+        self.committer = Committer::for_term(now);
+        self.context.schedule.clear();
+        self.targets
+            .start_term(&term, now, &self.committer, &mut self.context);
+        self.context.parts.status_reporter.set_leading(true);
+        tracing::info!(leader = %id, targets = self.targets.len(), "started leading");
+    }
+
+    fn stop_leading(&mut self) {
+        if let Some(term) = self.context.term.take() {
+            tracing::info!(leader = %term.id, "stopped leading");
         }
+        self.context.schedule.clear();
+        self.committer.end_term();
+        self.targets.end_term();
+        self.context.parts.status_reporter.set_leading(false);
+    }
+
+    fn on_cluster_changes(&mut self, changes: Vec<(ObjectKey, ChangeSet)>) {
+        self.targets
+            .on_cluster_changes(changes, &mut self.committer, &mut self.context);
     }
 
     fn on_signal_changes(&mut self) {
@@ -389,31 +237,237 @@ impl Decider {
         } else {
             2 * USAGE_INTERVAL
         };
-        for (key, signals) in self.parts.store.changed_targets().drain() {
+        for (key, signals) in self.context.parts.store.changed_targets().drain() {
             let interval = if signals.is_usage() {
                 usage_interval
             } else {
-                self.parts.settings.coalesce
+                self.context.parts.settings.coalesce
             };
-            self.schedule_evaluation_after(&key, interval);
+            if let Some(target) = self.targets.get(&key) {
+                self.context.schedule_evaluation_after(target, interval);
+            }
         }
     }
 
-    /// Schedules an evaluation because an input of the target changed: immediately, or
-    /// [`DeciderSettings::coalesce`] after the previous evaluation.
-    pub(super) fn schedule_evaluation(&mut self, key: &ObjectKey) {
-        self.schedule_evaluation_after(key, self.parts.settings.coalesce);
+    fn on_task_result(&mut self, result: TaskResult) {
+        const TASK: &str = "result of a task";
+        let key = &result.key().clone();
+        let (targets, context) = (&mut self.targets, &mut self.context);
+        match result {
+            TaskResult::ReferencesRead {
+                compile_id,
+                object,
+                result,
+                ..
+            } => {
+                targets.update(TASK, key, context, |target, compiler, context| {
+                    compiler.on_references_read(target, compile_id, &object, result, context);
+                });
+            }
+            TaskResult::RetryReferences { compile_id, .. } => {
+                targets.update(TASK, key, context, |target, compiler, context| {
+                    compiler.retry_references(target, compile_id, context);
+                });
+            }
+            TaskResult::WriteFinished(write) => {
+                let committer = &mut self.committer;
+                targets.isolate(TASK, key, context, |targets, context| {
+                    let target = targets.get_mut(key);
+                    scale_writes::on_write_finished(target, *write, committer, context);
+                });
+            }
+            TaskResult::UsageRead { result, .. } => {
+                targets.isolate(TASK, key, context, |targets, context| {
+                    usage_reads::on_usage_read(targets.get_mut(key), result, context);
+                });
+                // Also after a panic, because other targets wait for the slot.
+                self.evaluator.usage_reads().end_read(key, targets, context);
+            }
+            TaskResult::CleanupFinished {
+                cleanup, result, ..
+            } => {
+                targets.update(TASK, key, context, |target, _, context| {
+                    cleanup::on_finished(target, &cleanup, result, context);
+                });
+            }
+        }
     }
 
-    /// Schedules an evaluation: immediately, or `interval` after the previous evaluation.
-    fn schedule_evaluation_after(&mut self, key: &ObjectKey, interval: Duration) {
-        let Some(target) = self.targets.get(key) else {
+    fn remove_orphaned_records(&mut self) {
+        let has_target = |key: &ObjectKey| self.targets.get(key).is_some();
+        self.committer
+            .remove_orphaned_records(has_target, &self.context);
+    }
+
+    /// Evaluates the targets that are due, if this replica leads and holds a valid lease.
+    async fn evaluate_due_targets(&mut self) {
+        let Some(term) = self.context.term else {
             return;
         };
-        let now = self.parts.clock.boottime();
-        let at = target
-            .last_evaluated
-            .map_or(now, |last| (last + interval).max(now));
-        self.schedule.schedule_by(key, at);
+        let now = self.context.parts.clock.boottime();
+        if !self.holds_lease(&term) {
+            self.next_lease_check = now + LEASE_CHECK_INTERVAL;
+            return;
+        }
+        let mut writes = Vec::new();
+        let delay = self
+            .context
+            .schedule
+            .next_due()
+            .map_or(Duration::ZERO, |due| now.since(due));
+        for key in self.context.schedule.take_due(now) {
+            self.context.parts.metrics.compat.record_delay(&key, delay);
+            writes.extend(self.evaluate_target(&key, &term, now));
+        }
+        if writes.is_empty() && now < self.committer.due_at(&self.context) {
+            return;
+        }
+        if self.holds_lease(&term) {
+            self.commit_and_write(writes, &term, now).await;
+        } else {
+            self.postpone(&writes, now);
+        }
+    }
+
+    /// Evaluates one target and returns the scale write that follows, if any.
+    fn evaluate_target(
+        &mut self,
+        key: &ObjectKey,
+        term: &LeaderTerm,
+        now: BootTime,
+    ) -> Option<PlannedWrite> {
+        let (targets, committer, context) =
+            (&mut self.targets, &mut self.committer, &mut self.context);
+        let evaluated = neap_tasks::isolate("evaluation", || {
+            self.evaluator
+                .evaluate(key, term, now, targets, committer, context)
+        });
+        evaluated.unwrap_or_else(|panic| {
+            targets.on_evaluation_panicked(key, &panic, context);
+            None
+        })
+    }
+
+    /// Commits the decision state, then sends the writes. Writes from zero are sent before the commit,
+    /// because a request may be waiting for the first pod.
+    async fn commit_and_write(
+        &mut self,
+        mut writes: Vec<PlannedWrite>,
+        term: &LeaderTerm,
+        now: BootTime,
+    ) {
+        writes.sort_by_key(|write| write.from != 0);
+        let (from_zero, others) = writes.split_at(writes.partition_point(|write| write.from == 0));
+        for write in from_zero {
+            self.context.parts.status_reporter.record_activation();
+            self.send_write(write, term);
+        }
+        let committed = self.commit(term, now, &writes).await;
+        self.apply_states(from_zero);
+        if let Err(error) = committed {
+            return self.on_commit_failed(&error, others);
+        }
+        self.apply_states(others);
+        if others.is_empty() {
+            return;
+        }
+        // During the commit, the lease may have ended, and scaling may have been paused.
+        let holds_lease = self.holds_lease(term);
+        for write in others {
+            if holds_lease && self.context.parts.cache.owner(&write.key).is_neap() {
+                self.send_write(write, term);
+            } else {
+                self.revert_write(write);
+            }
+        }
+    }
+
+    /// Commits the removed records, the decision state of `writes`, and that of all other changed targets.
+    async fn commit(
+        &mut self,
+        term: &LeaderTerm,
+        now: BootTime,
+        writes: &[PlannedWrite],
+    ) -> Result<(), ProposeError> {
+        let mut uncommitted = self.committer.take_uncommitted();
+        // Removals come first: a ScaledObject of the same name may have been created since.
+        let removed = uncommitted.removed.keys();
+        let mut changes: Vec<RecordChange> = removed.map(|key| (key.clone(), None)).collect();
+        for write in writes {
+            uncommitted.changed.remove(&write.key);
+            let record = TargetRecord {
+                replicas: write.to,
+                state: write.evaluation.state.encode(),
+            };
+            changes.push((write.key.clone(), Some(record)));
+        }
+        let (targets, context) = (&mut self.targets, &mut self.context);
+        changes.extend(uncommitted.changed.iter().filter_map(|key| {
+            let record = targets.update("commit", key, context, |target, _, _| target.record());
+            Some((key.clone(), Some(record.flatten()?)))
+        }));
+
+        let written = writes.iter().map(|write| write.key.clone());
+        uncommitted.changed.extend(written);
+        let (at, parts) = (term.clock.at(now), &context.parts);
+        let result = self
+            .committer
+            .commit(uncommitted, &changes, at, parts)
+            .await;
+        for (key, record) in changes {
+            if let Some(target) = targets.get_mut(&key) {
+                // After an error, the log may hold the old record or the new one.
+                target.committed = record.filter(|_| result.is_ok());
+            }
+        }
+        result
+    }
+
+    fn send_write(&mut self, write: &PlannedWrite, term: &LeaderTerm) {
+        let (task, context) = (scale_writes::TASK, &mut self.context);
+        self.targets
+            .update(task, &write.key, context, |target, _, context| {
+                self.writer.send(target, write, term, context);
+            });
+    }
+
+    /// Whether this replica has a valid lease for `term`.
+    fn holds_lease(&self, term: &LeaderTerm) -> bool {
+        let lease = self.context.parts.consensus.lease();
+        lease.is_some_and(|lease| lease.leader() == term.id)
+    }
+
+    /// Sets the targets' decision state to the one that includes the write.
+    fn apply_states(&mut self, writes: &[PlannedWrite]) {
+        for write in writes {
+            if let Some(target) = self.targets.get_mut(&write.key) {
+                target.state = write.evaluation.state.clone();
+            }
+        }
+    }
+
+    /// Removes a committed change from the decision state, because its write was not sent.
+    fn revert_write(&mut self, write: &PlannedWrite) {
+        let retry_at = self.context.parts.clock.boottime() + RETRY_DELAY;
+        if let Some(target) = self.targets.get_mut(&write.key) {
+            target.state = write.evaluation.state_without_write().clone();
+            self.committer.add(&write.key);
+            self.context.schedule.schedule_by(&write.key, retry_at);
+        }
+    }
+
+    /// Postpones the unsent writes and the next commit. The rest of the schedule stays: this replica may
+    /// still lead, because a commit also fails while the lease is only late.
+    fn on_commit_failed(&mut self, error: &ProposeError, unsent: &[PlannedWrite]) {
+        tracing::warn!(%error, "cannot commit the decision state; retrying");
+        self.postpone(unsent, self.context.parts.clock.boottime());
+    }
+
+    fn postpone(&mut self, writes: &[PlannedWrite], now: BootTime) {
+        let retry_at = now + RETRY_DELAY;
+        for write in writes {
+            self.context.schedule.schedule_by(&write.key, retry_at);
+        }
+        self.committer.postpone(retry_at, &self.context);
     }
 }

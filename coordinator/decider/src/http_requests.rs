@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use neap_cluster::PodInfo;
-use neap_engine::{Behavior, PolicyKind, ScalingPolicy, ScalingRules, ScalingSpec};
 use neap_signals::requests::{Incompleteness, RequestReading};
 use neap_signals::{PodNetwork, SamplingKind, SamplingRequest};
 use neap_triggers::RequestMetric;
@@ -83,29 +82,6 @@ pub(super) fn next_change(reading: &RequestReading, is_active: bool) -> Option<D
         is_active.then_some(RECHECK_INTERVAL)
     };
     recheck.into_iter().chain(reading.next_change).min()
-}
-
-/// Returns the spec that applies while requests wait for pods. The first step from zero follows the first request of a burst,
-/// and the HPA's default limits would keep the others waiting for 15 s per step. `None` if the user has set a behavior.
-pub(super) fn spec_while_held(spec: &ScalingSpec) -> Option<ScalingSpec> {
-    if spec.behavior.is_some() {
-        return None;
-    }
-    let up_to_max = ScalingPolicy {
-        kind: PolicyKind::Pods,
-        value: spec.max_replicas,
-        period: Duration::from_secs(15),
-    };
-    let mut spec = spec.clone();
-    spec.behavior = Some(Behavior {
-        scale_up: ScalingRules {
-            policies: vec![up_to_max],
-            ..ScalingRules::default_up()
-        },
-        scale_down: ScalingRules::default_down(),
-    });
-    spec.settings.reversal_hold = Duration::ZERO;
-    Some(spec)
 }
 
 /// Returns the listeners that the agent of a pod has to report. They supply its address before the kubelet does.

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use neap_api::ScaleTrigger;
-use neap_api::condition::reason;
 use neap_api::validate::Refusal;
 use neap_cluster::PodInfo;
-use neap_engine::{ConditionStatus, ConditionType, Evaluation};
 use neap_triggers::{Activation, BuiltTrigger, ExternalKind, MetricSpec, Source, Target};
 use neap_units::MilliValue;
 
-use super::compiled_spec::InvalidSpec;
+use super::invalid_spec::InvalidSpec;
 use super::trigger_specs::check_pods;
 
 /// Returns what stands in for the trigger at `index`.
@@ -56,14 +54,4 @@ pub(super) fn errors(
         errors: errors.collect(),
     })
     .filter(|invalid| !invalid.errors.is_empty())
-}
-
-/// Shows the errors in the condition Ready.
-pub(super) fn report(invalid: &InvalidSpec, evaluation: &mut Evaluation) {
-    let mut conditions = evaluation.conditions.iter_mut();
-    if let Some(ready) = conditions.find(|condition| condition.kind == ConditionType::Ready) {
-        ready.status = ConditionStatus::Unknown;
-        ready.reason = reason::PARTIAL_TRIGGER_ERROR.into();
-        ready.message = format!("The other triggers can only scale up: {invalid}").into();
-    }
 }

@@ -4,7 +4,7 @@
 //! ```text
 //!  Kubernetes objects ─┐                                              ┌─> scale subresource
 //!  agents' signals  ───┼─> schedule ─> evaluate ─> commit to the log ─┼─> status and events
-//!  polled sources   ───┤   (targets    (engine)    (one entry for     └─> decision log
+//!  polled sources   ───┤   (targets    (decide)    (one entry for     └─> decision log
 //!  deadlines        ───┘    that are due)           all targets)
 //! ```
 //!
@@ -21,18 +21,27 @@
 //!
 //! Followers run the same task, so that they are ready to take over. They neither evaluate nor write.
 //!
-//! Start reading at [`Decider::run`].
+//! [`Decider`] has the event loop. Its parts keep their own state, and share a `Context`:
+//!
+//! | part | does |
+//! |---|---|
+//! | `TargetSet` | keeps the targets up to date, and lets a panic cost one of them. Its `Compiler` puts specs in force |
+//! | `Evaluator` | gathers the inputs of a decision, and reports the result |
+//! | `Committer` | knows what the log does not have yet, and appends it |
+//! | `ScaleWriter` | starts writes. A `TargetThrottle` limits those of one target, the `ScaleClient` those of all |
+//!
+//! Start reading at [`decide`] for what is decided, and at [`Decider::run`] for when.
 
 mod api_usage;
 mod behavior;
-mod capacity_bounds;
 mod cleanup;
-mod cluster_changes;
 mod commit;
 mod compilation;
 mod compiled_spec;
 mod conflict_detector;
+mod context;
 mod decider;
+mod decision;
 mod decision_clock;
 mod decision_table;
 mod evaluation;
@@ -42,9 +51,9 @@ mod fair_slots;
 mod fake_secrets;
 mod formula_resources;
 mod http_requests;
+mod invalid_spec;
 mod invalid_triggers;
-mod isolation;
-mod leadership;
+mod limits_only;
 mod mass_scale_down;
 mod partial_count;
 mod pod_samples;
@@ -53,22 +62,30 @@ pub mod poll;
 mod poll_events;
 mod polled_reading;
 mod polling_intervals;
+mod reading_sources;
 mod readings;
 mod references;
 mod replica_schedule;
+mod restoration;
 mod scale_client;
 mod scale_writes;
 mod signal_requests;
 mod spool;
 mod target;
+mod target_set;
 mod target_throttle;
+mod tasks;
 mod trigger_specs;
 mod usage_reads;
 
-pub use compiled_spec::{CompileInput, CompiledSpec, InvalidSpec, common_trigger_config, compile};
-pub use decider::{Decider, DeciderParts, DeciderSettings};
+pub use compiled_spec::{CompileInput, CompiledSpec, common_trigger_config, compile};
+pub use context::{DeciderParts, DeciderSettings};
+pub use decider::Decider;
+pub use decision::{Circumstances, Decision, decide};
 pub use decision_clock::{CommittedTime, DecisionClock, LogOpenTime};
 pub use decision_table::{Command, DecisionStateMachine, DecisionTable, FORMAT, TargetRecord};
+pub use invalid_spec::InvalidSpec;
 pub use polling_intervals::PollingDefaults;
 pub use readings::count_pods;
 pub use references::References;
+pub use replica_schedule::ReplicaSchedule;

@@ -21,8 +21,6 @@ use neap_engine::{Evaluation, Step};
 use neap_units::Timestamp;
 use neap_units::clock::BootTime;
 
-use super::target::Target;
-
 /// Minimum number of targets that became inactive together.
 const MIN_TARGETS: f64 = 10.0;
 /// Every other namespace counts like at most this many targets. So no single one can cause or prevent a hold.
@@ -95,33 +93,39 @@ pub(super) struct SourceActivity {
 }
 
 impl SourceActivity {
-    /// Collects the activity of `targets`, unless that was done within [`REFRESH_INTERVAL`].
-    pub(super) fn refresh<'a>(&mut self, targets: impl Iterator<Item = &'a Target>, now: BootTime) {
+    /// Collects the activity of `targets`, each with its namespace, unless that was done within [`REFRESH_INTERVAL`].
+    pub(super) fn refresh<'a>(
+        &mut self,
+        targets: impl Iterator<Item = (&'a Arc<str>, &'a TargetActivity)>,
+        now: BootTime,
+    ) {
         let is_recent = |at: BootTime| now < at + REFRESH_INTERVAL;
         if self.refreshed.is_some_and(is_recent) {
             return;
         }
         self.refreshed = Some(now);
         self.servers.clear();
-        // Others are not evaluated.
-        let evaluated =
-            targets.filter(|target| target.compiled().is_some() && target.scale.is_some());
-        for target in evaluated {
-            for (server, activity) in &target.activity.0 {
+        for (namespace, target) in targets {
+            for (server, activity) in &target.0 {
                 let namespaces = self.servers.entry(server.clone()).or_default();
-                let namespace = target.key.namespace.clone();
+                let namespace = namespace.clone();
                 namespaces.entry(namespace).or_default().push(*activity);
             }
         }
     }
 
     /// Returns a server that seems to have lost its data, if that is why triggers of `target` are inactive.
-    pub(super) fn lost_server<'a>(&self, target: &'a Target, now: Timestamp) -> Option<&'a str> {
-        let mut servers = target.activity.0.iter();
+    pub(super) fn lost_server<'a>(
+        &self,
+        namespace: &str,
+        target: &'a TargetActivity,
+        now: Timestamp,
+    ) -> Option<&'a str> {
+        let mut servers = target.0.iter();
         let lost = servers.find(|(server, activity)| {
             !activity.is_active
                 && now.since(activity.last_active) < MAX_HOLD
-                && self.has_lost_data(server, &target.key.namespace, activity.last_active)
+                && self.has_lost_data(server, namespace, activity.last_active)
         });
         lost.map(|(server, _)| &**server)
     }

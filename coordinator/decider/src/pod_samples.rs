@@ -16,7 +16,7 @@ use neap_units::{MilliValue, PodUid};
 use super::api_usage::ApiUsage;
 use super::compiled_spec::CompiledSpec;
 use super::pods::PodView;
-use super::readings::ReadingSources;
+use super::reading_sources::ReadingSources;
 
 /// Maximum time until a target with a growing accept queue is evaluated again.
 const QUEUE_RECHECK_INTERVAL: Duration = Duration::from_millis(100);

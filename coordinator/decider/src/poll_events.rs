@@ -3,122 +3,83 @@
 use kube_core::ResourceExt;
 use neap_engine::ScalingSpec;
 use neap_triggers::{PollError, QueryKey};
-use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
-use super::decider::Decider;
-use super::poll::push_failed_event;
+use super::context::Context;
 use super::polled_reading::PolledReading;
 use super::target::Target;
-use crate::poll::{PollEvent, PollResult};
+use crate::poll::{PollResult, push_failed_event};
 
-impl Decider {
-    pub(super) fn on_poll_event(&mut self, event: PollEvent) {
-        if self.leader_term.is_none() {
-            return;
-        }
-        let key = match &event {
-            PollEvent::Polled { key, .. }
-            | PollEvent::ReferencesChanged { key }
-            | PollEvent::Panicked { key, .. }
-            | PollEvent::PushFailed { key, .. } => key.clone(),
-            PollEvent::Restarted => return self.apply_poll_event(event),
-        };
-        self.isolate_target("result of a poll", &key, |decider| {
-            decider.apply_poll_event(event);
-        });
+pub(super) fn on_push_failed(target: &Target, error: &PollError, context: &Context) {
+    let event = push_failed_event(
+        target.key.clone(),
+        target.object.uid().unwrap_or_default(),
+        error,
+    );
+    tracing::warn!(target = %event.regarding, "{}", event.note);
+    context.parts.status_reporter.record_event(event);
+}
+
+pub(super) fn on_polled(
+    target: &mut Target,
+    trigger: usize,
+    query: QueryKey,
+    result: PollResult,
+    context: &mut Context,
+) {
+    let Some(compiled) = target.compiled() else {
+        return;
+    };
+    // The trigger may have changed since the poll started.
+    if compiled.query_key(trigger) != Some(query) {
+        return;
     }
-
-    fn apply_poll_event(&mut self, event: PollEvent) {
-        match event {
-            PollEvent::Polled {
-                key,
-                trigger,
-                query,
-                result,
-            } => self.on_polled(&key, trigger, query, result),
-            PollEvent::ReferencesChanged { key } => self.on_references_changed(&key),
-            PollEvent::Panicked { key, query, panic } => {
-                self.on_query_panicked(&key, query, &panic)
-            }
-            PollEvent::PushFailed { key, error } => self.on_push_failed(key, &error),
-            PollEvent::Restarted => self.discard_polled_readings(),
-        }
+    let former = target.polled.get(trigger).and_then(Option::as_ref);
+    if former.is_some_and(|former| former.at > result.at) {
+        return;
     }
-
-    fn on_push_failed(&self, key: ObjectKey, error: &PollError) {
-        let Some(target) = self.targets.get(&key) else {
-            return;
-        };
-        let event = push_failed_event(key, target.object.uid().unwrap_or_default(), error);
-        tracing::warn!(target = %event.regarding, "{}", event.note);
-        self.parts.status_reporter.record_event(event);
-    }
-
-    fn on_polled(&mut self, key: &ObjectKey, trigger: usize, query: QueryKey, result: PollResult) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
-        let Some(compiled) = target.compiled() else {
-            return;
-        };
-        // The trigger may have changed since the poll started.
-        if compiled.query_key(trigger) != Some(query) {
-            return;
-        }
-        let former = target.polled.get(trigger).and_then(Option::as_ref);
-        if former.is_some_and(|former| former.at > result.at) {
-            return;
-        }
-        let keda_metrics = &self.parts.metrics.compat;
-        keda_metrics.record_poll_duration(key, compiled.triggers[trigger].index, result.duration);
-        if result.reading.is_err() {
-            keda_metrics.record_error(key);
-            for metric in &compiled.triggers[trigger].metrics {
-                keda_metrics.record_failed_reading(key, &metric.name);
-            }
-        }
-        let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
-        let interval =
-            self.parts
-                .settings
-                .polling
-                .interval(compiled, &compiled.triggers[trigger], replicas);
-        let mut reading = PolledReading {
-            at: result.at,
-            outdated_at: result.at + self.parts.poller.max_reading_age(interval),
-            interval,
-            // A new leader, or a new query: the query or its predecessor has returned data if it activated the target.
-            had_data: former.map_or(target.state.last_active().is_some(), |former| {
-                former.had_data
-            }),
-            missing_until: former.and_then(|former| former.missing_until),
-            result: result.reading.map_err(|error| error.to_string()),
-        };
-        match &reading.result {
-            Ok(values) if !values.no_data => {
-                reading.missing_until = None;
-                reading.had_data = true;
-            }
-            // An incomplete result does not show that the data is gone, so it must not use up the window.
-            Ok(values) if reading.had_data && values.incomplete.is_none() => {
-                reading.missing_until = missing_until(target, &compiled.spec, reading.at);
-                reading.had_data = false;
-            }
-            Ok(_) | Err(_) => {}
-        }
-        if let Some(known) = target.polled.get_mut(trigger) {
-            *known = Some(reading);
-        }
-        self.schedule_evaluation(key);
-    }
-
-    /// Discards the readings of all polled triggers. Each counts as not read until its next poll.
-    pub(super) fn discard_polled_readings(&mut self) {
-        for target in self.targets.values_mut() {
-            target.polled.fill(None);
+    let (key, keda_metrics) = (&target.key, &context.parts.metrics.compat);
+    keda_metrics.record_poll_duration(key, compiled.triggers[trigger].index, result.duration);
+    if result.reading.is_err() {
+        keda_metrics.record_error(key);
+        for metric in &compiled.triggers[trigger].metrics {
+            keda_metrics.record_failed_reading(key, &metric.name);
         }
     }
+    let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
+    let interval =
+        context
+            .parts
+            .settings
+            .polling
+            .interval(compiled, &compiled.triggers[trigger], replicas);
+    let mut reading = PolledReading {
+        at: result.at,
+        outdated_at: result.at + context.parts.poller.max_reading_age(interval),
+        interval,
+        // A new leader, or a new query: the query or its predecessor has returned data if it activated the target.
+        had_data: former.map_or(target.state.last_active().is_some(), |former| {
+            former.had_data
+        }),
+        missing_until: former.and_then(|former| former.missing_until),
+        result: result.reading.map_err(|error| error.to_string()),
+    };
+    match &reading.result {
+        Ok(values) if !values.no_data => {
+            reading.missing_until = None;
+            reading.had_data = true;
+        }
+        // An incomplete result does not show that the data is gone, so it must not use up the window.
+        Ok(values) if reading.had_data && values.incomplete.is_none() => {
+            reading.missing_until = missing_until(target, &compiled.spec, reading.at);
+            reading.had_data = false;
+        }
+        Ok(_) | Err(_) => {}
+    }
+    if let Some(known) = target.polled.get_mut(trigger) {
+        *known = Some(reading);
+    }
+    context.schedule_evaluation(target);
 }
 
 /// Returns until when a trigger has no value whose query returns no data since `at`: for one stabilization window.

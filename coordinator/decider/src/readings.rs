@@ -1,21 +1,14 @@
 //! Collects the current reading of each trigger for the engine.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{ClusterCache, MAX_WATCH_AGE, ObjectKind, Selector};
-use neap_engine::{
-    DecisionState, Evaluation, Failure, FailureCause, MetricSpec, Observation, PodReadings,
-    Reading, Sample, ScalingSpec, ValueReading, evaluate,
-};
-use neap_signals::SignalStore;
+use neap_engine::{Failure, FailureCause, MetricSpec, PodReadings, Reading, Sample, ValueReading};
 use neap_triggers::{Activation, BuiltTrigger, Source};
-use neap_units::clock::{BootTime, Clock};
 use neap_units::{MilliValue, PodUid, Timestamp};
 
 use super::api_usage::{ApiUsage, NOT_READ_YET};
-use super::decision_clock::DecisionClock;
 use super::formula_resources;
 use super::http_requests::{self, RequestFailure};
 use super::partial_count::start_of_interval;
@@ -23,19 +16,9 @@ use super::partial_count::{RECHECK_INTERVAL, count_to_keep};
 use super::pod_samples::{PodSamples, ScaleUpThreshold, TargetSamples, collect_pod_samples};
 use super::polled_reading::PolledReading;
 use super::polling_intervals::failure_interval;
+use super::reading_sources::ReadingSources;
 use super::spool;
 use super::target::Target;
-
-/// Where readings come from, and the current time.
-pub(super) struct ReadingSources<'a> {
-    pub(super) store: &'a SignalStore,
-    pub(super) cache: &'a ClusterCache,
-    /// Whether `metrics.k8s.io` is read for pods that no agent measures.
-    pub(super) has_metrics_api: bool,
-    pub(super) clock: &'a dyn Clock,
-    pub(super) decision_clock: &'a DecisionClock,
-    pub(super) now: BootTime,
-}
 
 /// The readings of all triggers of a target.
 #[derive(Debug, Default)]
@@ -43,13 +26,11 @@ pub(super) struct CollectedReadings {
     /// One reading for each trigger of the engine's spec.
     readings: Vec<OwnedReading>,
     /// The positions of the readings that lack a part of the data, with the reasons.
-    incomplete: Vec<(usize, String)>,
+    pub(super) incomplete: Vec<(usize, String)>,
     /// When the readings may change although no new signal arrives, for example because a window slides.
     pub(super) recheck_after: Option<Duration>,
-    /// The spec of the current period, if the target has a schedule of its limits.
-    pub(super) scheduled_spec: Option<Arc<ScalingSpec>>,
-    /// The next time at which such a period or a `cron` trigger starts or ends.
-    pub(super) next_schedule_change: Option<jiff::Timestamp>,
+    /// The next time at which a `cron` trigger starts or ends.
+    pub(super) next_cron_change: Option<jiff::Timestamp>,
     /// See [`TargetSamples::pods_without_agent`].
     pub(super) pods_without_agent: usize,
     /// See [`TargetSamples::unmeasured_pods`].
@@ -84,39 +65,6 @@ impl CollectedReadings {
     /// Returns the readings in the form that the engine takes.
     pub(super) fn for_engine(&self) -> Vec<Reading<'_>> {
         self.readings.iter().map(OwnedReading::borrow).collect()
-    }
-
-    /// Runs the engine on an observation of these readings.
-    ///
-    /// Incomplete values count, unless the target would be scaled down. Then they are failures that do not count for the
-    /// fallback. So the engine blocks what depends on them, and still applies limits and pauses.
-    pub(super) fn evaluate(
-        &self,
-        spec: &ScalingSpec,
-        state: &DecisionState,
-        observation: &Observation<'_>,
-        now: Timestamp,
-    ) -> Evaluation {
-        let evaluation = evaluate(spec, state, observation, now);
-        if self.incomplete.is_empty() || evaluation.desired >= observation.spec_replicas {
-            return evaluation;
-        }
-        let mut readings = self.for_engine();
-        for (position, message) in &self.incomplete {
-            readings[*position] = Reading::Failed(Failure {
-                message,
-                ..Failure::not_read_yet(now)
-            });
-        }
-        let observation = Observation {
-            readings: &readings,
-            ..*observation
-        };
-        // In this state, the answer has ended earlier failures and their fallback.
-        let state = evaluation
-            .after_failed_write("a reading is incomplete")
-            .state;
-        evaluate(spec, &state, &observation, now)
     }
 
     /// Returns the value of each trigger that has one for the whole workload.
@@ -235,8 +183,6 @@ pub(super) fn collect_readings(
         Some(remaining) if pods_without_agent > 0 => collected.recheck_within(Some(remaining)),
         _ => collected.pods_without_agent = pods_without_agent,
     }
-    (collected.scheduled_spec, collected.next_schedule_change) =
-        compiled.replica_schedule.read(sources.clock.wall());
     let interval = failure_interval(compiled, replicas);
     for (&(index, metric), spec) in compiled.inputs.iter().zip(&compiled.spec.triggers) {
         let trigger = &compiled.triggers[index];
@@ -320,8 +266,8 @@ pub(super) fn collect_readings(
             },
             Source::Schedule(cron) => {
                 let reading = cron.read(sources.clock.wall());
-                let next_change = collected.next_schedule_change.into_iter();
-                collected.next_schedule_change = next_change.chain(reading.next_change).min();
+                let next_change = collected.next_cron_change.into_iter();
+                collected.next_cron_change = next_change.chain(reading.next_change).min();
                 OwnedReading::Value {
                     values: [reading.value],
                     active: Some(reading.active),

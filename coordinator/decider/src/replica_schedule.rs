@@ -7,11 +7,11 @@ use neap_api::keys::REPLICA_SCHEDULE;
 use neap_engine::ScalingSpec;
 use neap_triggers::cron::{CronTrigger, times_of};
 
-use super::compiled_spec::InvalidSpec;
+use super::invalid_spec::InvalidSpec;
 
 /// Recurring periods, each with the spec that applies in it.
-#[derive(Debug, Clone)]
-pub(super) struct ReplicaSchedule(Vec<(Arc<CronTrigger>, Arc<ScalingSpec>)>);
+#[derive(Debug, Clone, Default)]
+pub struct ReplicaSchedule(Vec<(Arc<CronTrigger>, Arc<ScalingSpec>)>);
 
 impl ReplicaSchedule {
     pub(super) fn new(periods: &[ReplicaPeriod], spec: &ScalingSpec) -> Result<Self, InvalidSpec> {
@@ -24,21 +24,36 @@ impl ReplicaSchedule {
         periods.collect::<Result<_, _>>().map(Self)
     }
 
+    /// Returns the same periods and limits for `spec`, which is an altered copy of the spec that they were built for.
+    #[must_use]
+    pub fn for_spec(&self, spec: &ScalingSpec) -> Self {
+        let periods = self.0.iter().map(|(times, limited)| {
+            let spec = ScalingSpec {
+                min_replicas: limited.min_replicas,
+                max_replicas: limited.max_replicas,
+                idle_replicas: limited.idle_replicas,
+                ..spec.clone()
+            };
+            (times.clone(), Arc::new(spec))
+        });
+        Self(periods.collect())
+    }
+
     /// Returns the spec of the first period that includes `wall`, and when any period starts or ends next.
     pub(super) fn read(
         &self,
         wall: jiff::Timestamp,
-    ) -> (Option<Arc<ScalingSpec>>, Option<jiff::Timestamp>) {
+    ) -> (Option<&ScalingSpec>, Option<jiff::Timestamp>) {
         let readings: Vec<_> = self
             .0
             .iter()
-            .map(|(times, spec)| (times.read(wall), spec))
+            .map(|(times, spec)| (times.read(wall), spec.as_ref()))
             .collect();
         let current = readings.iter().find(|(reading, _)| reading.active);
         let changes = readings
             .iter()
             .filter_map(|(reading, _)| reading.next_change);
-        (current.map(|(_, spec)| Arc::clone(spec)), changes.min())
+        (current.map(|(_, spec)| *spec), changes.min())
     }
 
     /// Returns a warning for each period that applies at other times than its schedules suggest.

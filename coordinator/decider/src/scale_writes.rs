@@ -1,22 +1,23 @@
 //! Scale writes: sending them and processing their results.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use kube_core::ResourceExt;
 use neap_cluster::{EventRecord, EventSeverity, Scale, ScaleError, UpdatedScale, is_older_version};
 use neap_engine::{Evaluation, EventKind};
 use neap_signals::requests::Drain;
-use neap_tasks::{counted, isolate_future};
+use neap_tasks::isolate_future;
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
-use super::decider::{Decider, TaskResult};
-use super::leadership::LeaderTerm;
-use super::scale_client::ScaleWrite;
+use super::commit::Committer;
+use super::context::{Context, LeaderTerm};
+use super::scale_client::{ScaleClient, ScaleWrite};
 use super::target::{ScaleView, Target, UnconfirmedWrite};
+use super::tasks::{FinishedWrite, TaskResult};
 
-const TASK: &str = "scale write";
+/// The name under which panics of a write are counted.
+pub(super) const TASK: &str = "scale write";
 
 /// A scale write that an evaluation asks for.
 pub(super) struct PlannedWrite {
@@ -28,49 +29,29 @@ pub(super) struct PlannedWrite {
     pub(super) to: i32,
 }
 
-/// A scale write that ended, successfully or not.
-pub(super) struct FinishedWrite {
-    /// Distinguishes the write from others to the same target.
-    pub(super) id: u64,
-    pub(super) key: ObjectKey,
-    pub(super) sent: ScaleWrite,
-    pub(super) evaluation: Arc<Evaluation>,
-    pub(super) result: Result<UpdatedScale, ScaleError>,
-    /// The scale as read after a conflict or an unknown outcome.
-    pub(super) scale_after: Option<Scale>,
-    pub(super) sent_at: BootTime,
-    pub(super) duration: Duration,
+/// Starts scale writes, and numbers them.
+pub(super) struct ScaleWriter {
+    client: ScaleClient,
+    /// Number of scale writes that were sent. It is the id of the last one.
+    writes_sent: u64,
 }
 
-impl FinishedWrite {
-    /// Returns the result of the write. If the server did not answer, but the scale read afterwards has
-    /// the requested replicas, the write succeeded.
-    fn confirmed_result(&self) -> Result<UpdatedScale, ScaleError> {
-        match (&self.result, &self.scale_after) {
-            (Err(error), Some(scale))
-                if error.is_outcome_unknown() && scale.replicas == self.sent.to =>
-            {
-                Ok(UpdatedScale {
-                    replicas: scale.replicas,
-                    resource_version: scale.resource_version.clone(),
-                })
-            }
-            (result, _) => result.clone(),
+impl ScaleWriter {
+    pub(super) fn new(client: ScaleClient) -> Self {
+        Self {
+            client,
+            writes_sent: 0,
         }
     }
-}
 
-impl Decider {
-    /// Sends a scale write in a task of its own. Its result arrives at
-    /// [`on_write_finished`](Self::on_write_finished).
-    pub(super) fn send_write(&mut self, write: &PlannedWrite, term: &LeaderTerm) {
-        self.isolate_target(TASK, &write.key, |decider| decider.spawn_write(write, term));
-    }
-
-    fn spawn_write(&mut self, write: &PlannedWrite, term: &LeaderTerm) {
-        let Some(target) = self.targets.get_mut(&write.key) else {
-            return;
-        };
+    /// Sends a scale write in a task of its own. Its result is for [`on_write_finished`].
+    pub(super) fn send(
+        &mut self,
+        target: &mut Target,
+        write: &PlannedWrite,
+        term: &LeaderTerm,
+        context: &Context,
+    ) {
         let Some(scale) = &target.scale else { return };
         let scale_write = ScaleWrite {
             target: target.reference.clone(),
@@ -85,10 +66,10 @@ impl Decider {
         target.conflicts.on_write_sent(write.to);
         tracing::info!(target = %write.key, from = write.from, to = write.to, "scaling");
 
-        let requests = self.parts.store.requests();
+        let requests = context.parts.store.requests();
         let mut former_drain = None;
         if write.from == 0 {
-            let now = self.parts.clock.boottime();
+            let now = context.parts.clock.boottime();
             requests.begin_activation(&write.key, now);
             former_drain = Drain::ongoing(requests, &write.key, now);
         }
@@ -102,189 +83,198 @@ impl Decider {
         let mut drain = idle_at.and_then(|at| Drain::start(requests, &write.key, at));
 
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
-        let clock = self.parts.clock.clone();
-        let client = self.scale_client.clone();
-        let results = self.task_results.clone();
-        self.tasks.spawn(counted(TASK, async move {
-            let sent_at = clock.boottime();
-            // Without a result, the target would wait for this write for ever.
-            let writing = isolate_future(TASK, client.write_after(drain.as_mut(), &scale_write));
-            let result = match cancelled.run_until_cancelled(writing).await {
-                Some(Ok(result)) => result,
-                Some(Err(panic)) => Err(ScaleError::Unreachable(panic.to_string())),
-                None => Err(ScaleError::Cancelled),
-            };
-            let is_unknown = result.as_ref().is_err_and(ScaleError::is_outcome_unknown);
-            let duration = clock.boottime().since(sent_at);
-            let scale_after = if is_unknown || result == Err(ScaleError::Conflict) {
-                tokio::select! {
-                    scale = client.read_after(&scale_write) => scale,
-                    () = results.closed() => None,
+        let clock = context.parts.clock.clone();
+        let client = self.client.clone();
+        context
+            .tasks
+            .spawn_with_sender(TASK, move |results| async move {
+                let sent_at = clock.boottime();
+                // Without a result, the target would wait for this write for ever.
+                let writing =
+                    isolate_future(TASK, client.write_after(drain.as_mut(), &scale_write));
+                let result = match cancelled.run_until_cancelled(writing).await {
+                    Some(Ok(result)) => result,
+                    Some(Err(panic)) => Err(ScaleError::Unreachable(panic.to_string())),
+                    None => Err(ScaleError::Cancelled),
+                };
+                let is_unknown = result.as_ref().is_err_and(ScaleError::is_outcome_unknown);
+                let duration = clock.boottime().since(sent_at);
+                let scale_after = if is_unknown || result == Err(ScaleError::Conflict) {
+                    tokio::select! {
+                        scale = client.read_after(&scale_write) => scale,
+                        () = results.closed() => None,
+                    }
+                } else {
+                    None
+                };
+                let finished = FinishedWrite {
+                    id,
+                    key,
+                    sent: scale_write.clone(),
+                    evaluation,
+                    result,
+                    scale_after,
+                    sent_at,
+                    duration,
+                };
+                // Fails only while the decider is stopping.
+                let _ = results
+                    .send(TaskResult::WriteFinished(Box::new(finished)))
+                    .await;
+                if let Some(drain) = drain.filter(|_| is_unknown).or(former_drain) {
+                    tokio::select! {
+                        () = client.resume_if_running(&drain, &scale_write) => {}
+                        () = results.closed() => {}
+                    }
                 }
-            } else {
-                None
-            };
-            let finished = FinishedWrite {
-                id,
-                key,
-                sent: scale_write.clone(),
-                evaluation,
-                result,
-                scale_after,
-                sent_at,
-                duration,
-            };
-            // Fails only while the decider is stopping.
-            let _ = results
-                .send(TaskResult::WriteFinished(Box::new(finished)))
-                .await;
-            if let Some(drain) = drain.filter(|_| is_unknown).or(former_drain) {
-                tokio::select! {
-                    () = client.resume_if_running(&drain, &scale_write) => {}
-                    () = results.closed() => {}
-                }
-            }
-        }));
+            });
     }
+}
 
-    pub(super) fn on_write_finished(&mut self, write: FinishedWrite) {
-        self.parts
-            .metrics
-            .record_scale_write(&write.result, write.duration);
-        // Each leader term starts from the committed state and the observed scale. Results of writes from
-        // earlier terms no longer apply.
-        let Some(term) = self.leader_term.filter(|term| term.id == write.sent.leader) else {
-            if write.confirmed_result().is_ok() {
-                self.parts.metrics.scale_writes_late.inc();
-            }
-            return;
-        };
-        // The ScaledObject may have been deleted and created again, or refer to another workload now.
-        let target = self.targets.get_mut(&write.key);
-        let Some(target) = target.filter(|target| target.throttle.has_in_flight(write.id)) else {
-            return;
-        };
-        target.conflicts.on_write_answered();
-        match write.confirmed_result() {
-            Ok(written) => self.on_write_succeeded(&write, &written, &term),
-            Err(error) => self.on_write_failed(write, &error, &term),
+/// Processes the result of a write. `target` is the one that has its key now.
+pub(super) fn on_write_finished(
+    target: Option<&mut Target>,
+    write: FinishedWrite,
+    committer: &mut Committer,
+    context: &mut Context,
+) {
+    context
+        .parts
+        .metrics
+        .record_scale_write(&write.result, write.duration);
+    // Each leader term starts from the committed state and the observed scale. Results of writes from
+    // earlier terms no longer apply.
+    let Some(term) = context.term.filter(|term| term.id == write.sent.leader) else {
+        if write.confirmed_result().is_ok() {
+            context.parts.metrics.scale_writes_late.inc();
         }
+        return;
+    };
+    // The ScaledObject may have been deleted and created again, or refer to another workload now.
+    let Some(target) = target.filter(|target| target.throttle.has_in_flight(write.id)) else {
+        return;
+    };
+    target.conflicts.on_write_answered();
+    match write.confirmed_result() {
+        Ok(written) => on_write_succeeded(target, &write, &written, &term, committer, context),
+        Err(error) => on_write_failed(target, write, &error, &term, committer, context),
     }
+}
 
-    fn on_write_succeeded(
-        &mut self,
-        write: &FinishedWrite,
-        written: &UpdatedScale,
-        term: &LeaderTerm,
-    ) {
-        let now = self.parts.clock.boottime();
-        let Some(target) = self.targets.get_mut(&write.key) else {
-            return;
-        };
-        target.unconfirmed_writes.clear();
-        target.throttle.on_success(write.sent_at + write.duration);
-        target.conflicts.on_write_succeeded(written.replicas);
-        // The watch may already have reported a newer version.
-        if let Some(scale) = &mut target.scale
-            && !is_older_version(&written.resource_version, &scale.resource_version)
-        {
-            scale.replicas = written.replicas;
-            scale.resource_version = written.resource_version.as_str().into();
+fn on_write_succeeded(
+    target: &mut Target,
+    write: &FinishedWrite,
+    written: &UpdatedScale,
+    term: &LeaderTerm,
+    committer: &mut Committer,
+    context: &mut Context,
+) {
+    let now = context.parts.clock.boottime();
+    target.unconfirmed_writes.clear();
+    target.throttle.on_success(write.sent_at + write.duration);
+    target.conflicts.on_write_succeeded(written.replicas);
+    // The watch may already have reported a newer version.
+    if let Some(scale) = &mut target.scale
+        && !is_older_version(&written.resource_version, &scale.resource_version)
+    {
+        scale.replicas = written.replicas;
+        scale.resource_version = written.resource_version.as_str().into();
+    }
+    for event in &write.evaluation.events {
+        context
+            .parts
+            .status_reporter
+            .record_event(event_record(target, event));
+    }
+    committer.add_if_changed(target, term.clock.at(now));
+    context.schedule_evaluation(target);
+}
+
+fn on_write_failed(
+    target: &mut Target,
+    write: FinishedWrite,
+    error: &ScaleError,
+    term: &LeaderTerm,
+    committer: &mut Committer,
+    context: &mut Context,
+) {
+    let now = context.parts.clock.boottime();
+    // Scaling policies count the changes that the observed replicas include. An unconfirmed change
+    // counts once the scale shows it. Until then, a further write cannot succeed by mistake: it
+    // carries the observed resource version.
+    let refused = write.evaluation.after_failed_write(&error.to_string());
+    target.state = refused.state;
+    let outcome_unknown = error.is_outcome_unknown();
+    if outcome_unknown {
+        target.add_unconfirmed_write(UnconfirmedWrite {
+            replicas: write.sent.to,
+            state: write.evaluation.state.clone(),
+        });
+        let end = now + write.sent.max_time();
+        target.throttle.delay_scale_down(end);
+    }
+    if let Some(scale) = write.scale_after {
+        update_scale_after_failure(target, scale, now);
+    }
+    // Nothing is wrong, and the next evaluation follows at once.
+    let is_outdated = matches!(
+        error,
+        ScaleError::Conflict | ScaleError::Cancelled | ScaleError::NotSent
+    );
+    let retry_at = match error {
+        _ if is_outdated => {
+            tracing::debug!(target = %write.key, %error, "not scaled; evaluating again");
+            target.throttle.on_conflict(now);
+            now
         }
-        for event in &write.evaluation.events {
-            self.parts
+        ScaleError::Throttled { retry_after } => {
+            target.throttle.on_failure(now, Some(*retry_after))
+        }
+        _ => {
+            tracing::warn!(target = %write.key, %error, "cannot scale the target");
+            target.throttle.on_failure(now, None)
+        }
+    };
+    // The throttle has no write in flight any more: an unconfirmed write can now count.
+    target.confirm_write();
+    if !is_outdated {
+        for event in &refused.events {
+            context
+                .parts
                 .status_reporter
                 .record_event(event_record(target, event));
         }
-        self.mark_uncommitted(&write.key, term.clock.at(now));
-        self.schedule_evaluation(&write.key);
+        let verdict = target.verdict(write.evaluation, refused.conditions, now);
+        context.report_status(target, verdict, term.clock.at(now));
     }
+    // While the outcome is unknown, the log keeps the change for the next leader.
+    if !outcome_unknown {
+        committer.add(&write.key);
+    }
+    context.schedule.schedule_by(&write.key, retry_at);
+}
 
-    fn on_write_failed(&mut self, write: FinishedWrite, error: &ScaleError, term: &LeaderTerm) {
-        let now = self.parts.clock.boottime();
-        let Some(target) = self.targets.get_mut(&write.key) else {
-            return;
-        };
-        // Scaling policies count the changes that the observed replicas include. An unconfirmed change
-        // counts once the scale shows it. Until then, a further write cannot succeed by mistake: it
-        // carries the observed resource version.
-        let refused = write.evaluation.after_failed_write(&error.to_string());
-        target.state = refused.state;
-        let outcome_unknown = error.is_outcome_unknown();
-        if outcome_unknown {
-            target.add_unconfirmed_write(UnconfirmedWrite {
-                replicas: write.sent.to,
-                state: write.evaluation.state.clone(),
-            });
-            let end = now + write.sent.max_time();
-            target.throttle.delay_scale_down(end);
-        }
-        if let Some(scale) = write.scale_after {
-            update_scale_after_failure(target, scale, now);
-        }
-        // Nothing is wrong, and the next evaluation follows at once.
-        let is_outdated = matches!(
-            error,
-            ScaleError::Conflict | ScaleError::Cancelled | ScaleError::NotSent
-        );
-        let retry_at = match error {
-            _ if is_outdated => {
-                tracing::debug!(target = %write.key, %error, "not scaled; evaluating again");
-                target.throttle.on_conflict(now);
-                now
-            }
-            ScaleError::Throttled { retry_after } => {
-                target.throttle.on_failure(now, Some(*retry_after))
-            }
-            _ => {
-                tracing::warn!(target = %write.key, %error, "cannot scale the target");
-                target.throttle.on_failure(now, None)
-            }
-        };
-        // The throttle has no write in flight any more: an unconfirmed write can now count.
-        target.confirm_write();
-        if !is_outdated {
-            for event in &refused.events {
-                self.parts
-                    .status_reporter
-                    .record_event(event_record(target, event));
-            }
-            let verdict = target.verdict(write.evaluation, refused.conditions, now);
-            self.parts
-                .report_status(target, verdict, term.clock.at(now));
-        }
-        // While the outcome is unknown, the log keeps the change for the next leader.
-        if !outcome_unknown {
-            self.uncommitted.insert(write.key.clone());
-        }
-        self.schedule.schedule_by(&write.key, retry_at);
+/// Publishes an event, once per conflict, if another client keeps resetting the replicas. Schedules an
+/// evaluation, which updates the status.
+pub(super) fn report_contested_target(target: &mut Target, now: BootTime, context: &mut Context) {
+    if context.term.is_none() || !target.conflicts.needs_report(now) {
+        return;
     }
-
-    /// Publishes an event, once per conflict, if another client keeps resetting the replicas. Schedules an
-    /// evaluation, which updates the status.
-    pub(super) fn report_contested_target(&mut self, key: &ObjectKey, now: BootTime) {
-        let Some(target) = self.targets.get_mut(key) else {
-            return;
-        };
-        if self.leader_term.is_none() || !target.conflicts.needs_report(now) {
-            return;
-        }
-        target.conflicts.mark_reported();
-        let manager = target.last_writer();
-        tracing::warn!(target = %key, manager, "another client keeps resetting the replicas");
-        let event = EventRecord {
-            regarding: key.clone(),
-            uid: target.object.uid().unwrap_or_default(),
-            severity: EventSeverity::Warning,
-            reason: "TargetContested".to_owned(),
-            note: format!(
-                "spec.replicas of {} was reset three times within ten minutes by {manager}; Neap writes it at most once per 15 s until that ends. Remove replicas from what {manager} applies",
-                target.reference
-            ),
-        };
-        self.parts.status_reporter.record_event(event);
-        self.schedule_evaluation(key);
-    }
+    target.conflicts.mark_reported();
+    let manager = target.last_writer();
+    tracing::warn!(target = %target.key, manager, "another client keeps resetting the replicas");
+    let event = EventRecord {
+        regarding: target.key.clone(),
+        uid: target.object.uid().unwrap_or_default(),
+        severity: EventSeverity::Warning,
+        reason: "TargetContested".to_owned(),
+        note: format!(
+            "spec.replicas of {} was reset three times within ten minutes by {manager}; Neap writes it at most once per 15 s until that ends. Remove replicas from what {manager} applies",
+            target.reference
+        ),
+    };
+    context.parts.status_reporter.record_event(event);
+    context.schedule_evaluation(target);
 }
 
 /// Updates the scale with what was read after a failed write.

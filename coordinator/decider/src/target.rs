@@ -17,12 +17,12 @@ use neap_units::{NodeName, ObjectKey, PodUid, TargetRef, Timestamp};
 use tokio_util::sync::DropGuard;
 
 use super::api_usage::ApiUsage;
-use super::compilation::Awaited;
-use super::compiled_spec::{CompiledSpec, InvalidSpec, measures_requests};
+use super::compiled_spec::{CompiledSpec, measures_requests};
 use super::conflict_detector::ConflictDetector;
 use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
 use super::http_requests::listeners;
+use super::invalid_spec::InvalidSpec;
 use super::mass_scale_down::TargetActivity;
 use super::pods::PodView;
 use super::poll::PollSpec;
@@ -37,6 +37,15 @@ pub(super) enum SpecState {
     Ready(Arc<CompiledSpec>),
     /// The target is not scaled until the user corrects the object.
     Invalid(InvalidSpec),
+}
+
+/// What a compilation waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Awaited {
+    /// The first list of all kinds, or the workload. Without them, a valid object could seem invalid.
+    Listing,
+    /// An answer of the API server, or of a secret store.
+    References,
 }
 
 /// The latest known scale: as observed, or as returned by a write.

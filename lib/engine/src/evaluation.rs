@@ -18,9 +18,9 @@ pub struct Evaluation {
     pub hpa_desired: Option<i32>,
     /// State to commit before the write. It assumes that the write succeeds.
     pub state: DecisionState,
-    /// State to commit if the write fails. `None` if it is the same as `state`.
+    /// State to commit if the write is not sent or fails. `None` if it is the same as `state`.
     #[serde(rename = "refused")]
-    pub(crate) state_after_failed_write: Option<Box<DecisionState>>,
+    pub(crate) state_without_write: Option<Box<DecisionState>>,
     /// Time of the next evaluation if no reading changes before. `None` if time alone changes nothing.
     pub deadline: Option<Timestamp>,
     /// How the decision was made.
@@ -174,13 +174,20 @@ pub struct MetricStatus {
 }
 
 impl Evaluation {
+    /// Returns the state to commit if the replicas stay as they are.
+    ///
+    /// As in the HPA, the recommendation counts for stabilization, but the change does not count for policies.
+    #[must_use]
+    pub fn state_without_write(&self) -> &DecisionState {
+        self.state_without_write.as_deref().unwrap_or(&self.state)
+    }
+
     /// Returns what to commit and report if the write failed with `error`.
     ///
     /// As in the HPA, the recommendation stays recorded but the change does not, `AbleToScale` becomes
     /// False with reason FailedUpdateScale, and the event reports the failure.
     #[must_use]
     pub fn after_failed_write(&self, error: &str) -> FailedWrite {
-        let state = self.state_after_failed_write.as_deref();
         let mut conditions = self.conditions.clone();
         for condition in &mut conditions {
             if condition.kind == ConditionType::AbleToScale {
@@ -192,7 +199,7 @@ impl Evaluation {
             }
         }
         FailedWrite {
-            state: state.unwrap_or(&self.state).clone(),
+            state: self.state_without_write().clone(),
             conditions,
             events: self
                 .events
@@ -201,9 +208,7 @@ impl Evaluation {
                 .collect(),
         }
     }
-}
 
-impl Evaluation {
     /// If this evaluation scales down, returns it with the current replicas instead. `message` says why scaling down is
     /// unsafe.
     ///
@@ -230,7 +235,7 @@ impl Evaluation {
         self.write = None;
         self.hpa_desired = self.hpa_desired.map(|_| current);
         self.events.clear();
-        if let Some(state) = self.state_after_failed_write.take() {
+        if let Some(state) = self.state_without_write.take() {
             self.state = *state;
         }
         self
@@ -246,7 +251,7 @@ impl Evaluation {
             original_replicas: self.state.original_replicas,
             ..before.clone()
         };
-        self.state_after_failed_write = None;
+        self.state_without_write = None;
         self
     }
 }

@@ -135,9 +135,9 @@ impl<'a> EvaluationBuilder<'a> {
     pub(crate) fn finish(mut self, decision: Decision) -> Evaluation {
         let current = self.observation.spec_replicas;
         let desired = decision.desired;
-        let mut state_after_failed_write = None;
+        let mut state_without_write = None;
         if let Some(direction) = direction_of(current, desired) {
-            state_after_failed_write = Some(Box::new(self.state.clone()));
+            state_without_write = Some(Box::new(self.state.clone()));
             self.set_condition(
                 ConditionType::AbleToScale,
                 ConditionStatus::True,
@@ -178,7 +178,7 @@ impl<'a> EvaluationBuilder<'a> {
             write: (desired != current).then_some(desired),
             hpa_desired: decision.hpa_desired,
             state: self.state,
-            state_after_failed_write,
+            state_without_write,
             deadline: self.next.map(|next| next.at),
             explanation,
             conditions: self.conditions,

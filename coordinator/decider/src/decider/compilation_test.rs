@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::leadership_test::{TestDecider, key};
 use crate::compilation::{INVALID_RETRY_INTERVAL, MAX_UNREADABLE};
 use crate::fake_secrets::FakeSecrets;
-use crate::poll::{ReadBudget, SharedReader};
+use crate::poll::{PollEvent, ReadBudget, SharedReader};
 use crate::target::SpecState;
 
 const HOST: &str = "http://guest:guest@rabbit:15672/";
@@ -19,7 +19,7 @@ const HOST: &str = "http://guest:guest@rabbit:15672/";
 async fn start() -> (TestDecider, Arc<FakeSecrets>) {
     let mut test = TestDecider::start().await;
     let secrets = FakeSecrets::new(Duration::from_millis(1));
-    test.decider.parts.auth.secrets = secrets.clone();
+    test.parts().auth.secrets = secrets.clone();
     (test, secrets)
 }
 
@@ -75,7 +75,7 @@ async fn a_thousand_objects_with_one_secret_read_it_a_few_times() {
     let (mut test, secrets) = start().await;
     secrets.set(HOST);
     let reader = SharedReader::new(secrets.clone(), test.cache.clone(), ReadBudget::DEFAULT);
-    test.decider.parts.auth.secrets = Arc::new(reader);
+    test.parts().auth.secrets = Arc::new(reader);
     apply_authentication(&mut test, "rabbit");
     for name in (0..1_000).map(|number| format!("web-{number}")) {
         let object = json!({"metadata": {"name": name, "namespace": "ns"}, "spec": spec(&name)});
@@ -88,7 +88,7 @@ async fn a_thousand_objects_with_one_secret_read_it_a_few_times() {
     }
     secrets.set("http://guest:new@rabbit:15672/");
     let query = |test: &TestDecider| {
-        let targets = test.decider.targets.values();
+        let targets = test.decider.targets.iter();
         let mut queries: Vec<_> = targets
             .map(|target| target.compiled().unwrap().query_key(0))
             .collect();
@@ -115,12 +115,14 @@ async fn a_thousand_objects_with_one_secret_read_it_a_few_times() {
 async fn an_object_that_is_listed_before_its_authentication_is_not_invalid() {
     let (mut test, secrets) = start().await;
     secrets.set(HOST);
-    test.decider.cache_synced = false;
+    test.decider.context.cache_synced = false;
     test.apply_spec("uid", &spec("web"));
-    assert!(test.decider.tasks.is_empty());
+    assert!(test.decider.context.tasks.is_empty());
     apply_authentication(&mut test, "rabbit");
-    test.decider.cache_synced = true;
-    test.decider.compile_after_listing();
+    test.decider.context.cache_synced = true;
+    test.decider
+        .targets
+        .compile_after_listing(&mut test.decider.context);
     assert!(matches!(&test.target().spec, SpecState::Pending));
     test.process_task().await;
     assert!(matches!(&test.target().spec, SpecState::Ready(_)));
@@ -166,7 +168,7 @@ async fn the_former_spec_of_an_edited_object_does_not_scale_down() {
     test.process_task().await;
     test.clock.advance(Duration::from_secs(600));
     let evaluate = |test: &mut TestDecider| {
-        let (term, now) = (test.decider.leader_term.unwrap(), test.clock.boottime());
+        let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
         let write = test.decider.evaluate_target(&key(), &term, now);
         write.map(|write| write.to)
     };
@@ -212,13 +214,14 @@ async fn a_large_value_cannot_be_named_without_limit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polls_that_report_a_change_do_not_restart_its_read() {
     let (mut test, secrets) = start().await;
+    test.set_leader(1, 1);
     secrets.set(HOST);
     apply_authentication(&mut test, "rabbit");
     test.apply_spec("uid", &spec("web"));
     test.process_task().await;
     let compile_id = test.target().compile_id;
     for _ in 0..3 {
-        test.decider.on_references_changed(&key());
+        test.on_poll_event(PollEvent::ReferencesChanged { key: key() });
     }
     assert_eq!(test.target().compile_id, compile_id + 1);
 }
@@ -261,7 +264,10 @@ async fn a_trigger_that_fails_without_the_template_names_the_missing_right() {
         "uid",
         &json!({"scaleTargetRef": {"name": "web"}, "triggers": triggers}),
     );
-    assert!(test.decider.tasks.is_empty(), "it waits for the workload");
+    assert!(
+        test.decider.context.tasks.is_empty(),
+        "it waits for the workload"
+    );
     test.observe_replicas(1);
     test.process_task().await;
     assert!(test.target().compiled().unwrap().hints.is_empty());

@@ -18,7 +18,7 @@ fn spec(min: i32) -> Value {
 
 /// Returns the replicas that an evaluation writes.
 fn evaluate(test: &mut TestDecider) -> Option<i32> {
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let write = test
         .decider
         .evaluate_target(&key(), &term, test.clock.boottime());
@@ -68,7 +68,7 @@ async fn the_limits_hold_while_the_references_take_long_to_read() {
     let mut test = TestDecider::start().await;
     let secrets = FakeSecrets::new(Duration::ZERO);
     secrets.set_reachable(false);
-    test.decider.parts.auth.secrets = secrets;
+    test.parts().auth.secrets = secrets;
     test.set_leader(1, 1);
     let authentication = json!({
         "metadata": {"name": "login", "namespace": "ns"},
@@ -80,12 +80,12 @@ async fn the_limits_hold_while_the_references_take_long_to_read() {
     spec["triggers"][0]["authenticationRef"] = json!({"name": "login"});
     test.apply_spec("first", &spec);
     test.observe_replicas(0);
-    test.decider.schedule.clear();
+    test.decider.context.schedule.clear();
     assert_eq!(evaluate(&mut test), None, "a usual start");
 
     test.clock.advance(Duration::from_secs(10));
-    let (term, now) = (test.decider.leader_term.unwrap(), test.clock.boottime());
-    assert_eq!(test.decider.schedule.next_due(), Some(now));
+    let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
+    assert_eq!(test.decider.context.schedule.next_due(), Some(now));
     let write = test.decider.evaluate_target(&key(), &term, now).unwrap();
     assert_eq!(write.to, 2);
     assert_eq!(write.evaluation.conditions[0].reason, "TriggersNotRead");
@@ -117,7 +117,7 @@ async fn the_limits_of_an_invalid_object_leave_its_decision_state_as_it_is() {
         test.apply_spec("first", &invalid);
         test.observe_replicas(replicas);
         test.target().state = state.clone();
-        let (term, now) = (test.decider.leader_term.unwrap(), test.clock.boottime());
+        let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
         let write = test.decider.evaluate_target(&key(), &term, now).unwrap();
         assert_eq!((write.to, &write.evaluation.state), (to, &state));
         assert_eq!(write.evaluation.after_failed_write("refused").state, state);

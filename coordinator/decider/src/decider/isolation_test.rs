@@ -59,7 +59,7 @@ impl TestDecider {
     }
 
     fn break_clock(&mut self) {
-        self.decider.parts.clock = Arc::new(FaultyClock {
+        self.decider.context.parts.clock = Arc::new(FaultyClock {
             clock: self.clock.clone(),
             has_panicked: AtomicBool::new(false),
         });
@@ -73,8 +73,8 @@ impl TestDecider {
     /// Evaluates the targets that are due within a second. Returns the replicas that they write.
     fn due_writes(&mut self) -> Vec<i32> {
         self.clock.advance(Duration::from_secs(1));
-        let (term, now) = (self.decider.leader_term.unwrap(), self.clock.boottime());
-        let due = self.decider.schedule.take_due(now).into_iter();
+        let (term, now) = (self.decider.context.term.unwrap(), self.clock.boottime());
+        let due = self.decider.context.schedule.take_due(now).into_iter();
         let writes = due.filter_map(|key| self.decider.evaluate_target(&key, &term, now));
         writes.map(|write| write.to).collect()
     }
@@ -82,13 +82,13 @@ impl TestDecider {
     /// Asserts that the target reports a panic of `task`, is neither scaled nor committed, and then rests.
     fn assert_reset_by(&mut self, task: &str) {
         assert_eq!(self.due_writes(), [0; 0]);
-        let latest = self.decider.parts.decision_log.latest();
+        let latest = self.decider.context.parts.decision_log.latest();
         let fault = latest[&key()].fault.as_ref().unwrap();
         let start = format!("a bug in Neap: {task} panicked");
         assert!(fault.starts_with(&start), "{fault}");
         assert_eq!(self.target().record(), None);
         self.process_changes();
-        assert_eq!(self.decider.schedule.next_due(), None);
+        assert_eq!(self.decider.context.schedule.next_due(), None);
     }
 }
 
@@ -103,7 +103,7 @@ async fn a_pod_that_causes_a_panic_costs_its_target_until_it_is_gone() {
     test.process_changes();
     assert!(in_flight.is_cancelled());
     test.assert_reset_by("cluster change");
-    let other = &test.decider.targets[&ObjectKey::new("ns", "other")];
+    let other = test.target_of(&ObjectKey::new("ns", "other"));
     assert!(other.compiled().is_some());
 
     test.apply_spec("first", &spec("web", 3));
@@ -156,9 +156,9 @@ async fn after_a_panic_the_target_continues_from_its_committed_state() {
 async fn a_panic_before_or_after_a_scale_write_costs_one_target() {
     for task in ["scale write", "result of a task"] {
         let mut test = TestDecider::below_minimum().await;
-        let (term, now) = (test.decider.leader_term.unwrap(), test.clock.boottime());
+        let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
         let write = test.decider.evaluate_target(&key(), &term, now).unwrap();
-        test.decider.schedule.clear();
+        test.decider.context.schedule.clear();
         if task == "scale write" {
             test.break_clock();
             test.decider.send_write(&write, &term);

@@ -125,7 +125,7 @@ fn lead_idle_target(test: &mut TestDecider, replicas: i32) {
 /// Lets this time pass, and returns the replicas that would be written then.
 fn write_after(test: &mut TestDecider, seconds: u64) -> Option<i32> {
     test.clock.advance(Duration::from_secs(seconds));
-    let (term, now) = (test.decider.leader_term.unwrap(), test.clock.boottime());
+    let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
     let write = test.decider.evaluate_target(&key(), &term, now);
     write.map(|write| write.to)
 }
@@ -135,7 +135,7 @@ async fn the_window_and_the_cooldown_of_neap_up_continue_after_an_upgrade() {
     for release in RELEASES {
         let state = unpack(release, "up");
         let mut test = TestDecider::start().await;
-        let table = test.decider.parts.table.clone();
+        let table = test.decider.context.parts.table.clone();
         replay(&state.path().join("raft"), table.state_machine()).await;
         let paused = table.record(&ObjectKey::new("ns", "paused")).unwrap();
         assert_eq!(paused.replicas, 2);
@@ -143,7 +143,7 @@ async fn the_window_and_the_cooldown_of_neap_up_continue_after_an_upgrade() {
 
         // The release stopped ten minutes ago, within a minute after the load had ended.
         let stopped = table.committed_time().unwrap().wall_micros;
-        test.decider.parts.log_opened = LogOpenTime {
+        test.parts().log_opened = LogOpenTime {
             wall_micros: stopped + 600_000_000,
             ..LogOpenTime::now(&test.clock)
         };
@@ -160,8 +160,8 @@ async fn the_window_and_the_cooldown_of_neap_up_continue_after_an_upgrade() {
 /// Lets the leader of `replicas` commit an entry, and returns its format as `member` has received it.
 async fn next_format(test: &mut TestDecider, replicas: &Replicas, member: &Received) -> u8 {
     let earlier = member.0.lock().len();
-    let term = test.decider.leader_term.unwrap();
-    test.decider.parts.consensus = replicas.members()[replicas.leader().await].clone();
+    let term = test.decider.context.term.unwrap();
+    test.parts().consensus = replicas.members()[replicas.leader().await].clone();
     let committed = test.decider.commit(&term, test.clock.boottime(), &[]).await;
     committed.unwrap();
     replicas
@@ -194,7 +194,7 @@ async fn a_state_that_cannot_be_read_is_reported_and_starts_window_and_cooldown_
     let mut test = TestDecider::start().await;
     let reports = Reports::default();
     let mut received = reports.subscribe();
-    let parts = &mut test.decider.parts;
+    let parts = &mut test.decider.context.parts;
     parts.status_reporter = StatusReporter::new(
         Arc::new(LocalStatusWriter::new(reports)),
         parts.consensus.clone(),

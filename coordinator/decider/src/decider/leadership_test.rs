@@ -24,14 +24,15 @@ use neap_units::{MilliValue, ObjectKey, TargetRef, Timestamp};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::decider::{Decider, DeciderParts, DeciderSettings};
+use super::Decider;
+use crate::context::{DeciderParts, DeciderSettings};
 use crate::decision_clock::LogOpenTime;
 use crate::decision_table::{Command, DecisionTable, TargetRecord};
 use crate::poll::{AuthContext, PollEvent, PollLimits, PollResult, Poller, Resolved};
 use crate::references::References;
 use crate::scale_client::ScaleWrite;
-use crate::scale_writes::FinishedWrite;
 use crate::target::{Target, UnconfirmedWrite};
+use crate::tasks::{FinishedWrite, TaskResult};
 
 /// A decider whose methods the tests call directly, in place of its event loop.
 pub(crate) struct TestDecider {
@@ -99,7 +100,7 @@ impl TestDecider {
         };
         let changes = cache.subscribe();
         let mut decider = Decider::new(parts, TriggerContext::default(), CancellationToken::new());
-        decider.cache_synced = true;
+        decider.context.cache_synced = true;
         Self {
             clock,
             cache,
@@ -187,8 +188,21 @@ impl TestDecider {
 
     /// Waits for the result of a task and processes it.
     pub(crate) async fn process_task(&mut self) {
-        let result = self.decider.task_results_rx.recv().await.unwrap();
+        let result = self.decider.task_results.recv().await.unwrap();
         self.decider.on_task_result(result);
+    }
+
+    pub(crate) fn on_poll_event(&mut self, event: PollEvent) {
+        let decider = &mut self.decider;
+        decider.targets.on_poll_event(event, &mut decider.context);
+    }
+
+    pub(crate) fn parts(&mut self) -> &mut DeciderParts {
+        &mut self.decider.context.parts
+    }
+
+    pub(crate) fn target_of(&self, key: &ObjectKey) -> &Target {
+        self.decider.targets.get(key).unwrap()
     }
 
     /// Adds three pods that the workload trigger counts.
@@ -224,7 +238,7 @@ impl TestDecider {
             reading,
             at: self.clock.boottime(),
         };
-        self.decider.on_poll_event(PollEvent::Polled {
+        self.on_poll_event(PollEvent::Polled {
             key: key(),
             trigger: 0,
             query,
@@ -270,7 +284,7 @@ async fn readings_from_before_the_leader_term_are_not_used() {
         "another replica may have led in between"
     );
     test.deliver_reading();
-    test.decider.on_poll_event(PollEvent::Restarted);
+    test.on_poll_event(PollEvent::Restarted);
     assert!(!test.has_reading(), "polling had stopped in between");
     test.deliver_reading();
 }
@@ -317,7 +331,7 @@ async fn the_cooldown_that_keda_has_started_goes_on() {
     let status = json!({"lastActiveTime": "1970-01-01T00:50:00Z"});
     test.apply_object("of-keda", &spec, &status);
     test.observe_replicas(1);
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     test.decider.evaluate_target(&key(), &term, now);
     let last_active = test.target().state.last_active().unwrap();
@@ -345,7 +359,7 @@ async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
         node: NodeId(1),
         index: 1,
     };
-    let mut log = test.decider.parts.table.state_machine();
+    let mut log = test.decider.context.parts.table.state_machine();
     log.apply(position, &entry.encode()).unwrap();
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
@@ -371,12 +385,12 @@ async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
     assert_eq!(test.target().state, DecisionState::default());
 
     // One commit deletes the old record and adds the new one.
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
-    test.decider.uncommitted.insert(key());
+    test.decider.committer.add(&key());
     let committed = test.decider.commit(&term, now, &[]).await;
     committed.unwrap();
-    assert!(test.decider.removed_records.is_empty());
+    assert!(test.decider.committer.take_uncommitted().removed.is_empty());
     let target = test.target();
     assert!(target.committed.is_some());
     assert_eq!(target.committed, target.record());
@@ -389,11 +403,11 @@ async fn a_failed_commit_is_retried_and_the_schedule_is_kept() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     let (cron, edge) = (ObjectKey::new("ns", "cron"), now + Duration::from_secs(60));
-    test.decider.schedule.clear();
-    test.decider.schedule.schedule_by(&cron, edge);
+    test.decider.context.schedule.clear();
+    test.decider.context.schedule.schedule_by(&cron, edge);
     let write = test.decider.evaluate_target(&key(), &term, now);
     let writes = [write.expect("a scale write")];
     let target = test.target();
@@ -404,15 +418,16 @@ async fn a_failed_commit_is_retried_and_the_schedule_is_kept() {
     let refused = ProposeError::NotLeader { hint: None };
     test.decider.on_commit_failed(&refused, &writes);
     assert_eq!(
-        test.decider.schedule.next_due(),
+        test.decider.context.schedule.next_due(),
         Some(now + Duration::from_millis(100)),
         "retried with a delay"
     );
-    assert!(test.decider.next_commit > now);
-    assert_eq!(test.decider.schedule.take_due(edge), [key(), cron]);
+    assert!(test.decider.committer.due_at(&test.decider.context) > now);
+    assert_eq!(test.decider.context.schedule.take_due(edge), [key(), cron]);
     // The log may hold the new record although the commit failed.
-    test.decider.mark_uncommitted(&key(), term.clock.at(now));
-    assert!(test.decider.uncommitted.contains(&key()));
+    let (committer, targets) = (&mut test.decider.committer, &test.decider.targets);
+    committer.add_if_changed(targets.get(&key()).unwrap(), term.clock.at(now));
+    assert!(committer.take_uncommitted().changed.contains(&key()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -422,7 +437,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     let write = test.decider.evaluate_target(&key(), &term, now);
     let write = write.expect("a scale write");
@@ -448,7 +463,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         replicas: write.to,
         resource_version: "99".to_owned(),
     };
-    test.decider.on_write_finished(FinishedWrite {
+    let finished = Box::new(FinishedWrite {
         id: 1,
         key: key(),
         sent: ScaleWrite {
@@ -464,6 +479,8 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         sent_at: now,
         duration: Duration::ZERO,
     });
+    test.decider
+        .on_task_result(TaskResult::WriteFinished(finished));
     assert!(test.target().throttle.is_in_flight());
     let scale = test.target().scale.clone().unwrap();
     assert_eq!((scale.replicas, &*scale.resource_version), (1, "2"));
@@ -495,7 +512,7 @@ async fn capacity_bounds_add_replicas_or_stop_their_growth_but_remove_none() {
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     for (current, min, max, expected) in [
         (1, None, Some(2), 2),
         (1, None, None, 3),
@@ -531,7 +548,7 @@ async fn a_pause_during_an_evaluation_cancels_the_write() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     let paused = test.paused_object();
     // The decider has not processed this change yet.
@@ -572,8 +589,12 @@ async fn references_of_an_earlier_spec_are_not_used() {
         triggers: vec![Resolved::default(); 2],
         ..References::default()
     };
-    test.decider
-        .on_references_read(&key(), compile_id, &earlier, Ok(references));
+    test.decider.on_task_result(TaskResult::ReferencesRead {
+        key: key(),
+        compile_id,
+        object: Arc::new(earlier),
+        result: Ok(references),
+    });
     assert_eq!(test.target().compiled().unwrap().triggers.len(), 1);
 }
 
@@ -583,18 +604,23 @@ async fn a_contested_target_is_evaluated_when_the_conflict_ends() {
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let mut due = test.clock.boottime();
     for _ in 0..3 {
         test.target().conflicts.on_write_succeeded(5);
         test.target().conflicts.on_observed_change(1, due);
     }
     let end = test.target().conflicts.contested_until().unwrap();
-    test.decider.schedule.clear();
+    test.decider.context.schedule.clear();
     while due < end {
         test.decider.evaluate_target(&key(), &term, due);
-        due = test.decider.schedule.next_due().expect("an evaluation");
-        test.decider.schedule.take_due(due);
+        due = test
+            .decider
+            .context
+            .schedule
+            .next_due()
+            .expect("an evaluation");
+        test.decider.context.schedule.take_due(due);
     }
     assert_eq!(due, end);
 }
@@ -644,7 +670,7 @@ async fn records_of_unknown_scaled_objects_are_kept_if_their_namespace_may_not_b
         node: NodeId(1),
         index: 1,
     };
-    let mut log = test.decider.parts.table.state_machine();
+    let mut log = test.decider.context.parts.table.state_machine();
     log.apply(position, &entry.encode()).unwrap();
     test.set_leader(1, 1);
     let closed = "closed".into();
@@ -652,6 +678,7 @@ async fn records_of_unknown_scaled_objects_are_kept_if_their_namespace_may_not_b
         .mark_unreadable(&closed, ObjectKind::ScaledObjects, "forbidden");
     test.clock.advance(Duration::from_secs(3_600));
     test.decider.remove_orphaned_records();
-    let removed: Vec<_> = test.decider.removed_records.keys().collect();
+    let uncommitted = test.decider.committer.take_uncommitted();
+    let removed: Vec<_> = uncommitted.removed.keys().collect();
     assert_eq!(removed, [&ObjectKey::new("open", "web")]);
 }

@@ -67,12 +67,12 @@ impl Queue {
         let end = self.0.clock.boottime() + Duration::from_secs(seconds);
         loop {
             let now = self.0.clock.boottime();
-            self.0.decider.schedule.take_due(now);
-            let term = self.0.decider.leader_term.unwrap();
+            self.0.decider.context.schedule.take_due(now);
+            let term = self.0.decider.context.term.unwrap();
             if let Some(write) = self.0.decider.evaluate_target(&key(), &term, now) {
                 return Some((now.as_micros() / 1_000_000, write.to));
             }
-            let due = self.0.decider.schedule.next_due();
+            let due = self.0.decider.context.schedule.next_due();
             let next = due.map_or(end, |due| due.min(end));
             self.0.clock.advance(next.since(now));
             if next == end {
@@ -142,7 +142,7 @@ async fn a_new_leader_knows_whether_a_query_returned_data() {
         node: NodeId(1),
         index: 1,
     };
-    let mut log = queue.0.decider.parts.table.state_machine();
+    let mut log = queue.0.decider.context.parts.table.state_machine();
     log.apply(position, &entry.encode()).unwrap();
     queue.0.set_leader(2, 2);
     queue.0.set_leader(1, 3);

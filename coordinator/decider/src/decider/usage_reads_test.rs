@@ -93,7 +93,7 @@ impl Cluster {
             frozen_at: Mutex::default(),
             reads: Mutex::default(),
         });
-        test.decider.parts.usage = Some(server.clone());
+        test.parts().usage = Some(server.clone());
         test.set_leader(1, 1);
         let mut cluster = Self {
             test,
@@ -123,7 +123,7 @@ impl Cluster {
             NodeName::new("node-0").unwrap(),
             BootId::new("boot").unwrap(),
         );
-        let store = &self.test.decider.parts.store;
+        let store = &self.test.decider.context.parts.store;
         let mut stream = store
             .connect(node, boot, 1, self.test.clock.boottime())
             .unwrap();
@@ -156,10 +156,20 @@ impl Cluster {
                 batch.heartbeat(at, now);
             }
             let decider = &mut self.test.decider;
-            decider.parts.store.expire_nodes(now, Default::default);
-            let has_changed = !decider.parts.store.changed_targets().drain().is_empty();
-            let is_due = !decider.schedule.take_due(now).is_empty();
-            if let Some(term) = decider.leader_term.filter(|_| is_due || has_changed) {
+            decider
+                .context
+                .parts
+                .store
+                .expire_nodes(now, Default::default);
+            let has_changed = !decider
+                .context
+                .parts
+                .store
+                .changed_targets()
+                .drain()
+                .is_empty();
+            let is_due = !decider.context.schedule.take_due(now).is_empty();
+            if let Some(term) = decider.context.term.filter(|_| is_due || has_changed) {
                 let write = decider.evaluate_target(&key(), &term, now);
                 self.decided = write.map(|write| write.to).or(self.decided);
             }
@@ -177,7 +187,7 @@ impl Cluster {
 
     /// Returns the value or the error of the trigger, as `neap explain` shows it.
     fn value(&self) -> Result<MetricValue, String> {
-        let latest = self.test.decider.parts.decision_log.latest();
+        let latest = self.test.decider.context.parts.decision_log.latest();
         match &latest[&key()]
             .evaluation
             .as_ref()
@@ -373,14 +383,30 @@ async fn a_namespace_with_many_targets_leaves_slots_for_others() {
     for key in &busy {
         let mut target = Target::new(key.clone(), entry.clone());
         target.workload.clone_from(&workload);
-        decider.targets.insert(key.clone(), Box::new(target));
+        decider.targets.insert(target);
     }
     for now in [start, start + Duration::from_secs(15)] {
         for key in busy.iter().chain([&key()]) {
-            decider.follow_unmeasured_pods(key, vec![PodUid::new("pod").unwrap()], now);
+            let pods = vec![PodUid::new("pod").unwrap()];
+            let reads = decider.evaluator.usage_reads();
+            reads.follow_unmeasured_pods(
+                key,
+                pods,
+                now,
+                &mut decider.targets,
+                &mut decider.context,
+            );
         }
     }
-    assert_eq!(decider.parts.metrics.metrics_api_reads_waiting.get(), 92);
+    assert_eq!(
+        decider
+            .context
+            .parts
+            .metrics
+            .metrics_api_reads_waiting
+            .get(),
+        92
+    );
     let own = cluster.test.target().api_usage.as_ref().unwrap();
     assert_eq!(own.read, Read::Running);
 
@@ -390,8 +416,6 @@ async fn a_namespace_with_many_targets_leaves_slots_for_others() {
     for _ in 0..9 {
         cluster.test.process_task().await;
     }
-    assert_eq!(
-        (cluster.reads(), cluster.test.decider.usage_reads.waiting()),
-        (9, 0)
-    );
+    let waiting = cluster.test.parts().metrics.metrics_api_reads_waiting.get();
+    assert_eq!((cluster.reads(), waiting), (9, 0));
 }

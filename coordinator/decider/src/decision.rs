@@ -1,0 +1,208 @@
+//! The whole way from the spec of a target to its scale write. Both functions are pure.
+//!
+//! [`decide`] adjusts the spec, runs the engine and overrules its result. The decider and `neap simulate` call it, and
+//! `neap explain` prints the steps and conditions of its evaluation. [`action`] then says whether the result is written.
+//! `docs/engine.md` describes the same steps.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use neap_api::condition::reason;
+use neap_cluster::CapacityBounds;
+use neap_engine::{
+    Behavior, ConditionStatus, ConditionType, DecisionState, Evaluation, Failure, Observation,
+    PolicyKind, Reading, ScalingPolicy, ScalingRules, ScalingSpec, evaluate,
+};
+use neap_units::Timestamp;
+use neap_units::clock::BootTime;
+
+use super::invalid_spec::InvalidSpec;
+use super::replica_schedule::ReplicaSchedule;
+
+/// What a decision depends on besides the arguments of the engine. With the default, the engine decides alone.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Circumstances<'a> {
+    /// The periods of `neap.dev/replica-schedule`, and the time on the wall clock.
+    pub schedule: Option<(&'a ReplicaSchedule, jiff::Timestamp)>,
+    /// Whether HTTP requests wait for a pod.
+    pub has_held_requests: bool,
+    /// What a CapacityPolicy requires.
+    pub capacity: Option<&'a CapacityBounds>,
+    /// The positions of the readings that lack a part of their data, with the reasons.
+    pub incomplete: &'a [(usize, String)],
+    /// Why some triggers cannot be built or measured.
+    pub trigger_errors: Option<&'a InvalidSpec>,
+    /// Whether the object has been edited since the spec was compiled.
+    pub is_edited: bool,
+    /// Why the objects of the target may be outdated. Its limits are among them.
+    pub outdated: Option<&'a str>,
+}
+
+/// The result of [`decide`].
+#[derive(Debug)]
+pub struct Decision {
+    /// The replicas, the next state and the reasons.
+    pub evaluation: Evaluation,
+    /// The maximum that applied.
+    pub max_replicas: i32,
+    /// When a period of the schedule starts or ends next. The target has to be evaluated then.
+    pub next_period_change: Option<jiff::Timestamp>,
+}
+
+/// Decides how many replicas a target should have at `now`. The other arguments are those of [`evaluate`].
+#[must_use]
+pub fn decide(
+    spec: &ScalingSpec,
+    circumstances: &Circumstances<'_>,
+    state: &DecisionState,
+    observation: &Observation<'_>,
+    now: Timestamp,
+) -> Decision {
+    let current = observation.spec_replicas;
+
+    // Adjust the spec.
+    let (in_period, next_period_change) = circumstances
+        .schedule
+        .map_or((None, None), |(schedule, wall)| schedule.read(wall));
+    let mut spec = Cow::Borrowed(in_period.unwrap_or(spec));
+    if circumstances.has_held_requests && spec.behavior.is_none() {
+        scale_up_at_once(spec.to_mut());
+    }
+    if let Some(bounds) = circumstances.capacity {
+        narrow_to_capacity(spec.to_mut(), bounds, current);
+    }
+
+    // Evaluate.
+    let mut evaluation = evaluate(&spec, state, observation, now);
+
+    // Overrule.
+    if evaluation.desired < current && !circumstances.incomplete.is_empty() {
+        // In this state, the answers have ended earlier failures and their fallback.
+        let state = evaluation.state_without_write();
+        evaluation = evaluate_as_failed(circumstances.incomplete, &spec, state, observation, now);
+    }
+    if let Some(errors) = circumstances.trigger_errors {
+        report_invalid_triggers(errors, &mut evaluation);
+    }
+    // The edit may have raised the minimum, corrected a query or named another workload. A pause is always current.
+    if circumstances.is_edited && !spec.pause.is_full() {
+        let message = "the object was edited, and what its triggers refer to has not been read yet";
+        evaluation = evaluation.without_scaling_down(message);
+    }
+    if let Some(message) = circumstances.outdated {
+        evaluation = evaluation.without_scaling_down(message);
+    }
+
+    Decision {
+        evaluation,
+        max_replicas: spec.max_replicas,
+        next_period_change,
+    }
+}
+
+/// What can keep a decision from being written. It depends on other controllers, other targets and earlier writes, so a
+/// simulation has none of it.
+pub(super) struct Restraints {
+    /// Whether Neap scales the target.
+    pub(super) is_owned: bool,
+    /// Whether it would be scaled down because a metrics server seems to have lost its data.
+    pub(super) is_mass_scale_down: bool,
+    /// Until when the throttle of the target delays this write.
+    pub(super) target_delay: Option<BootTime>,
+    /// Until when the API server has asked to send no writes.
+    pub(super) server_delay: Option<BootTime>,
+}
+
+/// What follows from a decision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    /// The decision is explained, and not applied.
+    Observe,
+    /// The replicas are right.
+    Keep,
+    /// The target is evaluated again at this time, and that decision counts.
+    Delay(BootTime),
+    /// These replicas are written.
+    Write(i32),
+}
+
+/// Returns what follows from a decision that wants to `write` replicas, or to keep them.
+pub(super) fn action(write: Option<i32>, restraints: &Restraints) -> Action {
+    if !restraints.is_owned || restraints.is_mass_scale_down {
+        return Action::Observe;
+    }
+    match (write, restraints.target_delay.max(restraints.server_delay)) {
+        (None, _) => Action::Keep,
+        (Some(_), Some(allowed_at)) => Action::Delay(allowed_at),
+        (Some(replicas), None) => Action::Write(replicas),
+    }
+}
+
+/// Lifts the default limits for scaling up. The first step from zero follows the first request of a burst, and they would
+/// keep the others waiting for 15 s per step.
+fn scale_up_at_once(spec: &mut ScalingSpec) {
+    let up_to_max = ScalingPolicy {
+        kind: PolicyKind::Pods,
+        value: spec.max_replicas,
+        period: Duration::from_secs(15),
+    };
+    spec.behavior = Some(Behavior {
+        scale_up: ScalingRules {
+            policies: vec![up_to_max],
+            ..ScalingRules::default_up()
+        },
+        scale_down: ScalingRules::default_down(),
+    });
+    spec.settings.reversal_hold = Duration::ZERO;
+}
+
+/// Narrows the minimum and the maximum for a target with `current` replicas. The range stays within that of the spec.
+fn narrow_to_capacity(spec: &mut ScalingSpec, bounds: &CapacityBounds, current: i32) {
+    let replicas = |pods: u32| i32::try_from(pods).unwrap_or(i32::MAX);
+    if let Some(max) = bounds.max {
+        // A lack of nodes removes no replicas, and does not prevent an activation.
+        let max = replicas(max).max(current).max(spec.hpa_min());
+        spec.max_replicas = spec.max_replicas.min(max);
+    }
+    // The last pods of a target that was scaled to zero need no replacements.
+    if let Some(min) = bounds.min.filter(|_| current > 0) {
+        spec.min_replicas = replicas(min).min(spec.max_replicas).max(spec.min_replicas);
+    }
+}
+
+/// Runs the engine with failures in place of the `incomplete` readings. They do not count for the fallback. So the engine
+/// blocks what depends on them, and still applies limits and pauses.
+fn evaluate_as_failed(
+    incomplete: &[(usize, String)],
+    spec: &ScalingSpec,
+    state: &DecisionState,
+    observation: &Observation<'_>,
+    now: Timestamp,
+) -> Evaluation {
+    let mut readings = observation.readings.to_vec();
+    for (position, message) in incomplete {
+        readings[*position] = Reading::Failed(Failure {
+            message,
+            ..Failure::not_read_yet(now)
+        });
+    }
+    let observation = Observation {
+        readings: &readings,
+        ..*observation
+    };
+    evaluate(spec, state, &observation, now)
+}
+
+/// Shows the errors in the condition Ready. The engine has only seen triggers that fail.
+fn report_invalid_triggers(invalid: &InvalidSpec, evaluation: &mut Evaluation) {
+    let mut conditions = evaluation.conditions.iter_mut();
+    if let Some(ready) = conditions.find(|condition| condition.kind == ConditionType::Ready) {
+        ready.status = ConditionStatus::Unknown;
+        ready.reason = reason::PARTIAL_TRIGGER_ERROR.into();
+        ready.message = format!("The other triggers can only scale up: {invalid}").into();
+    }
+}
+
+#[cfg(test)]
+#[path = "decision_test.rs"]
+mod tests;

@@ -1,0 +1,126 @@
+use neap_api::ReplicaPeriod;
+use neap_engine::{MetricSpec, Settings, TriggerSpec, ValueReading, ValueTarget};
+use neap_units::MilliValue;
+
+use super::*;
+
+/// One replica per unit of load, at most 50, without a stabilization window.
+fn spec() -> ScalingSpec {
+    let queue = TriggerSpec {
+        metric_name: "s0-queue".to_owned(),
+        name: None,
+        kind: "queue".to_owned(),
+        metric: MetricSpec::External {
+            selector: None,
+            target: ValueTarget::AverageValue(MilliValue::from_units(1)),
+            activation: MilliValue::ZERO,
+        },
+    };
+    ScalingSpec {
+        min_replicas: 1,
+        max_replicas: 50,
+        triggers: vec![queue],
+        settings: Settings {
+            downscale_stabilization: Duration::ZERO,
+            ..Settings::default()
+        },
+        ..ScalingSpec::default()
+    }
+}
+
+/// Returns the decision on a target with 4 replicas that have matched its load until now.
+fn decide_on(load: i64, circumstances: &Circumstances<'_>) -> Decision {
+    let decide_at = |seconds: i64, load, circumstances, state: &DecisionState| {
+        let now = Timestamp::from_millis(seconds * 1_000);
+        let reading = Reading::Values(ValueReading {
+            values: &[MilliValue::from_units(load)],
+            active: None,
+            at: now,
+        });
+        let observation = Observation {
+            spec_replicas: 4,
+            status_replicas: 4,
+            ready_replicas: Some(4),
+            pods: &[],
+            selector_error: None,
+            readings: &[reading],
+        };
+        decide(&spec(), circumstances, state, &observation, now)
+    };
+    let usual = Circumstances::default();
+    let before = decide_at(0, 4, &usual, &DecisionState::default());
+    decide_at(600, load, circumstances, &before.evaluation.state)
+}
+
+#[test]
+fn held_requests_lift_the_policies_but_neither_the_schedule_nor_the_capacity() {
+    let mut circumstances = Circumstances::default();
+    assert_eq!(decide_on(40, &circumstances).evaluation.write, Some(8));
+    circumstances.has_held_requests = true;
+    assert_eq!(decide_on(40, &circumstances).evaluation.write, Some(40));
+
+    let night = ReplicaPeriod {
+        start: "0 0 * * *".to_owned(),
+        end: "0 6 * * *".to_owned(),
+        timezone: "UTC".to_owned(),
+        min_replica_count: None,
+        max_replica_count: Some(30),
+    };
+    let schedule = ReplicaSchedule::new(&[night], &spec()).unwrap();
+    circumstances.schedule = Some((&schedule, "2026-11-02T01:00:00Z".parse().unwrap()));
+    let decision = decide_on(40, &circumstances);
+    assert_eq!(decision.evaluation.write, Some(30));
+    let end = "2026-11-02T06:00:00Z".parse().unwrap();
+    assert_eq!(decision.next_period_change, Some(end));
+
+    let bounds = CapacityBounds {
+        max: Some(20),
+        ..CapacityBounds::default()
+    };
+    circumstances.capacity = Some(&bounds);
+    let decision = decide_on(40, &circumstances);
+    assert_eq!(decision.evaluation.write, Some(20));
+    assert_eq!(decision.max_replicas, 20);
+}
+
+#[test]
+fn doubtful_data_scales_up_but_not_down_and_the_evaluation_says_why() {
+    let usual = Circumstances::default();
+    assert_eq!(decide_on(2, &usual).evaluation.write, Some(2));
+    let partial = [(0, "a shard is missing".to_owned())];
+    let (mut incomplete, mut edited, mut outdated) = (usual, usual, usual);
+    incomplete.incomplete = &partial;
+    edited.is_edited = true;
+    outdated.outdated = Some("pods may be outdated");
+    for (circumstances, why) in [
+        (incomplete, "a shard is missing"),
+        (edited, "no scale down to 2: the object was edited"),
+        (outdated, "no scale down to 2: pods may be outdated"),
+    ] {
+        assert_eq!(decide_on(6, &circumstances).evaluation.write, Some(6));
+        let evaluation = decide_on(2, &circumstances).evaluation;
+        assert_eq!(evaluation.write, None, "{why}");
+        let mut conditions = evaluation.conditions.iter();
+        let is_shown = conditions.any(|condition| condition.message.contains(why));
+        assert!(is_shown, "{why}: {:?}", evaluation.conditions);
+    }
+}
+
+#[test]
+fn a_write_waits_for_the_later_delay_and_only_if_it_is_to_be_applied() {
+    let at = BootTime::from_micros;
+    let mut restraints = Restraints {
+        is_owned: true,
+        is_mass_scale_down: false,
+        target_delay: None,
+        server_delay: None,
+    };
+    assert_eq!(action(Some(3), &restraints), Action::Write(3));
+    (restraints.target_delay, restraints.server_delay) = (Some(at(1)), Some(at(2)));
+    assert_eq!(action(Some(3), &restraints), Action::Delay(at(2)));
+    assert_eq!(action(None, &restraints), Action::Keep);
+    restraints.is_mass_scale_down = true;
+    assert_eq!(action(Some(3), &restraints), Action::Observe);
+    (restraints.is_owned, restraints.is_mass_scale_down) = (false, false);
+    assert_eq!(action(Some(3), &restraints), Action::Observe);
+}

@@ -1,0 +1,112 @@
+//! Keeps a target within its limits while none of its triggers is built, for example without their credentials.
+
+use std::time::Duration;
+
+use neap_api::condition::reason;
+use neap_api::validate::{self, Request, Surroundings};
+use neap_api::{Extensions, ScaledObject};
+use neap_engine::{
+    Condition, ConditionStatus, ConditionType, MetricSpec, Observation, ScalingSpec, TriggerSpec,
+    ValueTarget, validate_spec,
+};
+use neap_units::clock::BootTime;
+use neap_units::{MilliValue, Timestamp};
+
+use super::compiled_spec::{is_harmless, limits, pause};
+use super::decision::{Circumstances, Decision, decide};
+use super::evaluation_schedule::EvaluationSchedule;
+use super::replica_schedule::ReplicaSchedule;
+use super::target::Target;
+
+/// Time for which a pending spec leaves its target alone. A usual start needs less.
+const MAX_PENDING: Duration = Duration::from_secs(10);
+
+/// Returns the condition of an object whose references take long to read. `None` before that.
+pub(super) fn while_pending(
+    target: &mut Target,
+    now: BootTime,
+    schedule: &mut EvaluationSchedule,
+) -> Option<Condition> {
+    let start = *target.pending_since.get_or_insert(now) + MAX_PENDING;
+    if now < start {
+        schedule.schedule_by(&target.key, start);
+        return None;
+    }
+    Some(Condition {
+        kind: ConditionType::Ready,
+        status: ConditionStatus::Unknown,
+        reason: "TriggersNotRead".into(),
+        message: "what the triggers refer to has not been read yet".into(),
+    })
+}
+
+/// Returns the condition of an object that is invalid because of `error`.
+pub(super) fn while_invalid(error: String) -> Condition {
+    Condition {
+        kind: ConditionType::Ready,
+        status: ConditionStatus::False,
+        reason: reason::SCALED_OBJECT_CHECK_FAILED.into(),
+        message: error.into(),
+    }
+}
+
+/// Decides by the limits alone, and reports that with the condition `ready`. `None` if the target has to be left alone.
+///
+/// The write is never to zero, so it needs no drain: an unread trigger does not deactivate, and each maximum is at least 1.
+pub(super) fn decide_by_limits(
+    target: &Target,
+    ready: Condition,
+    outdated: Option<&str>,
+    wall: jiff::Timestamp,
+    now: Timestamp,
+) -> Option<Decision> {
+    if !target.owner.is_neap() || target.parse_error.is_some() || target.problem.is_some() {
+        return None;
+    }
+    let scale = target.scale.as_ref()?;
+    let (spec, schedule) = spec_of_limits(&target.object)?;
+    let observation = Observation {
+        spec_replicas: scale.replicas,
+        status_replicas: scale.status_replicas,
+        ready_replicas: None,
+        pods: &[],
+        selector_error: None,
+        readings: &[],
+    };
+    let circumstances = Circumstances {
+        schedule: Some((&schedule, wall)),
+        outdated,
+        ..Circumstances::default()
+    };
+    let mut decision = decide(&spec, &circumstances, &target.state, &observation, now);
+    decision.evaluation = decision.evaluation.keeping_state(&target.state);
+    decision.evaluation.explanation.triggers.clear();
+    decision.evaluation.conditions = vec![ready];
+    Some(decision)
+}
+
+/// Returns the limits of `object` with one trigger, which is never read. `None` if it is paused, or if the webhook would
+/// refuse it: its limits may then not be what its author meant.
+fn spec_of_limits(object: &ScaledObject) -> Option<(ScalingSpec, ReplicaSchedule)> {
+    let refusals = validate::scaled_object(object, &Surroundings::default(), Request::default());
+    if pause(object).0.is_full() || !refusals.iter().all(is_harmless) {
+        return None;
+    }
+    let unread = TriggerSpec {
+        metric_name: "invalid".to_owned(),
+        name: None,
+        kind: "invalid".to_owned(),
+        metric: MetricSpec::External {
+            selector: None,
+            target: ValueTarget::AverageValue(MilliValue::from_units(1)),
+            activation: MilliValue::ZERO,
+        },
+    };
+    let spec = ScalingSpec {
+        triggers: vec![unread],
+        ..limits(object)
+    };
+    let periods = Extensions::read(object, &mut Vec::new()).replica_schedule;
+    let schedule = ReplicaSchedule::new(&periods, &spec).ok()?;
+    validate_spec(&spec).is_empty().then_some((spec, schedule))
+}

@@ -1,0 +1,74 @@
+//! Continues with the decision state that the log has of a target: as a new leader, or for an object that reappears.
+
+use kube_core::ResourceExt;
+use neap_cluster::{EventRecord, EventSeverity};
+use neap_engine::{DecisionState, StateError};
+
+use super::commit::Committer;
+use super::context::Context;
+use super::mass_scale_down::TargetActivity;
+use super::scale_client::MAX_WRITE_TIME;
+use super::target::Target;
+use super::target_throttle::TargetThrottle;
+
+/// Loads a target's decision state from the committed table.
+pub(super) fn restore_decision_state(
+    target: &mut Target,
+    committer: &Committer,
+    context: &Context,
+) {
+    let boottime = context.parts.clock.boottime();
+    let now = context.decision_clock().at(boottime);
+    // A record that waits for its deletion belongs to an earlier ScaledObject of the same name.
+    let record = context.parts.table.record(&target.key);
+    target.committed = record.filter(|_| !committer.is_removed(&target.key));
+    // The former leader, or this one for an earlier ScaledObject, may have written to the target just before.
+    target.throttle = TargetThrottle::after_earlier_writes(boottime + MAX_WRITE_TIME);
+    target.conflicts.on_write_answered();
+    target.unconfirmed_writes.clear();
+    target.activity = TargetActivity::default();
+    target.cleanup_in_progress = false;
+    target.restore_in_progress = None;
+    target.next_cleanup = None;
+    target.cleanup_error = None;
+    target.state = DecisionState::default();
+    let Some(record) = target.committed.clone() else {
+        return;
+    };
+    let may_lack_activity = match DecisionState::decode(&record.state) {
+        Ok(state) => {
+            target.state = state;
+            target.exclude_unwritten_change(record.replicas);
+            // Scaling up from zero is written and committed concurrently. The former leader may have stopped
+            // after the write and before the commit.
+            record.replicas == 0
+        }
+        // Nothing is committed without a scale, and the state is loaded again when that is known.
+        Err(_) if target.scale.is_none() => return,
+        Err(error) => {
+            tracing::error!(target = %target.key, %error, "cannot read the committed decision state; starting without it");
+            let event = state_lost_event(target, &error);
+            context.parts.status_reporter.record_event(event);
+            true
+        }
+    };
+    let is_running = target
+        .scale
+        .as_ref()
+        .is_some_and(|scale| scale.replicas > 0);
+    if may_lack_activity && is_running {
+        target.state.mark_active(now);
+    }
+}
+
+fn state_lost_event(target: &Target, error: &StateError) -> EventRecord {
+    EventRecord {
+        regarding: target.key.clone(),
+        uid: target.object.uid().unwrap_or_default(),
+        severity: EventSeverity::Warning,
+        reason: "DecisionStateLost".to_owned(),
+        note: format!(
+            "the stored state cannot be read ({error}); stabilization windows, policies and the cooldown start again from the current replicas"
+        ),
+    }
+}

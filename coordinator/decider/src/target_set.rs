@@ -1,0 +1,383 @@
+//! Keeps the targets up to date with Kubernetes objects and with the results of polls. A [`Target`] is one ScaledObject
+//! with all that is known of its workload.
+
+use std::collections::HashMap;
+
+use kube_core::ResourceExt;
+use neap_cluster::{ChangeSet, TargetState};
+use neap_tasks::{Panic, isolate};
+use neap_units::ObjectKey;
+use neap_units::clock::BootTime;
+
+use super::commit::Committer;
+use super::compilation::Compiler;
+use super::conflict_detector::ConflictDetector;
+use super::context::{Context, LeaderTerm};
+use super::invalid_spec::InvalidSpec;
+use super::restoration::restore_decision_state;
+use super::scale_client::MAX_WRITE_TIME;
+use super::scale_writes::report_contested_target;
+use super::target::{Awaited, Target};
+use super::target_throttle::TargetThrottle;
+use super::{pods, poll_events};
+use crate::poll::PollEvent;
+
+/// All targets, on every replica.
+pub(super) struct TargetSet {
+    /// Boxed, because a target is large and up to half of the map is empty.
+    by_key: HashMap<ObjectKey, Box<Target>>,
+    compiler: Compiler,
+}
+
+impl TargetSet {
+    pub(super) fn new(compiler: Compiler) -> Self {
+        Self {
+            by_key: HashMap::new(),
+            compiler,
+        }
+    }
+
+    pub(super) fn compiler(&self) -> &Compiler {
+        &self.compiler
+    }
+
+    pub(super) fn compiler_mut(&mut self) -> &mut Compiler {
+        &mut self.compiler
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
+    pub(super) fn get(&self, key: &ObjectKey) -> Option<&Target> {
+        self.by_key.get(key).map(Box::as_ref)
+    }
+
+    pub(super) fn get_mut(&mut self, key: &ObjectKey) -> Option<&mut Target> {
+        self.by_key.get_mut(key).map(Box::as_mut)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Target> {
+        self.by_key.values().map(Box::as_ref)
+    }
+
+    #[cfg(test)]
+    pub(super) fn insert(&mut self, target: Target) {
+        self.by_key.insert(target.key.clone(), Box::new(target));
+    }
+
+    /// Runs `work`, which changes the target `key`. After a panic, [resets](Self::reset) the target and returns `None`.
+    ///
+    /// So a panic costs one target. All replicas have the same objects, and it would otherwise end each of them in turn.
+    pub(super) fn isolate<T>(
+        &mut self,
+        task: &'static str,
+        key: &ObjectKey,
+        context: &mut Context,
+        work: impl FnOnce(&mut Self, &mut Context) -> T,
+    ) -> Option<T> {
+        let result = isolate(task, || work(self, context));
+        result
+            .map_err(|panic| self.reset(key, &panic, context))
+            .ok()
+    }
+
+    /// Like [`isolate`](Self::isolate), for work that needs the target. Does nothing if that is gone.
+    pub(super) fn update<T>(
+        &mut self,
+        task: &'static str,
+        key: &ObjectKey,
+        context: &mut Context,
+        work: impl FnOnce(&mut Target, &mut Compiler, &mut Context) -> T,
+    ) -> Option<T> {
+        let result = self.isolate(task, key, context, |targets, context| {
+            let target = targets.by_key.get_mut(key)?;
+            Some(work(target, &mut targets.compiler, context))
+        });
+        result.flatten()
+    }
+
+    /// Discards what `panic` may have left half updated, and makes the object invalid.
+    ///
+    /// Without a scale, nothing is written or committed. The next change of the object, its workload or its pods reads
+    /// everything again, and continues from the committed state as a new leader does.
+    pub(super) fn reset(&mut self, key: &ObjectKey, panic: &Panic, context: &mut Context) {
+        tracing::error!(target = %key, %panic, "discarding the state of the ScaledObject");
+        // A further panic is counted too. The target has lost its scale by then.
+        let _ = isolate(panic.task, || {
+            let Some(target) = self.by_key.get_mut(key) else {
+                return;
+            };
+            target.reset();
+            let writes_end = context.parts.clock.boottime() + MAX_WRITE_TIME;
+            target.throttle = TargetThrottle::after_earlier_writes(writes_end);
+            target.owner = context.parts.cache.owner(key);
+            let error =
+                format!("{panic}; not scaled until the object, its workload or its pods change");
+            self.compiler
+                .set_invalid(target, InvalidSpec::from_error(error), context);
+        });
+    }
+
+    /// Makes a target invalid until it is compiled again. If its limits cause a panic too, resets it.
+    pub(super) fn on_evaluation_panicked(
+        &mut self,
+        key: &ObjectKey,
+        panic: &Panic,
+        context: &mut Context,
+    ) {
+        let Some(target) = self.by_key.get_mut(key) else {
+            return;
+        };
+        // Each step schedules another evaluation, so repeating one could be a loop.
+        if target.compiled().is_some() {
+            self.compiler
+                .set_invalid(target, InvalidSpec::from_error(panic), context);
+        } else if target.scale.is_some() {
+            self.reset(key, panic, context);
+        } else {
+            tracing::error!(target = %key, %panic, "cannot report on the ScaledObject");
+        }
+    }
+
+    /// Continues each target from its committed state, and schedules its evaluation.
+    pub(super) fn start_term(
+        &mut self,
+        term: &LeaderTerm,
+        now: BootTime,
+        committer: &Committer,
+        context: &mut Context,
+    ) {
+        // Another replica may have led since this one last polled or wrote.
+        self.discard_polled_readings();
+        for target in self.by_key.values_mut() {
+            target.conflicts = ConflictDetector::default();
+            target.api_usage = None;
+        }
+        let keys: Vec<ObjectKey> = self.by_key.keys().cloned().collect();
+        for key in keys {
+            self.update("start of a term", &key, context, |target, _, context| {
+                restore_decision_state(target, committer, context);
+                target.update_timestamps(&term.clock, context.parts.clock.as_ref());
+            });
+            context.schedule.schedule_by(&key, now);
+        }
+    }
+
+    /// Drops what only a leader reads.
+    pub(super) fn end_term(&mut self) {
+        for target in self.by_key.values_mut() {
+            target.api_usage = None;
+        }
+    }
+
+    pub(super) fn on_poll_event(&mut self, event: PollEvent, context: &mut Context) {
+        const TASK: &str = "result of a poll";
+        if context.term.is_none() {
+            return;
+        }
+        match event {
+            PollEvent::Polled {
+                key,
+                trigger,
+                query,
+                result,
+            } => {
+                self.update(TASK, &key, context, |target, _, context| {
+                    poll_events::on_polled(target, trigger, query, result, context);
+                });
+            }
+            PollEvent::ReferencesChanged { key } => {
+                self.update(TASK, &key, context, |target, compiler, context| {
+                    compiler.on_references_changed(target, context);
+                });
+            }
+            PollEvent::Panicked { key, query, panic } => {
+                self.update(TASK, &key, context, |target, compiler, context| {
+                    compiler.on_query_panicked(target, query, &panic, context);
+                });
+            }
+            PollEvent::PushFailed { key, error } => {
+                self.update(TASK, &key, context, |target, _, context| {
+                    poll_events::on_push_failed(target, &error, context);
+                });
+            }
+            PollEvent::Restarted => self.discard_polled_readings(),
+        }
+    }
+
+    /// Discards the readings of all polled triggers. Each counts as not read until its next poll.
+    fn discard_polled_readings(&mut self) {
+        for target in self.by_key.values_mut() {
+            target.polled.fill(None);
+        }
+    }
+
+    /// Compiles the specs that have waited for the first list of all kinds.
+    pub(super) fn compile_after_listing(&mut self, context: &mut Context) {
+        let waiting = self
+            .iter()
+            .filter(|target| target.awaited == Some(Awaited::Listing));
+        let keys: Vec<_> = waiting.map(|target| target.key.clone()).collect();
+        for key in &keys {
+            self.update("compilation", key, context, |target, compiler, context| {
+                compiler.compile(target, context);
+            });
+        }
+    }
+
+    /// Processes changes of ScaledObjects, their workloads, pods and owners.
+    pub(super) fn on_cluster_changes(
+        &mut self,
+        changes: Vec<(ObjectKey, ChangeSet)>,
+        committer: &mut Committer,
+        context: &mut Context,
+    ) {
+        for (key, changed) in changes {
+            self.isolate("cluster change", &key, context, |targets, context| {
+                targets.on_cluster_change(&key, changed, committer, context);
+            });
+        }
+    }
+
+    fn on_cluster_change(
+        &mut self,
+        key: &ObjectKey,
+        changed: ChangeSet,
+        committer: &mut Committer,
+        context: &mut Context,
+    ) {
+        let Some(entry) = context.parts.cache.scaled_object(key) else {
+            self.remove(key, committer, context);
+            if let Some(error) = context.parts.cache.decode_error(key) {
+                tracing::warn!(target = %key, %error, "cannot parse the ScaledObject; it is not scaled");
+            }
+            return;
+        };
+        let uid = entry.object.uid();
+        if let Some(target) = self.by_key.get_mut(key)
+            && target.object.uid() == uid
+        {
+            let has_moved = target.update_object(entry);
+            target.is_edited |= changed.contains(ChangeSet::SPEC);
+            let compiled_from = [ChangeSet::SPEC, ChangeSet::AUTH, ChangeSet::ROUTE];
+            let needs_compile =
+                has_moved || compiled_from.into_iter().any(|one| changed.contains(one));
+            return refresh(
+                target,
+                needs_compile,
+                &mut self.compiler,
+                committer,
+                context,
+            );
+        }
+        // The ScaledObject is new, or was deleted and created again under the same name.
+        self.remove(key, committer, context);
+        committer.on_target_added(key, uid.as_deref());
+        let new = Box::new(Target::new(key.clone(), entry));
+        let target = self.by_key.entry(key.clone()).or_insert(new);
+        if context.term.is_some() {
+            restore_decision_state(target, committer, context);
+        }
+        refresh(target, true, &mut self.compiler, committer, context);
+    }
+
+    /// Removes a target whose ScaledObject was deleted, replaced or cannot be parsed.
+    fn remove(&mut self, key: &ObjectKey, committer: &mut Committer, context: &mut Context) {
+        let Some(mut target) = self.by_key.remove(key) else {
+            return;
+        };
+        context.schedule.remove(key);
+        self.compiler.release(&mut target, context);
+        context.parts.status_reporter.forget(key);
+        context.parts.decision_log.forget(key);
+        committer.on_target_removed(&target, context);
+        tracing::info!(target = %key, "ScaledObject deleted, replaced or unreadable");
+    }
+}
+
+/// Updates owner, scale and pods from the cache. Compiles the spec if `needs_compile`, or if the pod
+/// template or the containers, requests or ports of the pods changed.
+fn refresh(
+    target: &mut Target,
+    mut needs_compile: bool,
+    compiler: &mut Compiler,
+    committer: &Committer,
+    context: &mut Context,
+) {
+    needs_compile |= refresh_workload(target, committer, context);
+    needs_compile |= refresh_pods(target, context);
+    if needs_compile || target.awaited == Some(Awaited::Listing) {
+        compiler.compile(target, context);
+    } else {
+        compiler.request_signals(target, context);
+        context.schedule_evaluation(target);
+    }
+}
+
+/// Updates owner and scale. Returns whether the spec has to be compiled again.
+fn refresh_workload(target: &mut Target, committer: &Committer, context: &mut Context) -> bool {
+    let now = context.parts.clock.boottime();
+    let leads = context.term.is_some();
+    target.owner = context.parts.cache.owner(&target.key);
+    target.capacity = context.parts.cache.capacity_bounds(&target.key);
+    if target.is_deleting() || !target.owner.is_neap() {
+        target.throttle.cancel_write();
+    }
+    if !target.owner.is_neap() {
+        target.restore_in_progress = None;
+    }
+    match context.parts.cache.target(&target.reference) {
+        TargetState::Pending => false,
+        TargetState::Found(workload) => {
+            target.problem = None;
+            let known = target.workload.as_ref();
+            let template_changed = known.is_none_or(|known| {
+                known.template != workload.template
+                    || known.template_error != workload.template_error
+            });
+            let is_first = target.scale.is_none();
+            let replicas_changed = target.update_scale(workload);
+            // A follower observes the writes of the leader.
+            if replicas_changed && leads {
+                target.on_replicas_changed(now);
+            }
+            report_contested_target(target, now, context);
+            if is_first && leads {
+                restore_decision_state(target, committer, context);
+            }
+            template_changed
+        }
+        TargetState::Unavailable(problem) => {
+            target.problem = Some(problem);
+            target.scale = None;
+            target.workload.take().is_some()
+        }
+    }
+}
+
+/// Updates the pods. Returns whether the spec has to be compiled again.
+fn refresh_pods(target: &mut Target, context: &Context) -> bool {
+    let decision_clock = context.decision_clock();
+    // Checked before the pods are read, so that these include every listed pod.
+    let cache = &context.parts.cache;
+    let pods_listed = cache.is_synced() && !cache.is_unreadable(&target.key.namespace);
+    let current = context.parts.cache.pods_of(&target.reference);
+    target.pods = pods::update_views(
+        &current,
+        std::mem::take(&mut target.pods),
+        !target.pods_listed,
+        &decision_clock,
+        context.parts.clock.as_ref(),
+    );
+    // Without the workload, its selector is unknown, and `current` is empty.
+    target.pods_listed |= pods_listed && target.workload.is_some();
+    let mut pods = target.pods.iter();
+    let pod = pods.find(|pod| pod.info.is_active());
+    let shape = pod.map(|pod| pod.info.spec.clone());
+    if shape.is_none() || shape == target.pod_shape {
+        return false;
+    }
+    target.pod_shape = shape;
+    true
+}
