@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use neap_engine::{
-    DecisionState, MetricSpec, Observation, Pod, ScalingSpec, ValueTarget, evaluate,
-};
+use neap_decider::{Circumstances, ReplicaSchedule, decide};
+use neap_engine::{DecisionState, MetricSpec, Observation, Pod, ScalingSpec, ValueTarget};
 use neap_units::Timestamp;
 
 use super::inputs::{Input, Inputs};
@@ -23,7 +22,7 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
     /// On events, as in the coordinator: when a poll returns, a sample changes, a pod becomes ready, a cron trigger
-    /// changes or a deadline of the engine expires.
+    /// or the schedule changes, or a deadline of the engine expires.
     Events {
         /// Polling interval of the event sources (`pollingInterval`).
         polling: Duration,
@@ -39,6 +38,8 @@ pub enum Pace {
 pub struct Scenario<'a> {
     /// The scaling spec.
     pub spec: &'a ScalingSpec,
+    /// The periods in which `spec` has other limits.
+    pub schedule: &'a ReplicaSchedule,
     /// Inputs of the triggers of `spec`, in the same order.
     pub inputs: &'a [Input<'a>],
     /// Replicas that are set externally, as by `kubectl scale`, at the time of each point.
@@ -105,7 +106,7 @@ pub fn simulate(scenario: &Scenario<'_>) -> Outcome {
             current.replicas,
             current.ready,
             current.needed,
-            scenario.spec.max_replicas,
+            simulator.max_replicas,
             next.since(now),
         );
         if next <= now || next >= scenario.end {
@@ -129,8 +130,10 @@ struct Simulator<'a> {
     external_index: usize,
     /// Time of the next poll.
     next_poll: Timestamp,
-    /// Time of the next evaluation that the engine or a write requires.
+    /// Time of the next evaluation that the engine, the schedule or a write requires.
     deadline: Option<Timestamp>,
+    /// The maximum that applied in the last evaluation.
+    max_replicas: i32,
     /// Whether the engine needs the individual pods.
     needs_pods: bool,
     needed: Option<i32>,
@@ -161,6 +164,7 @@ impl<'a> Simulator<'a> {
             external_index: 0,
             next_poll: scenario.start,
             deadline: None,
+            max_replicas: scenario.spec.max_replicas,
             needs_pods,
             needed: None,
             changes: Vec::new(),
@@ -251,8 +255,19 @@ impl<'a> Simulator<'a> {
             selector_error: None,
             readings: &readings,
         };
-        let evaluation = evaluate(self.scenario.spec, &self.state, &observation, now);
-        self.deadline = evaluation.deadline;
+        let wall = jiff::Timestamp::from_millisecond(now.as_millis()).unwrap_or_default();
+        let circumstances = Circumstances {
+            schedule: Some((self.scenario.schedule, wall)),
+            ..Circumstances::default()
+        };
+        let spec = self.scenario.spec;
+        let decision = decide(spec, &circumstances, &self.state, &observation, now);
+        let evaluation = decision.evaluation;
+        let period_change = decision
+            .next_period_change
+            .map(|change| Timestamp::from_millis(change.as_millisecond()));
+        self.deadline = evaluation.deadline.into_iter().chain(period_change).min();
+        self.max_replicas = decision.max_replicas;
         if let Some(needed) = need::pods_for_formula(self.scenario.spec, &evaluation) {
             self.needed = Some(needed);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::{ScaledObject, TriggerAuthentication};
-use neap_decider::{CompileInput, References, compile};
+use neap_decider::{CompileInput, References, ReplicaSchedule, compile};
 use neap_engine::hpa_spec::HpaSpec;
 use neap_engine::hpa_validation::validate_hpa;
 use neap_engine::{MetricSpec, ScalingSpec, Settings, TriggerSpec, ZeroHandling};
@@ -33,6 +33,7 @@ pub(super) struct SimulatedObject {
     /// Name of the object followed by its file: `NAME (FILE)`.
     pub(super) label: String,
     pub(super) spec: ScalingSpec,
+    pub(super) schedule: ReplicaSchedule,
     /// Kinds of the inputs of the triggers of `spec`.
     input_kinds: Vec<InputKind>,
     pub(super) pace: drive::Pace,
@@ -217,6 +218,7 @@ fn scaled_object(
         label: label(document),
         pace: pace.pace(polling_interval),
         warnings: compiled.warnings,
+        schedule: compiled.replica_schedule,
         spec,
         input_kinds,
         queries,
@@ -252,6 +254,7 @@ fn hpa(document: &Document, args: &SimulateArgs) -> Result<SimulatedObject, CliE
         label: label(document),
         pace: pace.pace(HPA_SYNC_PERIOD),
         warnings: Vec::new(),
+        schedule: ReplicaSchedule::default(),
         input_kinds: input_kinds.collect(),
         queries: vec![None; spec.triggers.len()],
         spec,

@@ -60,6 +60,7 @@ pub(crate) fn run(
         spec.created_at = load.start();
         let scenario = Scenario {
             spec: &spec,
+            schedule: &object.schedule.for_spec(&spec),
             inputs: &inputs,
             external_replicas: external_replicas.map(|column| &column.series),
             pods: args.pods,

@@ -143,6 +143,56 @@ fn a_cpu_and_a_cron_trigger_are_simulated_over_a_day() {
 }
 
 #[test]
+fn a_replica_schedule_replaces_the_limits_from_the_start_to_the_end_of_each_period() {
+    const SCHEDULED: &str = r#"
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: worker
+  annotations:
+    neap.dev/replica-schedule: |
+      [{"start": "0 2 * * *", "end": "0 3 * * *", "timezone": "Europe/Berlin", "maxReplicaCount": 2},
+       {"start": "0 4 * * *", "end": "0 5 * * *", "timezone": "UTC", "minReplicaCount": 9}]
+spec:
+  scaleTargetRef: {name: worker}
+  minReplicaCount: 1
+  maxReplicaCount: 10
+  triggers:
+    - type: kubernetes-workload
+      metadata: {podSelector: app=producer, value: "1"}
+"#;
+    let files = Files::new();
+    let spec = files.write("a.yaml", SCHEDULED);
+    // The load needs 4 pods all the time. No poll falls on a full hour.
+    let load = files.write(
+        "load.csv",
+        "time,pods\n2026-11-02T00:00:07Z,4\n2026-11-02T06:00:00Z,4\n",
+    );
+    let output = neap(&["simulate", "-f", &spec, "--load", &load, "-o", "json"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+    let answer: serde_json::Value = serde_json::from_str(&stdout(&output)).unwrap();
+    let simulation = &answer["simulations"][0];
+    let changes = simulation["changes"].as_array().unwrap().iter();
+    let changes: Vec<_> = changes
+        .map(|change| {
+            (
+                &change["time"].as_str().unwrap()[11..19],
+                change["to"].as_i64().unwrap(),
+            )
+        })
+        .collect();
+    let expected = [
+        ("00:00:07", 4),
+        ("01:00:00", 2),
+        ("02:00:00", 4),
+        ("04:00:00", 9),
+        ("05:00:00", 4),
+    ];
+    assert_eq!(changes, expected);
+    assert_eq!(simulation["figures"]["atMaxSeconds"], 3_600.0);
+}
+
+#[test]
 fn a_scaled_object_can_be_compared_with_an_hpa() {
     let files = Files::new();
     let spec = files.write(

@@ -114,6 +114,7 @@ fn replay(sequence: &Sequence) -> Vec<Change> {
     let external_replicas = series(&|step| Some(step.spec_replicas));
     simulate(&Scenario {
         spec: &spec,
+        schedule: &Default::default(),
         inputs: &[Input::Value(&load)],
         external_replicas: Some(&external_replicas),
         pods: PodModel {
