@@ -3,12 +3,17 @@
 //! [`evaluate`] is a pure function. It does no I/O and reads no clock, so equal arguments give equal
 //! results. For 1 to N replicas it makes the same decisions as the HorizontalPodAutoscaler controller of
 //! Kubernetes 1.36. For scaling to and from zero, fallbacks, pauses and formulas it follows KEDA.
-//! `docs/engine.md` lists the differences.
+//! `docs/differences.md` lists the differences.
 //!
 //! A ScaledObject passes through the modules in this order: `pause` and `activation` apply KEDA's rules and can
 //! decide alone. Otherwise `hpa` decides: `metrics` computes a proposal per trigger, `normalize` applies
 //! stabilization and limits, and `flapping` delays changes that would soon be reversed. An `EvaluationBuilder`
 //! collects the results.
+//!
+//! Values are 64-bit integers in thousandths, and sums have 128 bits. Averages and percentages are truncated as in the
+//! HPA, and ratios are floating-point numbers. Where Go's arithmetic overflows, the engine saturates and sets
+//! [`Proposal::saturated`]. Quantities are rounded away from zero, with apimachinery's exception for negative numbers
+//! that it stores as big decimals. They can have 38 digits.
 #![forbid(unsafe_code)]
 
 mod activation;

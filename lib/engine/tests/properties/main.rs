@@ -2,6 +2,15 @@
 //!
 //! If the HPA or KEDA violates a property in some case, the generator excludes that case and the property
 //! documents it.
+//!
+//! | property | exceptions |
+//! |---|---|
+//! | The replicas are within min and max, zero or idle. | Full pauses; between idle and min with `paused-scale-out` |
+//! | More load never results in fewer replicas. | More or fewer pods than replicas; negative values; sources that decide themselves whether they are active; capacity floors |
+//! | Missing data never causes a scale-down. | Pods that used more than their request or the target, which the HPA assumes; fallbacks and nil in formulas |
+//! | The same observations result in the same state, stored or not. | |
+//! | A full pause does not affect later decisions, and replicas do not change in a paused direction. | Replicas outside min and max |
+//! | No change exceeds the scaling policies. | |
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // helpers of tests are not seen as tests by clippy
 
