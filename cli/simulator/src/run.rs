@@ -48,6 +48,7 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
         spec.created_at = load.start();
         let scenario = Scenario {
             spec: &spec,
+            schedule: &object.schedule.for_spec(&spec),
             inputs: &inputs,
             external_replicas: external_replicas.map(|column| &column.series),
             pods: args.pods,

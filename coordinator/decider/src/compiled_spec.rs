@@ -21,6 +21,7 @@ use neap_poller::{Resolved, common_trigger_config};
 use neap_triggers::{BuiltTrigger, QueryKey, RequestMetric, Source, TriggerConfig, TriggerContext};
 use neap_units::{MilliValue, Timestamp};
 
+use super::invalid_spec::InvalidSpec;
 use super::references::References;
 use super::replica_schedule::ReplicaSchedule;
 use super::{behavior, trigger_specs};
@@ -51,7 +52,8 @@ pub struct CompiledSpec {
     /// Replaces it at zero and at the idle count.
     pub polling_interval_at_zero: Option<Duration>,
     pub(super) keda_ignores_polling_interval: bool,
-    pub(super) replica_schedule: ReplicaSchedule,
+    /// The periods in which other limits apply than those of `spec`.
+    pub replica_schedule: ReplicaSchedule,
     /// For each trigger of `spec`, the metrics server that it polls, as host and port.
     pub metrics_servers: Vec<Option<Arc<str>>>,
 }
@@ -63,28 +65,6 @@ impl CompiledSpec {
             Source::Polled(source) => Some(source.query_key()),
             _ => None,
         }
-    }
-}
-
-/// Why a ScaledObject cannot be scaled.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InvalidSpec {
-    /// One message per error, with the field, its value and what is allowed.
-    pub errors: Vec<String>,
-}
-
-impl InvalidSpec {
-    /// Creates an `InvalidSpec` with a single error.
-    pub fn from_error(error: impl ToString) -> Self {
-        Self {
-            errors: vec![error.to_string()],
-        }
-    }
-}
-
-impl std::fmt::Display for InvalidSpec {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&neap_reporting::join_errors(&self.errors))
     }
 }
 

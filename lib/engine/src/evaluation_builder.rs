@@ -1,7 +1,6 @@
 //! Collects the parts of an [`Evaluation`] while a decision is made.
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
@@ -9,7 +8,9 @@ use neap_units::{MilliValue, Timestamp};
 use crate::evaluation::{
     Condition, ConditionStatus, ConditionType, Evaluation, Event, EventKind, MetricStatus,
 };
-use crate::explanation::{Direction, Explanation, NextCause, NextChange, Step, TriggerExplanation};
+use crate::explanation::{
+    Direction, Explanation, NextCause, NextChange, Step, TriggerExplanation, direction_of,
+};
 use crate::observation::Observation;
 use crate::rate_limits;
 use crate::spec::ScalingSpec;
@@ -134,9 +135,9 @@ impl<'a> EvaluationBuilder<'a> {
     pub(crate) fn finish(mut self, decision: Decision) -> Evaluation {
         let current = self.observation.spec_replicas;
         let desired = decision.desired;
-        let mut state_after_failed_write = None;
+        let mut state_without_write = None;
         if let Some(direction) = direction_of(current, desired) {
-            state_after_failed_write = Some(Box::new(self.state.clone()));
+            state_without_write = Some(Box::new(self.state.clone()));
             self.set_condition(
                 ConditionType::AbleToScale,
                 ConditionStatus::True,
@@ -177,7 +178,7 @@ impl<'a> EvaluationBuilder<'a> {
             write: (desired != current).then_some(desired),
             hpa_desired: decision.hpa_desired,
             state: self.state,
-            state_after_failed_write,
+            state_without_write,
             deadline: self.next.map(|next| next.at),
             explanation,
             conditions: self.conditions,
@@ -215,14 +216,5 @@ impl<'a> EvaluationBuilder<'a> {
         };
         let delta = to.saturating_sub(from).saturating_abs();
         rate_limits::record(events, delta, longest_period, self.now);
-    }
-}
-
-/// Returns the direction of a change. `None` if both counts are equal.
-pub(crate) fn direction_of(from: i32, to: i32) -> Option<Direction> {
-    match to.cmp(&from) {
-        Ordering::Greater => Some(Direction::Up),
-        Ordering::Less => Some(Direction::Down),
-        Ordering::Equal => None,
     }
 }

@@ -24,26 +24,27 @@ use neap_units::{MilliValue, ObjectKey, TargetRef, Timestamp};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::decider::{Decider, DeciderParts, DeciderSettings};
-use super::decision_clock::LogOpenTime;
-use super::decision_table::{Command, DecisionTable, TargetRecord};
-use super::references::References;
-use super::scale_write_limiter::ScaleWrite;
-use super::scale_writes::FinishedWrite;
-use super::target::{Target, UnconfirmedWrite};
+use super::Decider;
+use crate::context::{DeciderParts, DeciderSettings};
+use crate::decision_clock::LogOpenTime;
+use crate::decision_table::{Command, DecisionTable, TargetRecord};
 use crate::fake_cluster::EmptyCluster;
+use crate::references::References;
+use crate::scale_client::ScaleWrite;
+use crate::target::{Target, UnconfirmedWrite};
+use crate::tasks::{FinishedWrite, TaskResult};
 
 /// A decider whose methods the tests call directly, in place of its event loop.
-pub(super) struct TestDecider {
-    pub(super) clock: ManualClock,
-    pub(super) cache: Arc<ClusterCache>,
+pub(crate) struct TestDecider {
+    pub(crate) clock: ManualClock,
+    pub(crate) cache: Arc<ClusterCache>,
     changes: ChangeReceiver,
-    pub(super) decider: Decider,
+    pub(crate) decider: Decider,
     replicas: Replicas,
     version: u64,
 }
 
-pub(super) fn key() -> ObjectKey {
+pub(crate) fn key() -> ObjectKey {
     ObjectKey::new("ns", "web")
 }
 
@@ -52,7 +53,7 @@ fn workload_trigger() -> Value {
 }
 
 impl TestDecider {
-    pub(super) async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let clock = ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH);
         let shared: Arc<dyn Clock> = Arc::new(clock.clone());
         let replicas = Replicas::formed(1).await;
@@ -96,7 +97,7 @@ impl TestDecider {
         };
         let changes = cache.subscribe();
         let mut decider = Decider::new(parts, TriggerContext::default(), CancellationToken::new());
-        decider.cache_synced = true;
+        decider.context.cache_synced = true;
         Self {
             clock,
             cache,
@@ -108,7 +109,7 @@ impl TestDecider {
     }
 
     /// Makes `node` the leader. The decider runs on node 1.
-    pub(super) fn set_leader(&mut self, node: u64, term: u64) {
+    pub(crate) fn set_leader(&mut self, node: u64, term: u64) {
         let node = NodeId(node);
         let leader = Leader {
             id: LeaderId { term, node },
@@ -124,7 +125,7 @@ impl TestDecider {
     }
 
     /// Processes the changes of the cache.
-    pub(super) fn process_changes(&mut self) {
+    pub(crate) fn process_changes(&mut self) {
         let changes = self.changes.drain();
         self.decider.on_cluster_changes(changes);
     }
@@ -138,7 +139,7 @@ impl TestDecider {
         self.apply_spec(uid, &spec);
     }
 
-    pub(super) fn apply_spec(&mut self, uid: &str, spec: &Value) {
+    pub(crate) fn apply_spec(&mut self, uid: &str, spec: &Value) {
         self.apply_object(uid, spec, &Value::Null);
     }
 
@@ -156,9 +157,9 @@ impl TestDecider {
     }
 
     /// Reports a new version of the Deployment with these replicas.
-    pub(super) fn observe_replicas(&mut self, replicas: i32) {
+    pub(crate) fn observe_replicas(&mut self, replicas: i32) {
         self.version += 1;
-        let facts = TargetInfo {
+        let workload = TargetInfo {
             resource: Arc::new(ScaleResource {
                 group: "apps".into(),
                 version: "v1".into(),
@@ -178,14 +179,27 @@ impl TestDecider {
         };
         let target = TargetRef::new("ns", "apps/v1", "Deployment", "web");
         self.cache
-            .apply_target_info(&TargetId::from(&target), facts);
+            .apply_target_info(&TargetId::from(&target), workload);
         self.process_changes();
     }
 
     /// Waits for the result of a task and processes it.
-    pub(super) async fn process_task(&mut self) {
-        let result = self.decider.task_results_rx.recv().await.unwrap();
+    pub(crate) async fn process_task(&mut self) {
+        let result = self.decider.task_results.recv().await.unwrap();
         self.decider.on_task_result(result);
+    }
+
+    pub(crate) fn on_poll_event(&mut self, event: PollEvent) {
+        let decider = &mut self.decider;
+        decider.targets.on_poll_event(event, &mut decider.context);
+    }
+
+    pub(crate) fn parts(&mut self) -> &mut DeciderParts {
+        &mut self.decider.context.parts
+    }
+
+    pub(crate) fn target_of(&self, key: &ObjectKey) -> &Target {
+        self.decider.targets.get(key).unwrap()
     }
 
     /// Adds three pods that the workload trigger counts.
@@ -197,7 +211,7 @@ impl TestDecider {
         self.process_changes();
     }
 
-    pub(super) fn target(&mut self) -> &mut Target {
+    pub(crate) fn target(&mut self) -> &mut Target {
         self.decider.targets.get_mut(&key()).unwrap()
     }
 
@@ -210,7 +224,7 @@ impl TestDecider {
     }
 
     /// Delivers a poll result for the first trigger.
-    pub(super) fn deliver(&mut self, reading: Result<Reading, PollError>) {
+    pub(crate) fn deliver(&mut self, reading: Result<Reading, PollError>) {
         let compiled = self.target().compiled().unwrap();
         let Source::Polled(source) = &compiled.triggers[0].source else {
             panic!("a polled trigger");
@@ -221,7 +235,7 @@ impl TestDecider {
             reading,
             at: self.clock.boottime(),
         };
-        self.decider.on_poll_event(PollEvent::Polled {
+        self.on_poll_event(PollEvent::Polled {
             key: key(),
             trigger: 0,
             query,
@@ -267,7 +281,7 @@ async fn readings_from_before_the_leader_term_are_not_used() {
         "another replica may have led in between"
     );
     test.deliver_reading();
-    test.decider.on_poll_event(PollEvent::Restarted);
+    test.on_poll_event(PollEvent::Restarted);
     assert!(!test.has_reading(), "polling had stopped in between");
     test.deliver_reading();
 }
@@ -314,7 +328,7 @@ async fn the_cooldown_that_keda_has_started_goes_on() {
     let status = json!({"lastActiveTime": "1970-01-01T00:50:00Z"});
     test.apply_object("of-keda", &spec, &status);
     test.observe_replicas(1);
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     test.decider.evaluate_target(&key(), &term, now);
     let last_active = test.target().state.last_active().unwrap();
@@ -342,7 +356,7 @@ async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
         node: NodeId(1),
         index: 1,
     };
-    let mut log = test.decider.parts.table.state_machine();
+    let mut log = test.decider.context.parts.table.state_machine();
     log.apply(position, &entry.encode()).unwrap();
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
@@ -368,12 +382,12 @@ async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
     assert_eq!(test.target().state, DecisionState::default());
 
     // One commit deletes the old record and adds the new one.
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
-    test.decider.uncommitted.insert(key());
+    test.decider.committer.add(&key());
     let committed = test.decider.commit(&term, now, &[]).await;
     committed.unwrap();
-    assert!(test.decider.removed_records.is_empty());
+    assert!(test.decider.committer.take_uncommitted().removed.is_empty());
     let target = test.target();
     assert!(target.committed.is_some());
     assert_eq!(target.committed, target.record());
@@ -386,11 +400,11 @@ async fn a_failed_commit_is_retried_and_the_schedule_is_kept() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     let (cron, edge) = (ObjectKey::new("ns", "cron"), now + Duration::from_secs(60));
-    test.decider.schedule.clear();
-    test.decider.schedule.schedule_by(&cron, edge);
+    test.decider.context.schedule.clear();
+    test.decider.context.schedule.schedule_by(&cron, edge);
     let write = test.decider.evaluate_target(&key(), &term, now);
     let writes = [write.expect("a scale write")];
     let target = test.target();
@@ -401,15 +415,16 @@ async fn a_failed_commit_is_retried_and_the_schedule_is_kept() {
     let refused = ProposeError::NotLeader { hint: None };
     test.decider.on_commit_failed(&refused, &writes);
     assert_eq!(
-        test.decider.schedule.next_due(),
+        test.decider.context.schedule.next_due(),
         Some(now + Duration::from_millis(100)),
         "retried with a delay"
     );
-    assert!(test.decider.next_commit > now);
-    assert_eq!(test.decider.schedule.take_due(edge), [key(), cron]);
+    assert!(test.decider.committer.due_at(&test.decider.context) > now);
+    assert_eq!(test.decider.context.schedule.take_due(edge), [key(), cron]);
     // The log may hold the new record although the commit failed.
-    test.decider.mark_uncommitted(&key(), term.clock.at(now));
-    assert!(test.decider.uncommitted.contains(&key()));
+    let (committer, targets) = (&mut test.decider.committer, &test.decider.targets);
+    committer.add_if_changed(targets.get(&key()).unwrap(), term.clock.at(now));
+    assert!(committer.take_uncommitted().changed.contains(&key()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -419,11 +434,11 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     let write = test.decider.evaluate_target(&key(), &term, now);
     let write = write.expect("a scale write");
-    let first = test.target().write_throttle.on_sent(1);
+    let first = test.target().throttle.on_sent(1);
     // The same object disappears and reappears, as after a relist.
     test.cache.remove_scaled_object(&key());
     test.process_changes();
@@ -431,7 +446,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     let delay = |test: &mut TestDecider, scales_down| {
-        let throttle = &test.target().write_throttle;
+        let throttle = &test.target().throttle;
         throttle.delayed_until(now, false, scales_down)
     };
     assert_eq!(delay(&mut test, false), None);
@@ -440,12 +455,12 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         "the first write may still be applied"
     );
 
-    let _second = test.target().write_throttle.on_sent(2);
+    let _second = test.target().throttle.on_sent(2);
     let written = UpdatedScale {
         replicas: write.to,
         resource_version: "99".to_owned(),
     };
-    test.decider.on_write_finished(FinishedWrite {
+    let finished = Box::new(FinishedWrite {
         id: 1,
         key: key(),
         sent: ScaleWrite {
@@ -461,7 +476,9 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         sent_at: now,
         duration: Duration::ZERO,
     });
-    assert!(test.target().write_throttle.is_in_flight());
+    test.decider
+        .on_task_result(TaskResult::WriteFinished(finished));
+    assert!(test.target().throttle.is_in_flight());
     let scale = test.target().scale.clone().unwrap();
     assert_eq!((scale.replicas, &*scale.resource_version), (1, "2"));
 }
@@ -492,7 +509,7 @@ async fn capacity_bounds_add_replicas_or_stop_their_growth_but_remove_none() {
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     for (current, min, max, expected) in [
         (1, None, Some(2), 2),
         (1, None, None, 3),
@@ -528,14 +545,14 @@ async fn a_pause_during_an_evaluation_cancels_the_write() {
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
     test.add_producers();
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
     let paused = test.paused_object();
     // The decider has not processed this change yet.
     test.cache.apply_scaled_object(paused);
     let write = test.decider.evaluate_target(&key(), &term, now);
     assert!(write.is_some());
-    let sent = test.target().write_throttle.on_sent(1);
+    let sent = test.target().throttle.on_sent(1);
     test.process_changes();
     assert!(sent.is_cancelled());
 }
@@ -569,8 +586,12 @@ async fn references_of_an_earlier_spec_are_not_used() {
         triggers: vec![Resolved::default(); 2],
         ..References::default()
     };
-    test.decider
-        .on_references_read(&key(), compile_id, &earlier, Ok(references));
+    test.decider.on_task_result(TaskResult::ReferencesRead {
+        key: key(),
+        compile_id,
+        object: Arc::new(earlier),
+        result: Ok(references),
+    });
     assert_eq!(test.target().compiled().unwrap().triggers.len(), 1);
 }
 
@@ -580,18 +601,23 @@ async fn a_contested_target_is_evaluated_when_the_conflict_ends() {
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);
-    let term = test.decider.leader_term.unwrap();
+    let term = test.decider.context.term.unwrap();
     let mut due = test.clock.boottime();
     for _ in 0..3 {
         test.target().conflicts.on_write_succeeded(5);
         test.target().conflicts.on_observed_change(1, due);
     }
     let end = test.target().conflicts.contested_until().unwrap();
-    test.decider.schedule.clear();
+    test.decider.context.schedule.clear();
     while due < end {
         test.decider.evaluate_target(&key(), &term, due);
-        due = test.decider.schedule.next_due().expect("an evaluation");
-        test.decider.schedule.take_due(due);
+        due = test
+            .decider
+            .context
+            .schedule
+            .next_due()
+            .expect("an evaluation");
+        test.decider.context.schedule.take_due(due);
     }
     assert_eq!(due, end);
 }
@@ -605,7 +631,7 @@ async fn pods_that_existed_before_their_target_was_observed_keep_their_start_tim
     let early = jiff::Timestamp::from_second(-300).unwrap();
     let web_pod = |name: &str| {
         let pod = pods::pod("ns", name).label("app", "web");
-        pod.with(|facts| facts.started = Some(early)).done()
+        pod.with(|info| info.started = Some(early)).done()
     };
     // The workload is watched once a ScaledObject refers to it, so it is observed later.
     test.apply_scaled_object("first", &workload_trigger());
@@ -641,7 +667,7 @@ async fn records_of_unknown_scaled_objects_are_kept_if_their_namespace_may_not_b
         node: NodeId(1),
         index: 1,
     };
-    let mut log = test.decider.parts.table.state_machine();
+    let mut log = test.decider.context.parts.table.state_machine();
     log.apply(position, &entry.encode()).unwrap();
     test.set_leader(1, 1);
     let closed = "closed".into();
@@ -649,6 +675,7 @@ async fn records_of_unknown_scaled_objects_are_kept_if_their_namespace_may_not_b
         .mark_unreadable(&closed, ObjectKind::ScaledObjects, "forbidden");
     test.clock.advance(Duration::from_secs(3_600));
     test.decider.remove_orphaned_records();
-    let removed: Vec<_> = test.decider.removed_records.keys().collect();
+    let uncommitted = test.decider.committer.take_uncommitted();
+    let removed: Vec<_> = uncommitted.removed.keys().collect();
     assert_eq!(removed, [&ObjectKey::new("open", "web")]);
 }
