@@ -9,9 +9,9 @@ use neap_units::clock::{BootClock, SystemClock};
 use crate::cgroup::hierarchy::{Hierarchies, Mode, find_kubepods};
 use crate::cgroup::names::Driver;
 use crate::config::Config;
+use crate::error::Error;
 use crate::local::PodSource;
 use crate::machine::Machine;
-use crate::run::Error;
 use crate::sampler::Sources;
 
 /// Creates the message.

@@ -14,6 +14,7 @@
 pub mod cgroup;
 pub mod config;
 pub mod directives;
+mod error;
 mod hello;
 pub mod http;
 pub mod local;
@@ -30,4 +31,5 @@ pub mod session;
 pub mod spool;
 
 pub use config::Config;
-pub use run::{Error, Local, run, run_local};
+pub use error::Error;
+pub use run::{Local, run, run_local};

@@ -1,18 +1,18 @@
 //! Starts the parts of the agent and runs them until shutdown.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_tasks::{TaskEnded, Tasks};
+use neap_tasks::Tasks;
 use neap_units::clock::SystemClock;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use crate::cgroup::hierarchy::{Hierarchies, NoHierarchy};
+use crate::cgroup::hierarchy::Hierarchies;
 use crate::cgroup::tree::Tree;
 use crate::config::{Config, Profile};
+use crate::error::Error;
 use crate::hello::hello;
 use crate::http;
 use crate::local::{LocalPods, PodSource, ProcessList};
@@ -27,41 +27,6 @@ use crate::spool::SpoolRoots;
 
 /// Time for the streams to end when the agent stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Why the agent could not start or had to stop.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// `--cgroup-root` contains no cgroup hierarchy.
-    #[error(transparent)]
-    Cgroups(#[from] NoHierarchy),
-    /// `--proc-root` is not a readable /proc.
-    #[error("cannot read the node's /proc at {path} (--proc-root)")]
-    Proc {
-        /// The path.
-        path: PathBuf,
-        /// The cause.
-        #[source]
-        source: io::Error,
-    },
-    /// `--http-listen` is in use or not permitted.
-    #[error("cannot listen on {address} (--http-listen)")]
-    Listen {
-        /// The address.
-        address: std::net::SocketAddr,
-        /// The cause.
-        #[source]
-        source: io::Error,
-    },
-    /// No file descriptor or thread is left.
-    #[error("cannot start the sampler")]
-    Start(#[source] io::Error),
-    /// The sampler's thread ended without a request.
-    #[error("the sampler stopped unexpectedly: {0}")]
-    Sampler(String),
-    /// The HTTP server or the streams to the coordinators ended without a request.
-    #[error(transparent)]
-    TaskEnded(#[from] TaskEnded),
-}
 
 /// Runs an agent until `shutdown` is cancelled. The caller must have installed a rustls provider.
 ///

@@ -3,16 +3,16 @@
 //! gVisor creates a cgroup for each container, and runs its processes elsewhere. So a cgroup that
 //! has never used CPU time has no values: with 0, a busy workload would be scaled down.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use neap_proto::node::SeriesKind;
 use neap_units::clock::BootTime;
 
+use super::context::ReadContext;
 use super::usage::{CpuFile, MemoryFile};
-use crate::cgroup::file::{CgroupFile, Scratch};
-use crate::cgroup::hierarchy::Hierarchies;
+use crate::cgroup::file::CgroupFile;
 use crate::cgroup::parse;
 use crate::process;
 use crate::series::slot::Slot;
@@ -153,14 +153,6 @@ impl Container {
         self.cpu.remove(table);
         self.working_set.remove(table);
     }
-}
-
-/// Everything that reading a cgroup needs.
-pub(super) struct ReadContext<'a> {
-    pub(super) proc_root: &'a Path,
-    pub(super) hierarchies: &'a Hierarchies,
-    pub(super) scratch: &'a mut Scratch,
-    pub(super) table: &'a mut Table,
 }
 
 /// Whether a file that is read at this interval stays open; see [`CgroupFile`].

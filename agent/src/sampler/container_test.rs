@@ -1,4 +1,6 @@
 use super::*;
+use crate::cgroup::file::Scratch;
+use crate::cgroup::hierarchy::Hierarchies;
 
 const SECOND: Duration = Duration::from_secs(1);
 

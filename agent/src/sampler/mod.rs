@@ -9,6 +9,7 @@
 mod batch;
 mod connections;
 mod container;
+mod context;
 mod mailbox;
 mod node_series;
 mod pod;
@@ -27,7 +28,7 @@ use neap_units::clock::{BootClock, BootTime};
 use rustix::event::{PollFd, PollFlags, Timespec};
 
 use self::batch::BatchSender;
-use self::container::ReadContext;
+use self::context::ReadContext;
 pub use self::mailbox::{Mailbox, Requests, SampleQueue};
 use self::node_series::NodeSeries;
 use self::pod::Pod;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use neap_proto::node::{PortListening, SeriesKind};
 use neap_units::clock::BootTime;
 
-use super::container::{Container, ReadContext, keep_open};
+use super::container::{Container, keep_open};
+use super::context::ReadContext;
 use super::sockets::{SocketContext, Sockets};
 use super::usage::{CpuFile, MemoryFile};
 use crate::cgroup::file::CgroupFile;

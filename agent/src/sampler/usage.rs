@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::container::ReadContext;
+use super::context::ReadContext;
 use crate::cgroup::file::CgroupFile;
 use crate::cgroup::parse;
 

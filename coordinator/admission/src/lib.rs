@@ -4,6 +4,7 @@
 //! lets `kubectl apply` show an error at once. The exception is the [`ObjectBudget`], which nothing else enforces.
 
 mod ca_bundle;
+mod findings;
 mod metrics;
 mod object_budget;
 mod review;

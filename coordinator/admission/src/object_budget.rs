@@ -2,7 +2,7 @@
 
 use neap_units::ObjectKey;
 
-use crate::review::Findings;
+use crate::findings::Findings;
 
 /// How many objects one namespace may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::AdmissionMetrics;
+use crate::findings::Findings;
 use crate::object_budget::{Limit, ObjectBudget};
 use crate::routes;
 
@@ -73,13 +74,6 @@ impl Request {
         refusals.extend(validate::size(&object));
         refusals.is_empty().then_some(object)
     }
-}
-
-/// What a review has found.
-#[derive(Debug, Default)]
-pub(crate) struct Findings {
-    pub(crate) refusals: Vec<String>,
-    pub(crate) warnings: Vec<String>,
 }
 
 /// Applies the rules.

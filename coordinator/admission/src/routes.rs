@@ -4,7 +4,7 @@ use neap_api::http::RouteKind;
 use neap_cluster::{ClusterCache, RouteEntry, RouteManifest};
 use serde_json::value::RawValue;
 
-use crate::review::Findings;
+use crate::findings::Findings;
 
 /// Refuses only what the request makes worse. So an invalid object can be mended step by step, and be deleted.
 ///

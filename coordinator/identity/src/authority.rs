@@ -253,6 +253,15 @@ pub(super) fn renewal_time(not_before: Timestamp, not_after: Timestamp) -> Times
     not_before + life / 3 * 2
 }
 
+/// When the certificates in use expire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Expiry {
+    /// This coordinator's certificate.
+    pub coordinator: Timestamp,
+    /// The certificate of the authority.
+    pub authority: Timestamp,
+}
+
 /// The fields of a certificate that Neap uses.
 pub(super) struct CertificateFacts {
     pub(super) not_before: Timestamp,

@@ -4,8 +4,6 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use super::token::TokenError;
-
 /// What a process may do with its token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -46,15 +44,4 @@ impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "pod {} on node {}", self.pod, self.node_name)
     }
-}
-
-/// Why a token is rejected.
-#[derive(Debug, thiserror::Error)]
-pub enum CallerError {
-    /// The token is missing or invalid.
-    #[error(transparent)]
-    Token(#[from] TokenError),
-    /// The token cannot be checked now, for this reason.
-    #[error("the cluster does not publish the key of the token, and its review failed: {0}")]
-    Unavailable(String),
 }

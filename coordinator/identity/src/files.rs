@@ -18,9 +18,8 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio::io::AsyncReadExt;
 
-use super::authority::CertificateFacts;
-use super::identity::IdentityConfig;
-use super::renewal::Expiry;
+use super::authority::{CertificateFacts, Expiry};
+use super::config::IdentityConfig;
 use super::trust_bundle::MAX_AUTHORITIES;
 
 const CERTIFICATE: &str = "tls.crt";

@@ -1,7 +1,6 @@
 //! [`Identity`]: the certificates of one coordinator, and its checks of the agents' tokens.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::path::PathBuf;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,128 +11,24 @@ use rustls::ServerConfig;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::authority::AuthorityError;
+use super::authority::Expiry;
 use super::authority_store::{AuthorityStore, StoreError};
-use super::caller::{Caller, CallerError, Role};
+use super::caller::{Caller, Role};
+use super::config::IdentityConfig;
 use super::credentials::Credentials;
+use super::error::{CallerError, IdentityError, TokenError};
 use super::files::CertificateFiles;
 use super::jwks::SigningKeys;
 use super::local::{LocalAgent, LocalCredentials};
 use super::readers::{ReadError, Readers};
-use super::renewal::{Expiry, Renewal, Renewed, Source};
+use super::renewal::{Renewal, Renewed, Source};
 use super::review::{ReviewOutcome, Reviewer};
-use super::token::{self, TokenError, TokenPolicy};
+use super::token::{self, TokenPolicy};
 use super::unpublished_keys::UnpublishedKeys;
 
 /// Number of tokens with an unpublished key that are remembered: of agents and interceptors, and of users.
 const MAX_CALLER_TOKENS: usize = 10_000;
 const MAX_READER_TOKENS: usize = 1_000;
-
-/// The names that certificates contain, and the agents that are accepted.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IdentityConfig {
-    /// Neap's namespace.
-    pub namespace: String,
-    /// Name of this coordinator's pod.
-    pub pod_name: String,
-    /// Name of the Service that agents connect to.
-    pub service: String,
-    /// Name of the headless Service of the coordinators.
-    pub peers_service: String,
-    /// The cluster's DNS domain: `cluster.local`.
-    pub cluster_domain: String,
-    /// Name of the Secret and the ConfigMap of the authority: `neap-ca`.
-    pub authority_name: String,
-    /// Audience of the agents' tokens: `neap`.
-    pub audience: String,
-    /// Names of the ServiceAccounts in Neap's namespace that agents run as.
-    pub agent_service_accounts: Vec<String>,
-    /// Names of the ServiceAccounts in Neap's namespace that interceptors run as.
-    pub interceptor_service_accounts: Vec<String>,
-    /// Directory with `tls.crt`, `tls.key` and `ca.crt`, which cert-manager or another tool renews for all
-    /// coordinators. `None` if the coordinators create their own certificates.
-    pub tls_dir: Option<PathBuf>,
-}
-
-impl IdentityConfig {
-    /// Returns the chart's default names for this namespace and pod.
-    pub fn new(namespace: &str, pod_name: &str) -> Self {
-        Self {
-            namespace: namespace.to_owned(),
-            pod_name: pod_name.to_owned(),
-            service: "neap-coordinator".to_owned(),
-            peers_service: "neap-coordinator-peers".to_owned(),
-            cluster_domain: "cluster.local".to_owned(),
-            authority_name: "neap-ca".to_owned(),
-            audience: "neap".to_owned(),
-            agent_service_accounts: vec!["neap-agent".to_owned()],
-            interceptor_service_accounts: vec!["neap-interceptor".to_owned()],
-            tls_dir: None,
-        }
-    }
-
-    /// Returns the DNS names that agents and other coordinators verify.
-    pub(super) fn verified_names(&self) -> [String; 2] {
-        let (namespace, peers) = (&self.namespace, &self.peers_service);
-        [
-            format!("{}.{namespace}.svc", self.service),
-            format!("{}.{peers}.{namespace}.svc", self.pod_name),
-        ]
-    }
-
-    /// Returns all DNS names of this coordinator.
-    pub(super) fn dns_names(&self) -> Vec<String> {
-        let hosts = [
-            self.service.clone(),
-            format!("{}.{}", self.pod_name, self.peers_service),
-        ];
-        let mut names = Vec::new();
-        for host in hosts {
-            names.push(format!("{host}.{}.svc", self.namespace));
-            names.push(format!(
-                "{host}.{}.svc.{}",
-                self.namespace, self.cluster_domain
-            ));
-        }
-        names.push("localhost".to_owned());
-        names
-    }
-
-    pub(super) fn addresses() -> [IpAddr; 2] {
-        [
-            IpAddr::V4(Ipv4Addr::LOCALHOST),
-            IpAddr::V6(Ipv6Addr::LOCALHOST),
-        ]
-    }
-
-    fn token_policy(&self, role: Role) -> TokenPolicy {
-        let service_accounts = match role {
-            Role::Agent => &self.agent_service_accounts,
-            Role::Interceptor => &self.interceptor_service_accounts,
-        };
-        TokenPolicy {
-            audience: self.audience.clone(),
-            service_accounts: service_accounts
-                .iter()
-                .map(|name| format!("{}/{name}", self.namespace))
-                .collect(),
-        }
-    }
-}
-
-/// Why a coordinator has no certificates.
-#[derive(Debug, thiserror::Error)]
-pub enum IdentityError {
-    /// The authority cannot be read or created.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// A certificate cannot be created.
-    #[error(transparent)]
-    Certificate(#[from] AuthorityError),
-    /// The TLS library rejected a certificate or a setting.
-    #[error("TLS: {0}")]
-    Tls(#[from] rustls::Error),
-}
 
 /// Keeps this coordinator's certificates renewed and checks the agents' tokens.
 pub struct Identity {

@@ -6,10 +6,10 @@ use jiff::Timestamp;
 use rcgen::KeyPair;
 
 use super::authority::{Authority, AuthorityError, CertificateKind};
-use super::caller::{Caller, CallerError};
+use super::caller::Caller;
+use super::config::IdentityConfig;
 use super::credentials::Credentials;
-use super::identity::{IdentityConfig, IdentityError};
-use super::token::TokenError;
+use super::error::{CallerError, IdentityError, TokenError};
 
 /// Validity of the token, longer than the process runs.
 const TOKEN_LIFE: Duration = Duration::from_secs(365 * 86_400);

@@ -10,11 +10,12 @@ use parking_lot::{Mutex, MutexGuard};
 use rustls_pki_types::CertificateDer;
 use tokio_util::sync::CancellationToken;
 
-use super::authority::{CertificateKind, renewal_time};
+use super::authority::{CertificateKind, Expiry, renewal_time};
 use super::authority_store::{AuthorityState, AuthorityStore, StoreError};
+use super::config::IdentityConfig;
 use super::credentials::Credentials;
+use super::error::IdentityError;
 use super::files::{CertificateFiles, CertificateSet};
-use super::identity::{IdentityConfig, IdentityError};
 use super::ready_peers::ReadyPeers;
 use super::trust_bundle::{Bundle, TrustBundleStore};
 
@@ -72,15 +73,6 @@ struct Current {
     set: Option<Arc<CertificateSet>>,
     /// The last observed content of the ConfigMap with the trusted authorities, and when it was observed.
     published: Option<(Bundle, Timestamp)>,
-}
-
-/// When the certificates in use expire.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Expiry {
-    /// This coordinator's certificate.
-    pub coordinator: Timestamp,
-    /// The certificate of the authority.
-    pub authority: Timestamp,
 }
 
 impl Renewal {

@@ -13,9 +13,9 @@ use kube::api::Api;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::caller::{Caller, CallerError};
+use super::caller::Caller;
+use super::error::{CallerError, TokenError};
 use super::review::{RateLimit, request_review};
-use super::token::TokenError;
 
 /// Maximum reviews per second. 5,000 agents need 100 s.
 const PER_SECOND: u32 = 50;

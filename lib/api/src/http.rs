@@ -5,16 +5,19 @@
 
 mod annotations;
 mod cold_start;
+mod errors;
 mod http_scaled_object;
 mod interceptor_route;
 mod metrics;
 mod route;
 mod route_id;
 mod rules;
+mod service;
 mod static_response;
 
 pub use annotations::RouteAnnotations;
 pub use cold_start::{ColdStart, ColdStartFallback, ColdStartPlaceholder, Overflow, ServiceRef};
+pub use errors::InvalidRoute;
 pub use http_scaled_object::{
     FailoverTarget, HttpReplicas, HttpScaleTarget, HttpScaledObject, HttpScaledObjectSpec,
     HttpScaledObjectStatus, HttpTimeouts,
@@ -23,9 +26,10 @@ pub use interceptor_route::{
     InterceptorRoute, InterceptorRouteSpec, InterceptorRouteStatus, RouteTarget, RouteTimeouts,
 };
 pub use metrics::{ConcurrencyTarget, RequestMetric, RequestRateTarget, ScalingMetric};
-pub use route::{CheckedRoute, InvalidRoute, Route, RouteService, ServicePort};
+pub use route::{CheckedRoute, Route};
 pub use route_id::{RouteId, RouteKind};
 pub use rules::{HeaderMatch, MAX_COMBINATIONS, PathPrefix, RouteRule, RoutingRule};
+pub use service::{RouteService, ServicePort};
 pub use static_response::{ConfigMapKeyRef, ResponseMode, StaticResponse, StaticRoute};
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 
-use super::route::Errors;
+use super::errors::Errors;
 use crate::keys;
 
 /// Neap's annotations of an HTTPScaledObject or InterceptorRoute.

@@ -3,7 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::{Errors, RouteService, ServicePort, service_name};
+use super::errors::Errors;
+use super::service::{RouteService, ServicePort, service_name};
 use super::static_response::StaticResponse;
 use crate::open_enum::open_enum;
 

@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use super::annotations::RouteAnnotations;
 use super::cold_start::Overflow;
+use super::errors::{Errors, InvalidRoute, duration};
 use super::metrics::{RequestMetric, ScalingMetric, target_value};
-use super::route::{
-    CheckedRoute, Errors, InvalidRoute, Route, RouteService, ServicePort, duration, service_name,
-};
+use super::route::{CheckedRoute, Route};
 use super::route_id::RouteKind;
 use super::rules::{HeaderMatch, PathPrefix, RouteRule, RoutingRule, valid_rules};
+use super::service::{RouteService, ServicePort, service_name};
 use crate::advanced::AdvancedConfig;
 use crate::extensions::Extensions;
 use crate::keys;

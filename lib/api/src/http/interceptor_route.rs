@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::annotations::RouteAnnotations;
 use super::cold_start::ColdStart;
+use super::errors::{Errors, InvalidRoute, duration};
 use super::metrics::{DEFAULT_TARGET, RequestMetric, ScalingMetric};
-use super::route::{
-    CheckedRoute, Errors, InvalidRoute, Route, RouteService, ServicePort, duration, service_name,
-};
+use super::route::{CheckedRoute, Route};
 use super::rules::{RoutingRule, valid_rules};
+use super::service::{RouteService, ServicePort, service_name};
 use super::static_response::{StaticRoute, valid_static_routes};
 
 /// Requests, the Service that answers them, and how many of them one replica handles.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::{Errors, duration};
+use super::errors::{Errors, duration};
 
 /// Default of all target values.
 pub(super) const DEFAULT_TARGET: i32 = 100;

@@ -1,19 +1,14 @@
 //! What a route consists of, whichever kind of object defines it.
 
-use std::fmt::Display;
 use std::time::Duration;
-
-use neap_units::parse_go_duration;
 
 use super::annotations::RouteAnnotations;
 use super::cold_start::Overflow;
+use super::errors::InvalidRoute;
 use super::metrics::RequestMetric;
 use super::rules::RouteRule;
+use super::service::RouteService;
 use super::static_response::{StaticResponse, StaticRoute};
-use crate::validate::is_object_name;
-
-/// Maximum number of characters of a value in an error.
-const MAX_SHOWN: usize = 200;
 
 /// Which requests belong to a workload, and how they are answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,75 +58,6 @@ impl Route {
     }
 }
 
-/// A Service in the namespace of the route.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RouteService {
-    /// Name.
-    pub name: String,
-    /// Port.
-    pub port: ServicePort,
-}
-
-/// Returns the name of a Service, which is the value of `field`.
-pub(super) fn service_name(field: &str, name: &str, errors: &mut Errors) -> String {
-    if !is_object_name(name) {
-        errors.add(
-            field,
-            format!("{name:?}"),
-            "it must be the name of a Service",
-        );
-    }
-    name.to_owned()
-}
-
-/// A port of a Service.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ServicePort {
-    /// By number.
-    Number(i32),
-    /// By name.
-    Name(String),
-}
-
-impl Display for ServicePort {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Number(number) => number.fmt(f),
-            Self::Name(name) => name.fmt(f),
-        }
-    }
-}
-
-impl ServicePort {
-    /// Returns the port of which either the number or the name is set. `path` is that of the two fields.
-    pub(super) fn either(
-        path: &str,
-        number: Option<i32>,
-        name: Option<&str>,
-        errors: &mut Errors,
-    ) -> Self {
-        let name = name.filter(|name| !name.is_empty());
-        // The add-on's Go types write 0 for a number that is not set.
-        match (number.filter(|number| *number != 0), name) {
-            (Some(number), None) if (1..=65_535).contains(&number) => Self::Number(number),
-            (Some(number), None) => {
-                errors.add(&format!("{path}.port"), number, "it must be 1 to 65535");
-                Self::Number(number)
-            }
-            (None, Some(name)) => Self::Name(name.to_owned()),
-            (None, None) => {
-                errors.add(path, "no port", "either port or portName must be set");
-                Self::Number(0)
-            }
-            (Some(number), Some(name)) => {
-                let both = format!("port {number} and portName {name:?}");
-                errors.add(path, both, "only one of them may be set");
-                Self::Number(number)
-            }
-        }
-    }
-}
-
 /// As much of a route as is valid, and the errors of its object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedRoute {
@@ -151,40 +77,6 @@ impl CheckedRoute {
             Ok(route)
         } else {
             Err(InvalidRoute { errors })
-        }
-    }
-}
-
-/// Why an object does not define a route.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", errors.join("; "))]
-pub struct InvalidRoute {
-    /// One message per error, with the field, its value and what is allowed.
-    pub errors: Vec<String>,
-}
-
-/// Collects the errors of an object.
-#[derive(Debug, Default)]
-pub(super) struct Errors(pub(super) Vec<String>);
-
-impl Errors {
-    /// Adds an error. `allowed` is a sentence such as "it must be 1 or more".
-    pub(super) fn add(&mut self, field: &str, value: impl Display, allowed: impl Display) {
-        let value = value.to_string();
-        let message = format!("{field}: {value:.MAX_SHOWN$} is not allowed: {allowed}");
-        self.0.push(message);
-    }
-}
-
-/// Parses a duration such as `1m30s`. Returns `None` if it is absent or invalid.
-pub(super) fn duration(field: &str, text: Option<&str>, errors: &mut Errors) -> Option<Duration> {
-    let text = text.filter(|text| !text.is_empty())?;
-    match parse_go_duration(text) {
-        Some((negative, nanos)) if !negative || nanos == 0 => Some(Duration::from_nanos(nanos)),
-        _ => {
-            let allowed = "it must be a duration such as 500ms, 20s or 1m30s";
-            errors.add(field, format!("{text:?}"), allowed);
-            None
         }
     }
 }

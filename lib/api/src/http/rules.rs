@@ -4,7 +4,7 @@ use http::{HeaderName, HeaderValue};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::Errors;
+use super::errors::Errors;
 
 /// Maximum number of combinations of a host and a path in one list of rules. Each takes memory in all interceptors.
 pub const MAX_COMBINATIONS: usize = 1_000;

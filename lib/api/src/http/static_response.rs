@@ -6,7 +6,7 @@ use http::{HeaderName, HeaderValue};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::route::Errors;
+use super::errors::Errors;
 use super::rules::{MAX_COMBINATIONS, RoutingRule, check_rules, valid_part};
 use crate::open_enum::open_enum;
 

@@ -2,9 +2,9 @@
 
 use neap_connect::{Decoder, FieldError, PollError};
 
-use super::SOURCE_NAME;
 use super::cipher::Key;
 use super::der::Der;
+use super::error::SOURCE_NAME;
 use super::ticket::{Principal, Ticket};
 
 const VERSION: [u8; 2] = [5, 4];

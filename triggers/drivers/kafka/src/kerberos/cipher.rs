@@ -11,7 +11,7 @@ use aws_lc_rs::error::Unspecified;
 use aws_lc_rs::{hmac, pbkdf2};
 use neap_connect::PollError;
 
-use super::{SOURCE_NAME, malformed, random};
+use super::error::{SOURCE_NAME, malformed};
 
 const BLOCK: usize = 16;
 const ZERO_IV: [u8; BLOCK] = [0; BLOCK];
@@ -274,6 +274,13 @@ fn fold(label: &[u8]) -> [u8; BLOCK] {
         sum + u128::from(carry)
     });
     sum.to_be_bytes()
+}
+
+pub(super) fn random<const N: usize>() -> Result<[u8; N], PollError> {
+    let random = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
+    Ok(random
+        .map_err(|_| PollError::login(SOURCE_NAME, "the system has no random numbers"))?
+        .expose())
 }
 
 #[cfg(test)]

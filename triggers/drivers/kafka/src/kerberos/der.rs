@@ -6,7 +6,7 @@ use yasna::models::TaggedDerValue;
 use yasna::tags::{TAG_BITSTRING, TAG_GENERALIZEDTIME, TAG_GENERALSTRING, TAG_OCTETSTRING};
 use yasna::{Tag, construct_der, parse_der};
 
-use super::malformed;
+use super::error::malformed;
 
 const TIME_FORMAT: &str = "%Y%m%d%H%M%SZ";
 

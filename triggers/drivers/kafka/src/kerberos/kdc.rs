@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use super::cipher::{Cipher, Usage};
 use super::config::Config;
 use super::der::Der;
+use super::error::{SOURCE_NAME, malformed};
 use super::messages::{Reply, Request};
 use super::secret::Secret;
 use super::ticket::{Principal, Ticket};
-use super::{SOURCE_NAME, malformed};
 use crate::broker::Address;
 
 /// Leaves a login the time to try other KDCs.

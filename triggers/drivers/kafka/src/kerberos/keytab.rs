@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use neap_connect::{Decoder, FieldError, PollError};
 
-use super::SOURCE_NAME;
 use super::cipher::Key;
+use super::error::SOURCE_NAME;
 use super::ticket::Principal;
 
 const VERSION: [u8; 2] = [5, 2];

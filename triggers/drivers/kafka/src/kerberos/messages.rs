@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use neap_connect::{PollError, signing_time};
 
-use super::cipher::{Cipher, Key, Usage};
+use super::cipher::{Cipher, Key, Usage, random};
 use super::der::Der;
+use super::error::{SOURCE_NAME, malformed};
 use super::ticket::{Principal, Ticket};
-use super::{SOURCE_NAME, malformed, random};
 
 const VERSION: u8 = 5;
 

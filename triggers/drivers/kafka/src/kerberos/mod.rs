@@ -8,6 +8,7 @@ mod ccache;
 mod cipher;
 mod config;
 mod der;
+mod error;
 mod gssapi;
 mod kdc;
 mod keytab;
@@ -24,8 +25,6 @@ use self::kdc::Kdc;
 use self::secret::Secret;
 use self::ticket::{Principal, Ticket};
 use crate::broker::Broker;
-
-const SOURCE_NAME: &str = "the Kerberos KDC";
 
 const MAX_FIELD_BYTES: usize = 32 << 10;
 
@@ -100,15 +99,4 @@ impl Kerberos {
         )
         .await
     }
-}
-
-fn malformed() -> PollError {
-    PollError::invalid(SOURCE_NAME, "it does not follow the protocol")
-}
-
-fn random<const N: usize>() -> Result<[u8; N], PollError> {
-    let random = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
-    Ok(random
-        .map_err(|_| PollError::login(SOURCE_NAME, "the system has no random numbers"))?
-        .expose())
 }

@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use neap_connect::PollError;
 
 use super::cipher::{Cipher, Key};
+use super::error::{SOURCE_NAME, malformed};
 use super::messages::KeyInfo;
 use super::ticket::Principal;
-use super::{SOURCE_NAME, malformed};
 
 /// The KDC chooses how much work a password takes.
 const MAX_ROUNDS: u32 = 65_536;

@@ -1,0 +1,99 @@
+//! Settings of an [`Identity`](crate::Identity).
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::PathBuf;
+
+use super::caller::Role;
+use super::token::TokenPolicy;
+
+/// The names that certificates contain, and the agents that are accepted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IdentityConfig {
+    /// Neap's namespace.
+    pub namespace: String,
+    /// Name of this coordinator's pod.
+    pub pod_name: String,
+    /// Name of the Service that agents connect to.
+    pub service: String,
+    /// Name of the headless Service of the coordinators.
+    pub peers_service: String,
+    /// The cluster's DNS domain: `cluster.local`.
+    pub cluster_domain: String,
+    /// Name of the Secret and the ConfigMap of the authority: `neap-ca`.
+    pub authority_name: String,
+    /// Audience of the agents' tokens: `neap`.
+    pub audience: String,
+    /// Names of the ServiceAccounts in Neap's namespace that agents run as.
+    pub agent_service_accounts: Vec<String>,
+    /// Names of the ServiceAccounts in Neap's namespace that interceptors run as.
+    pub interceptor_service_accounts: Vec<String>,
+    /// Directory with `tls.crt`, `tls.key` and `ca.crt`, which cert-manager or another tool renews for all
+    /// coordinators. `None` if the coordinators create their own certificates.
+    pub tls_dir: Option<PathBuf>,
+}
+
+impl IdentityConfig {
+    /// Returns the chart's default names for this namespace and pod.
+    pub fn new(namespace: &str, pod_name: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            pod_name: pod_name.to_owned(),
+            service: "neap-coordinator".to_owned(),
+            peers_service: "neap-coordinator-peers".to_owned(),
+            cluster_domain: "cluster.local".to_owned(),
+            authority_name: "neap-ca".to_owned(),
+            audience: "neap".to_owned(),
+            agent_service_accounts: vec!["neap-agent".to_owned()],
+            interceptor_service_accounts: vec!["neap-interceptor".to_owned()],
+            tls_dir: None,
+        }
+    }
+
+    /// Returns the DNS names that agents and other coordinators verify.
+    pub(super) fn verified_names(&self) -> [String; 2] {
+        let (namespace, peers) = (&self.namespace, &self.peers_service);
+        [
+            format!("{}.{namespace}.svc", self.service),
+            format!("{}.{peers}.{namespace}.svc", self.pod_name),
+        ]
+    }
+
+    /// Returns all DNS names of this coordinator.
+    pub(super) fn dns_names(&self) -> Vec<String> {
+        let hosts = [
+            self.service.clone(),
+            format!("{}.{}", self.pod_name, self.peers_service),
+        ];
+        let mut names = Vec::new();
+        for host in hosts {
+            names.push(format!("{host}.{}.svc", self.namespace));
+            names.push(format!(
+                "{host}.{}.svc.{}",
+                self.namespace, self.cluster_domain
+            ));
+        }
+        names.push("localhost".to_owned());
+        names
+    }
+
+    pub(super) fn addresses() -> [IpAddr; 2] {
+        [
+            IpAddr::V4(Ipv4Addr::LOCALHOST),
+            IpAddr::V6(Ipv6Addr::LOCALHOST),
+        ]
+    }
+
+    pub(super) fn token_policy(&self, role: Role) -> TokenPolicy {
+        let service_accounts = match role {
+            Role::Agent => &self.agent_service_accounts,
+            Role::Interceptor => &self.interceptor_service_accounts,
+        };
+        TokenPolicy {
+            audience: self.audience.clone(),
+            service_accounts: service_accounts
+                .iter()
+                .map(|name| format!("{}/{name}", self.namespace))
+                .collect(),
+        }
+    }
+}

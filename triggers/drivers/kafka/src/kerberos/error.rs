@@ -1,0 +1,10 @@
+//! Errors of the exchange with a KDC.
+
+use neap_connect::PollError;
+
+/// Name of the KDC in errors.
+pub(super) const SOURCE_NAME: &str = "the Kerberos KDC";
+
+pub(super) fn malformed() -> PollError {
+    PollError::invalid(SOURCE_NAME, "it does not follow the protocol")
+}
