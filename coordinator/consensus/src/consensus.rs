@@ -18,7 +18,7 @@ use crate::error::{HandOverError, LeaveError, OpenError, ProposeError, RemoveErr
 use crate::leadership::{Leadership, Lease};
 use crate::log_store::{LogStore, LogWriter, RedbFile};
 use crate::net::{Channels, TlsSource};
-use crate::node::{Member, Node};
+use crate::node::{LEADER_TIMEOUT, Member, Node};
 use crate::other_voters::OtherVoter;
 use crate::ports::{Ports, Storage};
 use crate::position::LogPosition;
@@ -34,8 +34,6 @@ const LOST_CONNECTIONS_QUEUE: usize = 64;
 /// Time limit at shutdown for each step: raft, the tasks and the log file. A disk that does not answer
 /// can delay all of them.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
-/// A member that has not received a message from a leader for this long reports no leader.
-pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One open member of a cluster. Clones are cheap and refer to the same member. It runs until
 /// [`shutdown`](Consensus::shutdown), even if all clones are dropped.

@@ -13,8 +13,9 @@ use neap_units::{LeaderId, NodeId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::consensus::{Consensus, LEADER_TIMEOUT};
+use crate::consensus::Consensus;
 use crate::leadership::{Leader, Leadership};
+use crate::node::LEADER_TIMEOUT;
 use crate::status::{Role, Status};
 
 /// How often a leader without a lease checks whether it got one.

@@ -18,7 +18,6 @@ use crate::broadcast::Broadcast;
 use crate::cluster_id::ClusterId;
 use crate::codec::Identity;
 use crate::config::Config;
-use crate::consensus::LEADER_TIMEOUT;
 use crate::election::RecentGrant;
 use crate::leadership::{Leader, Leadership};
 use crate::lease::LeaseTracker;
@@ -27,6 +26,9 @@ use crate::net::Channels;
 use crate::state_machine_adapter::Formats;
 use crate::tombstone;
 use crate::types::{Peer, Raft, RaftLeaderId, leader_id};
+
+/// A member that has not received a message from a leader for this long reports no leader.
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// This replica, before and after it has joined a cluster.
 pub(crate) struct Node {

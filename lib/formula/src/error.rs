@@ -1,4 +1,5 @@
-use crate::MAX_FORMULA_BYTES;
+/// Maximum length of a formula in bytes.
+pub const MAX_FORMULA_BYTES: usize = 4096;
 
 /// Why a formula was rejected or has no numeric result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -26,13 +26,10 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use error::FormulaError;
+pub use error::{FormulaError, MAX_FORMULA_BYTES};
 pub use functions::SUPPORTED_FUNCTIONS;
 use node::Node;
 use value::Value;
-
-/// Maximum length of a formula in bytes.
-pub const MAX_FORMULA_BYTES: usize = 4096;
 
 /// A parsed formula. Formulas are compared and serialized by their source text.
 #[derive(Clone)]

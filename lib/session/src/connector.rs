@@ -13,7 +13,7 @@ use crate::credentials::Credentials;
 use crate::end::EndReason;
 
 /// Maximum time from the connection attempt to the first message of the coordinator.
-pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What is needed to authenticate coordinators, and to authenticate to them.
 #[derive(Clone, Debug)]
@@ -63,7 +63,9 @@ impl Connector {
             answers.first = Some(answers.next().await?);
             Ok(answers)
         });
-        opened.await.unwrap_or(Err(EndReason::NoAnswer))
+        opened
+            .await
+            .unwrap_or(Err(EndReason::NoAnswer(CONNECT_TIMEOUT)))
     }
 
     /// Opens a connection. Also returns the value of the `authorization` metadata for the call.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::connector::CONNECT_TIMEOUT;
 use crate::credentials::CredentialsError;
 
 /// Why a stream ended or could not be opened.
@@ -14,9 +13,9 @@ pub enum EndReason {
     /// No connection, or the server's certificate is not valid.
     #[error("cannot connect")]
     Connect(#[source] tonic::transport::Error),
-    /// The coordinator accepted the connection, but sent nothing.
-    #[error("no answer within {CONNECT_TIMEOUT:?}")]
-    NoAnswer,
+    /// The coordinator accepted the connection, but sent nothing for the given time.
+    #[error("no answer within {0:?}")]
+    NoAnswer(Duration),
     /// The coordinator ended the stream with an error.
     #[error("the coordinator ended the stream: {} ({})", .0.message(), code_label(.0.code()))]
     Status(#[source] Box<tonic::Status>),
@@ -36,7 +35,7 @@ impl EndReason {
     pub fn label(&self) -> &'static str {
         match self {
             Self::Credentials(_) => "credentials",
-            Self::Connect(_) | Self::NoAnswer => "connect",
+            Self::Connect(_) | Self::NoAnswer(_) => "connect",
             Self::Status(status) => code_label(status.code()),
             Self::Closed => "closed",
             Self::Silent(_) => "silent",

@@ -7,10 +7,7 @@ use aws_lc_rs::pbkdf2;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use yasna::{ASN1Result, BERReader};
 
-use super::pkcs12_cipher;
-
-/// The key states how much work its decryption takes. OpenSSL uses 2,048 rounds, and Java 10,000.
-pub(super) const MAX_ROUNDS: u32 = 10_000;
+use super::{MAX_ROUNDS, pkcs12_cipher};
 
 /// An object identifier, and its parameters in DER.
 pub(super) type Algorithm = (Vec<u64>, Vec<u8>);

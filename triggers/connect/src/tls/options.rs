@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::encrypted_key::{MAX_ROUNDS, decrypt_pem};
+use super::MAX_ROUNDS;
+use super::encrypted_key::decrypt_pem;
 use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::shared_file::SharedFile;

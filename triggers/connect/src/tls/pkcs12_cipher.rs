@@ -5,7 +5,7 @@ use cbc::Decryptor;
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockModeDecrypt, KeyIvInit};
 
-use super::encrypted_key::MAX_ROUNDS;
+use super::MAX_ROUNDS;
 
 // The last number of a cipher's object identifier.
 const TRIPLE_DES: u64 = 3;

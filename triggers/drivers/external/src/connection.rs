@@ -7,7 +7,8 @@ use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 use tonic::Status;
 
-use crate::SOURCE_NAME;
+/// Name of the event source in errors.
+pub(crate) const SOURCE_NAME: &str = "the external scaler";
 
 /// The default of gRPC, also without TLS.
 const DEFAULT_PORT: u16 = 443;

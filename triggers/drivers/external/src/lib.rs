@@ -12,9 +12,6 @@ use std::sync::Arc;
 
 use neap_triggers::driver::{TriggerType, http_requests_trigger};
 
-/// Name of the event source in errors.
-const SOURCE_NAME: &str = "the external scaler";
-
 /// The trigger types of this driver.
 #[must_use]
 pub fn triggers() -> [TriggerType; 2] {

@@ -6,7 +6,7 @@ use neap_connect::PollError;
 use neap_proto::external_scaler::{GetMetricSpecResponse, GetMetricsResponse};
 use neap_units::MilliValue;
 
-use crate::SOURCE_NAME;
+use crate::connection::SOURCE_NAME;
 
 /// Each metric costs a call in every poll.
 const MAX_METRICS: usize = 16;

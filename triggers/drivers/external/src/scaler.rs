@@ -11,8 +11,7 @@ use neap_triggers::{OnChange, PushSource, Reading, TriggerConfig};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::SOURCE_NAME;
-use crate::connection::{Client, Connection, Server, failed};
+use crate::connection::{Client, Connection, SOURCE_NAME, Server, failed};
 use crate::metrics::{self, Metrics};
 
 const MAX_TRIGGERS: usize = 20_000;

@@ -12,7 +12,7 @@ use neap_triggers::{
 };
 use neap_units::MilliValue;
 
-use crate::SOURCE_NAME;
+use crate::connection::SOURCE_NAME;
 use crate::metrics::Metrics;
 use crate::scaler::{Scaler, Scalers};
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use neap_connect::PollError;
 
-use crate::SOURCE_NAME;
 use crate::broker::{Address, Broker};
 use crate::cluster::Cluster;
 use crate::messages::{LogEnd, Metadata, Offsets, Partition};
+use crate::wire::SOURCE_NAME;
 
 /// Maximum number of open connections. Further brokers take turns on the last one.
 const MAX_BROKERS: usize = 32;

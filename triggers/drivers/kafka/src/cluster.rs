@@ -11,10 +11,10 @@ use neap_connect::{
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 
-use crate::SOURCE_NAME;
 use crate::broker::{Address, Broker};
 use crate::client::Client;
 use crate::sasl::Sasl;
+use crate::wire::SOURCE_NAME;
 
 const MAX_CLUSTERS: usize = 500;
 /// Maximum number of concurrent polls of one cluster.

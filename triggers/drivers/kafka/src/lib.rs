@@ -18,9 +18,6 @@ use std::sync::Arc;
 
 use neap_triggers::driver::TriggerType;
 
-/// Name of the event source in errors.
-const SOURCE_NAME: &str = "kafka";
-
 /// The trigger types of this driver. Triggers of a namespace that use the same cluster share its connections.
 #[must_use]
 pub fn triggers() -> [TriggerType; 2] {

@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use neap_connect::{Decoder, PollError};
 
-use crate::SOURCE_NAME;
 use crate::broker::{Address, Broker};
-use crate::wire::{Request, UNKNOWN_TOPIC, check_code, name, no_error, text};
+use crate::wire::{Request, SOURCE_NAME, UNKNOWN_TOPIC, check_code, name, no_error, text};
 
 const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;

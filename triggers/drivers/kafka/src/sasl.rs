@@ -7,10 +7,10 @@ use neap_connect::{Authorizer, FieldError, PollError, SaslExchange, Scram, TlsOp
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 
-use crate::SOURCE_NAME;
 use crate::broker::Broker;
 use crate::fields::uses_msk_iam;
 use crate::kerberos::Kerberos;
+use crate::wire::SOURCE_NAME;
 
 const MSK: AwsService = AwsService {
     name: "kafka-cluster",
@@ -153,7 +153,7 @@ async fn send_token(
 }
 
 impl SaslExchange for Broker {
-    const SOURCE_NAME: &str = crate::SOURCE_NAME;
+    const SOURCE_NAME: &str = SOURCE_NAME;
 
     async fn exchange(&mut self, message: &str) -> Result<String, PollError> {
         Ok(String::from_utf8_lossy(&self.authenticate(message).await?).into_owned())

@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, Clusters};
+use crate::fields;
 use crate::lag::{LagRules, Positions};
 use crate::messages::{LogEnd, Metadata, Offsets};
-use crate::wire::MAX_NAME;
-use crate::{SOURCE_NAME, fields};
+use crate::wire::{MAX_NAME, SOURCE_NAME};
 
 pub(crate) fn build(
     trigger: TriggerBuilder<'_>,

@@ -2,7 +2,8 @@
 
 use neap_connect::{Decoder, PollError};
 
-use crate::SOURCE_NAME;
+/// Name of the event source in errors.
+pub(crate) const SOURCE_NAME: &str = "kafka";
 
 /// Maximum length in bytes of the name of a topic, group or host.
 pub(crate) const MAX_NAME: usize = 255;

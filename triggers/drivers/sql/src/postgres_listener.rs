@@ -68,7 +68,7 @@ impl Listener {
 }
 
 impl Subscriber for Listener {
-    const SOURCE_NAME: &'static str = crate::postgresql::NAME;
+    const SOURCE_NAME: &'static str = "postgresql";
     type Connection = (PostgresClient, OwnedSemaphorePermit);
 
     async fn open(&self) -> Result<Self::Connection, PollError> {

@@ -4,8 +4,7 @@ use neap_connect::{Connector, FieldError, PollError, Server, signing_time};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 
-use super::amqp::{Connection, Value};
-use super::eventhub::NAME;
+use super::amqp::{Connection, SOURCE_NAME, Value};
 use super::servicebus_namespace::{Credential, Namespace};
 
 /// A partition, with the sequence numbers of its oldest and newest event.
@@ -42,7 +41,7 @@ impl PartitionReader {
         };
         let tls = has_tls.then(|| settings.tls_options());
         Ok(Self {
-            server: config.server(NAME, "the namespace", &address, port, tls)?,
+            server: config.server(SOURCE_NAME, "the namespace", &address, port, tls)?,
             credential,
             hub: hub.to_owned(),
             audience: format!("{scheme}://{address}/{hub}"),
@@ -87,7 +86,7 @@ impl Connector for PartitionReader {
         ];
         let request = [&read[..], &[("type", "com.microsoft:eventhub")]].concat();
         let hub = connection.request("$management", &request, None).await?;
-        let invalid = || PollError::invalid(NAME, "it is not a list of partitions");
+        let invalid = || PollError::invalid(SOURCE_NAME, "it is not a list of partitions");
         let ids = hub.body()?.get("partition_ids")?.items()?;
         let ids: Option<Vec<_>> = ids.into_iter().map(Value::text).collect();
         let mut partitions = Vec::new();

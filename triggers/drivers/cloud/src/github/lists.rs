@@ -10,7 +10,8 @@ use reqwest::StatusCode;
 use reqwest::header::IF_NONE_MATCH;
 use serde::de::DeserializeOwned;
 
-use super::runner::NAME;
+/// Name of the event source in errors.
+const SOURCE_NAME: &str = "github-runner";
 
 const PAGE_SIZE: usize = 100;
 /// GitHub itself ends a list of workflow runs after 1,000.
@@ -65,7 +66,7 @@ impl Lists {
             }
         }
         Err(PollError::invalid(
-            NAME,
+            SOURCE_NAME,
             format!("a list has more than {MAX_PAGES} pages"),
         ))
     }
@@ -115,7 +116,9 @@ impl Lists {
         self.http.pause(Duration::from_secs(
             reset.saturating_sub_signed(now.as_second()),
         ));
-        Err(PollError::RateLimited { source_name: NAME })
+        Err(PollError::RateLimited {
+            source_name: SOURCE_NAME,
+        })
     }
 }
 

@@ -2,8 +2,10 @@
 
 use neap_connect::{Decoder, PollError, ServerStream};
 
-use super::NAME;
 use crate::cell::{float, not_a_number, signed};
+
+/// Name of the event source in errors.
+const SOURCE_NAME: &str = "cassandra";
 
 // Operations.
 const ERROR: u8 = 0;
@@ -70,9 +72,9 @@ impl Session {
         ]
         .concat();
         let (_, result) = self.exchange(QUERY, &body).await?;
-        let rest = &mut Decoder::new(NAME, &result);
+        let rest = &mut Decoder::new(SOURCE_NAME, &result);
         let (ROWS, flags, 1) = (rest.i32()?, rest.i32()?, rest.i32()?) else {
-            return Err(not_a_number(NAME));
+            return Err(not_a_number(SOURCE_NAME));
         };
         if flags & HAS_MORE_PAGES != 0 {
             rest.sized_bytes()?;
@@ -83,12 +85,12 @@ impl Session {
             // bigint, counter, int, varint, smallint and tinyint.
             2 | 5 | 9 | 14 | 19 | 20 => signed,
             7 | 8 => float,
-            _ => return Err(not_a_number(NAME)),
+            _ => return Err(not_a_number(SOURCE_NAME)),
         };
         let rows = rest.i32()?;
         if rows == 0 && flags & HAS_MORE_PAGES != 0 {
             let reason = "its first page has no row; the query must scan less";
-            return Err(PollError::invalid(NAME, reason));
+            return Err(PollError::invalid(SOURCE_NAME, reason));
         }
         let length = if rows == 0 { 0 } else { rest.i32()?.max(0) };
         let bytes: Vec<u8> = rest.bytes(length)?.iter().rev().copied().collect();
@@ -108,13 +110,16 @@ impl Session {
         let mut body = stream.read(u32::from_be_bytes(length) as usize).await?;
         stream.end_response();
         if flags & HAS_WARNINGS != 0 {
-            let warnings = &mut Decoder::new(NAME, &body);
+            let warnings = &mut Decoder::new(SOURCE_NAME, &body);
             let count = warnings.i16()?;
             let length = 2 + skip_texts(warnings, count)?;
             body.drain(..length);
         }
         if operation == ERROR {
-            return Err(stream.refused(format!("error {:#06x}", Decoder::new(NAME, &body).i32()?)));
+            return Err(stream.refused(format!(
+                "error {:#06x}",
+                Decoder::new(SOURCE_NAME, &body).i32()?
+            )));
         }
         Ok((operation, body))
     }

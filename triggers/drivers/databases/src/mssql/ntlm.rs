@@ -5,8 +5,8 @@ use md4::{Digest, Md4};
 use md5::Md5;
 use neap_connect::{Decoder, PollError, signing_time};
 
-use super::NAME;
 use super::requests::utf16;
+use super::responses::SOURCE_NAME;
 
 const NEGOTIATE: &[u8] = b"NTLMSSP\0\x01\0\0\0";
 const CHALLENGE: &[u8] = b"NTLMSSP\0\x02\0\0\0";
@@ -47,7 +47,7 @@ impl<'a> Account<'a> {
         let (nonce, target) = parse_challenge(challenge)?;
         let response = self
             .response(nonce, target)
-            .ok_or_else(|| PollError::login(NAME, "the system has no random numbers"))?;
+            .ok_or_else(|| PollError::login(SOURCE_NAME, "the system has no random numbers"))?;
         let (no_older_response, workstation, no_session_key) =
             (vec![0; 24], utf16("neap"), Vec::new());
         let (mut message, mut values) = (AUTHENTICATE.to_vec(), Vec::new());
@@ -90,11 +90,14 @@ impl<'a> Account<'a> {
 
 /// Returns the server's nonce, and its description of itself.
 fn parse_challenge(message: &[u8]) -> Result<(&[u8], &[u8]), PollError> {
-    let mut fields = Decoder::new(NAME, message.strip_prefix(CHALLENGE).unwrap_or_default());
+    let mut fields = Decoder::new(
+        SOURCE_NAME,
+        message.strip_prefix(CHALLENGE).unwrap_or_default(),
+    );
     let (_name_and_flags, nonce, _reserved) =
         (fields.bytes(12)?, fields.bytes(8)?, fields.bytes(8)?);
     let (length, _capacity) = (u16::from_le_bytes(fields.array()?), fields.bytes(2)?);
-    let mut values = Decoder::new(NAME, message);
+    let mut values = Decoder::new(SOURCE_NAME, message);
     values.bytes(u32::from_le_bytes(fields.array()?))?;
     Ok((nonce, values.bytes(length)?))
 }

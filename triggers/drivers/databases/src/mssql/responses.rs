@@ -2,9 +2,11 @@
 
 use neap_connect::{Decoder, PollError};
 
-use super::NAME;
 use super::requests::END;
 use crate::cell::{float, not_a_number, signed, unsigned};
+
+/// Name of the event source in errors.
+pub(super) const SOURCE_NAME: &str = "mssql";
 
 // Tokens.
 const RETURN_STATUS: u8 = 0x79;
@@ -52,7 +54,7 @@ fn short(rest: &mut Decoder<'_>) -> Result<u16, PollError> {
 impl Outcome {
     pub(super) fn of(response: &[u8]) -> Result<Self, PollError> {
         let (mut outcome, mut column) = (Self::default(), None);
-        let rest = &mut Decoder::new(NAME, response);
+        let rest = &mut Decoder::new(SOURCE_NAME, response);
         while !rest.is_empty() {
             match rest.u8()? {
                 COLUMNS if column.is_some() => break,
@@ -77,7 +79,7 @@ impl Outcome {
                 }
                 token => {
                     let length = short(rest)?;
-                    outcome.note(token, &mut Decoder::new(NAME, rest.bytes(length)?))?;
+                    outcome.note(token, &mut Decoder::new(SOURCE_NAME, rest.bytes(length)?))?;
                 }
             }
         }
@@ -88,7 +90,7 @@ impl Outcome {
         match token {
             ERROR => {
                 return Err(PollError::refused(
-                    NAME,
+                    SOURCE_NAME,
                     format!("error {}", u32::from_le_bytes(data.array()?)),
                 ));
             }
@@ -120,7 +122,7 @@ struct Column {
 impl Column {
     fn read(rest: &mut Decoder<'_>) -> Result<Self, PollError> {
         if short(rest)? != 1 {
-            return Err(not_a_number(NAME));
+            return Err(not_a_number(SOURCE_NAME));
         }
         let _user_type_and_flags = rest.bytes(6)?;
         let (number, length) = match rest.u8()? {
@@ -138,7 +140,7 @@ impl Column {
             0x6a | 0x6c => rest
                 .array()
                 .map(|[_max_length, _precision, scale]| (Number::Decimal { scale }, None))?,
-            _ => return Err(not_a_number(NAME)),
+            _ => return Err(not_a_number(SOURCE_NAME)),
         };
         let name_length = rest.u8()?;
         rest.bytes(2 * usize::from(name_length))?;

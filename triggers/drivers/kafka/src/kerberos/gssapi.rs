@@ -7,8 +7,8 @@ use super::cipher::{Key, Usage};
 use super::der::Der;
 use super::messages::present;
 use super::ticket::Ticket;
-use crate::SOURCE_NAME;
 use crate::broker::Broker;
+use crate::wire::SOURCE_NAME;
 
 /// The object identifier of Kerberos, and the type of the first token.
 const PREFIX: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01\x00";

@@ -5,7 +5,8 @@ use neap_grpc::Channel;
 use neap_triggers::TriggerConfig;
 use reqwest::header::HeaderValue;
 
-use super::NAME;
+/// Name of the event source in errors.
+const SOURCE_NAME: &str = "predictkube";
 
 const ADDRESS: &str = "api.predictkube.com";
 /// Names a gateway. gRPC does not use the proxies for HTTP.
@@ -77,7 +78,7 @@ impl Engine {
             ),
         };
         Ok(Self {
-            server: config.server(NAME, URL_VARIABLE, address, port, tls)?,
+            server: config.server(SOURCE_NAME, URL_VARIABLE, address, port, tls)?,
             api_key: secret_header("apiKey", api_key)?,
         })
     }

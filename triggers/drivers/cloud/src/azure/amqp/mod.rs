@@ -6,9 +6,8 @@ mod value;
 
 use neap_connect::{Decoder, PollError, Server, ServerStream};
 
-pub(super) use self::value::Value;
 use self::value::{Encoded, MAX_ITEMS};
-use super::eventhub::NAME as SOURCE_NAME;
+pub(super) use self::value::{SOURCE_NAME, Value};
 
 /// Number of requests after which a connection is replaced. Then the credit for responses never has to be renewed.
 const MAX_REQUESTS: u32 = 5_000;

@@ -3,7 +3,8 @@
 
 use neap_connect::{Decoder, PollError};
 
-use super::SOURCE_NAME;
+/// Name of the event source in errors.
+pub(crate) const SOURCE_NAME: &str = "azure-eventhub";
 
 /// Maximum number of items in a list, map or array. An event hub has at most 2,000 partitions.
 pub(super) const MAX_ITEMS: u32 = 4_096;
