@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::hierarchy::{Hierarchies, directories, find_kubepods};
-use super::names::{Driver, container_id, is_qos_class, pod_uid};
+use super::names::{container_id, is_qos_class, pod_uid};
 use super::watch::{Dirty, Watched, Watcher};
 
 /// Number of scans without a search for new parent directories. The kubelet creates them when it
@@ -51,7 +51,6 @@ pub struct Tree {
     kubelet_root: Option<PathBuf>,
     /// Root of the hierarchy in which pods were found.
     root: Option<PathBuf>,
-    driver: Option<Driver>,
     parents: Vec<ParentDirectory>,
     /// Number of scans until the next search for parent directories.
     parent_search_skips: u8,
@@ -87,7 +86,6 @@ impl Tree {
             hierarchies,
             kubelet_root,
             root: None,
-            driver: None,
             parents: Vec::new(),
             parent_search_skips: 0,
             pods: HashMap::new(),
@@ -98,11 +96,6 @@ impl Tree {
     /// Returns the hierarchies of the node.
     pub fn hierarchies(&self) -> &Hierarchies {
         &self.hierarchies
-    }
-
-    /// Returns the kubelet's cgroup driver, once its directory was found.
-    pub fn driver(&self) -> Option<Driver> {
-        self.driver
     }
 
     /// Returns the root of the hierarchy in which pods were found.
@@ -196,7 +189,6 @@ impl Tree {
                 self.watch(&path, Watched::Pod(uid));
             }
         }
-        self.driver = found.first().map(|(_, driver)| *driver);
         let mut parents = Vec::with_capacity(found.len() * 3);
         for (kubepods, _) in found {
             for name in directories(&root.join(&kubepods)) {

@@ -59,7 +59,6 @@ fn pods_of_all_qos_classes_are_found_with_their_containers() {
     ];
     expected.sort_by_key(|change| format!("{change:?}"));
     assert_eq!(changes, expected);
-    assert_eq!(tree.driver(), Some(Driver::Cgroupfs));
     assert_eq!(scan(&mut tree), [], "nothing has changed");
 }
 
@@ -111,7 +110,6 @@ fn pods_are_found_in_a_qos_class_that_is_created_later() {
     mkdir(root.path(), &path);
     mkdir(root.path(), &format!("{pod}/crio-conmon-{}.scope", id(7)));
     assert_eq!(scan_changed(&mut tree), [appeared(A, &id(7), path)]);
-    assert_eq!(tree.driver(), Some(Driver::Systemd));
 }
 
 #[test]

@@ -18,8 +18,6 @@ pub enum Role {
 pub struct Caller {
     /// Name of the node that its pod is bound to.
     pub node_name: String,
-    /// UID of that Node object.
-    pub node_uid: String,
     /// `namespace/name` of its ServiceAccount.
     pub service_account: String,
     /// `namespace/name` of its pod.

@@ -57,7 +57,6 @@ impl LocalAgent {
             .collect();
         let caller = Caller {
             node_name: node.to_owned(),
-            node_uid: node.to_owned(),
             service_account: "local/neap-agent".to_owned(),
             pod: format!("local/{node}"),
             pod_uid: "local".to_owned(),

@@ -217,7 +217,6 @@ mod tests {
     fn agent() -> Caller {
         Caller {
             node_name: "n1".into(),
-            node_uid: "uid-of-n1".into(),
             service_account: "neap/neap-agent".into(),
             pod: "neap/neap-agent-n1".into(),
             pod_uid: "uid-of-pod".into(),

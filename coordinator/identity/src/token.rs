@@ -168,7 +168,6 @@ fn caller_of(claims: Claims, policy: &TokenPolicy, now: Timestamp) -> Result<Cal
         .ok_or(TokenError::MissingClaim("kubernetes.io.node"))?;
     Ok(Caller {
         node_name: node.name,
-        node_uid: node.uid,
         service_account,
         pod: format!("{namespace}/{}", pod.name),
         pod_uid: pod.uid,
@@ -209,7 +208,6 @@ mod tests {
         for maker in [TokenMaker::es256("k1"), TokenMaker::es384("k2")] {
             let caller = check(&maker, &maker.agent("node-1", now()).sign()).unwrap();
             assert_eq!(caller.node_name, "node-1");
-            assert_eq!(caller.node_uid, "uid-of-node-1");
             assert_eq!(caller.service_account, "neap/neap-agent");
             assert_eq!(caller.pod, "neap/neap-agent-node-1");
             assert_eq!(caller.expires, now() + Duration::from_secs(3_600));

@@ -103,8 +103,6 @@ pub mod reason {
     pub const SCALED_OBJECT_CHECK_FAILED: &str = "ScaledObjectCheckFailed";
     /// Ready=False of a ScaledJob.
     pub const SCALED_JOB_CHECK_FAILED: &str = "ScaledJobCheckFailed";
-    /// Ready=False: the target's replicas cannot be read.
-    pub const ERROR_GETTING_CURRENT_REPLICAS: &str = "ErrorGettingCurrentReplicas";
     /// Ready=False: no trigger works.
     pub const TRIGGER_ERROR: &str = "TriggerError";
     /// Ready=Unknown: some triggers fail.
@@ -115,18 +113,10 @@ pub mod reason {
     pub const SCALER_ACTIVE: &str = "ScalerActive";
     /// Active=False.
     pub const SCALER_NOT_ACTIVE: &str = "ScalerNotActive";
-    /// Active=False during the cooldown.
-    pub const SCALER_COOLDOWN: &str = "ScalerCooldown";
     /// Active=Unknown while the object is not ready.
     pub const UNKNOWN_STATE: &str = "UnknownState";
-    /// Fallback=True.
-    pub const FALLBACK_EXISTS: &str = "FallbackExists";
-    /// Fallback=False.
-    pub const NO_FALLBACK_FOUND: &str = "NoFallbackFound";
     /// Paused=True of a ScaledObject.
     pub const SCALED_OBJECT_PAUSED: &str = "ScaledObjectPaused";
-    /// Paused=False of a ScaledObject.
-    pub const SCALED_OBJECT_UNPAUSED: &str = "ScaledObjectUnpaused";
     /// Paused=True of a ScaledJob.
     pub const SCALED_JOB_PAUSED: &str = "ScaledJobPaused";
     /// Paused=False of a ScaledJob.
@@ -135,8 +125,6 @@ pub mod reason {
     pub const HPA_ACTIVE: &str = "HPAActive";
     /// HPAActive=True: the target has zero replicas, so metrics are not evaluated.
     pub const SCALING_DISABLED: &str = "ScalingDisabled";
-    /// HPAActive=False: metric values are missing.
-    pub const HPA_METRICS_UNAVAILABLE: &str = "HPAMetricsUnavailable";
 }
 
 /// Condition messages on which other tools rely.
@@ -153,15 +141,8 @@ pub mod message {
         "Some triggers defined in ScaledObject are not working correctly";
     /// Message for [`reason::SCALER_ACTIVE`](super::reason::SCALER_ACTIVE).
     pub const SCALER_ACTIVE: &str = "Scaling is performed because triggers are active";
-    /// Message for [`reason::SCALER_ACTIVE`](super::reason::SCALER_ACTIVE), if forced by annotation.
-    pub const SCALER_ACTIVE_FORCED: &str =
-        "Scaling is performed because activation is being forced by annotation";
     /// Message for [`reason::SCALER_NOT_ACTIVE`](super::reason::SCALER_NOT_ACTIVE).
     pub const SCALER_NOT_ACTIVE: &str = "Scaling is not performed because triggers are not active";
-    /// Message for [`reason::SCALER_COOLDOWN`](super::reason::SCALER_COOLDOWN).
-    pub const SCALER_COOLDOWN: &str = "Scaler cooling down because triggers are not active";
-    /// Message for [`reason::NO_FALLBACK_FOUND`](super::reason::NO_FALLBACK_FOUND).
-    pub const NO_FALLBACK_FOUND: &str = "No fallbacks are active on this scaled object";
     /// Message for [`reason::SCALED_OBJECT_PAUSED`](super::reason::SCALED_OBJECT_PAUSED).
     pub const SCALED_OBJECT_PAUSED: &str = "ScaledObject is paused";
 }

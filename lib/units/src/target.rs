@@ -68,14 +68,6 @@ impl TargetRef {
             name: name.into(),
         }
     }
-
-    /// Returns whether both refer to the same object. Ignores the API version and the case of the kind.
-    pub fn same_object(&self, other: &Self) -> bool {
-        self.namespace == other.namespace
-            && self.name == other.name
-            && self.group == other.group
-            && self.kind.eq_ignore_ascii_case(&other.kind)
-    }
 }
 
 impl fmt::Display for TargetRef {
@@ -101,16 +93,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn references_are_compared_without_version_and_case() {
+    fn an_api_version_is_split_into_group_and_version() {
         let a = TargetRef::new("db", "apps/v1", "StatefulSet", "mysql");
-        let b = TargetRef::new("db", "apps/v1beta2", "statefulset", "mysql");
-        assert!(a.same_object(&b));
-        assert!(!a.same_object(&TargetRef::new(
-            "db",
-            "apps.example.org/v1",
-            "StatefulSet",
-            "mysql"
-        )));
         assert_eq!(a.to_string(), "apps/v1.StatefulSet db/mysql");
         assert_eq!(
             TargetRef::new("db", "v1", "ReplicationController", "x")
