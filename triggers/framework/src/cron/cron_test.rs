@@ -22,12 +22,6 @@ fn an_invalid_schedule_is_refused_with_the_reason() {
     );
     assert!(error("@daily").contains("\"@daily\" must be five fields"));
     assert!(error("TZ=Mars/Base * * * * *").contains("IANA"));
-    assert!(
-        Schedule::parse_standard("@soon")
-            .expect_err("unknown")
-            .to_string()
-            .contains("@every")
-    );
 }
 
 #[test]

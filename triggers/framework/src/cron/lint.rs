@@ -9,7 +9,7 @@ use jiff::civil::{Date, DateTime, date};
 use jiff::tz::TimeZone;
 
 use super::next::{day_matches, has};
-use super::{Calendar, STAR, Schedule, ScheduleKind};
+use super::{Calendar, STAR, Schedule};
 
 /// The first day that is examined, a Monday. Triggers are built without a clock.
 const FIRST_DAY: Date = date(2029, 1, 1);
@@ -19,7 +19,7 @@ const DAYS: usize = 4 * 366;
 /// Returns a warning for a window with these schedules, each with its text. `None` if it does what they suggest.
 pub(crate) fn window_warning(start: (&Schedule, &str), end: (&Schedule, &str)) -> Option<String> {
     let has_one_zone = start.0.zone == end.0.zone;
-    let (start, end) = (Field::new("start", start)?, Field::new("end", end)?);
+    let (start, end) = (Field::new("start", start), Field::new("end", end));
     if start.never_occurs() {
         return Some(start.describe_never("always"));
     }
@@ -86,14 +86,11 @@ struct Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    fn new(name: &'static str, (schedule, text): (&'a Schedule, &'a str)) -> Option<Self> {
-        match &schedule.kind {
-            ScheduleKind::Calendar(calendar) => Some(Self {
-                name,
-                text,
-                calendar,
-            }),
-            ScheduleKind::Every(_) => None,
+    fn new(name: &'static str, (schedule, text): (&'a Schedule, &'a str)) -> Self {
+        Self {
+            name,
+            text,
+            calendar: &schedule.calendar,
         }
     }
 

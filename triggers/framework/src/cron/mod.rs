@@ -25,16 +25,9 @@ pub use trigger::{CronTrigger, TimedReading};
 /// A parsed schedule.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schedule {
-    kind: ScheduleKind,
+    calendar: Calendar,
     /// Time zone of the `TZ=` prefix. It overrides the zone that the caller passes.
     zone: Option<TimeZone>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-enum ScheduleKind {
-    Calendar(Calendar),
-    /// Interval in seconds, at least 1.
-    Every(i64),
 }
 
 /// Matching values of each field as a bit set: bit 5 of `minute` is set if minute 5 matches.
@@ -78,9 +71,9 @@ pub enum CronError {
     /// The time zone of the `TZ=` prefix is unknown.
     #[error("{0:?} must be the name of an IANA time zone such as Europe/Berlin")]
     Zone(String),
-    /// The descriptor is unknown, or descriptors are not allowed.
-    #[error("{0:?} must be five fields{1}")]
-    Descriptor(String, &'static str),
+    /// The schedule is a descriptor such as `@daily`, which KEDA refuses too.
+    #[error("{0:?} must be five fields")]
+    Descriptor(String),
 }
 
 impl Schedule {
@@ -89,16 +82,7 @@ impl Schedule {
     /// # Errors
     /// If the schedule is invalid or a descriptor.
     pub fn parse_fields(text: &str) -> Result<Self, CronError> {
-        parse::schedule(text, false)
-    }
-
-    /// Parses a schedule of five fields or a descriptor: `@yearly`, `@annually`, `@monthly`, `@weekly`, `@daily`,
-    /// `@midnight`, `@hourly` or `@every <duration>`.
-    ///
-    /// # Errors
-    /// If the schedule is invalid.
-    pub fn parse_standard(text: &str) -> Result<Self, CronError> {
-        parse::schedule(text, true)
+        parse::schedule(text)
     }
 
     /// Returns the first scheduled time after `after`, or `None` if there is none within five years.
@@ -109,12 +93,7 @@ impl Schedule {
 
     /// Like [`next`](Self::next), but ignores the `TZ=` prefix.
     fn next_in(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
-        match &self.kind {
-            ScheduleKind::Calendar(calendar) => next::first_after(calendar, after, zone),
-            ScheduleKind::Every(seconds) => {
-                Timestamp::from_second(next::floor_second(after).checked_add(*seconds)?).ok()
-            }
-        }
+        next::first_after(&self.calendar, after, zone)
     }
 }
 

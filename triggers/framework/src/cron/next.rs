@@ -17,7 +17,7 @@ const HOUR: i64 = 3600;
 const MINUTE: i64 = 60;
 
 /// Returns whole seconds since 1970, rounded down.
-pub(super) fn floor_second(at: Timestamp) -> i64 {
+fn floor_second(at: Timestamp) -> i64 {
     at.as_second() - i64::from(at.subsec_nanosecond() < 0)
 }
 

@@ -2,8 +2,7 @@
 
 use jiff::tz::TimeZone;
 
-use super::{Calendar, CronError, STAR, Schedule, ScheduleKind};
-use crate::go_text::parse_go_duration;
+use super::{Calendar, CronError, STAR, Schedule};
 
 /// Values of one of the five fields of a schedule.
 struct Unit {
@@ -56,8 +55,8 @@ pub fn time_zone(name: &str) -> Option<TimeZone> {
     }
 }
 
-/// Parses a schedule. Descriptors such as `@daily` are refused unless `descriptors` is true.
-pub(super) fn schedule(text: &str, descriptors: bool) -> Result<Schedule, CronError> {
+/// Parses a schedule. Descriptors such as `@daily` are refused.
+pub(super) fn schedule(text: &str) -> Result<Schedule, CronError> {
     if text.is_empty() {
         return Err(CronError::Empty);
     }
@@ -74,52 +73,24 @@ pub(super) fn schedule(text: &str, descriptors: bool) -> Result<Schedule, CronEr
         }
         None => (None, text),
     };
-    let kind = if text.starts_with('@') {
-        descriptor(text, descriptors)?
-    } else {
-        calendar(text)?
-    };
-    Ok(Schedule { kind, zone })
+    if text.starts_with('@') {
+        return Err(CronError::Descriptor(text.to_owned()));
+    }
+    let calendar = calendar(text)?;
+    Ok(Schedule { calendar, zone })
 }
 
-fn calendar(text: &str) -> Result<ScheduleKind, CronError> {
+fn calendar(text: &str) -> Result<Calendar, CronError> {
     let fields: Vec<&str> = text.split_whitespace().collect();
     let [minute, hour, day_of_month, month, day_of_week] = fields[..] else {
         return Err(CronError::FieldCount(fields.len()));
     };
-    Ok(ScheduleKind::Calendar(Calendar {
+    Ok(Calendar {
         minute: parse_field(minute, &MINUTE)?,
         hour: parse_field(hour, &HOUR)?,
         day_of_month: parse_field(day_of_month, &DAY_OF_MONTH)?,
         month: parse_field(month, &MONTH)?,
         day_of_week: parse_field(day_of_week, &DAY_OF_WEEK)?,
-    }))
-}
-
-fn descriptor(text: &str, allowed: bool) -> Result<ScheduleKind, CronError> {
-    let error = |alternatives| CronError::Descriptor(text.to_owned(), alternatives);
-    if !allowed {
-        return Err(error(""));
-    }
-    if let Some(duration) = text.strip_prefix("@every ") {
-        let (negative, nanos) = parse_go_duration(duration)
-            .ok_or_else(|| error(", or @every with a duration such as 1h30m"))?;
-        let seconds = if negative { 0 } else { nanos / 1_000_000_000 };
-        return Ok(ScheduleKind::Every(
-            i64::try_from(seconds).unwrap_or(i64::MAX).max(1),
-        ));
-    }
-    calendar(match text {
-        "@yearly" | "@annually" => "0 0 1 1 *",
-        "@monthly" => "0 0 1 * *",
-        "@weekly" => "0 0 * * 0",
-        "@daily" | "@midnight" => "0 0 * * *",
-        "@hourly" => "0 * * * *",
-        _ => {
-            return Err(error(
-                ", or one of @yearly, @annually, @monthly, @weekly, @daily, @midnight, @hourly, @every",
-            ));
-        }
     })
 }
 

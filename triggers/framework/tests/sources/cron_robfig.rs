@@ -56,11 +56,13 @@ fn schedules_equal_those_of_robfig_cron() {
 }
 
 fn check(record: &Record) -> Result<(), String> {
-    let parsed = if record.descriptors {
-        Schedule::parse_standard(&record.spec)
-    } else {
-        Schedule::parse_fields(&record.spec)
-    };
+    let parsed = Schedule::parse_fields(&record.spec);
+    if record.descriptors {
+        return match parsed {
+            Ok(_) => Err("accepted; KEDA allows no descriptors".to_owned()),
+            Err(_) => Ok(()),
+        };
+    }
     let schedule = match parsed {
         Ok(_) if record.error => return Err("accepted; refused by Go".to_owned()),
         Err(error) if !record.error => return Err(format!("refused ({error}); accepted by Go")),
@@ -123,7 +125,7 @@ proptest! {
 
     #[test]
     fn the_next_time_is_later_and_parsing_never_panics(text in "[-0-9*/,? A-Za-z@=]{0,24}", second in -1_000_000_000_i64..4_000_000_000) {
-        if let Ok(schedule) = Schedule::parse_standard(&text) {
+        if let Ok(schedule) = Schedule::parse_fields(&text) {
             let from = Timestamp::from_second(second).expect("in range");
             for zone in ["Pacific/Apia", "Europe/Berlin"] {
                 let next = schedule.next(from, &TimeZone::get(zone).expect("zone"));
