@@ -1,26 +1,24 @@
 //! Files that the releases have written. `tests/releases/golden/README.md` says how.
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read;
+#[path = "../../../tests/releases/golden/unpack.rs"]
+mod unpack;
 
-use flate2::read::GzDecoder;
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+pub(crate) use self::unpack::RELEASES;
+use self::unpack::unpack;
 use crate::answers::Decision;
 
-pub(crate) const RELEASES: [&str; 2] = ["18208f8", "1e8d02b"];
 /// Namespace of all targets in the files.
 pub(crate) const NAMESPACE: &str = "shop";
 
-pub(crate) fn read(release: &str, name: &str) -> Vec<u8> {
-    let path = format!("../../tests/releases/golden/{release}/{name}.gz");
-    let file = File::open(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
-    let mut bytes = Vec::new();
-    GzDecoder::new(file).read_to_end(&mut bytes).unwrap();
-    bytes
+pub(crate) fn read(release: &str, path: &str) -> Vec<u8> {
+    let (folder, name) = path.split_once('/').unwrap();
+    std::fs::read(unpack(release, folder).path().join(name)).unwrap()
 }
 
 /// Returns what the HTTP API of the release answered about each target while it wrote the history.
