@@ -85,7 +85,8 @@ use crate::trigger::ScaleTrigger;
 pub struct ScaledObjectSpec {
     /// The workload to scale.
     pub scale_target_ref: ScaleTarget,
-    /// Seconds between two polls of an event source. Defaults to 10, 15 or 30, depending on the replicas.
+    /// Seconds between two polls of an event source. Defaults to 10, 15 or 30, depending on the replicas and the
+    /// type of trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub polling_interval: Option<i32>,

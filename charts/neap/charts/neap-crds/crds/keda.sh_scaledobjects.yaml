@@ -233,7 +233,7 @@ spec:
                 minimum: 0
                 type: integer
               pollingInterval:
-                description: Seconds between two polls of an event source. Defaults to 10, 15 or 30, depending on the replicas.
+                description: Seconds between two polls of an event source. Defaults to 10, 15 or 30, depending on the replicas and the type of trigger.
                 format: int32
                 minimum: 1
                 type: integer
