@@ -30,18 +30,6 @@ impl Bytes {
         let milli = i128::from(self.0) * 1000;
         MilliValue::new(i64::try_from(milli).unwrap_or(i64::MAX))
     }
-
-    /// Returns the sum, at most `u64::MAX`.
-    #[must_use]
-    pub const fn saturating_add(self, other: Self) -> Self {
-        Self(self.0.saturating_add(other.0))
-    }
-
-    /// Returns the difference, at least 0.
-    #[must_use]
-    pub const fn saturating_sub(self, other: Self) -> Self {
-        Self(self.0.saturating_sub(other.0))
-    }
 }
 
 impl fmt::Display for Bytes {
