@@ -64,7 +64,7 @@ pub enum AuthorityError {
 
 /// The use of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CertificateKind {
+pub(super) enum CertificateKind {
     /// Servers that agents connect to.
     Server,
     /// Connections between coordinators, as server and as client.
@@ -72,7 +72,7 @@ pub enum CertificateKind {
 }
 
 /// A certificate authority with its private key.
-pub struct Authority {
+pub(super) struct Authority {
     certificate: CertificateDer<'static>,
     certificate_pem: String,
     key_pem: String,
@@ -82,19 +82,19 @@ pub struct Authority {
 }
 
 /// A certificate with its private key, ready for rustls.
-pub struct LeafCertificate {
+pub(super) struct LeafCertificate {
     /// The certificate, without its chain: clients know the authority.
-    pub certificate: CertificateDer<'static>,
+    pub(super) certificate: CertificateDer<'static>,
     /// The certificate in PEM form.
-    pub certificate_pem: String,
+    pub(super) certificate_pem: String,
     /// Its private key.
-    pub key: PrivateKeyDer<'static>,
+    pub(super) key: PrivateKeyDer<'static>,
     /// The private key in PEM form.
-    pub key_pem: String,
+    pub(super) key_pem: String,
     /// Start of the validity.
-    pub not_before: Timestamp,
+    pub(super) not_before: Timestamp,
     /// End of the validity.
-    pub not_after: Timestamp,
+    pub(super) not_after: Timestamp,
 }
 
 impl fmt::Debug for Authority {
@@ -120,7 +120,7 @@ impl Authority {
     ///
     /// # Errors
     /// [`AuthorityError::Make`] or [`AuthorityError::Time`].
-    pub fn generate(now: Timestamp) -> Result<Self, AuthorityError> {
+    pub(super) fn generate(now: Timestamp) -> Result<Self, AuthorityError> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::default();
         params
@@ -138,7 +138,7 @@ impl Authority {
     ///
     /// # Errors
     /// Which entry is invalid, and why.
-    pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, AuthorityError> {
+    pub(super) fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, AuthorityError> {
         Self::from_entries(("tls.crt", certificate_pem), ("tls.key", key_pem))
     }
 
@@ -178,7 +178,7 @@ impl Authority {
     ///
     /// # Errors
     /// [`AuthorityError::Make`] or [`AuthorityError::Time`].
-    pub fn sign(
+    pub(super) fn sign(
         &self,
         kind: CertificateKind,
         names: &[String],
@@ -222,12 +222,12 @@ impl Authority {
     }
 
     /// Returns the certificate in PEM form.
-    pub fn certificate_pem(&self) -> &str {
+    pub(super) fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
     /// Returns the certificate.
-    pub fn certificate(&self) -> &CertificateDer<'static> {
+    pub(super) fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
 
@@ -237,12 +237,12 @@ impl Authority {
     }
 
     /// Returns the start of the validity.
-    pub fn not_before(&self) -> Timestamp {
+    pub(super) fn not_before(&self) -> Timestamp {
         self.not_before
     }
 
     /// Returns the end of the validity.
-    pub fn not_after(&self) -> Timestamp {
+    pub(super) fn not_after(&self) -> Timestamp {
         self.not_after
     }
 }

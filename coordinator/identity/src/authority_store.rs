@@ -61,13 +61,13 @@ pub enum StoreError {
 
 /// The authorities of the installation.
 #[derive(Debug)]
-pub struct AuthorityState {
+pub(super) struct AuthorityState {
     /// Signs certificates.
-    pub current: Authority,
+    pub(super) current: Authority,
     /// Will sign after the next rotation step. Already trusted.
-    pub next: Option<Authority>,
+    pub(super) next: Option<Authority>,
     /// Signed before the last rotation. Trusted until it expires. In PEM form.
-    pub former: Option<String>,
+    pub(super) former: Option<String>,
 }
 
 /// The step that is due to replace an authority.
@@ -84,7 +84,7 @@ pub(super) enum Step {
 
 impl AuthorityState {
     /// Returns all trusted certificates in PEM form, the current one first.
-    pub fn bundle(&self) -> String {
+    pub(super) fn bundle(&self) -> String {
         let mut bundle = self.current.certificate_pem().to_owned();
         for more in [
             self.next.as_ref().map(Authority::certificate_pem),

@@ -18,7 +18,7 @@ const ALPN_H2: &[u8] = b"h2";
 /// This coordinator's certificates. Each handshake uses the latest ones. Before the first ones are set, handshakes
 /// fail.
 #[derive(Debug)]
-pub struct Credentials {
+pub(super) struct Credentials {
     provider: Arc<CryptoProvider>,
     server: ArcSwapOption<CertifiedKey>,
     peer: watch::Sender<Arc<PeerTls>>,
@@ -26,7 +26,7 @@ pub struct Credentials {
 
 impl Credentials {
     /// Creates credentials without certificates.
-    pub fn new(provider: Arc<CryptoProvider>) -> Self {
+    pub(super) fn new(provider: Arc<CryptoProvider>) -> Self {
         let no_certificates = PeerTls {
             ca: String::new(),
             certificate: String::new(),
@@ -43,7 +43,7 @@ impl Credentials {
     ///
     /// # Errors
     /// The provider cannot sign with the key.
-    pub fn set_server(&self, leaf: LeafCertificate) -> Result<(), rustls::Error> {
+    pub(super) fn set_server(&self, leaf: LeafCertificate) -> Result<(), rustls::Error> {
         let key = self.provider.key_provider.load_private_key(leaf.key)?;
         let chain = vec![leaf.certificate];
         self.set_server_chain(Arc::new(CertifiedKey::new(chain, key)));
@@ -58,7 +58,7 @@ impl Credentials {
     /// Sets the certificate for connections between coordinators, and the authorities that must have signed those of
     /// the others. Setting equal values does nothing, because each change makes the peer network rebuild its TLS
     /// settings.
-    pub fn set_peer(&self, peer: PeerTls) {
+    pub(super) fn set_peer(&self, peer: PeerTls) {
         self.peer.send_if_modified(|known| {
             let changed = **known != peer;
             if changed {
@@ -69,7 +69,7 @@ impl Credentials {
     }
 
     /// Returns the certificate and the authorities for connections between coordinators, and their later renewals.
-    pub fn peer(&self) -> watch::Receiver<Arc<PeerTls>> {
+    pub(super) fn peer(&self) -> watch::Receiver<Arc<PeerTls>> {
         self.peer.subscribe()
     }
 
@@ -77,7 +77,7 @@ impl Credentials {
     ///
     /// # Errors
     /// The crypto provider does not support TLS 1.3.
-    pub fn node_server(self: &Arc<Self>) -> Result<Arc<ServerConfig>, rustls::Error> {
+    pub(super) fn node_server(self: &Arc<Self>) -> Result<Arc<ServerConfig>, rustls::Error> {
         let mut config = ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_no_client_auth()

@@ -27,15 +27,15 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The keys cannot be read.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("cannot read the cluster's token signing keys from {path}: {reason}")]
-pub struct KeyError {
+pub(super) struct KeyError {
     /// The requested path.
-    pub path: &'static str,
+    pub(super) path: &'static str,
     /// Why the request failed.
-    pub reason: String,
+    pub(super) reason: String,
 }
 
 /// Fetches and caches the issuer and its keys.
-pub struct SigningKeys {
+pub(super) struct SigningKeys {
     client: kube::Client,
     clock: Arc<dyn Clock>,
     known: ArcSwapOption<KeySet>,
@@ -65,7 +65,7 @@ impl std::fmt::Debug for SigningKeys {
 
 impl SigningKeys {
     /// Creates an empty cache.
-    pub fn new(client: kube::Client, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(client: kube::Client, clock: Arc<dyn Clock>) -> Self {
         Self {
             client,
             clock,
@@ -78,7 +78,7 @@ impl SigningKeys {
     ///
     /// # Errors
     /// [`KeyError`] if the API server does not answer and no keys are cached.
-    pub async fn find(&self, id: &str) -> Result<(Arc<str>, Option<DecodingKey>), KeyError> {
+    pub(super) async fn find(&self, id: &str) -> Result<(Arc<str>, Option<DecodingKey>), KeyError> {
         if let Some(known) = self.known.load_full()
             && self.clock.boottime().since(known.fetched) < MAX_AGE
             && let Some(key) = known.by_id.get(id)

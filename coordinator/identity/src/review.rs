@@ -44,7 +44,7 @@ type PendingReview = Shared<BoxFuture<'static, ReviewOutcome>>;
 /// A review belongs to its token and not to a stream. So an agent that reconnects neither delays its own review nor adds
 /// another one to the queue.
 #[derive(Debug, Clone)]
-pub struct Reviewer(Arc<Inner>);
+pub(super) struct Reviewer(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -58,7 +58,7 @@ struct Inner {
 
 impl Reviewer {
     /// Creates a reviewer for tokens of this audience.
-    pub fn new(client: kube::Client, audience: &str) -> Self {
+    pub(super) fn new(client: kube::Client, audience: &str) -> Self {
         Self(Arc::new(Inner {
             reviews: Api::all(client),
             audience: audience.to_owned(),
@@ -70,7 +70,7 @@ impl Reviewer {
 
     /// Requests a review of the verified token of `caller`, within the rate limit. If one is pending, waits for its
     /// result.
-    pub async fn review(&self, token: &str, caller: &Caller) -> ReviewOutcome {
+    pub(super) async fn review(&self, token: &str, caller: &Caller) -> ReviewOutcome {
         let key = (caller.pod_uid.clone(), caller.expires);
         let review = {
             let mut pending = self.0.pending.lock();
@@ -81,7 +81,7 @@ impl Reviewer {
     }
 
     /// Returns whether the last review of the token of `caller` failed.
-    pub fn has_rejected(&self, caller: &Caller) -> bool {
+    pub(super) fn has_rejected(&self, caller: &Caller) -> bool {
         let key = (caller.pod_uid.clone(), caller.expires);
         self.0.rejected.lock().contains(&key)
     }

@@ -20,16 +20,16 @@ const EXPIRY_LEEWAY: Duration = Duration::from_secs(30);
 
 /// The tokens that are accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenPolicy {
+pub(super) struct TokenPolicy {
     /// The audience that the token must name: `neap`.
-    pub audience: String,
+    pub(super) audience: String,
     /// `namespace/name` of the accepted ServiceAccounts.
-    pub service_accounts: Vec<String>,
+    pub(super) service_accounts: Vec<String>,
 }
 
 /// The claims that Neap reads.
 #[derive(Debug, Clone, Deserialize)]
-pub struct Claims {
+struct Claims {
     exp: i64,
     nbf: Option<i64>,
     #[serde(rename = "kubernetes.io")]

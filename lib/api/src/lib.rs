@@ -45,9 +45,7 @@ pub use scaled_object::{
     GroupVersionKindResource, Health, HealthStatus, ScaledObject, ScaledObjectSpec,
     ScaledObjectStatus, TriggerActivityStatus,
 };
-pub use scaled_object_defaults::{
-    DEFAULT_COOLDOWN_PERIOD, DEFAULT_MAX_REPLICAS, DEFAULT_POLLING_INTERVAL, HPA_NAME_PREFIX, Pause,
-};
+pub use scaled_object_defaults::{DEFAULT_MAX_REPLICAS, Pause};
 pub use selector::{LabelSet, Requirement, Selector, SelectorError};
 pub use trigger::{AuthenticationKind, AuthenticationRef, ScaleTrigger, types_and_authentications};
 pub use trigger_authentication::{

@@ -12,13 +12,13 @@ use crate::scaled_object::{ScaledObject, ScaledObjectSpec};
 use crate::trigger::ScaleTrigger;
 
 /// Default of `pollingInterval`.
-pub const DEFAULT_POLLING_INTERVAL: Duration = Duration::from_secs(30);
+const DEFAULT_POLLING_INTERVAL: Duration = Duration::from_secs(30);
 /// Default of `cooldownPeriod`.
-pub const DEFAULT_COOLDOWN_PERIOD: Duration = Duration::from_secs(300);
+const DEFAULT_COOLDOWN_PERIOD: Duration = Duration::from_secs(300);
 /// Default of `maxReplicaCount`.
 pub const DEFAULT_MAX_REPLICAS: i32 = 100;
 /// Prefix of default HPA names.
-pub const HPA_NAME_PREFIX: &str = "keda-hpa-";
+const HPA_NAME_PREFIX: &str = "keda-hpa-";
 
 impl ScaledObjectSpec {
     /// Returns whether only the HPA would query the event sources, because the target is never inactive.
