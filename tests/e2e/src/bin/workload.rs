@@ -1,12 +1,13 @@
 //! Program of the test pods: a server, or a load generator.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use neap_e2e::{Load, close_connections, drive, serve_http};
+use tokio::net::TcpSocket;
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
@@ -22,6 +23,9 @@ enum Mode {
         /// CPU time that each request uses, in milliseconds.
         #[arg(long, default_value_t = 0)]
         cpu_ms: u64,
+        /// Limit of the accept queue.
+        #[arg(long, default_value_t = 128)]
+        backlog: u32,
     },
     /// Serves HTTP requests concurrently. Drops those in flight when it ends.
     Http {
@@ -70,9 +74,10 @@ async fn main() -> Result<()> {
             port,
             service_ms,
             cpu_ms,
+            backlog,
         } => {
-            let listener = TcpListener::bind(("0.0.0.0", port))
-                .with_context(|| format!("listening on port {port}"))?;
+            let listener =
+                listen(port, backlog).with_context(|| format!("listening on port {port}"))?;
             std::thread::spawn(move || {
                 for stream in listener.incoming().flatten() {
                     let _ = serve(
@@ -121,6 +126,16 @@ async fn main() -> Result<()> {
     }
     // The server thread blocks in `accept`, so exit without waiting for it.
     std::process::exit(0);
+}
+
+/// Returns a blocking listener. The standard library has no way to choose the limit of its queue.
+fn listen(port: u16, backlog: u32) -> Result<TcpListener> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::UNSPECIFIED, port).into())?;
+    let listener = socket.listen(backlog)?.into_std()?;
+    listener.set_nonblocking(false)?;
+    Ok(listener)
 }
 
 fn serve(mut stream: TcpStream, service: Duration, cpu: Duration) -> Result<()> {

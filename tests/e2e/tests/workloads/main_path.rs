@@ -42,7 +42,9 @@ async fn accept_queue(metric: &str, value: &str, limit: f64) -> Result<()> {
     let app = Workload {
         name: "prefork",
         kind: "Deployment",
-        args: &["serve", "--service-ms", "100"],
+        // Until more pods are ready, the queue of the first grows by 15 connections per second. It must hold them all,
+        // because connections that meet a full queue may be reset.
+        args: &["serve", "--service-ms", "100", "--backlog", "4096"],
         replicas: 1,
         cpu_request: Some("10m"),
     };
