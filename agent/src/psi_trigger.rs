@@ -38,6 +38,8 @@ impl AsFd for PsiTrigger {
 
 #[cfg(test)]
 mod tests {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
     use super::*;
 
     #[test]
@@ -50,39 +52,14 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_accepts_the_trigger_or_returns_a_known_error() {
-        match PsiTrigger::new(Path::new("/proc")) {
-            Ok(trigger) => {
-                let mut fds = [rustix::event::PollFd::new(
-                    &trigger,
-                    rustix::event::PollFlags::PRI,
-                )];
-                rustix::event::poll(
-                    &mut fds,
-                    Some(&rustix::event::Timespec {
-                        tv_sec: 0,
-                        tv_nsec: 0,
-                    }),
-                )
-                .unwrap();
-                assert!(
-                    !fds[0].revents().contains(rustix::event::PollFlags::ERR),
-                    "the trigger is not active"
-                );
-            }
-            Err(error) => {
-                println!("skipped: no PSI trigger: {error}");
-                assert!(
-                    matches!(
-                        error.kind(),
-                        io::ErrorKind::NotFound
-                            | io::ErrorKind::PermissionDenied
-                            | io::ErrorKind::InvalidInput
-                            | io::ErrorKind::Unsupported
-                    ),
-                    "{error:?}"
-                );
-            }
-        }
+    #[ignore = "needs psi-triggers: tests/run unit"]
+    fn the_kernel_accepts_the_trigger() {
+        let trigger = PsiTrigger::new(Path::new("/proc")).unwrap();
+        let mut fds = [PollFd::new(&trigger, PollFlags::PRI)];
+        poll(&mut fds, Some(&Timespec::default())).unwrap();
+        assert!(
+            !fds[0].revents().contains(PollFlags::ERR),
+            "the trigger is not active"
+        );
     }
 }

@@ -1,5 +1,4 @@
-//! Tests the whole agent with real cgroups and network namespaces of this machine. Skipped without
-//! root.
+//! Tests the whole agent with real cgroups and network namespaces of this machine.
 
 #![allow(
     clippy::unwrap_used,
@@ -13,7 +12,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use neap_proto::node::{AcceptQueue, Directives, PodDirective, SeriesKind};
-use support::kernel::{Kubepods, permitted};
+use support::kernel::Kubepods;
 use support::{Agent, AgentProcess, Coordinator, Pki};
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -30,24 +29,9 @@ server = socket.socket(); server.bind((\"0.0.0.0\", 8080)); server.listen(50)
 clients = [socket.create_connection((\"127.0.0.1\", 8080)) for _ in range(3)]
 while True: time.sleep(60)'";
 
-/// Whether this machine has Python. Prints a message if not.
-fn has_python() -> bool {
-    let found = std::process::Command::new("python3")
-        .arg("-c")
-        .arg("")
-        .status()
-        .is_ok_and(|status| status.success());
-    if !found {
-        println!("skipped: no python3");
-    }
-    found
-}
-
 #[tokio::test]
+#[ignore = "needs cgroups: tests/run unit"]
 async fn a_busy_pod_is_measured_through_its_cgroups() {
-    if !permitted() {
-        return;
-    }
     let kubepods = Kubepods::new("busy");
     let pki = Pki::new();
     let mut leader = Coordinator::start(&pki).await;
@@ -92,10 +76,8 @@ async fn a_busy_pod_is_measured_through_its_cgroups() {
 }
 
 #[tokio::test]
+#[ignore = "needs cgroups, ip, python3: tests/run unit"]
 async fn accept_queues_in_a_pods_own_namespace_are_read() {
-    if !permitted() || !has_python() {
-        return;
-    }
     let kubepods = Kubepods::new("queue");
     let pki = Pki::new();
     let mut leader = Coordinator::start(&pki).await;
@@ -159,10 +141,8 @@ async fn accept_queues_in_a_pods_own_namespace_are_read() {
 }
 
 #[tokio::test]
+#[ignore = "needs cgroups: tests/run unit"]
 async fn a_pod_is_not_looked_up_while_its_processes_are_in_the_nodes_namespace() {
-    if !permitted() {
-        return;
-    }
     let kubepods = Kubepods::new("starting");
     let pki = Pki::new();
     let mut leader = Coordinator::start(&pki).await;
@@ -203,12 +183,10 @@ async fn a_pod_is_not_looked_up_while_its_processes_are_in_the_nodes_namespace()
 }
 
 #[tokio::test]
+#[ignore = "needs cgroups: tests/run unit"]
 async fn short_lived_pods_leak_no_descriptors_and_no_namespaces() {
     const PODS: usize = 60;
     const START_INTERVAL: Duration = Duration::from_millis(100);
-    if !permitted() {
-        return;
-    }
     let kubepods = Kubepods::new("churn");
     let pki = Pki::new();
     let mut leader = Coordinator::start(&pki).await;

@@ -303,14 +303,14 @@ fn check_quickstart(mut up: Up) -> Started {
 }
 
 #[test]
-#[ignore = "tests/run quickstart"]
+#[ignore = "needs the ports of the quickstart: tests/run quickstart"]
 fn the_readme_command_scales_all_targets_up_and_down_and_stops_everything() {
     let command = format!("{} --json", readme_command());
     check_quickstart(Up::start(&repository(), &command));
 }
 
 #[test]
-#[ignore = "tests/run quickstart"]
+#[ignore = "needs the ports of the quickstart: tests/run quickstart"]
 fn an_installed_command_runs_the_built_in_quickstart_and_leaves_no_file() {
     let installed = Installed::new();
     let started = check_quickstart(installed.start("up --json"));
@@ -325,7 +325,7 @@ fn wait_for_ready(up: &mut Up, workload: &str) {
 }
 
 #[test]
-#[ignore = "tests/run quickstart"]
+#[ignore = "needs the ports of the quickstart: tests/run quickstart"]
 fn an_installed_command_runs_the_folder_of_init_and_keeps_its_scale_after_a_kill() {
     let installed = Installed::new();
     let mut init = installed.start("init");
@@ -367,7 +367,7 @@ fn an_installed_command_runs_the_folder_of_init_and_keeps_its_scale_after_a_kill
 }
 
 #[test]
-#[ignore = "tests/run quickstart"]
+#[ignore = "needs the ports of the quickstart: tests/run quickstart"]
 fn the_live_view_shows_targets_and_restores_the_terminal() {
     let state = tempfile::tempdir().unwrap();
     let command = format!(

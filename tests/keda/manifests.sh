@@ -1,7 +1,7 @@
-# Manifests of real users, applied without changes. They are in ../shared/manifests, or in NEAP_MANIFESTS.
+# Manifests of real users, applied without changes. They are in the folder NEAP_MANIFESTS.
 # shellcheck shell=bash
 
-manifests=${NEAP_MANIFESTS:-$neap_root/../shared/manifests}
+manifests=${NEAP_MANIFESTS:-}
 USERS_OBJECTS=/apis/keda.sh/v1alpha1/namespaces/users/scaledobjects
 gets_replicas() { eventually "/apis/apps/v1/namespaces/users/deployments/$1" ".spec.replicas == $2"; }
 apply_manifest() { check "$1 is accepted" k -n users apply -f "$manifests/$1"; }
@@ -61,7 +61,7 @@ YAML
 }
 
 part_manifests() {
-  [ -d "$manifests" ] || { echo "skipped: $manifests does not exist (NEAP_MANIFESTS sets the folder)"; return; }
+  can_run "keda --manifests" NEAP_MANIFESTS || return
   need_packages mariadbd:mariadb-server
   build_programs --test workloads
   cloud_manifests

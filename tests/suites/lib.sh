@@ -3,7 +3,7 @@
 # NEAP_OPTIMISED=1 selects the optimised build, for the figures that a suite prints.
 export NEAP_OPTIMISED=${NEAP_OPTIMISED:-}
 . "$(dirname "${BASH_SOURCE[0]}")/../build.sh"
-passed=0 failed=0
+passed=0 failed=0 skipped=0
 # With NEAP_SHORT, suites repeat their faults less often and leave out the slowest parts. tests/run sets it for CI's suites.
 
 # at_exit COMMAND: runs the command when the suite ends. The last registered command runs first.
@@ -34,16 +34,25 @@ give_up() {
   exit 1
 }
 
-# leave_out WHAT REASON: reports tests that cannot run on this machine; tests/run lists them at its end. CI as root has to
-# have everything, so there it is a failure.
+# leave_out WHAT REASON: counts a test that cannot run on this machine as skipped; tests/run lists it at its end. In CI it
+# counts as failed, unless CONTRIBUTING.md names it.
 leave_out() {
-  echo "left out: $1: $2"
-  [ -n "${NEAP_CI:-}" ] && [ "$EUID" -eq 0 ] || return 0
-  failed=$((failed + 1))
-  echo "FAIL  CI can run $1"
+  if [ -z "${NEAP_CI:-}" ] || ci_may_skip "$1"; then
+    skipped=$((skipped + 1))
+    echo "skipped: $1: $2"
+  else
+    failed=$((failed + 1))
+    echo "FAIL  CI may not skip $1: $2"
+  fi
 }
 
-# is_missing NEED: succeeds, and prints the reason, if this machine lacks something: a program, or one of the words below.
+# ci_may_skip WHAT: succeeds if the first column of the table in CONTRIBUTING.md has this name.
+ci_may_skip() {
+  [[ $(sed -n '/^### What CI may skip$/,/^#/p' "$neap_root/CONTRIBUTING.md" | cut -sd'|' -f2) == *"\`$1\`"* ]]
+}
+
+# is_missing NEED: succeeds, and prints the reason, if this machine lacks something: a program, a variable NEAP_*, or one
+# of the words below.
 is_missing() {
   local minimum
   case $1 in
@@ -60,11 +69,23 @@ is_missing() {
     helm) [ -z "${NEAP_HELM:-}" ] && is_missing bed >/dev/null && echo "needs root and Go to build Helm, or its path in NEAP_HELM" ;;
     checkout) ! git -C "$neap_root" ls-files --error-unmatch Cargo.toml >/dev/null 2>&1 && echo "needs a checkout of git" ;;
     keda) [ -z "${KEDA_SOURCE:-}" ] && echo "needs KEDA's sources in KEDA_SOURCE; see tests/suites/real-keda.sh" ;;
+    cgroups)
+      is_missing root || is_missing namespaces ||
+        { ! grep -q ' /sys/fs/cgroup[^ ]* cgroup2\? rw' /proc/mounts && echo "needs writable cgroups in /sys/fs/cgroup"; }
+      ;;
+    ipv6) [ ! -e /proc/net/if_inet6 ] && echo "needs IPv6" ;;
+    psi-triggers)
+      # The capability is bit 24.
+      ! { grep -qs . /proc/pressure/memory && ((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) >> 24 & 1)); } &&
+        echo "needs a kernel with PSI, and CAP_SYS_RESOURCE"
+      ;;
+    postgresql) is_missing initdb >/dev/null && is_missing pg_ctlcluster >/dev/null && echo "needs PostgreSQL" ;;
+    NEAP_*) [ -z "${!1:-}" ] && echo "needs $1; see tests/README.md" ;;
     *) ! PATH=$PATH:/usr/sbin command -v "$1" >/dev/null && echo "needs $1" ;;
   esac
 }
 
-# can_run WHAT NEED...: succeeds if this machine has all that is needed. Otherwise it reports WHAT as left out.
+# can_run WHAT NEED...: succeeds if this machine has all that is needed. Otherwise it counts WHAT as skipped.
 can_run() {
   local need reason
   for need in "${@:2}"; do
@@ -74,12 +95,24 @@ can_run() {
   done
 }
 
-# count_cargo FILE: adds up the "test result:" lines of cargo test.
+# count_cargo FILE: adds up the "test result:" lines of cargo test. A program that crashes or does not compile prints no
+# such line. That is a failure, and so is a run without any test.
 count_cargo() {
   local ok bad
   ok=$(sed -n 's/^test result: .* \([0-9]*\) passed; .*/\1/p' "$1" | awk '{n += $1} END {print n + 0}')
   bad=$(sed -n 's/^test result: .* \([0-9]*\) failed; .*/\1/p' "$1" | awk '{n += $1} END {print n + 0}')
+  if [ "$bad" -eq 0 ] && { [ "$ok" -eq 0 ] || grep -qE '^error: ((doc)?test failed|could not compile)' "$1"; }; then
+    bad=1
+    echo "FAIL  cargo test ran no test, or did not finish"
+  fi
   passed=$((passed + ok)) failed=$((failed + bad))
+}
+
+# ignored_tests: prints "NAME REASON" for each Rust test that has the attribute "ignore".
+ignored_tests() {
+  find "$neap_root" -mindepth 1 \( -name '.*' -o -path '*/target/debug' \) -prune -o -name '*.rs' -exec awk '
+    /^ *#\[ignore/ { split($0, parts, "\""); reason = parts[2]; is_ignored = 1 }
+    is_ignored && sub(/^ *(async )?fn /, "") { sub(/\(.*/, ""); print $0, reason; is_ignored = 0 }' {} + | sort
 }
 
 # need_packages PROGRAM:PACKAGE...: installs the Debian packages of missing programs, if run by root.
@@ -140,6 +173,6 @@ cargo_in_bed() {
 }
 
 closing() {
-  echo "$passed passed, $failed failed"
+  echo "$passed passed, $failed failed, $skipped skipped"
   [ "$failed" -eq 0 ]
 }

@@ -195,15 +195,18 @@ mod tests {
     }
 
     #[test]
-    fn wildcard_and_dual_stack_listeners_are_found_by_an_ipv4_address() {
+    fn a_wildcard_listener_is_found_by_an_ipv4_address() {
         let mut diag = DiagSocket::open().unwrap();
         let v4 = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
         let port = v4.local_addr().unwrap().port();
         assert!(diag.listener(LOCAL, port, ANY_COOKIE).unwrap().is_some());
-        let Ok(v6) = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) else {
-            println!("skipped: no IPv6");
-            return;
-        };
+    }
+
+    #[test]
+    #[ignore = "needs ipv6: tests/run unit"]
+    fn a_dual_stack_listener_is_found_by_an_ipv4_address() {
+        let mut diag = DiagSocket::open().unwrap();
+        let v6 = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).unwrap();
         let port = v6.local_addr().unwrap().port();
         let found = diag.listener(LOCAL, port, ANY_COOKIE).unwrap().unwrap();
         assert_eq!(found.family, Family::V6);

@@ -198,12 +198,10 @@ fn a_pod_is_read_at_its_interval_until_it_vanishes() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces: tests/run unit"]
 fn a_changed_accept_queue_is_sent_in_the_same_step() {
     let namespaces = Namespaces::new(Path::new("/proc")).unwrap();
-    if !namespaces.permitted() {
-        println!("skipped: only root can enter namespaces");
-        return;
-    }
+    assert!(namespaces.permitted(), "only root can enter namespaces");
     let mut fixture = Fixture::with(Some(namespaces));
     let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = server.local_addr().unwrap().port();

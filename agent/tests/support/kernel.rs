@@ -8,24 +8,6 @@ use tokio::time::Instant;
 
 const ROOT: &str = "/sys/fs/cgroup";
 
-/// Whether the test may create cgroups and namespaces. Prints the reason if not.
-pub(crate) fn permitted() -> bool {
-    if !rustix::process::geteuid().is_root() {
-        println!("skipped: only root can create cgroups and network namespaces");
-        return false;
-    }
-    let entered = Command::new("unshare").args(["--net", "true"]).status();
-    if !entered.is_ok_and(|status| status.success()) {
-        println!("skipped: unshare --net does not work here");
-        return false;
-    }
-    if hierarchies().is_empty() {
-        println!("skipped: no cgroup hierarchy at {ROOT}");
-        return false;
-    }
-    true
-}
-
 fn hierarchies() -> Vec<PathBuf> {
     let root = Path::new(ROOT);
     if root.join("cgroup.controllers").exists() {

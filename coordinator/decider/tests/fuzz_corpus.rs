@@ -31,7 +31,7 @@ fn snapshots_of_the_corpus_and_variants_pass() {
 
 /// Run it after a change of a format: `cargo test -p neap-decider --test fuzz_corpus -- --ignored`
 #[test]
-#[ignore = "writes the valid inputs of the corpus"]
+#[ignore = "not a test: writes the valid inputs of the corpus"]
 fn write_corpus() {
     let state = fs::read(corpus::folder().join("state/busy")).expect("a decision state");
     let command = Command {

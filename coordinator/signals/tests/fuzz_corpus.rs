@@ -23,7 +23,7 @@ fn agent_messages_of_the_corpus_and_variants_pass() {
 
 /// Run it after a change of the protocol: `cargo test -p neap-signals --test fuzz_corpus -- --ignored`
 #[test]
-#[ignore = "writes the valid inputs of the corpus"]
+#[ignore = "not a test: writes the valid inputs of the corpus"]
 fn write_corpus() {
     let folder = corpus::folder().join("agent_messages");
     fs::create_dir_all(&folder).expect("a folder");

@@ -72,7 +72,7 @@ async fn through_interceptor(
 }
 
 #[tokio::test]
-#[ignore = "conformance"]
+#[ignore = "needs the test suites of others: tests/run conformance"]
 async fn h2spec_passes() {
     let pod = Pod::start().await;
     // Without TLS, an invalid preface of HTTP/2 is a bad request of HTTP/1.1, and is answered as such.
@@ -88,7 +88,7 @@ async fn h2spec_passes() {
 }
 
 #[tokio::test]
-#[ignore = "conformance"]
+#[ignore = "needs the test suites of others: tests/run conformance"]
 async fn the_interop_cases_of_grpc_pass() {
     let address = free_address();
     let port = format!("--port={}", address.port());
@@ -107,7 +107,7 @@ async fn the_interop_cases_of_grpc_pass() {
 }
 
 #[tokio::test]
-#[ignore = "conformance"]
+#[ignore = "needs the test suites of others: tests/run conformance"]
 async fn the_websocket_cases_of_autobahn_pass() {
     let address = free_address();
     let arguments = [

@@ -22,8 +22,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn every_object_has_only_known_fields_and_the_common_labels() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     for settings in MATRIX {
         let objects = render(&helm, settings);
         assert!(objects.len() >= 6, "{settings:?}");
@@ -108,8 +109,9 @@ fn pod(object: &Value) -> PodSpec {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn no_pod_is_privileged_and_the_restricted_agent_has_no_capabilities() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     for settings in MATRIX {
         let objects = render(&helm, settings);
         let restricted = settings.contains(&"agent.profile=restricted");
@@ -163,8 +165,9 @@ fn no_pod_is_privileged_and_the_restricted_agent_has_no_capabilities() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn the_agent_has_only_a_token_for_the_coordinator() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let objects = render(&helm, &[]);
     let spec = pod(find(&objects, "DaemonSet", "neap-agent").unwrap());
     assert_eq!(spec.automount_service_account_token, Some(false));
@@ -194,8 +197,9 @@ fn the_agent_has_only_a_token_for_the_coordinator() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn interceptors_are_optional_and_have_the_name_of_the_add_on() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let named = |objects: &[Value], part: &str| -> Vec<String> {
         let names = objects.iter().map(|object| {
             let metadata = &object["metadata"];
@@ -232,8 +236,9 @@ fn interceptors_are_optional_and_have_the_name_of_the_add_on() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn a_disruption_budget_is_created_only_for_several_replicas() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     for (replicas, budget) in [("1", false), ("3", true), ("5", true)] {
         let objects = render(&helm, &[&format!("coordinator.replicas={replicas}")]);
         let found = find(&objects, "PodDisruptionBudget", "neap-coordinator").is_some();
@@ -255,8 +260,9 @@ fn a_disruption_budget_is_created_only_for_several_replicas() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn alerts_are_optional_and_each_has_a_section_in_the_runbook() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     assert!(find(&render(&helm, &[]), "PrometheusRule", "neap").is_none());
     let objects = render(
         &helm,
@@ -276,8 +282,9 @@ fn alerts_are_optional_and_each_has_a_section_in_the_runbook() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn settings_determine_the_placement_and_the_storage_of_replicas() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let set = |settings: &[&str]| {
         let objects = render(&helm, settings);
         let set: StatefulSet = typed(find(&objects, "StatefulSet", "neap-coordinator").unwrap());
@@ -316,8 +323,9 @@ fn settings_determine_the_placement_and_the_storage_of_replicas() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn with_external_certificates_the_coordinator_has_no_access_to_the_authority() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     for claimed in ["false", "true"] {
         let claimed = format!("coordinator.persistence.enabled={claimed}");
         for (secret, expected) in [("", None), ("given", Some("given"))] {
@@ -359,8 +367,9 @@ fn with_external_certificates_the_coordinator_has_no_access_to_the_authority() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn event_sources_are_trusted_and_reached_as_the_settings_say() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let coordinator = |settings: &[&str]| {
         pod(find(&render(&helm, settings), "StatefulSet", "neap-coordinator").unwrap())
     };
@@ -403,8 +412,9 @@ fn event_sources_are_trusted_and_reached_as_the_settings_say() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn only_the_coordinator_gets_the_identities_for_authentications() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let objects = render(&helm, rendered::AUTHENTICATION);
     let annotations =
         |name| &find(&objects, "ServiceAccount", name).unwrap()["metadata"]["annotations"];
@@ -459,8 +469,9 @@ fn only_the_coordinator_gets_the_identities_for_authentications() {
 
 /// A change of the pod template would restart all pods, and delete their disks if they have no claims.
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn scaling_and_recovery_do_not_change_the_pod_template() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let set = |settings: &[&str]| {
         let objects = render(&helm, settings);
         find(&objects, "StatefulSet", "neap-coordinator")
@@ -491,8 +502,9 @@ fn scaling_and_recovery_do_not_change_the_pod_template() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn images_are_built_from_registry_tag_and_digest() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let image = |settings: &[&str]| {
         let objects = render(&helm, settings);
         pod(find(&objects, "DaemonSet", "neap-agent").unwrap()).containers[0]

@@ -13,8 +13,9 @@ use serde_json::Value;
 type Rule = (String, String, String, String, String);
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn the_rules_in_the_chart_are_those_in_the_documentation() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let table = table();
     assert!(table.len() > 20);
     for settings in MATRIX.iter().filter(|s| !s.contains(&"rbac.create=false")) {
@@ -38,8 +39,9 @@ fn the_rules_in_the_chart_are_those_in_the_documentation() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn roles_are_bound_in_the_expected_namespaces() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let bindings = |settings: &[&str]| -> Vec<String> {
         let mut bindings: Vec<String> = render(&helm, settings)
             .iter()
@@ -108,8 +110,9 @@ fn roles_are_bound_in_the_expected_namespaces() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn each_far_reaching_right_comes_with_an_admission_policy() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     for (setting, policy) in [
         ("capacity.deletionCost=true", "neap-coordinator-pods"),
         ("capacity.protectNodes=true", "neap-coordinator-nodes"),

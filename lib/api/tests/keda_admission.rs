@@ -1,7 +1,6 @@
 //! Compares validation with recorded admission decisions of KEDA (Apache-2.0, kedacore/keda at commit 8b4f083ca8c8).
 //!
-//! The recordings are the files `keda_scaledobjects*.jsonl[.gz]` in the directory NEAP_VECTORS, or in a default
-//! directory next to the checkout. Without them the test is skipped.
+//! The recordings are the files `keda_scaledobjects*.jsonl[.gz]` in the directory NEAP_VECTORS.
 #![allow(clippy::unwrap_used, clippy::expect_used)] // in tests, a panic reports the error
 
 use std::collections::BTreeSet;
@@ -48,11 +47,9 @@ struct Denial {
 }
 
 #[test]
+#[ignore = "needs NEAP_VECTORS: tests/run unit"]
 fn objects_are_admitted_as_in_keda() {
-    let Some(directory) = directory() else {
-        println!("skipped: no recorded decisions of KEDA; set NEAP_VECTORS");
-        return;
-    };
+    let directory = PathBuf::from(std::env::var_os("NEAP_VECTORS").expect("NEAP_VECTORS is set"));
     let mut by_kind = std::collections::BTreeMap::<String, (usize, usize)>::new();
     let mut failures = Vec::new();
     for text in files(&directory) {
@@ -271,14 +268,6 @@ fn surroundings(so: &ScaledObject, existing: &[Value]) -> Result<Surroundings, S
     }
     surroundings.defaults = limit_ranges.iter().collect();
     Ok(surroundings)
-}
-
-fn directory() -> Option<PathBuf> {
-    if let Some(path) = std::env::var_os("NEAP_VECTORS") {
-        return Some(PathBuf::from(path));
-    }
-    let default = PathBuf::from("../../../shared/vectors");
-    default.is_dir().then_some(default)
 }
 
 fn files(directory: &Path) -> Vec<String> {

@@ -10,6 +10,7 @@ mod random_metadata;
 use neap_triggers::TriggerContext;
 
 #[test]
+#[ignore = "needs NEAP_VECTORS: tests/run unit"]
 fn triggers_match_recorded_behaviour_of_keda() {
     keda_vectors::assert_matches_keda(&TriggerContext::new(neap_drivers::all()));
 }

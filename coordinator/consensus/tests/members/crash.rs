@@ -32,11 +32,11 @@ async fn open_leader(dir: &Path) -> (Consensus, crate::common::ListView) {
     (member, view)
 }
 
-/// Not a test of its own, but the process that the test below kills. It keeps several proposals in
-/// progress and prints the committed values.
+/// Keeps several proposals in progress and prints the committed values.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "not a test: the process that the next test kills"]
 async fn killed_process() {
-    let Ok(dir) = std::env::var(DIR) else { return };
+    let dir = std::env::var(DIR).unwrap();
     let first: u64 = std::env::var(FIRST).unwrap().parse().unwrap();
     let (member, _) = open_leader(Path::new(&dir)).await;
     let mut proposals = tokio::task::JoinSet::new();
@@ -57,7 +57,12 @@ async fn killed_process() {
 
 fn start(dir: &Path, first: u64) -> Child {
     Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "crash::killed_process", "--nocapture"])
+        .args([
+            "--exact",
+            "crash::killed_process",
+            "--ignored",
+            "--nocapture",
+        ])
         .env(DIR, dir)
         .env(FIRST, first.to_string())
         .stdout(Stdio::piped())

@@ -20,8 +20,9 @@ fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn without_agents_nothing_refers_to_their_pods_and_nothing_has_host_access() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let rendered = |agents: &str| {
         let settings = [
             agents,
@@ -49,8 +50,9 @@ fn without_agents_nothing_refers_to_their_pods_and_nothing_has_host_access() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn a_quota_covers_the_system_classes_in_use() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let classes = |settings: &[&str]| {
         let objects = render(&helm, settings);
         let quota = objects.iter().find(|o| kind(o) == "ResourceQuota")?;
@@ -73,8 +75,9 @@ fn a_quota_covers_the_system_classes_in_use() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn with_assigned_users_only_the_agent_requests_one() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let objects = render(
         &helm,
         &[
@@ -97,8 +100,9 @@ fn with_assigned_users_only_the_agent_requests_one() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn security_contexts_replace_single_fields_even_by_false_and_zero() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     for (component, workload) in [
         ("coordinator", COORDINATOR),
         ("agent", AGENT),
@@ -129,8 +133,9 @@ fn security_contexts_replace_single_fields_even_by_false_and_zero() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn each_process_listens_on_the_port_that_its_pod_declares() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let objects = render(
         &helm,
         &[
@@ -175,8 +180,9 @@ fn each_process_listens_on_the_port_that_its_pod_declares() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn egress_rules_allow_dns_and_the_coordinators() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let policy = |objects: &[Value], name: &str| {
         find(objects, "NetworkPolicy", name).unwrap()["spec"].clone()
     };
@@ -213,8 +219,9 @@ fn egress_rules_allow_dns_and_the_coordinators() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn an_empty_dir_does_not_keep_its_node() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let objects = render(&helm, &["interceptor.enabled=true"]);
     for workload in [COORDINATOR, INTERCEPTOR] {
         let pod = template(&objects, workload);
@@ -225,8 +232,9 @@ fn an_empty_dir_does_not_keep_its_node() {
 }
 
 #[test]
+#[ignore = "needs helm: tests/run chart"]
 fn external_names_end_in_the_cluster_domain() {
-    let Some(helm) = helm() else { return };
+    let helm = helm();
     let objects = render(
         &helm,
         &[

@@ -1,4 +1,4 @@
-//! Renders the chart with helm, from NEAP_HELM or from the cache of the test bed. Without helm the tests are skipped.
+//! Renders the chart with the helm in NEAP_HELM.
 #![allow(dead_code)] // each test binary uses only a part of this module
 
 use std::path::{Path, PathBuf};
@@ -14,24 +14,10 @@ pub(crate) fn root() -> PathBuf {
     Path::new("../..").canonicalize().unwrap()
 }
 
-pub(crate) fn helm() -> Option<PathBuf> {
-    if let Some(path) = std::env::var_os("NEAP_HELM") {
-        return Some(PathBuf::from(path));
-    }
-    let cache = match std::env::var_os("NEAP_CACHE") {
-        Some(path) => PathBuf::from(path),
-        None => PathBuf::from(std::env::var_os("HOME")?).join(".cache/neap"),
-    };
-    let beds = std::fs::read_dir(cache.join("bed")).ok()?;
-    let mut found: Vec<PathBuf> = beds
-        .filter_map(|bed| Some(bed.ok()?.path().join("bin/helm")))
-        .filter(|path| path.is_file())
-        .collect();
-    found.sort();
-    found.pop().or_else(|| {
-        println!("skipped: helm not found; build it with tests/bed/build, or set NEAP_HELM");
-        None
-    })
+pub(crate) fn helm() -> PathBuf {
+    std::env::var_os("NEAP_HELM")
+        .expect("NEAP_HELM is the path of helm")
+        .into()
 }
 
 /// Returns the objects that the chart renders with these settings.

@@ -16,15 +16,17 @@ mod sequences;
 mod validation;
 mod vectors;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use report::Report;
 use vectors::{Schema, VectorFile};
 
+const OPEN_VECTORS: &str = "tests/vectors";
+
 fn folder() -> PathBuf {
     match std::env::var_os("NEAP_VECTORS") {
         Some(folder) => PathBuf::from(folder),
-        None => PathBuf::from("tests/vectors"),
+        None => PathBuf::from(OPEN_VECTORS),
     }
 }
 
@@ -55,7 +57,7 @@ fn results_equal_the_recorded_ones() {
                     failed.push(format!("{}: {} differ", file.name, report.failed()));
                 }
             }
-            None => println!("{}: unknown schema, skipped", file.name),
+            None => println!("{}: not a recording of the HPA", file.name),
         }
     }
     assert!(cases > 0, "no case in {}", folder.display());
@@ -65,17 +67,15 @@ fn results_equal_the_recorded_ones() {
 #[test]
 fn keeping_the_history_across_a_restart_improves_some_sequences() {
     let mut better = 0;
-    for file in vectors::files(&folder()) {
+    for file in vectors::files(Path::new(OPEN_VECTORS)) {
         if matches!(file.schema(), Some(Schema::Sequences)) {
             let comparison = kept_history::compare(&file);
             println!("{comparison}");
             better += comparison.better();
         }
     }
-    if std::env::var_os("NEAP_VECTORS").is_none() {
-        assert!(
-            better > 0,
-            "the open vectors contain sequences that exceed limits after a restart"
-        );
-    }
+    assert!(
+        better > 0,
+        "the open vectors contain sequences that exceed limits after a restart"
+    );
 }

@@ -36,7 +36,7 @@ fn manifests() -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "http"]
+#[ignore = "needs a bed: tests/run http"]
 async fn a_request_through_an_http_route_wakes_the_workload() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.namespace(NS).await?;

@@ -72,7 +72,7 @@ async fn during_the_outage(bed: &Bed, ingress: &Ingress, interceptors: &[Pod]) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "http"]
+#[ignore = "needs a bed: tests/run http"]
 async fn no_request_is_lost_without_coordinators() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.namespace(NS).await?;
@@ -121,7 +121,7 @@ async fn bypass_addresses(bed: &Bed, ns: &str) -> Result<BTreeSet<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "http"]
+#[ignore = "needs a bed: tests/run http"]
 async fn a_bypass_without_a_selector_outlives_its_pods_after_a_crash() -> Result<()> {
     const NS: &str = "http-outage-bypass";
     const HOST: &str = "steady-bypass";

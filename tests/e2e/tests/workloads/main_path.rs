@@ -432,7 +432,7 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
 
 /// A stabilisation window continues where it was when the coordinator is killed and restarted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path; runs after the others, since it kills the coordinator"]
+#[ignore = "needs a bed to itself: tests/run main-path"]
 async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "window";

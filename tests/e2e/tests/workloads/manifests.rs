@@ -1,5 +1,5 @@
-//! Manifests of real users, applied without changes, one of them with a real MariaDB. They are expected in
-//! `../shared/manifests` beside the checkout, or in `NEAP_MANIFESTS`. Without them the tests are skipped.
+//! Manifests of real users, applied without changes, one of them with a real MariaDB. They are in the folder
+//! `NEAP_MANIFESTS`.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -12,19 +12,11 @@ use serde_json::json;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn manifest(name: &str) -> Option<PathBuf> {
-    let shared = std::env::var_os("NEAP_MANIFESTS")
-        .map(PathBuf::from)
-        .unwrap_or_else(|| PathBuf::from("../../../shared/manifests"));
-    let path = shared.join(name);
-    if path.is_file() {
-        return Some(path);
-    }
-    println!(
-        "skipped: {} does not exist (NEAP_MANIFESTS sets the folder)",
-        path.display()
-    );
-    None
+fn manifest(name: &str) -> Result<PathBuf> {
+    let folder = std::env::var_os("NEAP_MANIFESTS").context("NEAP_MANIFESTS is not set")?;
+    let path = PathBuf::from(folder).join(name);
+    ensure!(path.is_file(), "{} does not exist", path.display());
+    Ok(path)
 }
 
 fn kubectl_apply(path: &std::path::Path) -> Result<()> {
@@ -131,11 +123,9 @@ impl Drop for MariaDb {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed and NEAP_MANIFESTS: tests/run main-path"]
 async fn the_number_of_mysql_rows_scales_a_statefulset() -> Result<()> {
-    let Some(manifest) = manifest("mysql-statefulset.yaml") else {
-        return Ok(());
-    };
+    let manifest = manifest("mysql-statefulset.yaml")?;
     let bed = Bed::connect().await?;
     let node = std::env::var("NEAP_BED_NODE_IP")
         .context("NEAP_BED_NODE_IP is not set: run tests/run main-path")?;
@@ -205,11 +195,9 @@ async fn the_number_of_mysql_rows_scales_a_statefulset() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed and NEAP_MANIFESTS: tests/run main-path"]
 async fn a_manifest_with_cpu_and_cron_triggers_is_accepted() -> Result<()> {
-    let Some(manifest) = manifest("cpu-and-cron.yaml") else {
-        return Ok(());
-    };
+    let manifest = manifest("cpu-and-cron.yaml")?;
     let bed = Bed::connect().await?;
     let target = Workload {
         name: "keda-test",

@@ -9,7 +9,7 @@ use crate::stores::{fails, from_secret, values};
 use crate::support::{Front, Relay, Row, Trigger, World, installed, run, start, unused_address};
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_moto() {
     let (mut world, address) = (World::start().await, unused_address());
     let python = || Command::new(installed("NEAP_PYTHON"));

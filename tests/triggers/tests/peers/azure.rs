@@ -93,7 +93,7 @@ async fn azurite(world: &World, service: &str, address: SocketAddr) -> Process {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_azurite_blobs() {
     let (world, address) = (World::start().await, unused_address());
     let _server = azurite(&world, "blob", address).await;
@@ -118,7 +118,7 @@ async fn row_of_azurite_blobs() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_azurite_queues() {
     let (world, address) = (World::start().await, unused_address());
     let _server = azurite(&world, "queue", address).await;

@@ -48,7 +48,7 @@ async fn rows_of_azure_queries() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_event_hubs() {
     let address = unused_address();
     // Only Debian's Python has the module.

@@ -44,7 +44,7 @@ async fn row_of_ibm_mq() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_liiklus() {
     let (world, address) = (World::start().await, unused_address());
     let _server = start(python("fake_liiklus.py").arg(address.to_string()), address).await;
@@ -148,7 +148,7 @@ async fn rows_of_solace() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_activemq() {
     let (world, address) = (World::start().await, unused_address());
     let agent = format!(
@@ -186,7 +186,7 @@ async fn row_of_activemq() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_beanstalkd() {
     let (world, address) = (World::start().await, unused_address());
     let _server = start(
@@ -221,7 +221,7 @@ async fn row_of_beanstalkd() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_nats() {
     let (world, address, clients) = (World::start().await, unused_address(), unused_address());
     let config = format!(
@@ -264,7 +264,7 @@ async fn the_lag_in_a_nats_cluster_comes_from_the_leader() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_temporal() {
     let world = World::start().await;
     // The parts of this server find each other only at 127.0.0.1.

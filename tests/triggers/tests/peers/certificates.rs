@@ -11,7 +11,7 @@ use crate::support::{AUTHORITY, World, start, unused_address};
 
 /// Before OpenSSL 3.2, `x509 -req` creates certificates of version 1.
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn the_defaults_of_openssl_work_as_in_go() {
     let world = World::start().await;
     world.write("key", &rsa_key());
@@ -67,7 +67,7 @@ async fn the_defaults_of_openssl_work_as_in_go() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
     let world = World::start().await;
     let read = |name| std::fs::read(world.path(name)).unwrap();

@@ -44,7 +44,7 @@ async fn rows_of_databases_with_http() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_opensearch() {
     let (world, address) = (World::start().await, unused_address());
     let mut command = java("NEAP_OPENSEARCH");
@@ -87,7 +87,7 @@ async fn row_of_opensearch() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_etcd() {
     let (world, address) = (World::start().await, unused_address());
     let url = format!("http://{address}");
@@ -164,7 +164,7 @@ fn configure(world: &World, name: &str, address: SocketAddr) -> String {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_mongodb() {
     let (world, address) = (World::start().await, unused_address());
     let socket = world.path("mongo.sock");
@@ -229,7 +229,7 @@ async fn row_of_mongodb() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn external_logins_of_mongodb() {
     let fake = async |sts: &str| {
         let address = unused_address();
@@ -276,7 +276,7 @@ async fn external_logins_of_mongodb() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_mssql() {
     let address = unused_address();
     let (world, host) = (World::start().await, address.ip().to_string());
@@ -357,7 +357,7 @@ async fn row_of_mssql() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_cassandra() {
     let (world, address) = (World::start().await, unused_address());
     let mut command = java("NEAP_CASSANDRA");
@@ -404,7 +404,7 @@ async fn row_of_cassandra() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_clickhouse() {
     let (world, address) = (World::start().await, unused_address());
     let mut command = Command::new(program(&["clickhouse-server"]).unwrap());

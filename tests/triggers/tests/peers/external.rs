@@ -13,7 +13,7 @@ use crate::support::{
 };
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_a_scaler() {
     let (world, plain, secure) = (World::start().await, unused_address(), unused_address());
     let mut command = Command::new(installed("NEAP_PYTHON"));

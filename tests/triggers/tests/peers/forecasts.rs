@@ -62,7 +62,7 @@ async fn a_forecast_serves_until_it_is_replaced_or_expires() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_predictkube() {
     let (mut world, address) = (World::start().await, unused_address());
     let _server = start(

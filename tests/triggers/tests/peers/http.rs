@@ -83,7 +83,7 @@ async fn row_of_metrics_api() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_prometheus() {
     let (world, address) = (World::start().await, unused_address());
     let mut command = Command::new("prometheus");

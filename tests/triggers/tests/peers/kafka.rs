@@ -86,7 +86,7 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_kafka() {
     let (mut world, controller) = (World::start().await, unused_address());
     let kdc = Kdc::start(&mut world).await;

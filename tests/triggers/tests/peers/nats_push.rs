@@ -22,7 +22,7 @@ async fn publish(server: SocketAddr) {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_nats_with_push() {
     let (world, monitoring, clients) = (World::start().await, unused_address(), unused_address());
     let config = json!({

@@ -145,7 +145,7 @@ async fn check_push(world: &World, amqp: SocketAddr, api: SocketAddr) {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_rabbitmq() {
     let world = World::start().await.trusting("rabbit.example.com");
     let addresses @ [amqp, amqps, http] = [(); 3].map(|()| unused_address());

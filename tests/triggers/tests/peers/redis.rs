@@ -37,7 +37,7 @@ fn call(server: SocketAddr, command: &str) -> String {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_redis() {
     let world = World::start().await;
     // A cluster of one node also answers clients that know nothing of clusters.
@@ -100,7 +100,7 @@ async fn rows_of_redis() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_redis_with_push() {
     let world = World::start().await;
     let (_server, server) = start_redis(&world, "", &[]).await;
@@ -135,7 +135,7 @@ async fn rows_of_redis_with_push() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn rows_of_redis_with_push_from_the_node_that_has_the_key() {
     let (world, host, bus) = (World::start().await, host(), free_port());
     let config = |bus| {

@@ -7,12 +7,9 @@ use serde_json::json;
 use crate::support::{Front, Relay, Row, Trigger, World};
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_mariadb() {
-    let (world, server) = (
-        World::start().await,
-        mariadb::MariaDb::start().await.unwrap(),
-    );
+    let (world, server) = (World::start().await, mariadb::MariaDb::start().await);
     server.run("CREATE USER neap IDENTIFIED BY 's3cret'").await;
     server.run("INSTALL SONAME 'auth_ed25519'; CREATE USER ed IDENTIFIED VIA ed25519 USING PASSWORD('s3cret')").await;
     let relay = Relay::start(Front::Plain, (host(), server.port).into()).await;
@@ -38,10 +35,10 @@ async fn row_of_mariadb() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_postgresql() {
     let world = World::start().await.trusting(&host().to_string());
-    let server = postgres::Postgres::start().await.unwrap();
+    let server = postgres::Postgres::start().await;
     server.run("CREATE USER reader PASSWORD 's3cret'").await;
     // The token that the fake of Entra ID issues.
     server

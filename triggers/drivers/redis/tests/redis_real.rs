@@ -1,4 +1,4 @@
-//! Tests of the Redis triggers with real servers, if `redis-server` is installed.
+//! Tests of the Redis triggers with real servers.
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
 mod support;
@@ -57,10 +57,9 @@ const fn units(count: i64) -> MilliValue {
 }
 
 #[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
 async fn elements_of_every_type_of_key_are_counted() {
-    let Some(mut server) = Redis::start(&[]).await else {
-        return;
-    };
+    let mut server = Redis::start(&[]).await;
     let context = context();
     let script = "redis.call('SELECT', 3); redis.call('RPUSH', 'l', 1, 2, 3); redis.call('SADD', 's', 1, 2); \
                   redis.call('ZADD', 'z', 1, 'a'); redis.call('HSET', 'h', 'a', 1, 'b', 2, 'c', 3, 'd', 4); redis.call('SET', 't', 'x')";
@@ -111,10 +110,9 @@ async fn elements_of_every_type_of_key_are_counted() {
 }
 
 #[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
 async fn entries_of_a_stream_are_counted() {
-    let Some(server) = Redis::start(&[]).await else {
-        return;
-    };
+    let server = Redis::start(&[]).await;
     let context = context();
     let length = stream(&context, &server, &[]);
     let pending = stream(&context, &server, &[("consumerGroup", "workers")]);
@@ -171,10 +169,9 @@ async fn entries_of_a_stream_are_counted() {
 }
 
 #[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
 async fn clusters_and_sentinels_are_supported() {
-    let Some(node) = Redis::start(&["--cluster-enabled", "yes"]).await else {
-        return;
-    };
+    let node = Redis::start(&["--cluster-enabled", "yes"]).await;
     let context = context();
     node.run(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]).await;
     let (port, address) = (node.port.to_string(), node.address());
@@ -216,9 +213,7 @@ async fn clusters_and_sentinels_are_supported() {
         (units(0), false)
     );
 
-    let Some(master) = Redis::start(&[]).await else {
-        return;
-    };
+    let master = Redis::start(&[]).await;
     master.run(&["RPUSH", "l", "1", "2", "3"]).await;
     let configuration = tempfile::NamedTempFile::new().expect("file");
     let text = format!(
@@ -226,9 +221,7 @@ async fn clusters_and_sentinels_are_supported() {
         master.port
     );
     std::fs::write(configuration.path(), text).expect("configuration");
-    let Some(server) = program(&["redis-server"]) else {
-        return;
-    };
+    let server = program(&["redis-server"]).expect("redis-server is installed");
     let port = free_port();
     let child = std::process::Command::new(server)
         .arg(configuration.path())
@@ -265,13 +258,11 @@ async fn clusters_and_sentinels_are_supported() {
 }
 
 #[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
 async fn keys_are_found_on_every_node_of_a_cluster() {
     let host = host().to_string();
     let enabled = ["--cluster-enabled", "yes", "--cluster-announce-ip", &host];
-    let (Some(first), Some(second)) = (Redis::start(&enabled).await, Redis::start(&enabled).await)
-    else {
-        return;
-    };
+    let (first, second) = (Redis::start(&enabled).await, Redis::start(&enabled).await);
     first.run(&["CLUSTER", "ADDSLOTSRANGE", "0", "8191"]).await;
     second
         .run(&["CLUSTER", "ADDSLOTSRANGE", "8192", "16383"])
@@ -420,6 +411,7 @@ async fn hosts_that_are_not_allowed_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
 async fn tls_uses_the_given_certificates() {
     let authority = Authority::generate();
     let directory = tempfile::tempdir().expect("temporary directory");
@@ -444,9 +436,7 @@ async fn tls_uses_the_given_certificates() {
         "--tls-key-file",
         &key,
     ];
-    let Some(server) = Redis::start(&words).await else {
-        return;
-    };
+    let server = Redis::start(&words).await;
     server.run(&["RPUSH", "l", "1", "2"]).await;
     let context = context();
     let address = format!("{}:{port}", host());

@@ -1,4 +1,4 @@
-//! Tests of the `mysql` trigger with a real MariaDB server, if it is installed.
+//! Tests of the `mysql` trigger with real servers of MariaDB and MySQL.
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
 use std::time::Duration;
@@ -53,10 +53,9 @@ fn trigger_from_fields(
 }
 
 #[tokio::test]
-async fn polls_of_a_real_server_return_its_numbers() {
-    let Some(mut database) = MariaDb::start().await else {
-        return;
-    };
+#[ignore = "needs mariadbd: tests/run unit"]
+async fn polls_of_a_real_mariadb_return_its_numbers() {
+    let mut database = MariaDb::start().await;
     database
         .run(
             "CREATE DATABASE test_db; CREATE USER neap IDENTIFIED BY 's3cret/@:x'; GRANT ALL ON test_db.* TO neap; \
@@ -73,10 +72,9 @@ async fn polls_of_a_real_server_return_its_numbers() {
 }
 
 #[tokio::test]
+#[ignore = "needs NEAP_MYSQLD: tests/run unit"]
 async fn all_logins_of_mysql_are_supported() {
-    let Some(database) = MariaDb::start_mysql().await else {
-        return;
-    };
+    let database = MariaDb::start_mysql().await;
     database
         .run(
             "CREATE DATABASE test_db; CREATE USER neap IDENTIFIED WITH caching_sha2_password BY 's3cret/@:x'; \

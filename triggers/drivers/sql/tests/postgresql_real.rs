@@ -1,4 +1,4 @@
-//! Tests of the `postgresql` trigger with a real server, if it is installed.
+//! Tests of the `postgresql` trigger with a real server.
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
 use std::time::Duration;
@@ -39,10 +39,9 @@ fn trigger_from_string(context: &TriggerContext, query: &str, text: &str) -> Bui
 }
 
 #[tokio::test]
-async fn polls_of_a_real_server_return_its_numbers() {
-    let Some(server) = Postgres::start().await else {
-        return;
-    };
+#[ignore = "needs postgresql: tests/run unit"]
+async fn polls_of_a_real_postgresql_return_its_numbers() {
+    let server = Postgres::start().await;
     server.run("CREATE TABLE task (id serial, state text); INSERT INTO task (state) VALUES ('new'), ('new'), ('new'), ('done')").await;
     let context = testing::context();
     let waiting = trigger_from_fields(

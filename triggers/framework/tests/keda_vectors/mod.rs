@@ -1,8 +1,7 @@
 //! Comparison with recorded behaviour of KEDA: refused configurations, metric names, target values and parsed metadata.
 //!
 //! The records are lines of JSON in files `keda_triggers*.jsonl` or `.jsonl.gz`, in the directory that
-//! `NEAP_VECTORS` names, or else in `../shared/vectors` beside the checkout. Their inputs come from the unit
-//! tests of kedacore/keda (Apache-2.0).
+//! `NEAP_VECTORS` names. Their inputs come from the unit tests of kedacore/keda (Apache-2.0).
 
 mod replay;
 
@@ -266,18 +265,6 @@ fn same(ours: &Value, expected: &Value) -> bool {
     }
 }
 
-fn records_directory() -> PathBuf {
-    match std::env::var_os("NEAP_VECTORS") {
-        Some(directory) => directory.into(),
-        None => std::env::current_dir()
-            .expect("working directory")
-            .ancestors()
-            .map(|directory| directory.join("shared/vectors"))
-            .find(|vectors| vectors.is_dir())
-            .unwrap_or_default(),
-    }
-}
-
 fn read(path: &Path) -> String {
     let bytes = std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let mut text = String::new();
@@ -293,13 +280,11 @@ fn read(path: &Path) -> String {
 
 /// Checks every trigger type of `context` against the recorded behaviour of KEDA.
 pub(crate) fn assert_matches_keda(context: &TriggerContext) {
-    let directory = records_directory();
-    let named = std::env::var_os("NEAP_VECTORS").is_some();
-    let mut files: Vec<PathBuf> = match std::fs::read_dir(&directory) {
-        Ok(entries) => entries.map(|entry| entry.expect("entry").path()).collect(),
-        Err(error) if named => panic!("NEAP_VECTORS={}: {error}", directory.display()),
-        Err(_) => Vec::new(),
-    };
+    let directory = PathBuf::from(std::env::var_os("NEAP_VECTORS").expect("NEAP_VECTORS is set"));
+    let mut files: Vec<PathBuf> = std::fs::read_dir(&directory)
+        .unwrap_or_else(|error| panic!("NEAP_VECTORS={}: {error}", directory.display()))
+        .map(|entry| entry.expect("entry").path())
+        .collect();
     files.retain(|path| {
         let name = path
             .file_name()
@@ -310,18 +295,11 @@ pub(crate) fn assert_matches_keda(context: &TriggerContext) {
             && (name.ends_with(".jsonl") || name.ends_with(".jsonl.gz"))
     });
     files.sort();
-    if files.is_empty() {
-        assert!(
-            !named,
-            "no keda_triggers*.jsonl[.gz] in {}",
-            directory.display()
-        );
-        println!(
-            "skipped: no keda_triggers*.jsonl[.gz] in {}",
-            directory.display()
-        );
-        return;
-    }
+    assert!(
+        !files.is_empty(),
+        "no keda_triggers*.jsonl[.gz] in {}",
+        directory.display()
+    );
     let mut results = BTreeMap::<String, Vec<bool>>::new();
     let mut differences = Vec::new();
     for text in files.iter().map(|path| read(path)) {

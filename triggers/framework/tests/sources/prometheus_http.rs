@@ -327,11 +327,9 @@ fn errors_that_keda_accepts_are_warnings() {
 }
 
 #[tokio::test]
+#[ignore = "needs prometheus: tests/run unit"]
 async fn polls_of_a_real_prometheus_return_its_values() {
-    let Some(server) = program(&["prometheus"]) else {
-        println!("skipped: prometheus is not installed (Debian: prometheus)");
-        return;
-    };
+    let server = program(&["prometheus"]).expect("prometheus is installed");
     let directory = tempfile::tempdir().expect("temporary directory");
     let config = directory.path().join("prometheus.yml");
     let served = format!("{}:{}", host(), free_port());

@@ -138,7 +138,7 @@ async fn authorities_of_the_platform_are_trusted() {
 const SERVER: &str = "NEAP_TEST_SERVER";
 
 #[tokio::test]
-#[ignore = "authorities_of_the_platform_are_trusted runs it"]
+#[ignore = "not a test: the process that authorities_of_the_platform_are_trusted starts"]
 async fn the_server_in_the_environment_is_trusted() {
     let address = std::env::var(SERVER).expect("the address of a server");
     poll(&prometheus(&context(), &address, &[], &[]))

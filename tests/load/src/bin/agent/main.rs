@@ -55,8 +55,7 @@ fn main() -> Result<()> {
 #[tokio::main(flavor = "current_thread")]
 async fn measure(agent: PathBuf, phase: Duration) -> Result<()> {
     if !rustix::process::geteuid().is_root() {
-        println!("skipped: only root can create cgroups and network namespaces");
-        return Ok(());
+        bail!("only root can create cgroups and network namespaces");
     }
     let mut stop = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     tokio::select! {

@@ -10,7 +10,7 @@ use crate::fakes::SECRET;
 use crate::support::{Front, Relay, Row, World, installed, start, unused_address};
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_artemis() {
     let world = World::start().await;
     let mut server = Scripted::start(&world, "artemis", &[]).await;
@@ -46,7 +46,7 @@ async fn real_artemis() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_couchdb() {
     let world = World::start().await;
     let server = Scripted::start(&world, "couchdb", &[]).await;
@@ -77,7 +77,7 @@ async fn real_couchdb() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_graphite() {
     let world = World::start().await;
     let server = Scripted::start(&world, "graphite", &[]).await;
@@ -104,7 +104,7 @@ async fn real_graphite() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_pulsar() {
     let world = World::start().await;
     let server = Scripted::start(&world, "pulsar", &[]).await;
@@ -144,7 +144,7 @@ async fn real_pulsar() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_selenium() {
     let world = World::start().await;
     let server = Scripted::start(&world, "selenium", &[]).await;
@@ -182,7 +182,7 @@ async fn real_selenium() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_solr() {
     let world = World::start().await;
     let server = Scripted::start(&world, "solr", &[]).await;
@@ -213,7 +213,7 @@ async fn real_solr() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn real_swift() {
     let world = World::start().await;
     let mut keystone = Scripted::start(&world, "keystone", &[]).await;
@@ -276,7 +276,7 @@ async fn real_swift() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn emulator_of_gcp_storage() {
     let (mut world, address) = (World::start().await, unused_address());
     let mut command = Command::new(installed("NEAP_GCP_STORAGE"));

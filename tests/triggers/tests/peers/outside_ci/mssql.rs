@@ -43,7 +43,7 @@ fn rerun_with_own_authority() {
 }
 
 #[tokio::test]
-#[ignore = "triggers"]
+#[ignore = "needs a server: tests/run triggers"]
 async fn mock_of_sql_server() {
     let Some(file) = std::env::var_os(AUTHORITY_VARIABLE) else {
         return rerun_with_own_authority();

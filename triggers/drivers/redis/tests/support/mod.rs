@@ -14,12 +14,12 @@ pub(crate) struct Redis {
 }
 
 impl Redis {
-    /// Starts a server with `extra` arguments. Returns `None` if `redis-server` is not installed.
-    pub(crate) async fn start(extra: &[&str]) -> Option<Self> {
+    /// Starts a server with `extra` arguments.
+    pub(crate) async fn start(extra: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("temporary directory");
         let port = free_port();
         let extra: Vec<String> = extra.iter().map(|word| (*word).to_owned()).collect();
-        let process = spawn(&directory, port, &extra)?;
+        let process = spawn(&directory, port, &extra);
         let redis = Self {
             process,
             directory,
@@ -27,7 +27,7 @@ impl Redis {
             port,
         };
         redis.wait().await;
-        Some(redis)
+        redis
     }
 
     /// Kills the server.
@@ -37,8 +37,7 @@ impl Redis {
 
     /// Restarts the server on the same port, without its data.
     pub(crate) async fn restart(&mut self) {
-        self.process =
-            spawn(&self.directory, self.port, &self.extra).expect("redis-server is installed");
+        self.process = spawn(&self.directory, self.port, &self.extra);
         self.wait().await;
     }
 
@@ -77,11 +76,8 @@ impl Redis {
     }
 }
 
-fn spawn(directory: &tempfile::TempDir, port: u16, extra: &[String]) -> Option<Process> {
-    let Some(server) = program(&["redis-server"]) else {
-        println!("skipped: redis-server is not installed (Debian: redis-server)");
-        return None;
-    };
+fn spawn(directory: &tempfile::TempDir, port: u16, extra: &[String]) -> Process {
+    let server = program(&["redis-server"]).expect("redis-server is installed");
     let child = Command::new(server)
         .args([
             "--bind",
@@ -101,5 +97,5 @@ fn spawn(directory: &tempfile::TempDir, port: u16, extra: &[String]) -> Option<P
         .stderr(Stdio::null())
         .spawn()
         .expect("redis-server starts");
-    Some(Process(child))
+    Process(child)
 }

@@ -17,40 +17,26 @@ pub struct MariaDb {
 }
 
 impl MariaDb {
-    /// Starts a server of MySQL, whose logins differ from MariaDB's. Returns `None` if it is not installed.
-    pub async fn start_mysql() -> Option<Self> {
-        let version = |server: &PathBuf| Command::new(server).arg("--version").output().ok();
-        let server = program(&["mysqld"]).filter(|server| {
-            let version = version(server).unwrap_or_else(|| panic!("{server:?} starts"));
-            !String::from_utf8_lossy(&version.stdout).contains("MariaDB")
-        });
-        let Some(server) = server else {
-            println!("skipped: mysqld of MySQL is not installed");
-            return None;
-        };
+    /// Starts the server of MySQL in `NEAP_MYSQLD`. Its logins differ from MariaDB's.
+    pub async fn start_mysql() -> Self {
+        let server = PathBuf::from(std::env::var_os("NEAP_MYSQLD").expect("NEAP_MYSQLD is set"));
         let mut installer = Command::new(&server);
         installer.args(["--no-defaults", "--initialize-insecure"]);
-        Some(Self::install(server, installer).await)
+        Self::install(server, installer).await
     }
 
-    /// Starts a server. Returns `None` if MariaDB is not installed.
-    pub async fn start() -> Option<Self> {
-        let (Some(server), Some(installer)) = (
-            program(&["mariadbd", "mysqld"]),
-            program(&["mariadb-install-db", "mysql_install_db"]),
-        ) else {
-            println!(
-                "skipped: mariadbd and mariadb-install-db are not installed (Debian: mariadb-server)"
-            );
-            return None;
-        };
+    /// Starts a server of MariaDB.
+    pub async fn start() -> Self {
+        let server = program(&["mariadbd", "mysqld"]).expect("MariaDB is installed");
+        let installer =
+            program(&["mariadb-install-db", "mysql_install_db"]).expect("MariaDB is installed");
         let mut installer = Command::new(installer);
         installer.args([
             "--no-defaults",
             "--auth-root-authentication-method=normal",
             "--skip-test-db",
         ]);
-        Some(Self::install(server, installer).await)
+        Self::install(server, installer).await
     }
 
     /// Creates the data of a server with `installer`, and starts it.

@@ -28,12 +28,9 @@ host all all all scram-sha-256
 local all all scram-sha-256";
 
 impl Postgres {
-    /// Starts a server. Returns `None` if PostgreSQL is not installed.
-    pub async fn start() -> Option<Self> {
-        let Some((initdb, server)) = programs() else {
-            println!("skipped: initdb and postgres are not installed (Debian: postgresql)");
-            return None;
-        };
+    /// Starts a server.
+    pub async fn start() -> Self {
+        let (initdb, server) = programs().expect("PostgreSQL is installed");
         let directory = tempfile::tempdir().expect("temporary directory");
         // The server refuses to run as root.
         let owner = directory.path().metadata().expect("metadata").uid();
@@ -119,7 +116,7 @@ impl Postgres {
         tokio::time::timeout(Duration::from_secs(120), ready)
             .await
             .expect("postgres responds");
-        Some(server)
+        server
     }
 
     pub fn socket_directory(&self) -> &Path {
