@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, MAX_WATCH_AGE, ObjectKind};
+use neap_cluster::{MAX_WATCH_AGE, ObjectKind};
 use neap_engine::{Failure, FailureCause, MetricSpec, PodReadings, Reading, Sample, ValueReading};
 use neap_poller::count_pods;
 use neap_triggers::{Activation, BuiltTrigger, Source};
