@@ -388,14 +388,7 @@ fn apply_pause(target: &mut Target) {
     if let SpecState::Ready(compiled) = &mut target.spec
         && compiled.spec.pause != pause
     {
-        let compiled = Arc::make_mut(compiled);
-        for spec in compiled
-            .replica_schedule
-            .specs_mut()
-            .chain([&mut compiled.spec])
-        {
-            Arc::make_mut(spec).pause = pause;
-        }
+        Arc::make_mut(compiled).change_specs(|spec| spec.pause = pause);
     }
 }
 

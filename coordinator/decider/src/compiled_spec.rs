@@ -59,6 +59,13 @@ pub struct CompiledSpec {
 }
 
 impl CompiledSpec {
+    /// Changes the spec, and its copy for each period of the schedule.
+    pub(super) fn change_specs(&mut self, change: impl Fn(&mut ScalingSpec)) {
+        for spec in self.replica_schedule.specs_mut().chain([&mut self.spec]) {
+            change(Arc::make_mut(spec));
+        }
+    }
+
     /// Returns the query of a trigger, or `None` if the trigger is not polled.
     pub(super) fn query_key(&self, trigger: usize) -> Option<QueryKey> {
         match &self.triggers.get(trigger)?.source {

@@ -396,7 +396,7 @@ impl Target {
         if let SpecState::Ready(compiled) = &mut self.spec
             && compiled.spec.created_at != created_at
         {
-            Arc::make_mut(&mut Arc::make_mut(compiled).spec).created_at = created_at;
+            Arc::make_mut(compiled).change_specs(|spec| spec.created_at = created_at);
         }
     }
 

@@ -31,7 +31,7 @@ use crate::decision_table::{Command, DecisionTable, TargetRecord};
 use crate::fake_cluster::EmptyCluster;
 use crate::references::References;
 use crate::scale_client::ScaleWrite;
-use crate::target::{Target, UnconfirmedWrite};
+use crate::target::{SpecState, Target, UnconfirmedWrite};
 use crate::tasks::{FinishedWrite, TaskResult};
 
 /// A decider whose methods the tests call directly, in place of its event loop.
@@ -571,6 +571,35 @@ async fn a_pause_does_not_wait_for_references() {
     // This starts to read the references, and does not process the result.
     test.process_changes();
     assert!(test.target().compiled().unwrap().spec.pause.is_full());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_term_corrects_the_time_of_creation_in_scheduled_periods_too() {
+    let mut test = TestDecider::start().await;
+    test.apply_scaled_object("first", &workload_trigger());
+    test.observe_replicas(1);
+    let period = json!([{"start": "0 8 * * *", "end": "0 9 * * *", "timezone": "UTC", "maxReplicaCount": 2}]);
+    let annotation = (
+        neap_api::keys::REPLICA_SCHEDULE.to_owned(),
+        period.to_string(),
+    );
+    let mut object = ScaledObject::clone(&test.target().object);
+    object.metadata.annotations = Some([annotation].into());
+    test.cache.apply_scaled_object(object);
+    test.process_changes();
+    // As if it had been compiled before the decision clock was right.
+    let SpecState::Ready(compiled) = &mut test.target().spec else {
+        panic!("not compiled");
+    };
+    Arc::make_mut(compiled).change_specs(|spec| spec.created_at = Timestamp::MIN);
+
+    test.set_leader(1, 7);
+
+    let compiled = test.target().compiled().unwrap();
+    let half_past_eight = jiff::Timestamp::from_second(8 * 3_600 + 1_800).unwrap();
+    let (in_period, _) = compiled.replica_schedule.read(half_past_eight);
+    assert_ne!(compiled.spec.created_at, Timestamp::MIN);
+    assert_eq!(in_period.unwrap().created_at, compiled.spec.created_at);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
