@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use neap_cluster::testing::FakeSecrets;
 use neap_cluster::{ConfigKey, ConfigKind, TargetId, TargetInfo};
-use neap_poller::{ReadBudget, SharedReader};
+use neap_poller::{PollEvent, ReadBudget, SharedReader};
 use neap_triggers::Source;
 use neap_units::ObjectKey;
 use neap_units::clock::BootClock;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::{AuthenticationRef, ScaledObject};
+use neap_cluster::testing::FakeSecrets;
 use neap_cluster::{
     CapacityBounds, ChangeReceiver, ClusterCache, ObjectKind, ScaleResource, TargetId, TargetInfo,
     UpdatedScale, testing as pods,
