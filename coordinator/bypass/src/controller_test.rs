@@ -576,6 +576,21 @@ async fn without_interceptors_a_pod_that_can_have_no_slice_is_in_that_of_the_rou
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_leader_keeps_a_pod_in_the_slice_of_the_route_until_it_has_its_own() {
+    let mut bench = Bench::start(true, vec![slice_to("pods", POD)]);
+    // The write of its own slice neither fails nor has an effect.
+    bench
+        .api
+        .handle(Method::PATCH, POD_SLICE, |_| (200, Vec::new(), json!({})));
+    bench.service("web-bypass", Value::Null);
+    bench.cache.remove_pod("neap", "interceptor");
+    for _ in 0..5 {
+        bench.pass(1).await;
+        assert_eq!(bench.endpoints(), [POD]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn while_slices_are_unknown_the_last_pod_stays_until_its_slice_is_deleted() {
     let mut bench = Bench::start_with(true, vec![slice_of_pod("web", POD)], false);
     bench.api.fail(POD_SLICE, 500);

@@ -17,7 +17,7 @@ use crate::pass::{Pass, Written, WrittenSlice};
 use crate::slice::{self, RETRY_INTERVAL, Slice};
 
 /// Each switch costs a write for each slice, and every node receives it.
-const MAX_PER_ROUTE: usize = 100;
+pub(crate) const MAX_PER_ROUTE: usize = 100;
 const MAX_PER_NAMESPACE: usize = 1_000;
 
 /// Requests in flight. Further ones wait for a later pass.
@@ -159,12 +159,6 @@ impl PodSlices {
             let is_deleted = former.get(&name) == Some(&true);
             self.suspects.insert(name, is_deleted);
         }
-    }
-
-    /// Whether the last write of a slice has failed.
-    pub(crate) fn has_failed(&self, name: &ObjectKey) -> bool {
-        let last = self.last_writes.get(name);
-        last.is_some_and(|write| write.error.is_some())
     }
 
     pub(crate) fn error(&self) -> Option<&StatusError> {

@@ -10,7 +10,7 @@ use crate::pod_load::PodLoad;
 use crate::pod_slices::{self, PodSlices, Usage};
 use crate::route_slice::RouteSlice;
 use crate::sampling::SampledPods;
-use crate::slice::{self, Slice};
+use crate::slice::Slice;
 
 const DISABLED: &str = "a bypass is not allowed: it needs interceptor.bypass=true in Neap's chart";
 
@@ -161,7 +161,7 @@ impl RouteState {
                 Slice::of_route(bypass, Backend::Interceptors, &pass.interceptors)
             }
             _ if pass.interceptors.is_empty() && !bypass.has_selector() => {
-                Slice::of_route_with_pods(bypass, &self.without_slice(bypass, ready, &pod_slices))
+                Slice::of_route_with_pods(bypass, &without_slice(bypass, ready, &pod_slices))
             }
             _ => Slice::of_route(bypass, Backend::Pods, &pass.interceptors),
         };
@@ -173,20 +173,6 @@ impl RouteState {
         self.pod_slices
             .suspect(bypass, if may_be_hidden { ready } else { &[] });
         written.and(self.pod_slices.update(bypass, pod_slices, others, pass))
-    }
-
-    /// Returns the `ready` pods that get no slice, or whose slice could not be written.
-    fn without_slice<'a>(
-        &self,
-        bypass: &Bypass,
-        ready: &'a [Endpoint],
-        wanted: &[Slice],
-    ) -> Vec<&'a Endpoint> {
-        let lacks_slice = |endpoint: &&Endpoint| {
-            let name = slice::name_of_pod(&bypass.name, endpoint.pod.uid.as_str());
-            self.pod_slices.has_failed(&name) || wanted.iter().all(|slice| slice.name != name)
-        };
-        ready.iter().filter(lacks_slice).collect()
     }
 
     /// Whether the Service leads to enough pods to do without the interceptors.
@@ -201,6 +187,20 @@ impl RouteState {
             !wanted.is_empty() && are_shown.all(|is_shown| is_shown)
         }
     }
+}
+
+/// Returns the `ready` pods that no slice of their own is seen to lead to, as many as a route may have.
+fn without_slice<'a>(
+    bypass: &Bypass,
+    ready: &'a [Endpoint],
+    wanted: &[Slice],
+) -> Vec<&'a Endpoint> {
+    let lacks_slice = |endpoint: &&Endpoint| {
+        Slice::of_pod(bypass, endpoint)
+            .is_ok_and(|own| !(wanted.contains(&own) && bypass.shows(&own)))
+    };
+    let pods = ready.iter().filter(lacks_slice);
+    pods.take(pod_slices::MAX_PER_ROUTE).collect()
 }
 
 fn check_installation(bypass: &Bypass, pass: &Pass<'_, '_>) -> Result<(), String> {

@@ -22,9 +22,6 @@ pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The interceptors' port for requests.
 const INTERCEPTOR_PORT: u16 = 8080;
 
-/// The API server accepts no more in one EndpointSlice.
-const MAX_ENDPOINTS: usize = 1_000;
-
 /// Follows the name of the route.
 const SUFFIX: &str = "-bypass-neap";
 
@@ -91,10 +88,7 @@ impl Slice {
         // A named port may differ between pods, and a slice has one number.
         let port = pods.first().map_or(0, |first| first.address.port());
         let pods = pods.iter().filter(|pod| pod.address.port() == port);
-        let pods: Vec<_> = pods
-            .take(MAX_ENDPOINTS)
-            .map(|pod| pod.pod.clone())
-            .collect();
+        let pods: Vec<_> = pods.map(|pod| pod.pod.clone()).collect();
         let mut slice = Self::new(bypass, name_of(&bypass.name), &pods, port)?;
         slice.content.leads_to_pods = true;
         Ok(slice)
