@@ -3,7 +3,7 @@
 //!
 //! `load-coordinator run ROOT COORDINATOR [NODES [SECONDS]]` is run by tests/load/coordinator, in its own network
 //! namespace and with its own hosts file, which `load-coordinator hosts` prints. Without a number of nodes, it measures two
-//! sizes and also prints by how much each figure grows.
+//! sizes and also prints the ratio of each figure.
 //!
 //! The coordinator is a real process. This process has the API server and the agents, which use the real agent's streams,
 //! so their CPU time does not count. [`cluster`] describes the objects and the load.
@@ -41,10 +41,13 @@ use tokio_util::sync::CancellationToken;
 
 /// Sizes that are compared, in nodes. The budgets apply to the larger one.
 const SIZES: [usize; 2] = [500, 5_000];
+/// By how much the memory grows in the second half of the measurement.
+const RSS_GROWTH: &str = "coordinator_rss_growth";
 /// Budgets, in the units of their figures.
-const BUDGETS: [(&str, f64); 4] = [
-    ("coordinator_cpu", 1.0),
-    ("coordinator_rss", 1_024.0),
+const BUDGETS: [(&str, f64); 5] = [
+    ("coordinator_cpu", 0.6),
+    ("coordinator_rss", 600.0),
+    (RSS_GROWTH, 2.0),
     ("queries_per_interval", 500.0),
     ("rss_per_object", 50.0),
 ];
@@ -58,6 +61,8 @@ const AGENTS_PER_STEP: usize = 10;
 const SETTLE_TIME: Duration = Duration::from_secs(20);
 /// Default duration of the measurement.
 const MEASURED_TIME: Duration = Duration::from_secs(60);
+/// Number of readings of the memory in the second half of the measurement.
+const RSS_READINGS: u32 = 120;
 /// Number of targets of which one queue fills up each second.
 const TARGETS_PER_CHANGE: usize = 1_000;
 /// Time for which a queue stays full.
@@ -112,11 +117,14 @@ async fn compare_sizes(root: &Path, program: &Path) -> Result<()> {
     let figures = measure(root, program, large, MEASURED_TIME).await?;
     print_figures(&figures);
     println!(
-        "growth from {small} to {large} nodes, which is {} times the size:",
+        "{large} nodes compared with {small}, which is {} times the size:",
         large / small
     );
     for ((name, value, _), (_, former, _)) in figures.iter().zip(&former) {
-        figure(&format!("{name}_growth"), value / former, "times");
+        // It is about zero at both sizes.
+        if *name != RSS_GROWTH {
+            figure(&format!("{name}_ratio"), value / former, "times");
+        }
     }
     Ok(())
 }
@@ -218,7 +226,12 @@ async fn measure(
     sleep(SETTLE_TIME).await;
     cluster.take_latencies();
     let (before, measured_from) = (coordinators.usage(0)?, Instant::now());
-    sleep(duration).await;
+    sleep(duration / 2).await;
+    let mut rss_readings = Vec::new();
+    for _ in 0..RSS_READINGS {
+        sleep(duration / 2 / RSS_READINGS).await;
+        rss_readings.push(coordinators.usage(0)?.rss as f64);
+    }
     let (after, measured) = (coordinators.usage(0)?, measured_from.elapsed());
     let (latencies, waiting) = cluster.take_latencies();
     let lost_streams = cluster.lost_streams.load(Ordering::Relaxed);
@@ -243,10 +256,21 @@ async fn measure(
             after.rss as f64 / f64::from(1 << 20),
             "MiB",
         ),
+        (RSS_GROWTH, growth_in_percent(&rss_readings), "%"),
         ("signal_to_patch_p50", latency(0.5), "ms"),
         ("signal_to_patch_p99", latency(0.99), "ms"),
         ("time_to_ready", time_to_ready.as_secs_f64(), "s"),
     ])
+}
+
+/// Returns by how much evenly spaced readings grow over their whole time.
+///
+/// It compares the means of their halves, which are half of that time apart. Single readings would show whether the Raft log
+/// has just been purged.
+fn growth_in_percent(readings: &[f64]) -> f64 {
+    let mean = |part: &[f64]| part.iter().sum::<f64>() / part.len() as f64;
+    let (earlier, later) = readings.split_at(readings.len() / 2);
+    2.0 * (mean(later) / mean(earlier) - 1.0) * 100.0
 }
 
 /// Waits until `probe` returns a value.
@@ -290,5 +314,18 @@ async fn change_queues(cluster: Arc<Cluster>, mailboxes: Vec<Arc<Mailbox>>) {
             cluster.empty_queue(target);
             wake_agent(target);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::growth_in_percent;
+
+    #[test]
+    fn steady_growth_counts_in_full_and_a_sawtooth_does_not() {
+        let steady: Vec<f64> = (0..100).map(|step| f64::from(10_000 + step)).collect();
+        assert!((growth_in_percent(&steady) - 1.0).abs() < 0.01);
+        let sawtooth: Vec<f64> = (0..100).map(|step| f64::from(100 + step % 25)).collect();
+        assert!(growth_in_percent(&sawtooth).abs() < 0.01);
     }
 }
