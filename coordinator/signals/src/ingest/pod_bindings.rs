@@ -175,6 +175,12 @@ impl PodBindings {
         self.pending.len() + self.ignored.len()
     }
 
+    /// Returns when the next unknown pod has to be looked up.
+    pub(super) fn next_lookup(&self) -> Option<BootTime> {
+        let unknown_pods = self.unknown_pods.values();
+        unknown_pods.map(|unknown| unknown.next_lookup).min()
+    }
+
     /// Looks up unknown pods again, if it is time to. Removes and returns the series of those that are bound to this
     /// node. Series of pods on other nodes are ignored from now on.
     pub(super) fn take_resolved(
@@ -277,6 +283,7 @@ mod tests {
         assert_eq!(bindings.len(), 2);
         bindings.remove(4);
         assert!(bindings.unknown_pods.is_empty() && bindings.pending.is_empty());
+        assert_eq!(bindings.next_lookup(), None);
     }
 
     #[test]
@@ -288,7 +295,7 @@ mod tests {
         for second in 1..=40 {
             bindings.take_resolved(&cache, start + Duration::from_secs(second));
         }
-        let next = bindings.unknown_pods.get(&uid("a")).unwrap().next_lookup;
+        let next = bindings.next_lookup().unwrap();
         assert_eq!(next, start + Duration::from_secs(30) + SLOW_LOOKUP_INTERVAL);
     }
 

@@ -271,6 +271,11 @@ impl ActiveStream {
         self.check_series_limit()
     }
 
+    /// Returns when [`write_resolved`](Self::write_resolved) has work to do.
+    pub(super) fn next_lookup(&self) -> Option<BootTime> {
+        self.bindings.next_lookup()
+    }
+
     /// Writes the last points of series whose pods have become known.
     pub(super) fn write_resolved(&mut self, now: BootTime) -> Result<(), Status> {
         let mut resolved = self.bindings.take_resolved(&self.cache, now);

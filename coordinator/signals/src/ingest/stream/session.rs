@@ -1,5 +1,6 @@
 //! A stream after the agent's `Hello`: follows the leadership, sends directives and receives samples.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::ingest::stream_slots::StreamSlot;
 use crate::ingest::token_watch::TokenEnd;
 use crate::{NodePlan, Spool};
 
-/// Interval at which timeouts and unknown pods are checked.
+/// Minimum time between two checks of timeouts and unknown pods.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without any leader after which a former leader ends its streams, so that the agents look for the new leader. If
 /// the lease is only renewed late, the streams continue.
@@ -99,11 +100,20 @@ impl Session {
         self.update_leadership().await?;
         let token = self.connection.token.clone();
         let mut token_end = Box::pin(token.wait_for_end(parts.limits.token_review_interval));
-        let mut check = clock.sleep_until(clock.boottime() + CHECK_INTERVAL);
+        let mut stopped = pin!(parts.stop.cancelled());
+        let mut earliest_check = clock.boottime() + CHECK_INTERVAL;
+        let mut check_at = earliest_check;
+        let mut check = clock.sleep_until(check_at);
         loop {
+            // Each message postpones a deadline. The timer is only ever brought forward, so that it rarely changes.
+            let due = self.next_deadline().map(|at| at.max(earliest_check));
+            if let Some(due) = due.filter(|due| *due < check_at) {
+                check_at = due;
+                check = clock.sleep_until(check_at);
+            }
             tokio::select! {
                 biased;
-                () = parts.stop.cancelled() => return Err(Status::unavailable("the coordinator is stopping")),
+                () = &mut stopped => return Err(Status::unavailable("the coordinator is stopping")),
                 changed = self.leader_view.changed() => {
                     if changed.is_err() {
                         return Err(Status::unavailable("the coordinator is stopping"));
@@ -120,7 +130,10 @@ impl Session {
                     }
                 }),
                 () = &mut check => {
-                    check = clock.sleep_until(clock.boottime() + CHECK_INTERVAL);
+                    let now = clock.boottime();
+                    earliest_check = now + CHECK_INTERVAL;
+                    check_at = now + parts.limits.silence_timeout;
+                    check = clock.sleep_until(check_at);
                     self.check()?;
                 }
                 message = inbound.message() => match message? {
@@ -203,6 +216,18 @@ impl Session {
             spools: spools.iter().map(spool_directive).collect(),
         };
         self.connection.send(ToAgent::Directives(directives)).await
+    }
+
+    /// Returns when [`check`](Self::check) has work to do, if no message arrives.
+    fn next_deadline(&self) -> Option<BootTime> {
+        let silence_timeout = self.connection.parts.limits.silence_timeout;
+        let active = self.active.as_ref();
+        let deadlines = [
+            self.leaderless_since.map(|since| since + NO_LEADER_TIMEOUT),
+            active.map(|active| active.last_message_at + silence_timeout),
+            active.and_then(ActiveStream::next_lookup),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Checks timeouts and unknown pods.
