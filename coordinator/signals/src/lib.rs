@@ -22,6 +22,7 @@ mod series;
 mod series_key;
 mod series_slots;
 mod signal_set;
+mod slab;
 mod spool_reading;
 mod store;
 mod stream_writer;

@@ -1,7 +1,6 @@
 //! The series of one node.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use neap_triggers::Spool;
@@ -12,12 +11,10 @@ use super::clock_offset::ClockOffset;
 use super::node_spools::{NodeSpools, SpoolCount};
 use super::series::{MetricKind, Series};
 use super::series_key::{SeriesKey, Signal, Subject};
-use super::series_slots::{Entry, SeriesSlots, Slot};
+use super::series_slots::{Entry, SeriesSlots};
+use super::slab::Slot;
 use super::spool_reading::SpoolReading;
 use super::store::SignalLimits;
-
-/// Number of a pod's series that are searched for an equal subject.
-const SEARCHED_FOR_SUBJECT: usize = 16;
 
 /// Time within which a new stream has to define the series of the previous one. The others are then removed.
 const REDEFINE_WITHIN: Duration = Duration::from_secs(15);
@@ -42,7 +39,6 @@ pub(super) struct NodeState {
     /// The targets that use the node's spools have been marked as changed because the counts are outdated.
     pub(super) are_spools_outdated: bool,
     slots: SeriesSlots,
-    slots_by_pod: HashMap<PodUid, Vec<Slot>>,
     /// Number of points of all series.
     pub(super) points: usize,
     pub(super) spools: NodeSpools,
@@ -61,7 +57,6 @@ impl NodeState {
             is_staleness_reported: false,
             are_spools_outdated: false,
             slots: SeriesSlots::default(),
-            slots_by_pod: HashMap::new(),
             points: 0,
             spools: NodeSpools::default(),
         }
@@ -100,63 +95,32 @@ impl NodeState {
     /// Adds a series, or updates its properties if it exists. Returns its slot. `interval` is in microseconds.
     pub(super) fn define(
         &mut self,
-        key: SeriesKey,
+        key: &SeriesKey,
         interval: u32,
         since_agent_start: bool,
     ) -> Slot {
-        if let Some(slot) = self.slots.find(&key) {
-            if let Some(entry) = self.slots.get_mut(slot) {
+        if let Some(slot) = self.slots.find(key) {
+            if let Some((_, entry)) = self.slots.get_mut(slot) {
                 entry.series.interval = interval;
                 entry.series.since_agent_start = since_agent_start;
                 entry.series.is_current = true;
             }
             return slot;
         }
-        let subject = self.share(key.subject);
-        let pod = subject.pod().cloned();
-        let slot = self.slots.insert(Entry {
-            series: Series::new(metric_kind(&key.signal), interval, since_agent_start),
-            subject,
-            signal: key.signal,
-        });
-        if let Some(pod) = pod {
-            self.slots_by_pod.entry(pod).or_default().push(slot);
-        }
-        slot
+        let series = Series::new(metric_kind(key.signal), interval, since_agent_start);
+        self.slots.insert(key, series)
     }
 
-    /// Returns an equal subject that shares its memory with the other series of the pod.
-    fn share(&self, subject: Subject) -> Arc<Subject> {
-        let pod = subject.pod();
-        let Some((pod, slots)) = pod.and_then(|pod| self.slots_by_pod.get_key_value(pod)) else {
-            return Arc::new(subject);
-        };
-        let slots = slots.iter().rev().take(SEARCHED_FOR_SUBJECT);
-        let mut entries = slots.filter_map(|slot| self.slots.get(*slot));
-        match (entries.find(|entry| *entry.subject == subject), subject) {
-            (Some(known), _) => known.subject.clone(),
-            (None, Subject::Container(_, id)) => Arc::new(Subject::Container(pod.clone(), id)),
-            (None, _) => Arc::new(Subject::Pod(pod.clone())),
-        }
-    }
-
-    pub(super) fn entry_mut(&mut self, slot: Slot) -> Option<&mut Entry> {
+    /// Returns a series with its subject. For that of a container, the subject is the pod.
+    pub(super) fn entry_mut(&mut self, slot: Slot) -> Option<(&Subject, &mut Entry)> {
         self.slots.get_mut(slot)
     }
 
     /// Removes a series. Returns its key.
     pub(super) fn remove(&mut self, slot: Slot) -> Option<SeriesKey> {
-        let entry = self.slots.remove(slot)?;
-        self.points -= entry.series.points();
-        if let Some(pod) = entry.subject.pod()
-            && let Some(slots) = self.slots_by_pod.get_mut(pod)
-        {
-            slots.retain(|other| *other != slot);
-            if slots.is_empty() {
-                self.slots_by_pod.remove(pod);
-            }
-        }
-        Some(entry.key())
+        let (key, series) = self.slots.remove(slot)?;
+        self.points -= series.points();
+        Some(key)
     }
 
     fn remove_where(&mut self, condition: impl Fn(&Series) -> bool) {
@@ -186,16 +150,13 @@ impl NodeState {
 
     /// Returns the pods that have series.
     pub(super) fn pods(&self) -> impl Iterator<Item = &PodUid> {
-        self.slots_by_pod.keys()
+        self.slots.subjects().filter_map(Subject::pod)
     }
 
     /// Returns the current series of a pod and its containers.
     pub(super) fn pod_series(&self, pod: &PodUid) -> impl Iterator<Item = SeriesKey> {
-        let slots = self.slots_by_pod.get(pod).into_iter().flatten();
-        let entries = slots.filter_map(|slot| self.slots.get(*slot));
-        entries
-            .filter(|entry| entry.series.is_current)
-            .map(Entry::key)
+        let all = self.slots.of_pod(pod);
+        all.filter_map(|(key, series)| series.is_current.then_some(key))
     }
 
     /// Returns the number of series.
@@ -206,19 +167,20 @@ impl NodeState {
     /// Returns the last count of each requested spool, including counts of the previous stream that still apply.
     pub(super) fn spool_counts(&self) -> HashMap<Spool, SpoolCount> {
         let mut counts = self.spools.previous_counts().clone();
-        counts.extend(self.slots.iter().filter_map(|entry| {
-            let Signal::SpoolFiles(spool) = &entry.signal else {
+        counts.extend(self.slots.subjects().filter_map(|subject| {
+            let Subject::Spool(spool) = subject else {
                 return None;
             };
-            Some((Spool::clone(spool), self.current_count(&entry.series)?))
+            Some((Spool::clone(spool), self.current_count(spool)?))
         }));
         // An agent may report others. They must not pile up from one stream to the next.
         counts.retain(|spool, _| self.spools.is_requested(spool));
         counts
     }
 
-    /// Returns the last count of a spool's series, if the current stream has defined it.
-    fn current_count(&self, series: &Series) -> Option<SpoolCount> {
+    /// Returns the last count of a spool, if the current stream has defined its series.
+    fn current_count(&self, spool: &Spool) -> Option<SpoolCount> {
+        let series = self.series(&SeriesKey::spool(spool.clone()))?;
         let files = series.last_value().filter(|_| series.is_current)?;
         Some(SpoolCount {
             files,
@@ -235,12 +197,7 @@ impl NodeState {
         limits: &SignalLimits,
         now: BootTime,
     ) {
-        let key = SeriesKey {
-            subject: Subject::Node(node.clone()),
-            signal: Signal::SpoolFiles(spool.clone().into()),
-        };
-        let series = self.series(&key);
-        let count = series.and_then(|series| self.current_count(series));
+        let count = self.current_count(spool);
         let count = count.or_else(|| self.spools.previous_counts().get(spool).copied());
         let count = count.filter(|_| self.spools.is_requested(spool));
         match (count, self.spools.problem(spool)) {
@@ -260,14 +217,14 @@ impl NodeState {
     }
 }
 
-fn metric_kind(signal: &Signal) -> MetricKind {
+fn metric_kind(signal: Signal) -> MetricKind {
     match signal {
         Signal::MemoryWorkingSet
         | Signal::AcceptBacklog(_)
         | Signal::AcceptLimit(_)
         | Signal::BusyConnections(_)
         | Signal::ActiveConnections(_)
-        | Signal::SpoolFiles(_)
+        | Signal::SpoolFiles
         | Signal::NodeMemoryWorkingSet
         | Signal::NodeLoad => MetricKind::Gauge,
         Signal::CpuUsage | Signal::Pressure(..) | Signal::PassiveOpens | Signal::NodeCpuUsage => {

@@ -12,14 +12,16 @@ pub enum Subject {
     Container(PodUid, ContainerId),
     /// A node.
     Node(NodeName),
+    /// A spool of the node. Boxed, because the other kinds are smaller and far more frequent.
+    Spool(Box<Spool>),
 }
 
 impl Subject {
-    /// Returns the pod or the container's pod; `None` for a node.
+    /// Returns the pod or the container's pod; `None` for a node or spool.
     pub fn pod(&self) -> Option<&PodUid> {
         match self {
             Self::Pod(pod) | Self::Container(pod, _) => Some(pod),
-            Self::Node(_) => None,
+            Self::Node(_) | Self::Spool(_) => None,
         }
     }
 }
@@ -28,7 +30,7 @@ impl Subject {
 ///
 /// Counters only increase while the measured object exists. Gauges are reported with their value and its integral
 /// over time.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Signal {
     /// Counter: CPU time of a container, microseconds.
     CpuUsage,
@@ -46,8 +48,8 @@ pub enum Signal {
     ActiveConnections(u16),
     /// Counter: TCP connections that entered an accept queue of the pod's network namespace.
     PassiveOpens,
-    /// Gauge: files that wait in a spool of the node. Boxed, because the other kinds are far smaller and more frequent.
-    SpoolFiles(Box<Spool>),
+    /// Gauge: files that wait in a spool.
+    SpoolFiles,
     /// Counter: CPU time of the node, microseconds.
     NodeCpuUsage,
     /// Gauge: working set of the node, bytes.
@@ -79,6 +81,14 @@ impl SeriesKey {
         Self {
             subject: Subject::Container(pod.clone(), *container),
             signal,
+        }
+    }
+
+    /// Returns the key of the number of files in a spool.
+    pub fn spool(spool: Spool) -> Self {
+        Self {
+            subject: Subject::Spool(spool.into()),
+            signal: Signal::SpoolFiles,
         }
     }
 }

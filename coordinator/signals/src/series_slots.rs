@@ -1,124 +1,191 @@
 //! The series of one node in numbered slots, and an index by key.
 //!
-//! A stream looks up its series by slot, without hashing a key. The index contains only the numbers of slots: keys are long,
-//! and a cluster may have millions of series.
+//! A stream looks up its series by slot, without hashing a key. Keys are long, and a cluster may have millions of series. So
+//! the series of a pod form a group, which has the pod's UID once.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::ops::Range;
-use std::sync::Arc;
 
 use hashbrown::HashTable;
+use neap_units::{ContainerId, PodUid};
 
 use super::series::Series;
 use super::series_key::{SeriesKey, Signal, Subject};
+use super::slab::{Slab, Slot};
 
-/// Number of slots for which memory is reserved at least when there is no room.
-const MORE_SLOTS: usize = 16;
+/// Tells the series of a group apart.
+type Member = (Option<ContainerId>, Signal);
 
-/// Number of a slot.
-pub(super) type Slot = u32;
-
-/// A series with its key.
+/// A series, with the part of its key that its group does not have.
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// Shared with the other series of the same pod or container.
-    pub(super) subject: Arc<Subject>,
+    group: Slot,
+    container: Option<ContainerId>,
     pub(super) signal: Signal,
     pub(super) series: Series,
 }
 
 impl Entry {
-    pub(super) fn key(&self) -> SeriesKey {
-        SeriesKey {
-            subject: Subject::clone(&self.subject),
-            signal: self.signal.clone(),
-        }
+    fn member(&self) -> Member {
+        (self.container, self.signal)
+    }
+}
+
+/// The series of a pod and its containers, of the node, or of a spool.
+#[derive(Debug)]
+struct Group {
+    /// Never a container.
+    subject: Subject,
+    /// Sorted by [`Member`], and never empty.
+    slots: Vec<Slot>,
+}
+
+impl Group {
+    /// Returns the position of `member` in `slots`, or where it belongs.
+    fn search(&self, member: Member, entries: &Slab<Entry>) -> Result<usize, usize> {
+        let member_of = |slot: &Slot| entries.get(*slot).map(Entry::member);
+        self.slots.binary_search_by_key(&Some(member), member_of)
     }
 
-    fn borrowed_key(&self) -> (&Subject, &Signal) {
-        (&self.subject, &self.signal)
+    fn key(&self, entry: &Entry) -> SeriesKey {
+        let subject = match (self.subject.pod(), entry.container) {
+            (Some(pod), Some(container)) => Subject::Container(pod.clone(), container),
+            _ => self.subject.clone(),
+        };
+        let signal = entry.signal;
+        SeriesKey { subject, signal }
+    }
+}
+
+/// Splits a key into the subject of its group, and the rest.
+fn split(key: &SeriesKey) -> (Subject, Member) {
+    match &key.subject {
+        Subject::Container(pod, id) => (Subject::Pod(pod.clone()), (Some(*id), key.signal)),
+        subject => (subject.clone(), (None, key.signal)),
     }
 }
 
 /// Series by slot and by key.
 #[derive(Debug, Default)]
 pub(super) struct SeriesSlots {
-    slots: Vec<Option<Entry>>,
-    free: Vec<Slot>,
-    slots_by_key: HashTable<Slot>,
+    entries: Slab<Entry>,
+    groups: Slab<Group>,
+    groups_by_subject: HashTable<Slot>,
     hasher: RandomState,
 }
 
 impl SeriesSlots {
     /// Returns the number of series.
     pub(super) fn len(&self) -> usize {
-        self.slots_by_key.len()
+        self.entries.len()
     }
 
-    /// Returns the slot of a series.
-    pub(super) fn find(&self, key: &SeriesKey) -> Option<Slot> {
-        let key = (&key.subject, &key.signal);
-        let hash = self.hasher.hash_one(key);
-        let slot = self.slots_by_key.find(hash, |slot| {
-            self.get(*slot)
-                .is_some_and(|entry| entry.borrowed_key() == key)
-        });
-        slot.copied()
+    fn find_group(&self, subject: &Subject) -> Option<Slot> {
+        let has_subject = |slot: &Slot| {
+            let group = self.groups.get(*slot);
+            group.is_some_and(|group| group.subject == *subject)
+        };
+        let hash = self.hasher.hash_one(subject);
+        self.groups_by_subject.find(hash, has_subject).copied()
     }
 
-    pub(super) fn get(&self, slot: Slot) -> Option<&Entry> {
-        self.slots.get(slot as usize)?.as_ref()
-    }
-
-    pub(super) fn get_mut(&mut self, slot: Slot) -> Option<&mut Entry> {
-        self.slots.get_mut(slot as usize)?.as_mut()
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
-        self.slots.iter().flatten()
-    }
-
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
-        self.slots.iter_mut().flatten()
-    }
-
-    /// Adds a series whose key is new. Returns its slot.
-    pub(super) fn insert(&mut self, entry: Entry) -> Slot {
-        let hash = self.hasher.hash_one(entry.borrowed_key());
-        let slot = self.free.pop().unwrap_or_else(|| {
-            if self.slots.len() == self.slots.capacity() {
-                self.slots
-                    .reserve_exact(MORE_SLOTS.max(self.slots.len() / 8));
-            }
-            self.slots.push(None);
-            // The number of series per node is limited to far less.
-            Slot::try_from(self.slots.len() - 1).unwrap_or(Slot::MAX)
-        });
-        self.slots[slot as usize] = Some(entry);
-        let (slots, hasher) = (&self.slots, &self.hasher);
-        self.slots_by_key.insert_unique(hash, slot, |other| {
-            let entry = slots.get(*other as usize).and_then(Option::as_ref);
-            entry.map_or(0, |entry| hasher.hash_one(entry.borrowed_key()))
+    fn add_group(&mut self, subject: Subject) -> Slot {
+        let hash = self.hasher.hash_one(&subject);
+        let slots = Vec::new();
+        let slot = self.groups.insert(Group { subject, slots });
+        let (groups, hasher) = (&self.groups, &self.hasher);
+        self.groups_by_subject.insert_unique(hash, slot, |other| {
+            let group = groups.get(*other);
+            group.map_or(0, |group| hasher.hash_one(&group.subject))
         });
         slot
     }
 
-    /// Removes a series.
-    pub(super) fn remove(&mut self, slot: Slot) -> Option<Entry> {
-        let entry = self.slots.get_mut(slot as usize)?.take()?;
-        let hash = self.hasher.hash_one(entry.borrowed_key());
-        let indexed = self.slots_by_key.find_entry(hash, |other| *other == slot);
-        if let Ok(indexed) = indexed {
+    fn remove_group(&mut self, slot: Slot) {
+        let Some(group) = self.groups.remove(slot) else {
+            return;
+        };
+        let hash = self.hasher.hash_one(&group.subject);
+        let index = &mut self.groups_by_subject;
+        if let Ok(indexed) = index.find_entry(hash, |other| *other == slot) {
             indexed.remove();
         }
-        self.free.push(slot);
-        Some(entry)
+    }
+
+    /// Returns the slot of a series.
+    pub(super) fn find(&self, key: &SeriesKey) -> Option<Slot> {
+        let (subject, member) = split(key);
+        let group = self.groups.get(self.find_group(&subject)?)?;
+        let position = group.search(member, &self.entries).ok()?;
+        group.slots.get(position).copied()
+    }
+
+    pub(super) fn get(&self, slot: Slot) -> Option<&Entry> {
+        self.entries.get(slot)
+    }
+
+    /// Returns a series with its subject. For that of a container, the subject is the pod.
+    pub(super) fn get_mut(&mut self, slot: Slot) -> Option<(&Subject, &mut Entry)> {
+        let entry = self.entries.get_mut(slot)?;
+        Some((&self.groups.get(entry.group)?.subject, entry))
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.entries.iter_mut()
+    }
+
+    /// Returns the subjects that have series. Containers count as their pod.
+    pub(super) fn subjects(&self) -> impl Iterator<Item = &Subject> {
+        self.groups.iter().map(|group| &group.subject)
+    }
+
+    /// Returns the series of a pod and its containers.
+    pub(super) fn of_pod(&self, pod: &PodUid) -> impl Iterator<Item = (SeriesKey, &Series)> {
+        let group = self.find_group(&Subject::Pod(pod.clone()));
+        let group = group.and_then(|slot| self.groups.get(slot));
+        group.into_iter().flat_map(move |group| {
+            let entries = group.slots.iter().filter_map(move |slot| self.get(*slot));
+            entries.map(move |entry| (group.key(entry), &entry.series))
+        })
+    }
+
+    /// Adds a series whose key is new. Returns its slot.
+    pub(super) fn insert(&mut self, key: &SeriesKey, series: Series) -> Slot {
+        let (subject, (container, signal)) = split(key);
+        let group = self.find_group(&subject);
+        let group = group.unwrap_or_else(|| self.add_group(subject));
+        let slot = self.entries.insert(Entry {
+            group,
+            container,
+            signal,
+            series,
+        });
+        if let Some(group) = self.groups.get_mut(group)
+            && let Err(position) = group.search((container, signal), &self.entries)
+        {
+            group.slots.insert(position, slot);
+        }
+        slot
+    }
+
+    /// Removes a series.
+    pub(super) fn remove(&mut self, slot: Slot) -> Option<(SeriesKey, Series)> {
+        let entry = self.entries.get(slot)?;
+        let group = self.groups.get_mut(entry.group)?;
+        let position = group.search(entry.member(), &self.entries).ok()?;
+        group.slots.remove(position);
+        let key = group.key(entry);
+        let entry = self.entries.remove(slot)?;
+        if group.slots.is_empty() {
+            self.remove_group(entry.group);
+        }
+        Some((key, entry.series))
     }
 
     /// Returns the numbers of all slots. Some may be free.
     pub(super) fn numbers(&self) -> Range<Slot> {
-        0..Slot::try_from(self.slots.len()).unwrap_or(Slot::MAX)
+        self.entries.numbers()
     }
 }
 
@@ -152,5 +219,53 @@ impl SlotsById {
             Some((known, _)) if *known == id => Ok(id as usize),
             _ => self.0.binary_search_by_key(&id, |(known, _)| *known),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::series::MetricKind;
+
+    fn series() -> Series {
+        Series::new(MetricKind::Counter, 1, false)
+    }
+
+    #[test]
+    fn the_series_of_a_pod_are_found_until_the_last_one_is_removed() {
+        let [pod, other] = ["a", "b"].map(|uid| PodUid::new(uid).unwrap());
+        let mut keys = [
+            SeriesKey::container(&pod, &"main".into(), Signal::MemoryWorkingSet),
+            SeriesKey::pod(&pod, Signal::AcceptBacklog(81)),
+            SeriesKey::container(&pod, &"proxy".into(), Signal::CpuUsage),
+            SeriesKey::container(&pod, &"main".into(), Signal::CpuUsage),
+            SeriesKey::pod(&pod, Signal::AcceptBacklog(80)),
+        ];
+        let mut slots = SeriesSlots::default();
+        let kept = SeriesKey::pod(&other, Signal::AcceptBacklog(80));
+        let kept_slot = slots.insert(&kept, series());
+        for key in &keys {
+            assert_eq!(slots.find(key), None);
+            let slot = slots.insert(key, series());
+            assert_eq!(slots.find(key), Some(slot));
+        }
+        let mut listed: Vec<SeriesKey> = slots.of_pod(&pod).map(|(key, _)| key).collect();
+        listed.sort();
+        keys.sort();
+        assert_eq!(listed, keys);
+
+        for key in &keys {
+            let (removed, _) = slots.remove(slots.find(key).unwrap()).unwrap();
+            assert_eq!((&removed, slots.find(key)), (key, None));
+        }
+        assert_eq!(slots.subjects().collect::<Vec<_>>(), [&kept.subject]);
+        assert_eq!((slots.len(), slots.find(&kept)), (1, Some(kept_slot)));
+        assert_eq!(slots.groups_by_subject.len(), 1);
+    }
+
+    #[test]
+    fn a_slot_is_small() {
+        // A cluster of 5,000 nodes has more than a million.
+        assert!(size_of::<Option<Entry>>() <= 56);
     }
 }

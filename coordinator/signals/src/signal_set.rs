@@ -4,7 +4,7 @@ use neap_triggers::{PressureKind, PressureResource};
 
 use super::series_key::Signal;
 
-/// A set of kinds of signals. Signals that differ only in their port or spool are of the same kind.
+/// A set of kinds of signals. Signals that differ only in their port are of the same kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SignalSet(u32);
 
@@ -22,7 +22,7 @@ impl SignalSet {
             Signal::AcceptBacklog(_) => 2,
             Signal::AcceptLimit(_) => 3,
             Signal::PassiveOpens => 4,
-            Signal::SpoolFiles(_) => 5,
+            Signal::SpoolFiles => 5,
             Signal::NodeCpuUsage => 6,
             Signal::NodeMemoryWorkingSet => 7,
             Signal::NodeLoad => 8,
@@ -74,7 +74,6 @@ impl std::ops::BitOrAssign for SignalSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Spool;
 
     #[test]
     fn sets_of_different_kinds_do_not_intersect() {
@@ -87,10 +86,7 @@ mod tests {
             Signal::NodeCpuUsage,
             Signal::NodeMemoryWorkingSet,
             Signal::NodeLoad,
-            Signal::SpoolFiles(Box::new(Spool {
-                path: "/a".into(),
-                max_age: None,
-            })),
+            Signal::SpoolFiles,
         ];
         for resource in [
             PressureResource::Cpu,

@@ -6,10 +6,7 @@ use neap_units::clock::BootTime;
 use neap_units::{BootId, NodeName, ObjectKey};
 
 use crate::node_spools::MAX_SPOOLS;
-use crate::{
-    NodeTime, ReplayPoint, SeriesKey, Signal, SignalLimits, SignalStore, Spool, StreamWriter,
-    Subject,
-};
+use crate::{NodeTime, ReplayPoint, SeriesKey, SignalLimits, SignalStore, Spool, StreamWriter};
 
 const SPOOL: &str = "/var/spool/jobs";
 
@@ -39,15 +36,8 @@ impl Node {
         Self { name, stream }
     }
 
-    fn key(&self) -> SeriesKey {
-        SeriesKey {
-            subject: Subject::Node(self.name.clone()),
-            signal: Signal::SpoolFiles(jobs().into()),
-        }
-    }
-
     fn files(&mut self, second: u64, files: u64) {
-        let key = self.key();
+        let key = SeriesKey::spool(jobs());
         let created = NodeTime::from_nanos(second * 1_000_000_000);
         let mut batch = self.stream.batch().unwrap();
         batch
@@ -231,7 +221,7 @@ fn a_replay_updates_a_spool_that_changed_between_two_streams() {
     let mut again = Node::connect(&store, "n1", 1, &["/var/spool"]);
     store.changed_targets().drain();
     assert_eq!(store.count_spool_files(&jobs(), u64::MAX, at(20)).files, 8);
-    let key = again.key();
+    let key = SeriesKey::spool(jobs());
     let mut batch = again.stream.batch().unwrap();
     batch
         .define_series(1, key, Duration::from_secs(1), true)

@@ -14,7 +14,7 @@ use super::node_state::NodeState;
 use super::pod_sample::CPU_INTERVAL;
 use super::point_history::{Retention, recent_part};
 use super::series::{AppendOutcome, MetricKind, Series};
-use super::series_key::{SeriesKey, Signal};
+use super::series_key::{SeriesKey, Signal, Subject};
 use super::series_slots::SlotsById;
 use super::signal_set::SignalSet;
 use super::store::{SignalError, SignalStore};
@@ -123,7 +123,7 @@ impl Batch<'_> {
             return Err(SignalError::TooManySeries { limit });
         }
         let interval = u32::try_from(interval.as_micros()).unwrap_or(u32::MAX);
-        let slot = self.state.define(key, interval, since_agent_start);
+        let slot = self.state.define(&key, interval, since_agent_start);
         self.slots_by_id.insert(id, slot);
         Ok(())
     }
@@ -134,19 +134,19 @@ impl Batch<'_> {
             return;
         };
         if let Some(key) = self.state.remove(slot) {
-            if let Signal::SpoolFiles(spool) = &key.signal {
+            if let Subject::Spool(spool) = &key.subject {
                 self.state.spools.remove_previous_count(spool);
             }
-            self.mark_changed(&key);
+            self.mark_changed(&key.subject, key.signal);
         }
     }
 
-    fn mark_changed(&mut self, key: &SeriesKey) {
-        if let Signal::SpoolFiles(spool) = &key.signal {
+    fn mark_changed(&mut self, subject: &Subject, signal: Signal) {
+        if let Subject::Spool(spool) = subject {
             self.changed_spools.push(Spool::clone(spool));
         }
-        let Some(pod) = key.subject.pod() else { return };
-        let signals = SignalSet::of(&key.signal);
+        let Some(pod) = subject.pod() else { return };
+        let signals = SignalSet::of(&signal);
         // The series of a pod follow each other, so only the last entry is compared.
         match self.changed_pods.last_mut() {
             Some((last, changed)) if last == pod => *changed |= signals,
@@ -163,18 +163,18 @@ impl Batch<'_> {
         let counters = &self.store.counters;
         let has_room = self.has_room();
         let slot = self.slots_by_id.get(id);
-        let Some(entry) = slot.and_then(|slot| self.state.entry_mut(slot)) else {
+        let Some((subject, entry)) = slot.and_then(|slot| self.state.entry_mut(slot)) else {
             counters.undefined_points.fetch_add(1, Ordering::Relaxed);
             return;
         };
         // `None` if nothing but `neap top` uses the series.
-        let window = match (entry.subject.pod(), &entry.signal) {
+        let window = match (subject.pod(), &entry.signal) {
             (Some(pod), signal) => {
                 let subscriptions = &self.store.subscriptions;
                 subscriptions.longest_window(pod, SignalSet::of(signal))
             }
             (None, Signal::Pressure(..)) => Some(NODE_PRESSURE_WINDOW),
-            (None, Signal::SpoolFiles(_)) => Some(Duration::ZERO),
+            (None, Signal::SpoolFiles) => Some(Duration::ZERO),
             (None, _) => None,
         };
         let is_used = window.is_some();
@@ -187,7 +187,7 @@ impl Batch<'_> {
         let outcome = append(&mut entry.series, retention);
         let points_after = entry.series.points();
         let is_stored = matches!(outcome, Some(AppendOutcome::Stored | AppendOutcome::Reset));
-        let changed = (is_used && is_stored).then(|| entry.key());
+        let changed = (is_used && is_stored).then(|| (subject.clone(), entry.signal));
         self.state.points = self.state.points - points_before + points_after;
         let Some(outcome) = outcome else {
             counters.undefined_points.fetch_add(1, Ordering::Relaxed);
@@ -202,8 +202,8 @@ impl Batch<'_> {
                 counters.series_resets.fetch_add(1, Ordering::Relaxed)
             }
         };
-        if let Some(key) = changed {
-            self.mark_changed(&key);
+        if let Some((subject, signal)) = changed {
+            self.mark_changed(&subject, signal);
         }
     }
 

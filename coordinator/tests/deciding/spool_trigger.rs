@@ -44,7 +44,7 @@ async fn files_on_the_nodes_scale_a_target_from_zero_and_back() {
     let (mut one, mut two) = (coordinator.agent_on("n1"), coordinator.agent_on("n2"));
     one.spool_roots(&["/var/spool"]);
     two.spool_roots(&["/var/spool"]);
-    let (on_one, on_two) = (one.spool("n1", jobs()), two.spool("n2", jobs()));
+    let (on_one, on_two) = (one.spool(jobs()), two.spool(jobs()));
     one.gauge(on_one, 0.0, 1);
     two.gauge(on_two, 0.0, 0);
     coordinator.evaluate("worker").await;
@@ -73,7 +73,7 @@ async fn files_on_the_nodes_scale_a_target_from_zero_and_back() {
     coordinator.evaluate("worker").await;
     assert_eq!(coordinator.scaler.writes().len(), 1, "missing is not zero");
 
-    let on_two = two.spool("n2", jobs());
+    let on_two = two.spool(jobs());
     two.gauge(on_two, 0.0, 0);
     one.gauge(on_one, 0.0, 0);
     coordinator.evaluate("worker").await;
@@ -103,7 +103,7 @@ async fn a_silent_agent_prevents_scaling_down_but_not_up() {
     coordinator.cache.apply_pod(neighbour.done());
     one.spool_roots(&["/var/spool"]);
     two.spool_roots(&["/var/spool"]);
-    let (on_one, on_two) = (one.spool("n1", jobs()), two.spool("n2", jobs()));
+    let (on_one, on_two) = (one.spool(jobs()), two.spool(jobs()));
     one.set_gauge(on_one, 8);
     two.set_gauge(on_two, 7);
     coordinator.scaled_object("worker", spec(1));
@@ -141,7 +141,7 @@ async fn a_trigger_that_has_not_been_read_yet_is_not_reported_as_failed() {
 
     let mut agent = coordinator.agent();
     agent.spool_roots(&["/var/spool"]);
-    let files = agent.spool("n1", jobs());
+    let files = agent.spool(jobs());
     agent.gauge(files, 0.0, 0);
     let ready = status_writer.condition("worker", "Ready", "True");
     coordinator.advance_until(ready).await;

@@ -12,7 +12,7 @@ use neap_poller::PollLimits;
 use neap_reporting::{HttpState, router};
 use neap_signals::{
     NodeTime, SamplingPlan, SamplingRequest, SeriesKey, Signal, SignalLimits, SignalSet,
-    SignalStore, Spool, StreamWriter, Subject,
+    SignalStore, Spool, StreamWriter,
 };
 use neap_triggers::TriggerContext;
 use neap_units::clock::{BootClock, BootTime, ManualClock, SystemClock};
@@ -429,12 +429,8 @@ impl Agent {
     }
 
     /// Defines the series of a spool.
-    pub(crate) fn spool(&mut self, node: &str, spool: Spool) -> u32 {
-        let key = SeriesKey {
-            subject: Subject::Node(NodeName::new(node).unwrap()),
-            signal: Signal::SpoolFiles(spool.into()),
-        };
-        self.define(key, Duration::from_secs(1))
+    pub(crate) fn spool(&mut self, spool: Spool) -> u32 {
+        self.define(SeriesKey::spool(spool), Duration::from_secs(1))
     }
 
     /// Reports that a spool cannot be read.

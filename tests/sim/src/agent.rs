@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_signals::{
-    Batch, NodeTime, ReplayPoint, SeriesKey, Signal, SignalStore, Spool, StreamWriter, Subject,
+    Batch, NodeTime, ReplayPoint, SeriesKey, SignalStore, Spool, StreamWriter,
 };
 use neap_units::clock::BootTime;
 use neap_units::{BootId, NodeName};
@@ -310,7 +310,7 @@ impl Stream {
             };
             if !matches!(previous, Reported::Files(_)) {
                 batch.set_spool_problem(spool.clone(), None);
-                define_series(&mut batch, id, NODE_NAMES[report.agent], spool);
+                define_series(&mut batch, id, spool);
             }
             if previous == Reported::Nothing {
                 // The replay ends with the current value, which is therefore not sent again until it changes.
@@ -323,10 +323,7 @@ impl Stream {
     }
 }
 
-fn define_series(batch: &mut Batch<'_>, id: u32, node: &str, spool: Spool) {
-    let key = SeriesKey {
-        subject: Subject::Node(NodeName::new(node).unwrap()),
-        signal: Signal::SpoolFiles(spool.into()),
-    };
+fn define_series(batch: &mut Batch<'_>, id: u32, spool: Spool) {
+    let key = SeriesKey::spool(spool);
     batch.define_series(id, key, REPORT_INTERVAL, true).unwrap();
 }

@@ -71,7 +71,7 @@ pub(super) fn series_key(
         Kind::BusyConnections => pod(Signal::BusyConnections(fields.port()?)),
         Kind::ActiveConnections => pod(Signal::ActiveConnections(fields.port()?)),
         Kind::PassiveOpens => pod(Signal::PassiveOpens),
-        Kind::SpoolFiles => node_series(Signal::SpoolFiles(fields.spool()?.into())),
+        Kind::SpoolFiles => Ok(SeriesKey::spool(fields.spool()?)),
         Kind::NodeCpuUsage => node_series(Signal::NodeCpuUsage),
         Kind::NodeMemoryWorkingSet => node_series(Signal::NodeMemoryWorkingSet),
         Kind::NodeLoad1 => node_series(Signal::NodeLoad),
@@ -176,10 +176,7 @@ mod tests {
             path: "/var/spool/jobs".into(),
             max_age: Some(Duration::from_secs(60)),
         };
-        assert_eq!(
-            key(SeriesKind::SpoolFiles).signal,
-            Signal::SpoolFiles(spool.into())
-        );
+        assert_eq!(key(SeriesKind::SpoolFiles), SeriesKey::spool(spool));
         assert_eq!(
             key(SeriesKind::NodePressureIoSome).subject,
             Subject::Node(node)
