@@ -34,6 +34,7 @@ mod route;
 mod scaler;
 mod selector;
 mod service;
+mod sorted_set;
 mod status_writer;
 mod sync_status;
 mod target;

@@ -11,6 +11,7 @@ mod authentications;
 mod capacity_bounds;
 mod owners;
 mod pod_index;
+mod pod_set;
 mod pods;
 mod routes;
 mod scaled_objects;
@@ -35,6 +36,7 @@ pub use self::routes::ChangedRoutes;
 use self::routes::Routes;
 pub use self::scaled_objects::ScaledObjectEntry;
 use crate::changes::{ChangeReceiver, ChangeSender};
+use crate::sorted_set::SortedSet;
 use crate::watch_age::WatchAges;
 use crate::{
     CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, ScalingPauses, SyncStatus,
@@ -103,7 +105,7 @@ struct State {
 #[derive(Debug)]
 struct CachedTarget {
     /// ScaledObjects with this target. Never empty.
-    scaled_objects: BTreeSet<ObjectKey>,
+    scaled_objects: SortedSet<ObjectKey>,
     state: TargetState,
 }
 

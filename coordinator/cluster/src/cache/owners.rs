@@ -202,7 +202,7 @@ impl State {
             .targets
             .get(&id)
             .into_iter()
-            .flat_map(|target| &target.scaled_objects)
+            .flat_map(|target| target.scaled_objects.iter())
             .filter_map(|key| Some(claim_of(key, self.scaled_objects.get(key)?)))
             .collect();
         let hpas = self

@@ -1,11 +1,13 @@
 //! Indexes pods by UID, by label, and by registered selectors.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
 use neap_units::PodUid;
 
+use super::pod_set::{ByName, ByUid, PodSet};
+use crate::sorted_set::SortedSet;
 use crate::{Labels, PodInfo, Selector};
 
 /// Pods, and the sets of pods that registered selectors match.
@@ -16,7 +18,7 @@ use crate::{Labels, PodInfo, Selector};
 #[derive(Debug)]
 pub(super) struct PodIndex<S> {
     namespaces: HashMap<Arc<str>, NamespaceIndex<S>>,
-    by_uid: HashMap<PodUid, Arc<PodInfo>>,
+    by_uid: PodSet<ByUid>,
     /// Static pods. The cgroups of all others have the pod's own UID.
     by_cgroup_uid: HashMap<PodUid, Arc<PodInfo>>,
     selections: HashMap<S, Selection>,
@@ -27,7 +29,7 @@ pub(super) struct PodIndex<S> {
 struct Selection {
     namespace: Arc<str>,
     selector: Selector,
-    uids: BTreeSet<PodUid>,
+    uids: SortedSet<PodUid>,
     /// The same pods as a list. Created by the first read after a change.
     pods: Option<Arc<[Arc<PodInfo>]>>,
 }
@@ -35,9 +37,9 @@ struct Selection {
 /// The pods and selectors of one namespace.
 #[derive(Debug)]
 struct NamespaceIndex<S> {
-    pods: HashMap<Box<str>, Arc<PodInfo>>,
+    pods: PodSet<ByName>,
     /// Pods by label key and value. Has only the keys that selectors have required, because pods have many other labels.
-    by_label: HashMap<Arc<str>, HashMap<Arc<str>, HashSet<PodUid>>>,
+    by_label: HashMap<Arc<str>, HashMap<Arc<str>, SortedSet<PodUid>>>,
     /// Selectors that require a label with one value, by that key and value.
     selectors_by_label: HashMap<(Arc<str>, Arc<str>), Vec<S>>,
     /// All other selectors.
@@ -47,7 +49,7 @@ struct NamespaceIndex<S> {
 impl<S> Default for NamespaceIndex<S> {
     fn default() -> Self {
         Self {
-            pods: HashMap::new(),
+            pods: PodSet::default(),
             by_label: HashMap::new(),
             selectors_by_label: HashMap::new(),
             other_selectors: Vec::new(),
@@ -61,7 +63,7 @@ impl<S> NamespaceIndex<S> {
         if self.by_label.contains_key(key) {
             return;
         }
-        for pod in self.pods.values() {
+        for pod in self.pods.iter() {
             if let Some((_, value)) = pod.labels.iter().find(|(known, _)| *known == key) {
                 let values = self.by_label.entry(key.clone()).or_default();
                 values
@@ -77,7 +79,7 @@ impl<S> Default for PodIndex<S> {
     fn default() -> Self {
         Self {
             namespaces: HashMap::new(),
-            by_uid: HashMap::new(),
+            by_uid: PodSet::default(),
             by_cgroup_uid: HashMap::new(),
             selections: HashMap::new(),
         }
@@ -122,13 +124,13 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
                 }
             }
         }
-        self.by_uid.insert(pod.uid.clone(), pod.clone());
+        self.by_uid.insert(pod.clone());
         if pod.cgroup_uid != pod.uid {
             self.by_cgroup_uid
                 .insert(pod.cgroup_uid.clone(), pod.clone());
         }
         if let Some(index) = self.namespaces.get_mut(&pod.namespace) {
-            index.pods.insert(pod.name.clone(), pod);
+            index.pods.insert(pod);
         }
         affected
     }
@@ -176,7 +178,7 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
                 index.by_label.remove(key);
             }
         }
-        self.by_uid.remove(&pod.uid);
+        self.by_uid.remove(pod.uid.as_str());
         if self
             .by_cgroup_uid
             .get(&pod.cgroup_uid)
@@ -303,7 +305,7 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
             .pods
             .get_or_insert_with(|| {
                 uids.iter()
-                    .filter_map(|uid| by_uid.get(uid).cloned())
+                    .filter_map(|uid| by_uid.get(uid.as_str()).cloned())
                     .collect()
             })
             .clone()
@@ -318,14 +320,14 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         match pair.and_then(|(key, value)| Some(index.by_label.get(key)?.get(value))) {
             Some(uids) => uids
                 .into_iter()
-                .flatten()
-                .filter_map(|uid| self.by_uid.get(uid))
+                .flat_map(|uids| uids.iter())
+                .filter_map(|uid| self.by_uid.get(uid.as_str()))
                 .filter(|pod| selector.matches(&pod.labels))
                 .cloned()
                 .collect(),
             None => index
                 .pods
-                .values()
+                .iter()
                 .filter(|pod| selector.matches(&pod.labels))
                 .cloned()
                 .collect(),
@@ -334,13 +336,16 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
 
     /// Returns the pod with this UID in the names of its cgroups.
     pub(super) fn by_cgroup_uid(&self, uid: &PodUid) -> Option<&Arc<PodInfo>> {
-        let pod = self.by_uid.get(uid).filter(|pod| pod.cgroup_uid == *uid);
+        let pod = self
+            .by_uid
+            .get(uid.as_str())
+            .filter(|pod| pod.cgroup_uid == *uid);
         pod.or_else(|| self.by_cgroup_uid.get(uid))
     }
 
     /// Returns all pods, in no particular order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<PodInfo>> {
-        self.by_uid.values()
+        self.by_uid.iter()
     }
 
     /// Returns the number of pods.
@@ -419,7 +424,7 @@ mod tests {
         let second = pod("a", "db-0").uid("second").label("app", "db").done();
         index.apply(first.clone());
         assert_eq!(index.apply(second.clone()), ["db"]);
-        assert!(!index.by_uid.contains_key(&first.uid));
+        assert!(index.by_uid.get(first.uid.as_str()).is_none());
         assert_eq!(index.selected(&"db").len(), 1);
         assert_eq!(index.len(), 1);
         assert_eq!(

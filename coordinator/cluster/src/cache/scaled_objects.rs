@@ -68,6 +68,8 @@ impl ClusterCache {
             // What remains is enough to show the error in the status, or to complete the deletion.
             object.spec.triggers.clear();
         }
+        // A parser reserves room for at least four.
+        object.spec.triggers.shrink_to_fit();
         let target = target_of(&object);
         let id = TargetId::from(&target);
         let entry = ScaledObjectEntry {

@@ -1,6 +1,6 @@
 //! Targets of ScaledObjects in the cache.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use neap_units::{ObjectKey, TargetRef};
@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use super::pods::SelectorId;
 use super::{CachedTarget, ClusterCache, State};
+use crate::sorted_set::SortedSet;
 use crate::{ChangeSet, TargetId, TargetInfo, TargetProblem, TargetState, is_older_version};
 
 impl ClusterCache {
@@ -109,7 +110,7 @@ impl State {
             .targets
             .entry(id.clone())
             .or_insert_with(|| CachedTarget {
-                scaled_objects: BTreeSet::new(),
+                scaled_objects: SortedSet::default(),
                 state: TargetState::Pending,
             });
         target.scaled_objects.insert(key.clone());
@@ -133,7 +134,7 @@ impl State {
     /// Sends a change to all ScaledObjects with this target.
     pub(super) fn notify_target(&mut self, id: &TargetId, change: ChangeSet) {
         if let Some(target) = self.targets.get(id) {
-            for key in &target.scaled_objects {
+            for key in target.scaled_objects.iter() {
                 self.changes.send(key, change);
             }
         }

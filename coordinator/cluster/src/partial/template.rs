@@ -38,7 +38,7 @@ struct Container {
 /// Converts a pod template. Returns `None` for other values: custom resources may use `spec.template` for anything.
 pub fn pod_template(value: &Value) -> Option<PodTemplate> {
     let spec = Template::deserialize(value).ok()?.spec?;
-    let containers: Vec<_> = spec
+    let mut containers: Vec<_> = spec
         .containers
         .into_iter()
         .flatten()
@@ -47,6 +47,7 @@ pub fn pod_template(value: &Value) -> Option<PodTemplate> {
     if containers.is_empty() {
         return None;
     }
+    containers.shrink_to_fit();
     let is_sidecar = |container: &Container| container.restart_policy.as_deref() == Some("Always");
     let resources = spec.resources.unwrap_or_default();
     Some(PodTemplate {
@@ -70,9 +71,11 @@ pub fn pod_template(value: &Value) -> Option<PodTemplate> {
 
 fn container(container: Container) -> Option<TemplateContainer> {
     let resources = container.resources.unwrap_or_default();
+    let mut env = container.env.unwrap_or_default();
+    env.shrink_to_fit();
     Some(TemplateContainer {
         name: container.name?.into(),
-        env: container.env.unwrap_or_default(),
+        env,
         env_from: container.env_from.unwrap_or_default(),
         requests: requests_of(&resources.requests),
         limits: requests_of(&resources.limits),
