@@ -1,47 +1,75 @@
 //! A set that is small when it has few values.
 
-/// A set in a sorted vector. It is for the many sets with one or a few values, for which a `BTreeSet` reserves room for 11.
+use std::collections::BTreeSet;
+
+/// Beyond this, inserting into a vector would be slow. A set may have all pods of a namespace.
+const MAX_FEW: usize = 32;
+
+/// A sorted set. Most have one or a few values, for which a `BTreeSet` reserves room for 11.
 #[derive(Debug)]
-pub(crate) struct SortedSet<T>(Vec<T>);
+pub(crate) enum SortedSet<T> {
+    Few(Vec<T>),
+    Many(BTreeSet<T>),
+}
 
 impl<T> Default for SortedSet<T> {
     fn default() -> Self {
-        Self(Vec::new())
+        Self::Few(Vec::new())
     }
 }
 
 impl<T: Ord> SortedSet<T> {
     /// Adds a value, unless the set has it.
     pub(crate) fn insert(&mut self, value: T) {
-        if let Err(position) = self.0.binary_search(&value) {
-            if self.0.is_empty() {
-                self.0.reserve_exact(1);
+        match self {
+            Self::Few(values) if values.len() == MAX_FEW => {
+                *self = Self::Many(values.drain(..).chain([value]).collect());
             }
-            self.0.insert(position, value);
+            Self::Few(values) => {
+                if let Err(position) = values.binary_search(&value) {
+                    values.reserve_exact(1);
+                    values.insert(position, value);
+                }
+            }
+            Self::Many(values) => {
+                values.insert(value);
+            }
         }
     }
 
     pub(crate) fn remove(&mut self, value: &T) {
-        if let Ok(position) = self.0.binary_search(value) {
-            self.0.remove(position);
+        match self {
+            Self::Few(values) => values.retain(|other| other != value),
+            Self::Many(values) => {
+                values.remove(value);
+            }
         }
     }
-}
 
-impl<T> std::ops::Deref for SortedSet<T> {
-    type Target = [T];
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+        let (few, many) = match self {
+            Self::Few(values) => (values.as_slice(), None),
+            Self::Many(values) => (&[][..], Some(values)),
+        };
+        few.iter().chain(many.into_iter().flatten())
+    }
 
-    fn deref(&self) -> &[T] {
-        &self.0
+    pub(crate) fn first(&self) -> Option<&T> {
+        self.iter().next()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.first().is_none()
     }
 }
 
 impl<T: Ord> FromIterator<T> for SortedSet<T> {
     fn from_iter<I: IntoIterator<Item = T>>(values: I) -> Self {
-        let mut values: Vec<T> = values.into_iter().collect();
-        values.sort_unstable();
-        values.dedup();
-        Self(values)
+        let mut set = Self::default();
+        for value in values {
+            set.insert(value);
+        }
+        set
     }
 }
 
@@ -50,13 +78,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_sorted_and_distinct() {
-        let mut set: SortedSet<u8> = [5, 1, 5].into_iter().collect();
-        set.insert(3);
-        set.insert(1);
-        set.remove(&4);
-        assert_eq!(*set, [1, 3, 5]);
-        set.remove(&1);
-        assert_eq!(*set, [3, 5]);
+    fn values_are_sorted_and_distinct_at_any_size() {
+        for size in [3, MAX_FEW, MAX_FEW + 1, 100] {
+            let mut set: SortedSet<usize> = (0..size).rev().collect();
+            assert_eq!(matches!(set, SortedSet::Many(_)), size > MAX_FEW);
+            set.insert(1);
+            set.remove(&size);
+            set.remove(&0);
+            assert!(set.iter().copied().eq(1..size));
+        }
     }
 }

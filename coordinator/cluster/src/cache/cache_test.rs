@@ -305,8 +305,12 @@ fn changes_of_owners_reach_the_affected_scaled_objects() {
         Owner::ScaledObject { name: "web".into() }
     );
     let target = TargetId::from(&deployment("web"));
-    let scaled_objects = cache.state.lock().targets[&target].scaled_objects.clone();
-    assert!(scaled_objects.into_iter().eq([key("again"), key("web")]));
+    let scaled_objects: Vec<_> = cache.state.lock().targets[&target]
+        .scaled_objects
+        .iter()
+        .cloned()
+        .collect();
+    assert_eq!(scaled_objects, [key("again"), key("web")]);
     changes.drain();
     cache.remove_scaled_object(&key("web"));
     assert!(changes.drain().contains(&(key("again"), ChangeSet::OWNER)));
