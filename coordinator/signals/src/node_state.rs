@@ -167,11 +167,9 @@ impl NodeState {
     /// Returns the last count of each requested spool, including counts of the previous stream that still apply.
     pub(super) fn spool_counts(&self) -> HashMap<Spool, SpoolCount> {
         let mut counts = self.spools.previous_counts().clone();
-        counts.extend(self.slots.subjects().filter_map(|subject| {
-            let Subject::Spool(spool) = subject else {
-                return None;
-            };
-            Some((Spool::clone(spool), self.current_count(spool)?))
+        counts.extend(self.slots.spools().filter_map(|(spool, series)| {
+            let count = self.current_count(series)?;
+            Some((spool.clone(), count))
         }));
         // An agent may report others. They must not pile up from one stream to the next.
         counts.retain(|spool, _| self.spools.is_requested(spool));
@@ -179,8 +177,7 @@ impl NodeState {
     }
 
     /// Returns the last count of a spool, if the current stream has defined its series.
-    fn current_count(&self, spool: &Spool) -> Option<SpoolCount> {
-        let series = self.series(&SeriesKey::spool(spool.clone()))?;
+    fn current_count(&self, series: &Series) -> Option<SpoolCount> {
         let files = series.last_value().filter(|_| series.is_current)?;
         Some(SpoolCount {
             files,
@@ -197,7 +194,8 @@ impl NodeState {
         limits: &SignalLimits,
         now: BootTime,
     ) {
-        let count = self.current_count(spool);
+        let series = self.series(&SeriesKey::spool(spool.clone()));
+        let count = series.and_then(|series| self.current_count(series));
         let count = count.or_else(|| self.spools.previous_counts().get(spool).copied());
         let count = count.filter(|_| self.spools.is_requested(spool));
         match (count, self.spools.problem(spool)) {

@@ -8,6 +8,7 @@ use std::hash::BuildHasher;
 use std::ops::Range;
 
 use hashbrown::HashTable;
+use neap_triggers::Spool;
 use neap_units::{ContainerId, PodUid};
 
 use super::series::Series;
@@ -138,6 +139,14 @@ impl SeriesSlots {
     /// Returns the subjects that have series. Containers count as their pod.
     pub(super) fn subjects(&self) -> impl Iterator<Item = &Subject> {
         self.groups.iter().map(|group| &group.subject)
+    }
+
+    /// Returns the series of all spools, without hashing their paths.
+    pub(super) fn spools(&self) -> impl Iterator<Item = (&Spool, &Series)> {
+        self.groups.iter().filter_map(|group| match &group.subject {
+            Subject::Spool(spool) => Some((&**spool, &self.get(*group.slots.first()?)?.series)),
+            _ => None,
+        })
     }
 
     /// Returns the series of a pod and its containers.

@@ -8,9 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_signals::{
-    Batch, NodeTime, ReplayPoint, SeriesKey, SignalStore, Spool, StreamWriter,
-};
+use neap_signals::{Batch, NodeTime, ReplayPoint, SeriesKey, SignalStore, Spool, StreamWriter};
 use neap_units::clock::BootTime;
 use neap_units::{BootId, NodeName};
 

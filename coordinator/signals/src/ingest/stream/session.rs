@@ -101,12 +101,14 @@ impl Session {
         let token = self.connection.token.clone();
         let mut token_end = Box::pin(token.wait_for_end(parts.limits.token_review_interval));
         let mut stopped = pin!(parts.stop.cancelled());
-        let mut earliest_check = clock.boottime() + CHECK_INTERVAL;
-        let mut check_at = earliest_check;
+        let mut last_check = clock.boottime();
+        let mut check_at = last_check + CHECK_INTERVAL;
         let mut check = clock.sleep_until(check_at);
         loop {
             // Each message postpones a deadline. The timer is only ever brought forward, so that it rarely changes.
-            let due = self.next_deadline().map(|at| at.max(earliest_check));
+            let due = self
+                .next_deadline()
+                .map(|at| first_check_from(at, last_check));
             if let Some(due) = due.filter(|due| *due < check_at) {
                 check_at = due;
                 check = clock.sleep_until(check_at);
@@ -130,9 +132,8 @@ impl Session {
                     }
                 }),
                 () = &mut check => {
-                    let now = clock.boottime();
-                    earliest_check = now + CHECK_INTERVAL;
-                    check_at = now + parts.limits.silence_timeout;
+                    last_check = clock.boottime();
+                    check_at = last_check + parts.limits.silence_timeout;
                     check = clock.sleep_until(check_at);
                     self.check()?;
                 }
@@ -263,5 +264,25 @@ impl Session {
             Some(ack) => self.connection.send(ToAgent::Ack(ack)).await,
             None => Ok(()),
         }
+    }
+}
+
+/// Returns the first time from `deadline` on that is a whole number of intervals after `last_check`. So each stream keeps
+/// its own phase, and a lease that is renewed a little late ends only a few of them.
+fn first_check_from(deadline: BootTime, last_check: BootTime) -> BootTime {
+    let intervals = deadline.since(last_check).div_duration_f64(CHECK_INTERVAL);
+    last_check + CHECK_INTERVAL.mul_f64(intervals.ceil().max(1.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_keep_the_phase_of_their_stream() {
+        let at = |millis: u64| BootTime::from_micros(0) + Duration::from_millis(millis);
+        let checks =
+            [0, 1_300, 1_301, 5_000].map(|deadline| first_check_from(at(deadline), at(300)));
+        assert_eq!(checks, [1_300, 1_300, 2_300, 5_300].map(at));
     }
 }
