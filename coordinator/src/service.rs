@@ -17,7 +17,7 @@ use neap_poller::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReade
 use neap_reporting::metrics::{ClusterCollector, Metrics, RaftCollector};
 use neap_reporting::{
     DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica, ReportReplicator,
-    StatusReporter, router,
+    StatusReporter, relay_history, router,
 };
 use neap_secret_stores::SecretStores;
 use neap_signals::{SamplingPlan, SignalLimits, SignalStore};
@@ -95,8 +95,8 @@ pub enum ServiceError {
 const KEDA_NAMESPACE: &str = "keda";
 /// Maximum time for the tasks to end after a stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time for which a leader sends the history to new members before it hands over.
-const REPLAY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time for which a replica that stops sends the history to those of an earlier release.
+const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between sweeps of the signal store, which detect silent nodes and free the memory of removed ones.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -124,7 +124,7 @@ pub struct Service {
     pub triggers: TriggerContext,
     /// Cancelled when the service stops.
     pub stop: CancellationToken,
-    report_replicator: Arc<ReportReplicator>,
+    history: Arc<History>,
     tasks: Tasks,
     before_stop: Option<BoxFuture<'static, ()>>,
 }
@@ -256,7 +256,7 @@ impl Service {
             access: HttpAccess::new(None),
             public_metrics: Arc::default(),
         };
-        let report_replicator = Arc::new(ReportReplicator {
+        let report_replicator = ReportReplicator {
             consensus: consensus.clone(),
             decision_log: decision_log.clone(),
             replica: http_state.replica.clone(),
@@ -267,7 +267,7 @@ impl Service {
                 move || http_state.own_status()
             }),
             clock: clock.clone(),
-        });
+        };
         let mut service = Self {
             cache: cache.clone(),
             store: store.clone(),
@@ -280,7 +280,7 @@ impl Service {
             http: http_state,
             auth: auth.clone(),
             triggers,
-            report_replicator: report_replicator.clone(),
+            history: history.clone(),
             tasks: Tasks::default(),
             before_stop: None,
         };
@@ -403,19 +403,18 @@ impl Service {
     }
 
     async fn stop(self) {
-        let replaying = self.report_replicator.finish_replay();
-        if tokio::time::timeout(REPLAY_TIMEOUT, replaying)
-            .await
-            .is_err()
-        {
-            tracing::warn!("a new member may not have received the whole history of decisions");
-        }
         match self.consensus.hand_over().await {
             Ok(to) => tracing::info!(%to, "leadership was handed over"),
             Err(HandOverError::NotLeader) => {}
             Err(error) => tracing::info!(%error, "leadership was not handed over"),
         }
         self.stop.cancel();
+        let relaying = relay_history(&self.consensus, &self.history);
+        if tokio::time::timeout(RELAY_TIMEOUT, relaying).await.is_err() {
+            tracing::warn!(
+                "a replica of an earlier release may lack a part of the history of decisions"
+            );
+        }
         self.tasks.join(STOP_TIMEOUT).await;
         self.consensus.shutdown().await;
     }

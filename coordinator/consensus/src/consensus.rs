@@ -307,10 +307,22 @@ impl Consensus {
         other_voters::ask(&self.node).await
     }
 
+    /// Asks all other voters at once, and returns those that run the release 1e8d02b or an earlier
+    /// one. A voter that does not answer in time may do so, and is among them.
+    pub async fn voters_of_earlier_releases(&self) -> Vec<NodeId> {
+        other_voters::of_earlier_releases(&self.node).await
+    }
+
     /// Sends `payload` to all members, outside the log. Each call replaces the previous payload.
     /// Does nothing if this member does not lead.
     pub fn broadcast(&self, payload: Bytes) {
         self.node.outgoing_broadcast.send_replace(payload);
+    }
+
+    /// Sends `payload` to one member as a broadcast of `leader`, and returns whether it has arrived. Any
+    /// member can do so. The receiver ignores it if it has one of a later leader.
+    pub async fn relay_broadcast(&self, to: NodeId, leader: LeaderId, payload: Bytes) -> bool {
+        crate::broadcast::send_to(&self.node, to, leader, payload).await
     }
 
     /// The latest [broadcast](Self::broadcast) of a leader. Includes this member's own.

@@ -17,8 +17,6 @@ use crate::error::{HandOverError, LeaveError};
 use crate::membership::is_reachable;
 use crate::node::{Member, Node};
 
-/// See `IdentifyReply.revision`.
-pub(crate) const REVISION: u32 = 1;
 /// Time limit for asking the other voters whether they are fit to lead.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(300);
 /// Once a suitable successor is known, how long to wait for further answers. A voter that does
@@ -91,7 +89,7 @@ fn own_term(member: &Member) -> Result<u64, HandOverError> {
 }
 
 /// Chooses a fit voter that answers: among those that lack only few entries the one with the lowest
-/// id, if possible not of an earlier revision. Otherwise the one that lacks the fewest.
+/// id, otherwise the one that lacks the fewest.
 async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
     let (membership, matched, last) = {
         let metrics = member.raft.metrics();
@@ -123,7 +121,7 @@ async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
             .await
             .ok()?;
         let is_voter = answer.cluster == member.identity.cluster && answer.node == voter;
-        (is_voter && answer.fit).then(|| Candidate::new(voter, lag, answer.revision))
+        (is_voter && answer.fit).then(|| Candidate::new(voter, lag))
     };
     let requests = candidates
         .map(|(lag, voter, address)| (is_reachable(member, voter), ask(lag, voter, address)));
@@ -158,22 +156,19 @@ async fn best_of(requests: Vec<(bool, impl Future<Output = Option<Candidate>>)>)
 struct Candidate {
     /// 0 if it lacks only few entries.
     lag: u64,
-    /// During a rollback, the members that join under it would miss what this revision gives them.
-    is_of_earlier_revision: bool,
     voter: u64,
 }
 
 impl Candidate {
-    fn new(voter: u64, lag: u64, revision: u32) -> Self {
+    fn new(voter: u64, lag: u64) -> Self {
         Self {
             lag: if lag <= MAX_PREFERRED_LAG { 0 } else { lag },
-            is_of_earlier_revision: revision < REVISION,
             voter,
         }
     }
 
     fn is_preferred(&self) -> bool {
-        self.lag == 0 && !self.is_of_earlier_revision
+        self.lag == 0
     }
 }
 
@@ -261,13 +256,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_successor_is_chosen_by_its_log_then_its_revision_then_its_id() {
+    fn the_successor_is_chosen_by_its_log_then_its_id() {
         let best_first = [
-            Candidate::new(5, MAX_PREFERRED_LAG, REVISION),
-            Candidate::new(6, 0, REVISION + 1),
-            Candidate::new(1, 0, 0),
-            Candidate::new(4, MAX_PREFERRED_LAG + 1, 0),
-            Candidate::new(2, MAX_LAG, REVISION),
+            Candidate::new(5, MAX_PREFERRED_LAG),
+            Candidate::new(6, 0),
+            Candidate::new(4, MAX_PREFERRED_LAG + 1),
+            Candidate::new(2, MAX_LAG),
         ];
         assert!(best_first.is_sorted(), "{best_first:?}");
     }
@@ -286,25 +280,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_dead_voter_does_not_delay_the_hand_over_to_a_second_choice() {
-        let earlier_revision = Candidate::new(2, 0, 0);
-        let lagging = Candidate::new(2, MAX_PREFERRED_LAG + 1, REVISION);
-        for second_choice in [earlier_revision, lagging] {
-            let dead = (false, 60_000, Candidate::new(1, 0, REVISION));
-            let chosen = choose(vec![dead, (true, 1, second_choice)]).await;
-            assert_eq!(chosen, (Some(2), 21));
-        }
+        let lagging = Candidate::new(2, MAX_PREFERRED_LAG + 1);
+        let dead = (false, 60_000, Candidate::new(1, 0));
+        assert_eq!(choose(vec![dead, (true, 1, lagging)]).await, (Some(2), 21));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_voter_is_awaited_only_for_lack_of_a_preferred_one() {
-        let slow = |is_alive| (is_alive, 200, Candidate::new(1, 0, REVISION));
-        let other = |voter, millis, revision| (true, millis, Candidate::new(voter, 0, revision));
+        let slow = |is_alive| (is_alive, 200, Candidate::new(1, 0));
+        let other = |voter, millis, lag| (true, millis, Candidate::new(voter, lag));
         assert_eq!(
-            choose(vec![slow(true), other(2, 1, 0)]).await,
+            choose(vec![slow(true), other(2, 1, MAX_LAG)]).await,
             (Some(1), 200)
         );
         assert_eq!(choose(vec![slow(false)]).await, (Some(1), 200));
-        let voters = vec![slow(true), other(2, 1, REVISION), other(3, 15, REVISION)];
+        let voters = vec![slow(true), other(2, 1, 0), other(3, 15, 0)];
         assert_eq!(choose(voters).await, (Some(2), 21));
     }
 }

@@ -6,9 +6,12 @@ use neap_units::NodeId;
 use crate::bootstrap::IDENTIFY_TIMEOUT;
 use crate::membership;
 use crate::net::wire;
-use crate::node::Node;
+use crate::node::{Member, Node};
 use crate::position::LogPosition;
 use crate::types::position;
+
+/// See `IdentifyReply.revision`.
+pub(crate) const REVISION: u32 = 1;
 
 /// Another voter of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,24 +51,45 @@ pub(crate) async fn ask(node: &Node) -> Vec<OtherVoter> {
     let Some(member) = node.member() else {
         return Vec::new();
     };
+    let answers = identify_all(node, member).await.into_iter();
+    let voters = answers.map(|(id, name, answer)| OtherVoter {
+        name,
+        node: id,
+        state: answer.and_then(|answer| state_of(answer, member.identity.node)),
+    });
+    voters.collect()
+}
+
+/// See [`Consensus::voters_of_earlier_releases`](crate::Consensus::voters_of_earlier_releases).
+pub(crate) async fn of_earlier_releases(node: &Node) -> Vec<NodeId> {
+    let Some(member) = node.member() else {
+        return Vec::new();
+    };
+    let mut answers = identify_all(node, member).await;
+    answers.retain(|(_, _, answer)| {
+        answer
+            .as_ref()
+            .is_none_or(|answer| answer.revision < REVISION)
+    });
+    answers.into_iter().map(|(id, _, _)| id).collect()
+}
+
+/// Returns the id, the name and the answer of each other voter.
+async fn identify_all(
+    node: &Node,
+    member: &Member,
+) -> Vec<(NodeId, String, Option<pb::IdentifyReply>)> {
     let membership = membership::current(member);
     let others = membership
         .voter_ids()
         .filter(|id| *id != member.identity.node);
     let peers = others.filter_map(|id| Some((id, membership.get_node(&id)?)));
-    let own_name = &node.peer().name;
     let answers = peers.map(|(id, peer)| async move {
         let answer = node
             .channels
-            .identify(&peer.address, own_name.clone(), IDENTIFY_TIMEOUT)
+            .identify(&peer.address, node.peer().name, IDENTIFY_TIMEOUT)
             .await;
-        OtherVoter {
-            name: peer.name.clone(),
-            node: NodeId(id),
-            state: answer
-                .ok()
-                .and_then(|answer| state_of(answer, member.identity.node)),
-        }
+        (NodeId(id), peer.name.clone(), answer.ok())
     });
     futures::future::join_all(answers).await
 }

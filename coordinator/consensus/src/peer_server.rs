@@ -254,7 +254,7 @@ impl Peer for Service {
             }),
             term: leadership.term,
             fit: self.node.is_fit(),
-            revision: crate::hand_over::REVISION,
+            revision: crate::other_voters::REVISION,
             has_leader: self.node.has_leader(),
             last_log: self.node.log.last().as_ref().map(wire::from_log_id),
         }))

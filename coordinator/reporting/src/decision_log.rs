@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::answers::{ColdStart, TargetDetails, TargetSummary};
-use crate::history::{DecisionRow, History, LoggedDecision, Replay};
+use crate::history::{DecisionRow, History, LoggedDecision};
 use crate::report_replica::TargetRow;
 use crate::trigger_summary::summarize_triggers;
 
@@ -28,8 +28,6 @@ const MAX_REPORT_BYTES: usize = 16 << 20;
 pub struct DecisionLog {
     state: Mutex<State>,
     history: Arc<History>,
-    /// The part of the history that further reports have to contain.
-    pub(crate) replay: Mutex<Replay>,
     clock: Arc<dyn Clock>,
     version: watch::Sender<u64>,
 }
@@ -66,7 +64,6 @@ impl DecisionLog {
         Self {
             state: Mutex::default(),
             history,
-            replay: Mutex::default(),
             clock,
             version: watch::Sender::new(0),
         }

@@ -51,7 +51,7 @@ impl LeaderReport {
             .into()
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
         match bytes.split_first() {
             Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
             Some((format, _)) => Err(format!(

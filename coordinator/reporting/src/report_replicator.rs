@@ -87,7 +87,6 @@ impl ReportReplicator {
                 () = self.clock.sleep_until(next_report) => {
                     next_report = self.clock.boottime() + report_interval(self.decision_log.targets());
                     let leadership = leader_view.borrow().own_leadership();
-                    self.record_voters(leadership.is_some());
                     // If it has just ended, `last_leadership` stays as it is: the branch above needs it.
                     if leadership.is_some() {
                         self.send_report(leadership != last_leadership);
@@ -96,38 +95,6 @@ impl ReportReplicator {
                 }
             }
         }
-    }
-
-    /// Sends the rest of the history to new voters, without pauses. A leader does so before it stops, because the next
-    /// one may be of a release that sends none.
-    pub async fn finish_replay(&self) {
-        let mut sent_reports = self.consensus.last_broadcast();
-        let mut leader_view = self.leader_view.clone();
-        loop {
-            let leadership = leader_view.borrow_and_update().own_leadership();
-            self.record_voters(leadership.is_some());
-            if self.decision_log.replay.lock().is_done() {
-                return;
-            }
-            self.broadcast();
-            // This report is taken up once the one before it has been sent.
-            let changed = tokio::select! {
-                changed = sent_reports.changed() => changed,
-                changed = leader_view.changed() => changed,
-            };
-            if changed.is_err() {
-                return;
-            }
-        }
-    }
-
-    fn record_voters(&self, is_leading: bool) {
-        let members = self.consensus.status().members;
-        let is_sending = is_leading && members.len() > 1;
-        let voters = members.iter().filter(|member| member.voter);
-        let voters = voters.map(|member| member.node).collect();
-        let mut replay = self.decision_log.replay.lock();
-        replay.record_voters(voters, is_sending);
     }
 
     fn send_report(&self, is_new_leader: bool) {
@@ -139,15 +106,8 @@ impl ReportReplicator {
         self.history.record_report(now, is_only_member);
         self.replica.drop_deleted_targets();
         if !is_only_member {
-            self.broadcast();
+            self.consensus.broadcast(self.report().encode());
         }
-    }
-
-    fn broadcast(&self) {
-        let mut report = self.report();
-        let earlier = self.decision_log.replay.lock().next_rows(&self.history);
-        report.changes.extend(earlier);
-        self.consensus.broadcast(report.encode());
     }
 
     /// Answers with this replica's own decisions after its leadership, until another leader reports.

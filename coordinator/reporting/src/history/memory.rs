@@ -122,7 +122,7 @@ impl History {
     }
 
     /// Returns the changes of all targets, oldest first for each.
-    pub(super) fn all(&self) -> Vec<(ObjectKey, Arc<LoggedDecision>)> {
+    pub(crate) fn all(&self) -> Vec<(ObjectKey, Arc<LoggedDecision>)> {
         let state = self.state.lock();
         let all = state.changes.iter().flat_map(|(key, changes)| {
             let changes = changes.values();

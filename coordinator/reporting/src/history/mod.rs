@@ -11,12 +11,10 @@ mod gaps;
 #[cfg(test)]
 mod golden_test;
 mod memory;
-mod replay;
 mod segments;
 mod store;
 
 pub(crate) use copy::copy;
 pub(crate) use decision::{DecisionRow, LoggedDecision};
 pub use memory::History;
-pub(crate) use replay::Replay;
 pub use store::HistoryStore;

@@ -73,25 +73,3 @@ async fn a_replica_without_a_history_is_ready_once_it_has_copied_it() {
         .await;
     bench.stop().await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_member_that_does_not_copy_gets_the_history_before_the_leader_stops() {
-    let mut bench = Bench::start().await;
-    let (leader, made) = old_changes(&bench).await;
-    let new = (leader + 1) % 3;
-    bench.stop_one(new).await;
-    std::fs::remove_dir_all(bench.data_dir(new)).unwrap();
-    bench.open(new).await;
-    bench.scaled_object("web", spec());
-    bench.wait_for_voters().await;
-    // The clock stands still, so the leader stops before its next report is due.
-    bench.stop_one(leader).await;
-    bench.leader().await;
-    bench.advance(Duration::from_millis(50));
-    bench
-        .until("the changes on the new member", async |bench| {
-            changes(bench, new).await?.ends_with(&made).then_some(())
-        })
-        .await;
-    bench.stop().await;
-}

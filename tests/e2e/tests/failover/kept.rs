@@ -22,8 +22,8 @@ const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Replicas {
     All,
-    /// `neap explain` asks this one.
-    Leader,
+    /// A StatefulSet replaces its first pod last.
+    AllButLastReplaced,
 }
 
 /// The end of a window or cooldown.
@@ -59,8 +59,8 @@ impl Kept {
     /// Checks that `replicas` still show this state.
     pub(crate) async fn check(&self, targets: &Targets, replicas: Replicas) -> Result<()> {
         let mut all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;
-        if matches!(replicas, Replicas::Leader) {
-            all.truncate(1);
+        if matches!(replicas, Replicas::AllButLastReplaced) {
+            all.retain(|coordinator| !coordinator.name().ends_with("-0"));
         }
         for coordinator in &all {
             let what = format!("the same state on {}", coordinator.name());

@@ -75,7 +75,7 @@ async fn zz_upgrade_and_rollback_keep_all_state() -> Result<()> {
         println!("observed: rolled back to {commit}, while the load increased {increases} times");
         // 1e8d02b neither asks for the history nor passes it on, so the replica that is replaced last cannot get it.
         let replicas = if has_empty_dirs(&targets).await? {
-            Replicas::Leader
+            Replicas::AllButLastReplaced
         } else {
             Replicas::All
         };
