@@ -408,13 +408,14 @@ impl Service {
             Err(HandOverError::NotLeader) => {}
             Err(error) => tracing::info!(%error, "leadership was not handed over"),
         }
-        self.stop.cancel();
+        // The tasks still run, because this replica may lead meanwhile.
         let relaying = relay_history(&self.consensus, &self.history);
-        if tokio::time::timeout(RELAY_TIMEOUT, relaying).await.is_err() {
+        if tokio::time::timeout(RELAY_TIMEOUT, relaying).await != Ok(true) {
             tracing::warn!(
-                "a replica of an earlier release may lack a part of the history of decisions"
+                "cannot send the history of decisions to a replica that may be of an earlier release"
             );
         }
+        self.stop.cancel();
         self.tasks.join(STOP_TIMEOUT).await;
         self.consensus.shutdown().await;
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use neap_consensus::{Consensus, NodeId};
+use neap_consensus::{Consensus, LeaderId, NodeId};
 use neap_units::ObjectKey;
 
 use crate::history::{DecisionRow, History, LoggedDecision};
@@ -18,38 +18,48 @@ use crate::report_replica::LeaderReport;
 const PASSES: usize = 3;
 /// Time for the receiver to read one report before the next replaces it.
 const PAUSE: Duration = Duration::from_millis(100);
+/// An older report is not repeated, because the receiver would take it for a new one.
+const MAX_REPORT_AGE: Duration = Duration::from_secs(10);
 /// A report takes no further changes once they have this size, in bytes.
 const BYTES_PER_REPORT: usize = 4 << 20;
 
-/// Sends `history` to the voters that run an earlier release.
-pub async fn relay_history(consensus: &Consensus, history: &History) {
-    let voters = consensus.voters_of_earlier_releases().await;
-    if !voters.is_empty() {
-        relay_to(consensus, history, &voters).await;
-    }
+/// Sends `history` to the voters that run an earlier release. Returns whether each has received all of it.
+pub async fn relay_history(consensus: &Consensus, history: &History) -> bool {
+    let voters = consensus.voters_of_earlier_releases().await.into_iter();
+    let relays = join_all(voters.map(|voter| relay_to(voter, consensus, history)));
+    !relays.await.contains(&false)
 }
 
-async fn relay_to(consensus: &Consensus, history: &History, voters: &[NodeId]) {
+async fn relay_to(voter: NodeId, consensus: &Consensus, history: &History) -> bool {
+    let mut has_arrived = false;
     for _ in 0..PASSES {
-        let mut unsent = history.all();
-        while !unsent.is_empty() {
-            // Read each time, because the receivers ignore the report of a former leader.
-            let Some(last) = consensus.last_broadcast().borrow().clone() else {
-                return;
-            };
-            let Ok(mut report) = LeaderReport::decode(&last.payload) else {
-                return;
-            };
-            report.changes.extend(next_part(&mut unsent));
-            let payload = report.encode();
-            let relay = |to| consensus.relay_broadcast(to, last.leader, payload.clone());
-            let arrivals = join_all(voters.iter().copied().map(relay));
-            if !arrivals.await.contains(&true) {
-                break;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
+        has_arrived |= relay_once(voter, consensus, history).await.is_some();
     }
+    has_arrived
+}
+
+/// Returns `None` at the first part that does not arrive.
+async fn relay_once(voter: NodeId, consensus: &Consensus, history: &History) -> Option<()> {
+    let mut unsent = history.all();
+    while !unsent.is_empty() {
+        // Read each time, because the receiver ignores the report of a former leader.
+        let last = consensus.last_broadcast().borrow().clone();
+        let last = last.filter(|last| last.received.elapsed() <= MAX_REPORT_AGE)?;
+        let mut report = LeaderReport::decode(&last.payload).ok()?;
+        report.changes.extend(next_part(&mut unsent));
+        let author = author_for(voter, last.leader);
+        let sending = consensus.relay_broadcast(voter, author, report.encode());
+        sending.await.then_some(())?;
+        tokio::time::sleep(PAUSE).await;
+    }
+    Some(())
+}
+
+/// Returns the leader in whose name `voter` reads a report. A leader skips its own, so it gets the next id of its term.
+/// That id is forgotten with its next report, and is less than that of any successor.
+fn author_for(voter: NodeId, leader: LeaderId) -> LeaderId {
+    let node = NodeId(leader.node.0 + u64::from(leader.node == voter));
+    LeaderId { node, ..leader }
 }
 
 /// Takes the changes for one report.
@@ -95,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_follower_relays_its_history_in_the_report_of_the_leader() {
+    async fn a_follower_relays_its_history_to_a_follower_and_to_the_leader() {
         let replicas = Replicas::formed(3).await;
         let leader = replicas.leader().await;
         let [leader, sender, receiver] = [0, 1, 2].map(|n| &replicas.members()[(leader + n) % 3]);
@@ -112,13 +122,17 @@ mod tests {
         let history = History::default();
         history.record_received(row(1, 10));
         history.record_received(row(2, 10));
-        relay_to(sender, &history, &[receiver.status().node.unwrap()]).await;
-
-        let relayed = last(receiver).unwrap();
-        assert_eq!(relayed.leader, last(sender).unwrap().leader);
-        let relayed = LeaderReport::decode(&relayed.payload).unwrap();
-        assert_eq!(relayed.status, report.status);
-        let times: BTreeSet<i64> = relayed.changes.iter().map(|row| row.at_micros).collect();
-        assert_eq!(times, [1, 2].into());
+        for member in [receiver, leader] {
+            let id = member.status().node.unwrap();
+            assert!(relay_to(id, sender, &history).await);
+            let relayed = last(member).unwrap();
+            assert_ne!(relayed.leader.node, id, "it would skip its own report");
+            let relayed = LeaderReport::decode(&relayed.payload).unwrap();
+            assert_eq!(relayed.status, report.status);
+            let times: BTreeSet<i64> = relayed.changes.iter().map(|row| row.at_micros).collect();
+            assert_eq!(times, [1, 2].into());
+        }
+        assert_eq!(last(receiver).unwrap().leader, last(sender).unwrap().leader);
+        assert!(!relay_to(NodeId(u64::MAX), sender, &history).await);
     }
 }
