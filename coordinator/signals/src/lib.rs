@@ -11,6 +11,7 @@
 mod changed_targets;
 mod clock_offset;
 pub mod ingest;
+mod limits;
 mod node_spools;
 mod node_state;
 mod node_view;
@@ -29,6 +30,7 @@ mod stream_writer;
 mod subscriptions;
 
 pub use changed_targets::ChangedTargets;
+pub use limits::SignalLimits;
 // Part of this crate's API: `Signal` and `SamplingPlan` contain them.
 pub use neap_triggers::{PressureKind, PressureResource, Spool};
 pub use node_view::{NodeView, WindowReading};
@@ -36,6 +38,6 @@ pub use sampling_plan::{NodePlan, PodNetwork, SamplingKind, SamplingPlan, Sampli
 pub use series_key::{SeriesKey, Signal, Subject};
 pub use signal_set::SignalSet;
 pub use spool_reading::SpoolReading;
-pub use store::{SignalError, SignalLimits, SignalStats, SignalStore};
+pub use store::{SignalError, SignalStats, SignalStore};
 pub use stream_writer::{Batch, NODE_PRESSURE_WINDOW, NodeTime, ReplayPoint, StreamWriter};
 pub use subscriptions::Subscription;

@@ -8,13 +8,13 @@ use neap_units::clock::BootTime;
 use neap_units::{BootId, NodeName, PodUid};
 
 use super::clock_offset::ClockOffset;
+use super::limits::SignalLimits;
 use super::node_spools::{NodeSpools, SpoolCount};
 use super::series::{MetricKind, Series};
 use super::series_key::{SeriesKey, Signal, Subject};
 use super::series_slots::{Entry, SeriesSlots};
 use super::slab::Slot;
 use super::spool_reading::SpoolReading;
-use super::store::SignalLimits;
 
 /// Time within which a new stream has to define the series of the previous one. The others are then removed.
 const REDEFINE_WITHIN: Duration = Duration::from_secs(15);

@@ -11,6 +11,7 @@ mod addresses;
 mod authentication;
 mod directives;
 mod limits;
+mod parts;
 mod pod_bindings;
 mod series_definition;
 mod server;
@@ -23,7 +24,8 @@ mod token_watch;
 pub use addresses::CoordinatorAddresses;
 pub use authentication::authenticate;
 pub use limits::IngestLimits;
-pub use server::{IngestParts, ServeError, Services, serve};
+pub use parts::IngestParts;
+pub use server::{ServeError, Services, serve};
 pub use stats::{IngestCollector, IngestStats};
 #[cfg(feature = "fuzzing")]
 pub use stream::fuzzing;

@@ -5,25 +5,17 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use futures::stream::BoxStream;
-use neap_cluster::ClusterCache;
-use neap_consensus::LeaderView;
-use neap_identity::{Identity, IdentityError, Role, TlsIncoming};
+use neap_identity::{IdentityError, Role, TlsIncoming};
 use neap_proto::node::node_service_server::{NodeService, NodeServiceServer};
 use neap_proto::node::{AgentMessage, CoordinatorMessage};
-use neap_units::clock::Clock;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::addresses::CoordinatorAddresses;
 use super::authentication::authenticate;
-use super::limits::IngestLimits;
-use super::stats::IngestStats;
+use super::parts::IngestParts;
 use super::stream::Connection;
-use super::stream_slots::StreamSlots;
-use crate::{SamplingPlan, SignalStore};
 
 /// Interval of HTTP/2 pings. They detect broken connections of idle streams, which carry no other data.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -39,33 +31,6 @@ const SEND_BUFFER: usize = 16;
 
 /// A set of gRPC services.
 pub type Services = tonic::service::Routes;
-
-/// What the server needs from the rest of the coordinator.
-#[derive(Debug, Clone)]
-pub struct IngestParts {
-    /// Issues the server's certificate and verifies the agents' tokens.
-    pub identity: Arc<Identity>,
-    /// Receives the samples.
-    pub store: Arc<SignalStore>,
-    /// Provides the node of each pod.
-    pub cache: Arc<ClusterCache>,
-    /// What the agents have to sample.
-    pub sampling_plan: Arc<SamplingPlan>,
-    /// The current leader and the members.
-    pub leader_view: watch::Receiver<LeaderView>,
-    /// Addresses that agents connect to.
-    pub addresses: CoordinatorAddresses,
-    /// Time source.
-    pub clock: Arc<dyn Clock>,
-    /// Limits of the streams.
-    pub limits: IngestLimits,
-    /// Counters.
-    pub stats: Arc<IngestStats>,
-    /// Number of streams per node.
-    pub slots: StreamSlots,
-    /// Cancelling it ends all streams and the server.
-    pub stop: CancellationToken,
-}
 
 /// Serves agents and the `others` on `listener` until `parts.stop` is cancelled.
 ///

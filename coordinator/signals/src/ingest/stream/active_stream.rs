@@ -12,7 +12,7 @@ use neap_units::PodUid;
 use neap_units::clock::BootTime;
 use tonic::Status;
 
-use super::session::AgentInfo;
+use super::agent_info::AgentInfo;
 use crate::ingest::pod_bindings::{
     DefinedSeries, IgnoreReason, LastPoint, PodBinding, PodBindings,
 };

@@ -9,8 +9,9 @@ use neap_units::NodeName;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
-use super::session::{AgentInfo, Session};
-use crate::ingest::server::IngestParts;
+use super::agent_info::AgentInfo;
+use super::session::Session;
+use crate::ingest::parts::IngestParts;
 use crate::ingest::stats::IngestStats;
 use crate::ingest::token_watch::StreamToken;
 

@@ -10,7 +10,7 @@ use neap_units::clock::BootTime;
 use tonic::Status;
 
 use super::active_stream::ActiveStream;
-use super::session::AgentInfo;
+use super::agent_info::AgentInfo;
 use crate::SignalStore;
 use crate::ingest::{IngestLimits, IngestStats};
 

@@ -1,6 +1,7 @@
 //! The stream of one agent: handshake, leadership, samples.
 
 mod active_stream;
+mod agent_info;
 mod connection;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;

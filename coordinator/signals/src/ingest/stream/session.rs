@@ -7,16 +7,16 @@ use std::time::Duration;
 use neap_consensus::LeaderView;
 use neap_proto::node::agent_message::Message as FromAgent;
 use neap_proto::node::coordinator_message::Message as ToAgent;
-use neap_proto::node::{AgentMessage, Directives, Hello, LeaderHint, NodeSettings};
+use neap_proto::node::{AgentMessage, Directives, LeaderHint, NodeSettings};
 use neap_units::clock::BootTime;
-use neap_units::{BootId, NodeName};
 use tokio::sync::watch;
 use tonic::{Status, Streaming};
 
 use super::active_stream::{ActiveStream, status_of};
+use super::agent_info::AgentInfo;
 use super::connection::Connection;
 use crate::ingest::directives::pod_directives;
-use crate::ingest::spool_messages::{parse_roots, select_spools, spool_directive};
+use crate::ingest::spool_messages::{select_spools, spool_directive};
 use crate::ingest::stats::IngestStats;
 use crate::ingest::stream_slots::StreamSlot;
 use crate::ingest::token_watch::TokenEnd;
@@ -27,31 +27,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without any leader after which a former leader ends its streams, so that the agents look for the new leader. If
 /// the lease is only renewed late, the streams continue.
 const NO_LEADER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Properties of an agent from its `Hello`.
-pub(super) struct AgentInfo {
-    pub(super) node: NodeName,
-    pub(super) boot: BootId,
-    /// Start of the agent's process, nanoseconds of the node's boot clock.
-    pub(super) start_ns: u64,
-    /// Directories in and below which the agent may read spools.
-    pub(super) spool_roots: Arc<[Arc<str>]>,
-}
-
-impl AgentInfo {
-    /// `node` is that of the token.
-    pub(super) fn new(node: NodeName, hello: &Hello) -> Result<Self, Status> {
-        let boot = BootId::new(&hello.boot_id)
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let roots = hello.capabilities.as_ref().map(parse_roots);
-        Ok(Self {
-            node,
-            boot,
-            start_ns: hello.agent_start_boottime_ns,
-            spool_roots: roots.unwrap_or_default(),
-        })
-    }
-}
 
 /// A stream after the agent's `Hello`.
 pub(super) struct Session {
@@ -267,8 +242,10 @@ impl Session {
     }
 }
 
-/// Returns the first time from `deadline` on that is a whole number of intervals after `last_check`. So each stream keeps
-/// its own phase, and a lease that is renewed a little late ends only a few of them.
+/// Rounds `deadline` up to the stream's next check. Checks are a whole number of intervals after `last_check`, at least one.
+///
+/// Streams start at different times, so their checks are spread over the interval. If the lease is renewed a little after
+/// [`NO_LEADER_TIMEOUT`], only the few streams that were checked in between have ended.
 fn first_check_from(deadline: BootTime, last_check: BootTime) -> BootTime {
     let intervals = deadline.since(last_check).div_duration_f64(CHECK_INTERVAL);
     last_check + CHECK_INTERVAL.mul_f64(intervals.ceil().max(1.0))
