@@ -81,7 +81,7 @@ impl NodeState {
         }
         self.spools = spools;
         for entry in self.slots.iter_mut() {
-            entry.series.is_current = false;
+            entry.series.ids = 0;
         }
         if agent_start_ns != self.agent_start_ns {
             self.remove_where(|series| series.since_agent_start);
@@ -92,23 +92,33 @@ impl NodeState {
         self.clock_offset = None;
     }
 
-    /// Adds a series, or updates its properties if it exists. Returns its slot. `interval` is in microseconds.
+    /// Adds a series, or updates its properties if it exists, and counts one more id for it. Returns its slot, or `None`
+    /// if it cannot have more ids. `interval` is in microseconds.
     pub(super) fn define(
         &mut self,
         key: &SeriesKey,
         interval: u32,
         since_agent_start: bool,
-    ) -> Slot {
-        if let Some(slot) = self.slots.find(key) {
-            if let Some((_, entry)) = self.slots.get_mut(slot) {
-                entry.series.interval = interval;
-                entry.series.since_agent_start = since_agent_start;
-                entry.series.is_current = true;
-            }
-            return slot;
+    ) -> Option<Slot> {
+        let slot = self.slots.find(key).unwrap_or_else(|| {
+            let series = Series::new(metric_kind(key.signal), interval, since_agent_start);
+            self.slots.insert(key, series)
+        });
+        let (_, Entry { series, .. }) = self.slots.get_mut(slot)?;
+        series.ids = series.ids.checked_add(1)?;
+        series.interval = interval;
+        series.since_agent_start = since_agent_start;
+        Some(slot)
+    }
+
+    /// Counts one id less for a series. If that was the last one, removes the series and returns its key.
+    pub(super) fn release(&mut self, slot: Slot) -> Option<SeriesKey> {
+        let (_, Entry { series, .. }) = self.slots.get_mut(slot)?;
+        series.ids = series.ids.saturating_sub(1);
+        if series.is_current() {
+            return None;
         }
-        let series = Series::new(metric_kind(key.signal), interval, since_agent_start);
-        self.slots.insert(key, series)
+        self.remove(slot)
     }
 
     /// Returns a series with its subject. For that of a container, the subject is the pod.
@@ -117,7 +127,7 @@ impl NodeState {
     }
 
     /// Removes a series. Returns its key.
-    pub(super) fn remove(&mut self, slot: Slot) -> Option<SeriesKey> {
+    fn remove(&mut self, slot: Slot) -> Option<SeriesKey> {
         let (key, series) = self.slots.remove(slot)?;
         self.points -= series.points();
         Some(key)
@@ -139,7 +149,7 @@ impl NodeState {
     pub(super) fn remove_undefined(&mut self, now: BootTime) {
         if self.remove_undefined_at.is_some_and(|at| at <= now) {
             self.remove_undefined_at = None;
-            self.remove_where(|series| !series.is_current);
+            self.remove_where(|series| !series.is_current());
         }
     }
 
@@ -156,7 +166,7 @@ impl NodeState {
     /// Returns the current series of a pod and its containers.
     pub(super) fn pod_series(&self, pod: &PodUid) -> impl Iterator<Item = SeriesKey> {
         let all = self.slots.of_pod(pod);
-        all.filter_map(|(key, series)| series.is_current.then_some(key))
+        all.filter_map(|(key, series)| series.is_current().then_some(key))
     }
 
     /// Returns the number of series.
@@ -178,7 +188,7 @@ impl NodeState {
 
     /// Returns the last count of a spool, if the current stream has defined its series.
     fn current_count(&self, series: &Series) -> Option<SpoolCount> {
-        let files = series.last_value().filter(|_| series.is_current)?;
+        let files = series.last_value().filter(|_| series.is_current())?;
         Some(SpoolCount {
             files,
             at: self.last_received,

@@ -48,7 +48,7 @@ impl<'a> NodeView<'a> {
     }
 
     fn series(&self, key: &SeriesKey) -> Option<&'a Series> {
-        self.state.series(key).filter(|series| series.is_current)
+        self.state.series(key).filter(|series| series.is_current())
     }
 
     /// Returns the rate of a counter, or the average of a gauge, over the most recent window of this length.

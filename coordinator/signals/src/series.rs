@@ -54,8 +54,8 @@ pub(super) struct Series {
     pub(super) interval: u32,
     /// The agent keeps the total, which starts at 0 with each agent process.
     pub(super) since_agent_start: bool,
-    /// The current stream has defined the series. Otherwise it is left from the previous stream.
-    pub(super) is_current: bool,
+    /// Number of ids that the current stream has given to the series. Hardly ever more than one.
+    pub(super) ids: u8,
     last_value: u64,
     consecutive_decreases: u8,
 }
@@ -67,7 +67,7 @@ impl Series {
             history: PointHistory::default(),
             interval,
             since_agent_start,
-            is_current: true,
+            ids: 0,
             last_value: 0,
             consecutive_decreases: 0,
         }
@@ -75,6 +75,11 @@ impl Series {
 
     pub(super) fn kind(&self) -> MetricKind {
         self.kind
+    }
+
+    /// Returns whether the current stream has defined the series. Otherwise it is left from the previous stream.
+    pub(super) fn is_current(&self) -> bool {
+        self.ids > 0
     }
 
     /// Returns the number of points.

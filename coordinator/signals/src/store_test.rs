@@ -356,6 +356,72 @@ fn series_that_a_new_stream_does_not_define_are_removed() {
     assert_eq!(store.stats(at(1_030)).series, 0);
 }
 
+fn last(store: &SignalStore, key: &SeriesKey) -> Option<u64> {
+    store.read(&node(), at(1), |view| view.last(key)).flatten()
+}
+
+#[test]
+fn a_series_with_two_ids_stays_until_both_are_gone() {
+    let store = SignalStore::new(SignalLimits::default());
+    let mut stream = store.connect(node(), boot("b"), 1, at(0)).unwrap();
+    let other = SeriesKey::pod(&pod(), Signal::AcceptBacklog(81));
+    let created = NodeTime::from_nanos(SECOND);
+    let mut batch = stream.batch().unwrap();
+    batch.define_series(1, backlog(), WINDOW, true).unwrap();
+    batch.define_series(2, backlog(), WINDOW, true).unwrap();
+    batch.remove_series(1);
+    batch.define_series(3, other.clone(), WINDOW, true).unwrap();
+    batch.append_gauge(2, created, 0.0, 7);
+    batch.heartbeat(created, at(1));
+    drop(batch);
+    assert_eq!(last(&store, &backlog()), Some(7));
+    assert_eq!(last(&store, &other), None);
+
+    stream.batch().unwrap().remove_series(2);
+    assert_eq!(last(&store, &backlog()), None);
+    assert_eq!(store.stats(at(1)).series, 1);
+}
+
+#[test]
+fn an_id_that_is_defined_as_another_series_ends_the_former_one() {
+    let store = SignalStore::new(SignalLimits::default());
+    let mut stream = store.connect(node(), boot("b"), 1, at(0)).unwrap();
+    let created = NodeTime::from_nanos(SECOND);
+    let mut batch = stream.batch().unwrap();
+    batch.define_series(1, backlog(), WINDOW, true).unwrap();
+    batch.append_gauge(1, created, 0.0, 7);
+    batch.define_series(1, backlog(), WINDOW / 2, true).unwrap();
+    batch.heartbeat(created, at(1));
+    drop(batch);
+    assert_eq!(
+        last(&store, &backlog()),
+        Some(7),
+        "only the interval is new"
+    );
+
+    let other = SeriesKey::pod(&pod(), Signal::AcceptBacklog(81));
+    let mut batch = stream.batch().unwrap();
+    batch.define_series(1, other, WINDOW, true).unwrap();
+    drop(batch);
+    assert_eq!(last(&store, &backlog()), None);
+    assert_eq!(store.stats(at(1)).series, 1);
+}
+
+#[test]
+fn too_many_ids_of_one_series_stay_undefined() {
+    let store = SignalStore::new(SignalLimits::default());
+    let mut stream = store.connect(node(), boot("b"), 1, at(0)).unwrap();
+    let mut batch = stream.batch().unwrap();
+    for id in 1..=256 {
+        batch.define_series(id, backlog(), WINDOW, true).unwrap();
+    }
+    batch.append_gauge(256, NodeTime::from_nanos(SECOND), 0.0, 7);
+    (1..=255).for_each(|id| batch.remove_series(id));
+    drop(batch);
+    let stats = store.stats(at(1));
+    assert_eq!((stats.undefined_points, stats.series), (1, 0));
+}
+
 #[test]
 fn limits_apply_and_dropped_points_are_counted() {
     let limits = SignalLimits {

@@ -103,7 +103,7 @@ pub struct Batch<'a> {
 impl Batch<'_> {
     /// Creates a series that is read at `interval`, unless it exists, and assigns `id` to it. The same id may be
     /// defined again with another interval. `since_agent_start` means that the totals of the series start at 0 with
-    /// each agent process.
+    /// each agent process. A series has at most 255 ids; further ones stay undefined.
     ///
     /// # Errors
     /// Returns [`SignalError::TooManySeries`] if the node has the maximum number of series, or the stream that of ids.
@@ -124,16 +124,20 @@ impl Batch<'_> {
         }
         let interval = u32::try_from(interval.as_micros()).unwrap_or(u32::MAX);
         let slot = self.state.define(&key, interval, since_agent_start);
-        self.slots_by_id.insert(id, slot);
+        // The id gives up its former series only now, so that a new interval keeps the points.
+        self.remove_series(id);
+        if let Some(slot) = slot {
+            self.slots_by_id.insert(id, slot);
+        }
         Ok(())
     }
 
-    /// Removes a series, because the agent can no longer read it.
+    /// Removes a series, because the agent can no longer read it. It stays if it has another id.
     pub fn remove_series(&mut self, id: u32) {
         let Some(slot) = self.slots_by_id.remove(id) else {
             return;
         };
-        if let Some(key) = self.state.remove(slot) {
+        if let Some(key) = self.state.release(slot) {
             if let Subject::Spool(spool) = &key.subject {
                 self.state.spools.remove_previous_count(spool);
             }
