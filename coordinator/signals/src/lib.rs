@@ -24,6 +24,7 @@ mod series_key;
 mod series_slots;
 mod signal_set;
 mod slab;
+mod slots_by_id;
 mod spool_reading;
 mod store;
 mod stream_writer;

@@ -56,7 +56,7 @@ const RECENT_AGE: i64 = 20 * SECOND;
 const CAPACITY: usize = 1_024;
 /// Numbers of points for which memory is reserved at first. There may be millions of series. Of most, only
 /// [`RECENT_POINTS`] are kept.
-const FIRST_CAPACITIES: [usize; 2] = [RECENT_POINTS + 1, 10];
+const FIRST_CAPACITIES: [usize; 2] = [RECENT_POINTS, 10];
 /// Number of points for which memory is reserved beyond that. A history is downsampled when it has used them.
 const MORE_POINTS: usize = 8;
 
@@ -131,19 +131,20 @@ impl PointHistory {
             return;
         }
         self.points.edit(|points| {
+            if retention == Retention::Recent {
+                thin_out_before_push(points, point.at);
+            }
             let count = points.len();
             if count == points.capacity() {
                 let first = FIRST_CAPACITIES.into_iter().find(|first| *first > count);
                 points.reserve_exact(first.unwrap_or(count + MORE_POINTS) - count);
             }
             points.push(point);
-            match retention {
-                Retention::Window(_) if points.len() < points.capacity() => {}
-                Retention::Window(window) => {
-                    downsample(points, window);
-                    points.reserve_exact(MORE_POINTS);
-                }
-                Retention::Recent | Retention::Latest => thin_out_after_push(points, point.at),
+            if let Retention::Window(window) = retention
+                && points.len() == points.capacity()
+            {
+                downsample(points, window);
+                points.reserve_exact(MORE_POINTS);
             }
         });
     }
@@ -209,26 +210,26 @@ impl PointHistory {
     }
 }
 
-/// Applies [`Retention::Recent`] after one point was added. At most
-/// `RECENT_POINTS + RECENT_AGE / RECENT_DISTANCE + 2` points remain.
-fn thin_out_after_push(points: &mut Vec<Point>, newest: i64) {
-    // The point that has just ceased to be one of the newest.
-    if let Some(index) = points.len().checked_sub(RECENT_POINTS + 1)
+/// Applies [`Retention::Recent`] before a point at `newest` is added, so that it can take the room of an old one. With it,
+/// at most `RECENT_POINTS + RECENT_AGE / RECENT_DISTANCE + 2` points remain.
+fn thin_out_before_push(points: &mut Vec<Point>, newest: i64) {
+    // The point that ceases to be one of the newest.
+    if let Some(index) = points.len().checked_sub(RECENT_POINTS)
         && let Some(previous_index) = index.checked_sub(1)
         && let (Some(previous), Some(point)) = (points.get(previous_index), points.get(index))
         && point.at - previous.at < RECENT_DISTANCE
     {
         points.remove(index);
     }
-    while points.len() > RECENT_POINTS
+    while points.len() >= RECENT_POINTS
         && let Some(second) = points.get(1)
         && newest - second.at >= RECENT_AGE
     {
         points.remove(0);
     }
-    if points.len() <= RECENT_POINTS {
+    if points.len() < RECENT_POINTS {
         // A replay may have had more points.
-        points.shrink_to(RECENT_POINTS + 1);
+        points.shrink_to(RECENT_POINTS);
     }
 }
 
@@ -350,7 +351,7 @@ mod tests {
         history.prepend(&replayed);
         assert_eq!(capacity(&history), replayed.len());
         history.push(point(640_000, 16.0), Retention::Recent);
-        assert_eq!(capacity(&history), RECENT_POINTS + 1);
+        assert_eq!(capacity(&history), RECENT_POINTS);
     }
 
     #[test]

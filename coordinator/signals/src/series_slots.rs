@@ -198,39 +198,6 @@ impl SeriesSlots {
     }
 }
 
-/// The slots of the ids that one stream has assigned, sorted by id. It is half as large as a hash map.
-#[derive(Debug, Default)]
-pub(super) struct SlotsById(Vec<(u32, Slot)>);
-
-impl SlotsById {
-    pub(super) fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    pub(super) fn get(&self, id: u32) -> Option<Slot> {
-        self.search(id).ok().map(|index| self.0[index].1)
-    }
-
-    pub(super) fn insert(&mut self, id: u32, slot: Slot) {
-        match self.search(id) {
-            Ok(index) => self.0[index].1 = slot,
-            Err(index) => self.0.insert(index, (id, slot)),
-        }
-    }
-
-    pub(super) fn remove(&mut self, id: u32) -> Option<Slot> {
-        self.search(id).ok().map(|index| self.0.remove(index).1)
-    }
-
-    fn search(&self, id: u32) -> Result<usize, usize> {
-        // Agents assign ids from 0 and reuse them, so most are at their own index.
-        match self.0.get(id as usize) {
-            Some((known, _)) if *known == id => Ok(id as usize),
-            _ => self.0.binary_search_by_key(&id, |(known, _)| *known),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,8 +15,8 @@ use super::pod_sample::CPU_INTERVAL;
 use super::point_history::{Retention, recent_part};
 use super::series::{AppendOutcome, MetricKind, Series};
 use super::series_key::{SeriesKey, Signal, Subject};
-use super::series_slots::SlotsById;
 use super::signal_set::SignalSet;
+use super::slots_by_id::SlotsById;
 use super::store::{SignalError, SignalStore};
 
 /// The longest window over which the pressure of a node can be read.
