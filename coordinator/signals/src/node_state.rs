@@ -12,7 +12,7 @@ use super::limits::SignalLimits;
 use super::node_spools::{NodeSpools, SpoolCount};
 use super::series::{MetricKind, Series};
 use super::series_key::{SeriesKey, Signal, Subject};
-use super::series_slots::{Entry, SeriesSlots};
+use super::series_slots::{Entry, Group, SeriesSlots};
 use super::slab::Slot;
 use super::spool_reading::SpoolReading;
 
@@ -121,8 +121,8 @@ impl NodeState {
         self.remove(slot)
     }
 
-    /// Returns a series with its subject. For that of a container, the subject is the pod.
-    pub(super) fn entry_mut(&mut self, slot: Slot) -> Option<(&Subject, &mut Entry)> {
+    /// Returns a series with its group.
+    pub(super) fn entry_mut(&mut self, slot: Slot) -> Option<(&mut Group, &mut Entry)> {
         self.slots.get_mut(slot)
     }
 

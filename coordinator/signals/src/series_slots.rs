@@ -14,9 +14,10 @@ use neap_units::{ContainerId, PodUid};
 use super::series::Series;
 use super::series_key::{SeriesKey, Signal, Subject};
 use super::slab::{Slab, Slot};
+use super::subscriptions::CachedSubscribers;
 
 /// Tells the series of a group apart.
-type Member = (Option<ContainerId>, Signal);
+type Member = (Signal, Option<ContainerId>);
 
 /// A series, with the part of its key that its group does not have.
 #[derive(Debug)]
@@ -29,24 +30,28 @@ pub(super) struct Entry {
 
 impl Entry {
     fn member(&self) -> Member {
-        (self.container, self.signal)
+        (self.signal, self.container)
     }
 }
 
 /// The series of a pod and its containers, of the node, or of a spool.
 #[derive(Debug)]
-struct Group {
+pub(super) struct Group {
     /// Never a container.
-    subject: Subject,
-    /// Sorted by [`Member`], and never empty.
-    slots: Vec<Slot>,
+    pub(super) subject: Subject,
+    /// The targets that depend on the pod.
+    pub(super) subscribers: CachedSubscribers,
+    /// Sorted by [`Member`], and never empty. With the signals here, a search reads hardly any other entry than its result.
+    slots: Vec<(Signal, Slot)>,
 }
 
 impl Group {
     /// Returns the position of `member` in `slots`, or where it belongs.
     fn search(&self, member: Member, entries: &Slab<Entry>) -> Result<usize, usize> {
-        let member_of = |slot: &Slot| entries.get(*slot).map(Entry::member);
-        self.slots.binary_search_by_key(&Some(member), member_of)
+        self.slots.binary_search_by(|(signal, slot)| {
+            let compare_entry = || entries.get(*slot).map(Entry::member).cmp(&Some(member));
+            signal.cmp(&member.0).then_with(compare_entry)
+        })
     }
 
     fn key(&self, entry: &Entry) -> SeriesKey {
@@ -62,8 +67,8 @@ impl Group {
 /// Splits a key into the subject of its group, and the rest.
 fn split(key: &SeriesKey) -> (Subject, Member) {
     match &key.subject {
-        Subject::Container(pod, id) => (Subject::Pod(pod.clone()), (Some(*id), key.signal)),
-        subject => (subject.clone(), (None, key.signal)),
+        Subject::Container(pod, id) => (Subject::Pod(pod.clone()), (key.signal, Some(*id))),
+        subject => (subject.clone(), (key.signal, None)),
     }
 }
 
@@ -93,8 +98,11 @@ impl SeriesSlots {
 
     fn add_group(&mut self, subject: Subject) -> Slot {
         let hash = self.hasher.hash_one(&subject);
-        let slots = Vec::new();
-        let slot = self.groups.insert(Group { subject, slots });
+        let slot = self.groups.insert(Group {
+            subject,
+            subscribers: CachedSubscribers::default(),
+            slots: Vec::new(),
+        });
         let (groups, hasher) = (&self.groups, &self.hasher);
         self.groups_by_subject.insert_unique(hash, slot, |other| {
             let group = groups.get(*other);
@@ -119,17 +127,17 @@ impl SeriesSlots {
         let (subject, member) = split(key);
         let group = self.groups.get(self.find_group(&subject)?)?;
         let position = group.search(member, &self.entries).ok()?;
-        group.slots.get(position).copied()
+        group.slots.get(position).map(|(_, slot)| *slot)
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Entry> {
         self.entries.get(slot)
     }
 
-    /// Returns a series with its subject. For that of a container, the subject is the pod.
-    pub(super) fn get_mut(&mut self, slot: Slot) -> Option<(&Subject, &mut Entry)> {
+    /// Returns a series with its group.
+    pub(super) fn get_mut(&mut self, slot: Slot) -> Option<(&mut Group, &mut Entry)> {
         let entry = self.entries.get_mut(slot)?;
-        Some((&self.groups.get(entry.group)?.subject, entry))
+        Some((self.groups.get_mut(entry.group)?, entry))
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
@@ -144,7 +152,7 @@ impl SeriesSlots {
     /// Returns the series of all spools, without hashing their paths.
     pub(super) fn spools(&self) -> impl Iterator<Item = (&Spool, &Series)> {
         self.groups.iter().filter_map(|group| match &group.subject {
-            Subject::Spool(spool) => Some((&**spool, &self.get(*group.slots.first()?)?.series)),
+            Subject::Spool(spool) => Some((&**spool, &self.get(group.slots.first()?.1)?.series)),
             _ => None,
         })
     }
@@ -154,14 +162,17 @@ impl SeriesSlots {
         let group = self.find_group(&Subject::Pod(pod.clone()));
         let group = group.and_then(|slot| self.groups.get(slot));
         group.into_iter().flat_map(move |group| {
-            let entries = group.slots.iter().filter_map(move |slot| self.get(*slot));
+            let entries = group
+                .slots
+                .iter()
+                .filter_map(move |(_, slot)| self.get(*slot));
             entries.map(move |entry| (group.key(entry), &entry.series))
         })
     }
 
     /// Adds a series whose key is new. Returns its slot.
     pub(super) fn insert(&mut self, key: &SeriesKey, series: Series) -> Slot {
-        let (subject, (container, signal)) = split(key);
+        let (subject, (signal, container)) = split(key);
         let group = self.find_group(&subject);
         let group = group.unwrap_or_else(|| self.add_group(subject));
         let slot = self.entries.insert(Entry {
@@ -171,9 +182,10 @@ impl SeriesSlots {
             series,
         });
         if let Some(group) = self.groups.get_mut(group)
-            && let Err(position) = group.search((container, signal), &self.entries)
+            && let Err(position) = group.search((signal, container), &self.entries)
         {
-            group.slots.insert(position, slot);
+            group.slots.reserve_exact(1);
+            group.slots.insert(position, (signal, slot));
         }
         slot
     }

@@ -18,7 +18,7 @@ use super::requests::RequestStore;
 use super::signal_set::SignalSet;
 use super::spool_reading::SpoolReading;
 use super::stream_writer::StreamWriter;
-use super::subscriptions::{Subscription, Subscriptions};
+use super::subscriptions::{PodSubscribers, Subscription, Subscriptions};
 
 /// Reason why a stream cannot start or continue.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -259,7 +259,7 @@ impl SignalStore {
             let silence = now.since(state.last_received);
             if silence > self.limits.stale_after && !state.is_staleness_reported {
                 state.is_staleness_reported = true;
-                changed_pods.extend(state.pods().map(|pod| (pod.clone(), SignalSet::ALL)));
+                changed_pods.extend(self.subscriptions.all_signals_of(state.pods()));
             }
             let forget_after = if in_use.contains(name) {
                 self.limits.forget_after
@@ -287,14 +287,10 @@ impl SignalStore {
         }
     }
 
-    /// Marks the targets that depend on these signals of these pods as changed.
-    pub(super) fn mark_pod_subscribers(&self, changed: &[(PodUid, SignalSet)]) {
-        if changed.is_empty() {
-            return;
-        }
-        let subscriptions = self.subscriptions.pods();
-        for (pod, signals) in changed {
-            for (target, used) in subscriptions.get(pod).into_iter().flatten() {
+    /// Marks those of these subscribers as changed that depend on these signals.
+    pub(super) fn mark_pod_subscribers(&self, changed: &[(PodSubscribers, SignalSet)]) {
+        for (subscribers, signals) in changed {
+            for (target, used) in subscribers.iter() {
                 let changed = used.signals & *signals;
                 if changed != SignalSet::EMPTY {
                     self.changed_targets.insert(target, changed);

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use neap_triggers::Spool;
-use neap_units::PodUid;
 use neap_units::clock::BootTime;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -18,6 +17,7 @@ use super::series_key::{SeriesKey, Signal, Subject};
 use super::signal_set::SignalSet;
 use super::slots_by_id::SlotsById;
 use super::store::{SignalError, SignalStore};
+use super::subscriptions::{PodSubscribers, longest_window};
 
 /// The longest window over which the pressure of a node can be read.
 pub const NODE_PRESSURE_WINDOW: Duration = Duration::from_secs(60);
@@ -87,6 +87,7 @@ impl StreamWriter {
             state,
             changed_pods: Vec::new(),
             changed_spools: Vec::new(),
+            stored_points: 0,
         })
     }
 }
@@ -96,8 +97,10 @@ pub struct Batch<'a> {
     store: &'a Arc<SignalStore>,
     slots_by_id: &'a mut SlotsById,
     state: MutexGuard<'a, NodeState>,
-    changed_pods: Vec<(PodUid, SignalSet)>,
+    changed_pods: Vec<(PodSubscribers, SignalSet)>,
     changed_spools: Vec<Spool>,
+    /// Added to the store's counter at the end, because all streams share that.
+    stored_points: u64,
 }
 
 impl Batch<'_> {
@@ -137,24 +140,24 @@ impl Batch<'_> {
         let Some(slot) = self.slots_by_id.remove(id) else {
             return;
         };
-        if let Some(key) = self.state.release(slot) {
-            if let Subject::Spool(spool) = &key.subject {
-                self.state.spools.remove_previous_count(spool);
-            }
-            self.mark_changed(&key.subject, key.signal);
+        let Some(key) = self.state.release(slot) else {
+            return;
+        };
+        if let Subject::Spool(spool) = key.subject {
+            self.state.spools.remove_previous_count(&spool);
+            self.changed_spools.push(*spool);
+        } else if let Some(pod) = key.subject.pod()
+            && let Some(subscribers) = self.store.subscriptions.pod_subscribers(pod)
+        {
+            self.mark_changed(subscribers, SignalSet::of(&key.signal));
         }
     }
 
-    fn mark_changed(&mut self, subject: &Subject, signal: Signal) {
-        if let Subject::Spool(spool) = subject {
-            self.changed_spools.push(Spool::clone(spool));
-        }
-        let Some(pod) = subject.pod() else { return };
-        let signals = SignalSet::of(&signal);
+    fn mark_changed(&mut self, subscribers: PodSubscribers, signals: SignalSet) {
         // The series of a pod follow each other, so only the last entry is compared.
         match self.changed_pods.last_mut() {
-            Some((last, changed)) if last == pod => *changed |= signals,
-            _ => self.changed_pods.push((pod.clone(), signals)),
+            Some((last, changed)) if Arc::ptr_eq(last, &subscribers) => *changed |= signals,
+            _ => self.changed_pods.push((subscribers, signals)),
         }
     }
 
@@ -164,24 +167,21 @@ impl Batch<'_> {
         id: u32,
         append: impl FnOnce(&mut Series, Retention) -> Option<AppendOutcome>,
     ) {
-        let counters = &self.store.counters;
         let has_room = self.has_room();
         let slot = self.slots_by_id.get(id);
-        let Some((subject, entry)) = slot.and_then(|slot| self.state.entry_mut(slot)) else {
-            counters.undefined_points.fetch_add(1, Ordering::Relaxed);
+        let Some((group, entry)) = slot.and_then(|slot| self.state.entry_mut(slot)) else {
+            self.count_unusual(None);
             return;
         };
+        let (pod, signals) = (group.subject.pod(), SignalSet::of(&entry.signal));
+        let subscribers = pod.and_then(|pod| group.subscribers.get(pod, &self.store.subscriptions));
         // `None` if nothing but `neap top` uses the series.
-        let window = match (subject.pod(), &entry.signal) {
-            (Some(pod), signal) => {
-                let subscriptions = &self.store.subscriptions;
-                subscriptions.longest_window(pod, SignalSet::of(signal))
-            }
-            (None, Signal::Pressure(..)) => Some(NODE_PRESSURE_WINDOW),
-            (None, Signal::SpoolFiles) => Some(Duration::ZERO),
-            (None, _) => None,
+        let window = match (&subscribers, &group.subject, &entry.signal) {
+            (Some(subscribers), ..) => longest_window(subscribers, signals),
+            (None, Subject::Node(_), Signal::Pressure(..)) => Some(NODE_PRESSURE_WINDOW),
+            (None, Subject::Spool(_), _) => Some(Duration::ZERO),
+            (None, ..) => None,
         };
-        let is_used = window.is_some();
         let retention = match (&entry.signal, window) {
             (Signal::MemoryWorkingSet, _) => Retention::Latest,
             (_, Some(window)) if has_room => Retention::Window(window),
@@ -191,24 +191,29 @@ impl Batch<'_> {
         let outcome = append(&mut entry.series, retention);
         let points_after = entry.series.points();
         let is_stored = matches!(outcome, Some(AppendOutcome::Stored | AppendOutcome::Reset));
-        let changed = (is_used && is_stored).then(|| (subject.clone(), entry.signal));
-        self.state.points = self.state.points - points_before + points_after;
-        let Some(outcome) = outcome else {
-            counters.undefined_points.fetch_add(1, Ordering::Relaxed);
-            return;
-        };
-        match outcome {
-            AppendOutcome::Stored => counters.stored_points.fetch_add(1, Ordering::Relaxed),
-            AppendOutcome::Late => counters.late_points.fetch_add(1, Ordering::Relaxed),
-            AppendOutcome::Decreased => counters.decreased_points.fetch_add(1, Ordering::Relaxed),
-            AppendOutcome::Reset => {
-                counters.stored_points.fetch_add(1, Ordering::Relaxed);
-                counters.series_resets.fetch_add(1, Ordering::Relaxed)
+        if is_stored && window.is_some() {
+            if let Subject::Spool(spool) = &group.subject {
+                self.changed_spools.push(Spool::clone(spool));
+            } else if let Some(subscribers) = subscribers {
+                self.mark_changed(subscribers, signals);
             }
-        };
-        if let Some((subject, signal)) = changed {
-            self.mark_changed(&subject, signal);
         }
+        self.state.points = self.state.points - points_before + points_after;
+        self.stored_points += u64::from(is_stored);
+        self.count_unusual(outcome);
+    }
+
+    /// Counts a point that was dropped, or that reset its series. `None` stands for a series that is not defined.
+    fn count_unusual(&self, outcome: Option<AppendOutcome>) {
+        let counters = &self.store.counters;
+        let counter = match outcome {
+            Some(AppendOutcome::Stored) => return,
+            Some(AppendOutcome::Late) => &counters.late_points,
+            Some(AppendOutcome::Decreased) => &counters.decreased_points,
+            Some(AppendOutcome::Reset) => &counters.series_resets,
+            None => &counters.undefined_points,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
     }
 
     fn has_room(&self) -> bool {
@@ -286,7 +291,7 @@ impl Batch<'_> {
         let was_stale = received.since(state.last_received) > self.store.limits.stale_after;
         if was_stale || state.clock_offset.is_none() {
             // All signals of the node become available. Those that have not changed are not sent again.
-            let pods = state.pods().map(|pod| (pod.clone(), SignalSet::ALL));
+            let pods = self.store.subscriptions.all_signals_of(state.pods());
             self.changed_pods.extend(pods);
             self.changed_spools.extend(state.spool_counts().into_keys());
         }
@@ -304,6 +309,8 @@ impl Batch<'_> {
 
 impl Drop for Batch<'_> {
     fn drop(&mut self) {
+        let stored_points = &self.store.counters.stored_points;
+        stored_points.fetch_add(self.stored_points, Ordering::Relaxed);
         self.store.mark_spool_subscribers(&self.changed_spools);
         self.store.mark_pod_subscribers(&self.changed_pods);
     }

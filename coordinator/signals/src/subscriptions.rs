@@ -1,11 +1,12 @@
 //! The targets that depend on each pod and each spool.
 
 use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use neap_triggers::Spool;
 use neap_units::{ObjectKey, PodUid};
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::RwLock;
 
 use super::point_history::MAX_WINDOW;
 use super::signal_set::SignalSet;
@@ -38,8 +39,35 @@ impl FromIterator<Subscription> for Subscription {
     }
 }
 
-/// Targets that depend on a pod, with the signals that they use. Hardly ever more than one.
-pub(super) type PodSubscribers = Box<[(ObjectKey, Subscription)]>;
+/// A target that depends on a pod, with the signals that it uses.
+type Subscriber = (ObjectKey, Subscription);
+
+/// The subscribers of a pod. Hardly ever more than one. Whoever holds them for long keeps [`CachedSubscribers`] outdated.
+pub(super) type PodSubscribers = Arc<[Subscriber]>;
+
+/// Returns the longest window over which a subscriber uses one of these signals; `None` if none does.
+pub(super) fn longest_window(subscribers: &[Subscriber], signals: SignalSet) -> Option<Duration> {
+    let all = subscribers.iter().map(|(_, subscription)| subscription);
+    all.filter(|subscription| subscription.signals.intersects(signals))
+        .map(|subscription| subscription.window)
+        .max()
+}
+
+/// Spares each point of a pod a search of all subscriptions. A change replaces the pod's subscribers, and so ends this
+/// reference to them.
+#[derive(Debug, Default)]
+pub(super) struct CachedSubscribers(Option<Weak<[Subscriber]>>);
+
+impl CachedSubscribers {
+    /// Returns the subscribers of `pod`, which has to be the same in each call.
+    pub(super) fn get(&mut self, pod: &PodUid, all: &Subscriptions) -> Option<PodSubscribers> {
+        self.0.as_ref().and_then(Weak::upgrade).or_else(|| {
+            let subscribers = all.pod_subscribers(pod);
+            self.0 = subscribers.as_ref().map(Arc::downgrade);
+            subscribers
+        })
+    }
+}
 
 /// Subscribed targets by pod and by spool.
 #[derive(Debug, Default)]
@@ -49,18 +77,17 @@ pub(super) struct Subscriptions {
 }
 
 impl Subscriptions {
-    /// Locks the subscriptions to pods for reading.
-    pub(super) fn pods(&self) -> RwLockReadGuard<'_, HashMap<PodUid, PodSubscribers>> {
-        self.pods.read()
+    /// Returns the targets that depend on a pod, if there are any.
+    pub(super) fn pod_subscribers(&self, pod: &PodUid) -> Option<PodSubscribers> {
+        self.pods.read().get(pod).cloned()
     }
 
-    /// Returns the longest window over which a target uses one of these signals of `pod`; `None` if none does.
-    pub(super) fn longest_window(&self, pod: &PodUid, signals: SignalSet) -> Option<Duration> {
-        let pods = self.pods();
-        let all = pods.get(pod)?.iter().map(|(_, subscription)| subscription);
-        all.filter(|subscription| subscription.signals.intersects(signals))
-            .map(|subscription| subscription.window)
-            .max()
+    /// Returns the subscribers of those `pods` that have any, for a change of all signals.
+    pub(super) fn all_signals_of<'a>(
+        &self,
+        pods: impl Iterator<Item = &'a PodUid>,
+    ) -> impl Iterator<Item = (PodSubscribers, SignalSet)> {
+        pods.filter_map(|pod| Some((self.pod_subscribers(pod)?, SignalSet::ALL)))
     }
 
     /// Returns the targets that depend on a spool.
@@ -86,7 +113,9 @@ impl Subscriptions {
     /// Replaces the signals of `pod` that `target` depends on. The empty set removes the subscription.
     pub(super) fn set_pod(&self, pod: &PodUid, target: &ObjectKey, subscription: Subscription) {
         let mut pods = self.pods.write();
-        let mut subscribers = pods.remove(pod).map_or_else(Vec::new, Vec::from);
+        let mut subscribers = pods
+            .remove(pod)
+            .map_or_else(Vec::new, |known| known.to_vec());
         subscribers.retain(|(key, _)| key != target);
         if subscription.signals != SignalSet::EMPTY {
             subscribers.push((target.clone(), subscription));
@@ -110,9 +139,23 @@ mod tests {
         subscriptions.set_pod(&pod, &a, SignalSet::of(&Signal::CpuUsage).into());
         subscriptions.set_pod(&pod, &b, SignalSet::of(&Signal::PassiveOpens).into());
         subscriptions.set_pod(&pod, &a, SignalSet::of(&Signal::MemoryWorkingSet).into());
-        assert_eq!(subscriptions.pods()[&pod].len(), 2);
+        assert_eq!(subscriptions.pods.read()[&pod].len(), 2);
         subscriptions.set_pod(&pod, &a, SignalSet::EMPTY.into());
         subscriptions.set_pod(&pod, &b, SignalSet::EMPTY.into());
-        assert!(subscriptions.pods().is_empty());
+        assert!(subscriptions.pods.read().is_empty());
+    }
+
+    #[test]
+    fn cached_subscribers_follow_each_change() {
+        let subscriptions = Subscriptions::default();
+        let (pod, target) = (PodUid::new("p").unwrap(), ObjectKey::new("ns", "a"));
+        let mut cached = CachedSubscribers::default();
+        let cpu = SignalSet::of(&Signal::CpuUsage);
+        for signals in [SignalSet::EMPTY, cpu, SignalSet::ALL, SignalSet::EMPTY, cpu] {
+            subscriptions.set_pod(&pod, &target, signals.into());
+            let subscribers = cached.get(&pod, &subscriptions);
+            let used = subscribers.map_or(SignalSet::EMPTY, |all| all[0].1.signals);
+            assert_eq!(used, signals);
+        }
     }
 }
