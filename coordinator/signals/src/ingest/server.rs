@@ -3,19 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt;
-use futures::stream::BoxStream;
 use neap_identity::{IdentityError, Role, TlsIncoming};
+use neap_proto::node::AgentMessage;
 use neap_proto::node::node_service_server::{NodeService, NodeServiceServer};
-use neap_proto::node::{AgentMessage, CoordinatorMessage};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::authentication::authenticate;
 use super::parts::IngestParts;
-use super::stream::Connection;
+use super::stream::{Connection, Outbound, Outbox};
 
 /// Interval of HTTP/2 pings. They detect broken connections of idle streams, which carry no other data.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,9 +21,6 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 const STREAMS_PER_CONNECTION: u32 = 8;
 /// Number of bytes that a client may send ahead. After an election, all agents send their history at once.
 const STREAM_WINDOW: u32 = 16 << 10;
-
-/// Number of messages that are buffered for an agent.
-const SEND_BUFFER: usize = 16;
 
 /// A set of gRPC services.
 pub type Services = tonic::service::Routes;
@@ -77,7 +70,7 @@ struct NodeServer {
 
 #[tonic::async_trait]
 impl NodeService for NodeServer {
-    type ConnectStream = BoxStream<'static, Result<CoordinatorMessage, Status>>;
+    type ConnectStream = Outbound;
 
     async fn connect(
         &self,
@@ -92,14 +85,13 @@ impl NodeService for NodeServer {
             &parts.stats,
         )
         .await?;
-        let (sender, receiver) = mpsc::channel(SEND_BUFFER);
+        let (outbox, outbound) = Outbox::new(parts.limits.send_timeout);
         let connection = Connection {
             parts: self.parts.clone(),
             token,
-            sender,
+            outbox,
         };
         neap_tasks::spawn("stream of an agent", connection.run(request.into_inner()));
-        let messages = ReceiverStream::new(receiver).map_ok(|message| *message);
-        Ok(Response::new(Box::pin(messages)))
+        Ok(Response::new(outbound))
     }
 }

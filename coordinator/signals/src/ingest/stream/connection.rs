@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use neap_proto::node::agent_message::Message as FromAgent;
-use neap_proto::node::coordinator_message::Message as ToAgent;
-use neap_proto::node::{AgentMessage, CoordinatorMessage, Hello, PROTOCOL_VERSION};
+use neap_proto::node::{AgentMessage, Hello, PROTOCOL_VERSION};
 use neap_units::NodeName;
-use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
 use super::agent_info::AgentInfo;
+use super::outbox::Outbox;
 use super::session::Session;
 use crate::ingest::parts::IngestParts;
 use crate::ingest::stats::IngestStats;
@@ -19,26 +18,28 @@ use crate::ingest::token_watch::StreamToken;
 pub(in crate::ingest) struct Connection {
     pub(in crate::ingest) parts: Arc<IngestParts>,
     pub(in crate::ingest) token: StreamToken,
-    /// Sends messages to the agent. An error ends the stream. Boxed, because a channel reserves room for 32.
-    pub(in crate::ingest) sender: mpsc::Sender<Result<Box<CoordinatorMessage>, Status>>,
+    pub(in crate::ingest) outbox: Outbox,
 }
 
 impl Connection {
     /// Serves the stream until it ends.
     pub(in crate::ingest) async fn run(self, mut inbound: Streaming<AgentMessage>) {
-        let (sender, timeout) = (self.sender.clone(), self.parts.limits.send_timeout);
+        let outbox = self.outbox.clone();
+        // Boxed, so that the task has no room for the handshake, or for a second copy of the session.
         let result = match Box::pin(self.receive_hello(&mut inbound)).await {
             Ok(mut session) => session.run(&mut inbound).await,
             Err(status) => Err(status),
         };
         if let Err(status) = result {
-            // This fails if the agent has disconnected. It then does not need the reason.
-            let _ = sender.send_timeout(Err(status), timeout).await;
+            outbox.end(status);
         }
     }
 
     /// Receives and checks the first message.
-    async fn receive_hello(self, inbound: &mut Streaming<AgentMessage>) -> Result<Session, Status> {
+    async fn receive_hello(
+        self,
+        inbound: &mut Streaming<AgentMessage>,
+    ) -> Result<Box<Session>, Status> {
         let limits = self.parts.limits;
         let first = tokio::time::timeout(limits.hello_timeout, inbound.message())
             .await
@@ -75,7 +76,8 @@ impl Connection {
             ?capabilities,
             "agent connected"
         );
-        Ok(Session::new(self, agent, slot))
+        let session = Session::new(self.parts, agent, self.token, self.outbox, slot);
+        Ok(Box::new(session))
     }
 
     /// Checks the protocol version, and that the node is that of the token.
@@ -103,22 +105,5 @@ impl Connection {
             )));
         }
         NodeName::new(&hello.node_name).map_err(|error| Status::invalid_argument(error.to_string()))
-    }
-
-    /// Sends a message to the agent.
-    pub(super) async fn send(&self, message: ToAgent) -> Result<(), Status> {
-        let message = CoordinatorMessage {
-            message: Some(message),
-        };
-        let timeout = self.parts.limits.send_timeout;
-        self.sender
-            .send_timeout(Ok(Box::new(message)), timeout)
-            .await
-            .map_err(|_| {
-                let seconds = timeout.as_secs();
-                Status::deadline_exceeded(format!(
-                    "the agent did not accept a message within {seconds} s"
-                ))
-            })
     }
 }

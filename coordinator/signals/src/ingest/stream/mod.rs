@@ -3,8 +3,10 @@
 mod active_stream;
 mod agent_info;
 mod connection;
+mod events;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
+mod outbox;
 mod session;
 #[cfg(test)]
 mod test_server;
@@ -12,3 +14,4 @@ mod test_server;
 mod tests;
 
 pub(super) use connection::Connection;
+pub(super) use outbox::{Outbound, Outbox};

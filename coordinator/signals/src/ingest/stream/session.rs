@@ -4,23 +4,21 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_consensus::LeaderView;
-use neap_proto::node::agent_message::Message as FromAgent;
 use neap_proto::node::coordinator_message::Message as ToAgent;
 use neap_proto::node::{AgentMessage, Directives, LeaderHint, NodeSettings};
 use neap_units::clock::BootTime;
-use tokio::sync::watch;
 use tonic::{Status, Streaming};
 
 use super::active_stream::{ActiveStream, status_of};
 use super::agent_info::AgentInfo;
-use super::connection::Connection;
+use super::events::{Event, Events};
+use super::outbox::Outbox;
 use crate::ingest::directives::pod_directives;
+use crate::ingest::parts::IngestParts;
 use crate::ingest::spool_messages::{select_spools, spool_directive};
 use crate::ingest::stats::IngestStats;
 use crate::ingest::stream_slots::StreamSlot;
-use crate::ingest::token_watch::TokenEnd;
-use crate::{NodePlan, Spool};
+use crate::ingest::token_watch::{StreamToken, TokenEnd};
 
 /// Minimum time between two checks of timeouts and unknown pods.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,15 +26,23 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// the lease is only renewed late, the streams continue.
 const NO_LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Why [`Session::receive`] has returned.
+enum Interruption {
+    Event(Event),
+    /// The time of the next lookup of unknown pods has changed.
+    NewDeadline,
+    /// The agent has ended the stream.
+    Closed,
+}
+
 /// A stream after the agent's `Hello`.
+///
+/// A task is as large as its largest state, and there are thousands. So the futures that send are boxed while they run.
 pub(super) struct Session {
-    connection: Connection,
-    leader_view: watch::Receiver<LeaderView>,
+    parts: Arc<IngestParts>,
     agent: AgentInfo,
-    /// What the agent has to sample of its pods.
-    node_plan: NodePlan,
-    /// The spools that agents have to count.
-    spools: watch::Receiver<Arc<[Spool]>>,
+    events: Events,
+    outbox: Outbox,
     /// Set while this replica is the leader.
     active: Option<ActiveStream>,
     /// Time at which this replica lost its leadership, until another leader is known.
@@ -49,13 +55,18 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(connection: Connection, agent: AgentInfo, slot: StreamSlot) -> Self {
+    pub(super) fn new(
+        parts: Arc<IngestParts>,
+        agent: AgentInfo,
+        token: StreamToken,
+        outbox: Outbox,
+        slot: StreamSlot,
+    ) -> Self {
         Self {
-            leader_view: connection.parts.leader_view.clone(),
-            node_plan: connection.parts.sampling_plan.watch_node(&agent.node),
-            spools: connection.parts.sampling_plan.watch_spools(),
-            connection,
+            events: Events::new(&parts, &agent.node, token),
+            parts,
             agent,
+            outbox,
             active: None,
             leaderless_since: None,
             last_hint: None,
@@ -69,63 +80,69 @@ impl Session {
         &mut self,
         inbound: &mut Streaming<AgentMessage>,
     ) -> Result<(), Status> {
-        let parts = self.connection.parts.clone();
-        let clock = &parts.clock;
-        self.leader_view.mark_unchanged();
-        self.update_leadership().await?;
-        let token = self.connection.token.clone();
-        let mut token_end = Box::pin(token.wait_for_end(parts.limits.token_review_interval));
-        let mut stopped = pin!(parts.stop.cancelled());
-        let mut last_check = clock.boottime();
+        Box::pin(self.update_leadership()).await?;
+        let mut last_check = self.parts.clock.boottime();
         let mut check_at = last_check + CHECK_INTERVAL;
-        let mut check = clock.sleep_until(check_at);
         loop {
-            // Each message postpones a deadline. The timer is only ever brought forward, so that it rarely changes.
-            let due = self
-                .next_deadline()
-                .map(|at| first_check_from(at, last_check));
-            if let Some(due) = due.filter(|due| *due < check_at) {
-                check_at = due;
-                check = clock.sleep_until(check_at);
+            // Each message postpones a deadline. The check is only ever brought forward, so that its timer rarely changes.
+            if let Some(deadline) = self.next_deadline() {
+                check_at = check_at.min(first_check_from(deadline, last_check));
             }
-            tokio::select! {
-                biased;
-                () = &mut stopped => return Err(Status::unavailable("the coordinator is stopping")),
-                changed = self.leader_view.changed() => {
-                    if changed.is_err() {
-                        return Err(Status::unavailable("the coordinator is stopping"));
-                    }
-                    self.update_leadership().await?;
+            let event = match self.receive(inbound, check_at).await? {
+                Interruption::Event(event) => event,
+                Interruption::NewDeadline => continue,
+                Interruption::Closed => return Ok(()),
+            };
+            match event {
+                Event::Stopping => return Err(Status::unavailable("the coordinator is stopping")),
+                Event::Leadership => Box::pin(self.update_leadership()).await?,
+                Event::Plan => Box::pin(self.send_directives()).await?,
+                Event::TokenEnded(TokenEnd::Expired(status)) => return Err(status),
+                Event::TokenEnded(TokenEnd::Rejected(status)) => {
+                    IngestStats::add(&self.parts.stats.review_failed, 1);
+                    return Err(status);
                 }
-                () = self.node_plan.changed() => self.send_directives().await?,
-                Ok(()) = self.spools.changed() => self.send_directives().await?,
-                end = &mut token_end => return Err(match end {
-                    TokenEnd::Expired(status) => status,
-                    TokenEnd::Rejected(status) => {
-                        IngestStats::add(&parts.stats.review_failed, 1);
-                        status
-                    }
-                }),
-                () = &mut check => {
-                    last_check = clock.boottime();
-                    check_at = last_check + parts.limits.silence_timeout;
-                    check = clock.sleep_until(check_at);
+                Event::CheckDue => {
+                    last_check = self.parts.clock.boottime();
+                    check_at = last_check + self.parts.limits.silence_timeout;
                     self.check()?;
                 }
-                message = inbound.message() => match message? {
-                    Some(AgentMessage { message: Some(message) }) => self.handle_message(message).await?,
-                    // A kind of message that only newer agents send.
-                    Some(AgentMessage { message: None }) => {}
-                    None => return Ok(()),
-                },
             }
         }
     }
 
+    /// Handles the agent's messages until there is something else to do.
+    async fn receive(
+        &mut self,
+        inbound: &mut Streaming<AgentMessage>,
+        check_at: BootTime,
+    ) -> Result<Interruption, Status> {
+        let next_lookup = self.active.as_ref().and_then(ActiveStream::next_lookup);
+        let mut event = pin!(self.events.next(&self.parts, check_at));
+        while self.active.as_ref().and_then(ActiveStream::next_lookup) == next_lookup {
+            let ack = tokio::select! {
+                biased;
+                event = &mut event => return Ok(Interruption::Event(event)),
+                message = inbound.message() => match (message?, &mut self.active) {
+                    (None, _) => return Ok(Interruption::Closed),
+                    (Some(AgentMessage { message: Some(message) }), Some(active)) => {
+                        active.handle_message(message, self.parts.clock.boottime())?
+                    }
+                    // A kind of message that only newer agents send, or samples from before the agent received the new leader.
+                    (Some(_), _) => None,
+                },
+            };
+            if let Some(ack) = ack {
+                Box::pin(self.outbox.send(ToAgent::Ack(ack))).await?;
+            }
+        }
+        Ok(Interruption::NewDeadline)
+    }
+
     /// Sends the current leader to the agent, and starts or stops receiving samples.
     async fn update_leadership(&mut self) -> Result<(), Status> {
-        let view = self.leader_view.borrow_and_update().clone();
-        let parts = self.connection.parts.clone();
+        let view = self.events.leader_view.borrow_and_update().clone();
+        let parts = &self.parts;
         let hint = parts.addresses.leader_hint(&view);
         let leadership = view.leadership;
         if leadership.leader.is_some() {
@@ -138,7 +155,7 @@ impl Session {
         }
         if self.last_hint.as_ref() != Some(&hint) {
             self.last_hint = Some(hint.clone());
-            self.connection.send(ToAgent::Leader(hint)).await?;
+            self.outbox.send(ToAgent::Leader(hint)).await?;
         }
         if !leadership.is_self {
             return Ok(());
@@ -171,8 +188,11 @@ impl Session {
         let Some(active) = &mut self.active else {
             return Ok(());
         };
-        let spools = select_spools(&self.spools.borrow_and_update(), &self.agent.spool_roots);
-        let current = (self.node_plan.requests(), spools.clone());
+        let spools = select_spools(
+            &self.events.spools.borrow_and_update(),
+            &self.agent.spool_roots,
+        );
+        let current = (self.events.node_plan.requests(), spools.clone());
         if active.last_directives.as_ref() == Some(&current) {
             return Ok(());
         }
@@ -191,12 +211,12 @@ impl Session {
             pods: pod_directives(&requests),
             spools: spools.iter().map(spool_directive).collect(),
         };
-        self.connection.send(ToAgent::Directives(directives)).await
+        self.outbox.send(ToAgent::Directives(directives)).await
     }
 
     /// Returns when [`check`](Self::check) has work to do, if no message arrives.
     fn next_deadline(&self) -> Option<BootTime> {
-        let silence_timeout = self.connection.parts.limits.silence_timeout;
+        let silence_timeout = self.parts.limits.silence_timeout;
         let active = self.active.as_ref();
         let deadlines = [
             self.leaderless_since.map(|since| since + NO_LEADER_TIMEOUT),
@@ -208,7 +228,7 @@ impl Session {
 
     /// Checks timeouts and unknown pods.
     fn check(&mut self) -> Result<(), Status> {
-        let parts = self.connection.parts.clone();
+        let parts = &self.parts;
         let now = parts.clock.boottime();
         let leaderless_since = self.leaderless_since;
         if leaderless_since.is_some_and(|since| now.since(since) >= NO_LEADER_TIMEOUT) {
@@ -227,18 +247,6 @@ impl Session {
             )));
         }
         active.write_resolved(now)
-    }
-
-    async fn handle_message(&mut self, message: FromAgent) -> Result<(), Status> {
-        let now = self.connection.parts.clock.boottime();
-        // The agent may have sent samples before it received the new leader.
-        let Some(active) = &mut self.active else {
-            return Ok(());
-        };
-        match active.handle_message(message, now)? {
-            Some(ack) => self.connection.send(ToAgent::Ack(ack)).await,
-            None => Ok(()),
-        }
     }
 }
 
