@@ -9,6 +9,7 @@
 
 mod addresses;
 mod authentication;
+mod boxed_io;
 mod directives;
 mod limits;
 mod parts;
