@@ -63,7 +63,8 @@ pub fn draw(load: &Load, runs: &[Run<'_>]) -> String {
         calendar: load.calendar,
     };
     load_panel(&mut svg, load, &time, TOP);
-    replicas_panel(&mut svg, runs, &time, TOP + LOAD_HEIGHT + PANEL_GAP);
+    let top = TOP + LOAD_HEIGHT + PANEL_GAP;
+    replicas_panel(&mut svg, runs, max_replicas, &time, top);
     svg.finish()
 }
 
@@ -196,16 +197,10 @@ fn load_panel(svg: &mut Svg, load: &Load, time: &TimeAxis, top: f64) {
     }
 }
 
-fn replicas_panel(svg: &mut Svg, runs: &[Run<'_>], time: &TimeAxis, top: f64) {
+fn replicas_panel(svg: &mut Svg, runs: &[Run<'_>], max_replicas: i32, time: &TimeAxis, top: f64) {
     let tracks = runs.iter().flat_map(|run| run.track);
     let max_shown = tracks
         .map(|entry| entry.replicas.max(entry.needed.unwrap_or(0)))
-        .max()
-        .unwrap_or(0);
-    let max_replicas = runs
-        .iter()
-        .flat_map(|run| run.track)
-        .map(|entry| entry.replicas)
         .max()
         .unwrap_or(0);
     // The load may need far more pods than the spec allows. The axis is limited so that the replicas remain readable.
