@@ -210,6 +210,8 @@ pub fn passive_opens(snmp: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::{Command, Stdio};
+
     use super::*;
 
     #[test]
@@ -223,11 +225,15 @@ mod tests {
     #[test]
     fn a_process_in_its_parents_namespace_has_none_of_its_own_yet() {
         let namespaces = Namespaces::new(Path::new("/proc")).unwrap();
-        let own = std::process::id();
-        let shared = namespaces.of_container(&[own], true).unwrap();
-        assert_eq!((shared.pid, Some(shared.id)), (own, namespaces.id_of(own)));
-        assert!(namespaces.of_container(&[own], false).is_none());
+        // The parent of this process may belong to another user, whose namespace only root may see.
+        let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+        let (pid, own) = (child.id(), namespaces.id_of(std::process::id()));
+        let shared = namespaces.of_container(&[pid], true).unwrap();
+        assert_eq!((shared.pid, Some(shared.id)), (pid, own));
+        assert!(namespaces.of_container(&[pid], false).is_none());
         assert!(namespaces.of_container(&[], true).is_none());
         assert!(namespaces.id_of(u32::MAX).is_none());
+        // This closes its input, which ends it.
+        child.wait().unwrap();
     }
 }
