@@ -8,7 +8,7 @@ use neap_cluster::{AppProtocol, ClusterCache, Endpoint, RouteEntry, ServiceInfo}
 use neap_kube::{BypassSlice, BypassSlices};
 use neap_units::ObjectKey;
 
-use crate::slice::{self, Slice};
+use crate::names;
 
 /// What the watches show of one bypass. An InterceptorRoute and an HTTPScaledObject with the same name share it.
 #[derive(Debug)]
@@ -32,15 +32,15 @@ impl Bypass {
         let kinds = [RouteKind::InterceptorRoute, RouteKind::HttpScaledObject];
         let entries = kinds.map(|kind| cache.route(&RouteId::new(kind, name.clone())));
         let entries = entries.into_iter().flatten();
-        let prefix = slice::name_of_pod(name, "");
+        let prefix = names::slice_of_pod(name, "");
         let pod_slices = slices.by_name.range(&prefix..).take_while(|(key, _)| {
             key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name)
         });
         Self {
             name: name.clone(),
             entry: entries.min_by_key(|entry| entry.route.is_none()),
-            service: cache.service(&slice::service_of(name)),
-            slice: slices.by_name.get(&slice::name_of(name)).cloned(),
+            service: cache.service(&names::service_of(name)),
+            slice: slices.by_name.get(&names::slice_of(name)).cloned(),
             pod_slices: pod_slices
                 .map(|(key, slice)| (key.clone(), slice.clone()))
                 .collect(),
@@ -70,13 +70,6 @@ impl Bypass {
         self.slice
             .as_ref()
             .map_or(!self.are_slices_known, |slice| slice.leads_to_pods)
-    }
-
-    /// Whether the slice of a pod exists as it is wanted.
-    pub(crate) fn shows(&self, wanted: &Slice) -> bool {
-        self.pod_slices
-            .get(&wanted.name)
-            .is_some_and(|slice| **slice == wanted.content)
     }
 
     /// Returns the pods of the route, and the target value of each or why their connections do not show their load.
@@ -120,7 +113,7 @@ impl Bypass {
         is_same.then_some(()).ok_or_else(|| {
             format!(
                 "the selector and the targetPort of Service {:?} must be those of Service {name:?}",
-                slice::service_of(&self.name).name
+                names::service_of(&self.name).name
             )
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use neap_cluster::{ClusterCache, Selector};
+use neap_cluster::{ClusterCache, PodInfo, Readiness, Selector};
 use neap_consensus::Consensus;
 use neap_kube::{BypassSlices, KubeStatusWriter};
 use neap_signals::{SamplingPlan, SignalStore};
@@ -14,11 +14,11 @@ use neap_units::clock::Clock;
 use tokio::sync::watch;
 
 use crate::bypass::Bypass;
+use crate::limits::{Usage, WriteBudget};
+use crate::names;
 use crate::pass::{Calls, Pass};
-use crate::pod_slices::{Usage, WriteBudget};
 use crate::route::RouteState;
 use crate::sampling::SampledPods;
-use crate::slice;
 
 /// Time between two passes.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -146,10 +146,10 @@ impl BypassController {
             .borrow()
             .by_name
             .keys()
-            .filter_map(slice::route_of)
+            .filter_map(names::route_of)
             .collect();
         for (id, entry) in self.cache.routes() {
-            let service = self.cache.service(&slice::service_of(&id.object));
+            let service = self.cache.service(&names::service_of(&id.object));
             if entry
                 .route
                 .is_some_and(|route| route.annotations.bypasses_when_warm)
@@ -179,8 +179,19 @@ impl BypassController {
         for (name, route) in &state.routes {
             *namespaces.entry(name.namespace.clone()).or_default() += route.usage();
         }
-        let pod_writes = WriteBudget::new(namespaces.values().copied());
-        let pass = Pass::new(self, is_leaving, pod_writes, calls);
+        let pass = Pass {
+            api: &self.api,
+            route_slice_api: &self.route_slice_api,
+            cache: &self.cache,
+            store: &self.store,
+            clock: self.clock.as_ref(),
+            is_enabled: self.is_enabled,
+            now: self.clock.boottime(),
+            interceptors: self.ready_interceptors(),
+            is_leaving,
+            pod_writes: WriteBudget::new(namespaces.values().copied()),
+            calls,
+        };
         let mut sampled = SampledPods::default();
         for (name, route) in &mut state.routes {
             let bypass = Bypass::find(name, &self.cache, &self.slices.borrow());
@@ -190,6 +201,13 @@ impl BypassController {
             *usage += route.usage();
         }
         state.sampled.replace(sampled, &self.sampling_plan);
+    }
+
+    fn ready_interceptors(&self) -> Vec<Arc<PodInfo>> {
+        let (namespace, selector) = &self.interceptors;
+        let mut pods = self.cache.pods_matching(namespace, selector);
+        pods.retain(|pod| pod.is_active() && pod.ready == Readiness::True);
+        pods
     }
 }
 

@@ -27,7 +27,7 @@ impl Reporter {
             reason: "BypassFailed".into(),
             note: problem,
         };
-        let (api, api_version, kind) = (&pass.controller.api, owner.api_version, owner.kind);
+        let (api, api_version, kind) = (pass.api, owner.api_version, owner.kind);
         pass.calls.push(Box::pin(async move {
             if let Err(error) = api.create_event_about(&api_version, &kind, &event).await {
                 tracing::debug!(route = %event.regarding, %error, "cannot create an event");

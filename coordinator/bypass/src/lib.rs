@@ -11,6 +11,8 @@ mod backend;
 mod bypass;
 mod controller;
 mod event;
+mod limits;
+mod names;
 mod pass;
 mod pod_load;
 mod pod_slices;

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use neap_cluster::{PodInfo, Readiness, StatusError};
+use neap_cluster::{ClusterCache, PodInfo, StatusError};
+use neap_kube::KubeStatusWriter;
+use neap_signals::SignalStore;
 use neap_units::ObjectKey;
-use neap_units::clock::BootTime;
+use neap_units::clock::{BootTime, Clock};
 
-use crate::BypassController;
 use crate::backend::Backend;
-use crate::pod_slices::WriteBudget;
+use crate::limits::WriteBudget;
 
 /// Requests to the API server in flight. A slow one delays no other route.
 pub(crate) type Calls<'a> = FuturesUnordered<BoxFuture<'a, Option<Written>>>;
@@ -30,7 +31,13 @@ pub(crate) enum WrittenSlice {
 }
 
 pub(crate) struct Pass<'a, 'b> {
-    pub(crate) controller: &'a BypassController,
+    pub(crate) api: &'a KubeStatusWriter,
+    pub(crate) route_slice_api: &'a KubeStatusWriter,
+    pub(crate) cache: &'a ClusterCache,
+    pub(crate) store: &'a SignalStore,
+    pub(crate) clock: &'a dyn Clock,
+    /// Whether EndpointSlices may be created.
+    pub(crate) is_enabled: bool,
     pub(crate) now: BootTime,
     /// The ready ones.
     pub(crate) interceptors: Vec<Arc<PodInfo>>,
@@ -38,25 +45,4 @@ pub(crate) struct Pass<'a, 'b> {
     pub(crate) is_leaving: bool,
     pub(crate) pod_writes: WriteBudget,
     pub(crate) calls: &'b Calls<'a>,
-}
-
-impl<'a, 'b> Pass<'a, 'b> {
-    pub(crate) fn new(
-        controller: &'a BypassController,
-        is_leaving: bool,
-        pod_writes: WriteBudget,
-        calls: &'b Calls<'a>,
-    ) -> Self {
-        let (namespace, selector) = &controller.interceptors;
-        let mut interceptors = controller.cache.pods_matching(namespace, selector);
-        interceptors.retain(|pod| pod.is_active() && pod.ready == Readiness::True);
-        Self {
-            controller,
-            now: controller.clock.boottime(),
-            interceptors,
-            is_leaving,
-            pod_writes,
-            calls,
-        }
-    }
 }

@@ -3,9 +3,7 @@
 //! The watch shows which exist, whoever has written them. Only differences from it are written. Until it has listed them, each pod
 //! may have one.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{AddAssign, SubAssign};
 use std::time::Duration;
 
 use neap_cluster::{Endpoint, StatusError};
@@ -13,81 +11,13 @@ use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
 use crate::bypass::Bypass;
+use crate::limits::{MAX_PER_NAMESPACE, MAX_PER_ROUTE, Usage};
+use crate::names;
 use crate::pass::{Pass, Written, WrittenSlice};
 use crate::slice::{self, RETRY_INTERVAL, Slice};
 
-/// Each switch costs a write for each slice, and every node receives it.
-pub(crate) const MAX_PER_ROUTE: usize = 100;
-const MAX_PER_NAMESPACE: usize = 1_000;
-
-/// Requests in flight. Further ones wait for a later pass.
-const MAX_WRITES: usize = 128;
-const MAX_WRITES_PER_NAMESPACE: usize = 32;
-
 /// The time between repeated writes doubles up to this.
 const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(60);
-
-/// What counts against the limits of a namespace.
-#[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct Usage {
-    slices: usize,
-    /// In flight.
-    writes: usize,
-    /// Writes that are due, and were not started.
-    waiting: usize,
-}
-
-impl Usage {
-    /// Returns how many slices a further route may have.
-    pub(crate) fn room(self) -> usize {
-        MAX_PER_ROUTE.min(MAX_PER_NAMESPACE.saturating_sub(self.slices))
-    }
-}
-
-impl AddAssign for Usage {
-    fn add_assign(&mut self, other: Self) {
-        self.slices += other.slices;
-        self.writes += other.writes;
-        self.waiting += other.waiting;
-    }
-}
-
-impl SubAssign for Usage {
-    fn sub_assign(&mut self, other: Self) {
-        self.slices -= other.slices;
-        self.writes -= other.writes;
-        self.waiting -= other.waiting;
-    }
-}
-
-/// The writes that one pass may start. The namespaces that have something to write get equal shares.
-#[derive(Debug)]
-pub(crate) struct WriteBudget {
-    share: usize,
-    free: Cell<usize>,
-}
-
-impl WriteBudget {
-    pub(crate) fn new(namespaces: impl Iterator<Item = Usage>) -> Self {
-        let (mut busy, mut writes) = (0_usize, 0);
-        for usage in namespaces.filter(|usage| usage.writes + usage.waiting > 0) {
-            busy += 1;
-            writes += usage.writes;
-        }
-        Self {
-            share: (MAX_WRITES / busy.max(1)).clamp(1, MAX_WRITES_PER_NAMESPACE),
-            free: Cell::new(MAX_WRITES.saturating_sub(writes)),
-        }
-    }
-
-    /// Returns how many of `due` writes a namespace may start that has `in_flight` others.
-    fn take(&self, due: usize, in_flight: usize) -> usize {
-        let allowed = self.share.saturating_sub(in_flight).min(self.free.get());
-        let taken = due.min(allowed);
-        self.free.set(self.free.get() - taken);
-        taken
-    }
-}
 
 /// Fails unless each of the `ready` pods can have a slice.
 pub(crate) fn check(bypass: &Bypass, ready: &[Endpoint], others: Usage) -> Result<(), String> {
@@ -107,7 +37,7 @@ pub(crate) fn check(bypass: &Bypass, ready: &[Endpoint], others: Usage) -> Resul
     };
     Err(format!(
         "Service {:?} needs a selector: without one, {allowed}",
-        slice::service_of(&bypass.name).name
+        names::service_of(&bypass.name).name
     ))
 }
 
@@ -155,7 +85,7 @@ impl PodSlices {
     pub(crate) fn suspect(&mut self, bypass: &Bypass, pods: &[Endpoint]) {
         let former = std::mem::take(&mut self.suspects);
         for endpoint in pods {
-            let name = slice::name_of_pod(&bypass.name, endpoint.pod.uid.as_str());
+            let name = names::slice_of_pod(&bypass.name, endpoint.pod.uid.as_str());
             let is_deleted = former.get(&name) == Some(&true);
             self.suspects.insert(name, is_deleted);
         }
@@ -212,22 +142,22 @@ impl PodSlices {
         bypass: &Bypass,
         wanted: Vec<Slice>,
     ) -> Vec<(ObjectKey, Option<Slice>)> {
-        let names: BTreeSet<_> = wanted.iter().map(|slice| slice.name.clone()).collect();
+        let wanted_names: BTreeSet<_> = wanted.iter().map(|slice| slice.name.clone()).collect();
         self.last_writes.retain(|name, write| {
             let is_suspect = self.suspects.get(name) == Some(&false);
             let may_exist = write.is_in_flight || write.exists || is_suspect;
-            may_exist || names.contains(name) || bypass.pod_slices.contains_key(name)
+            may_exist || wanted_names.contains(name) || bypass.pod_slices.contains_key(name)
         });
         let known = bypass.pod_slices.keys().chain(self.last_writes.keys());
         let suspects = self.suspects.iter().filter(|(_, is_deleted)| !**is_deleted);
         let known = known.chain(suspects.map(|(name, _)| name));
-        let unwanted: BTreeSet<_> = known.filter(|name| !names.contains(name)).collect();
+        let unwanted: BTreeSet<_> = known.filter(|name| !wanted_names.contains(name)).collect();
         let mut changes: Vec<_> = unwanted
             .into_iter()
             .map(|name| (name.clone(), None))
             .collect();
         for slice in wanted {
-            if !bypass.shows(&slice) {
+            if !slice.is_shown(bypass) {
                 changes.push((slice.name.clone(), Some(slice)));
             } else if let Some(write) = self.last_writes.get_mut(&slice.name) {
                 (write.error, write.interval) = (None, RETRY_INTERVAL);
@@ -260,7 +190,7 @@ impl PodSlices {
             exists,
         };
         self.last_writes.insert(name.clone(), write);
-        let (api, route) = (&pass.controller.api, route.clone());
+        let (api, route) = (pass.api, route.clone());
         pass.calls.push(Box::pin(async move {
             let result = match slice {
                 Some(slice) => slice.apply(api).await,
@@ -280,25 +210,6 @@ mod tests {
     use neap_cluster::testing::pod;
 
     use super::*;
-
-    #[test]
-    fn busy_namespaces_share_the_writes_equally() {
-        let usage = |writes, waiting| Usage {
-            slices: 0,
-            writes,
-            waiting,
-        };
-        let idle = WriteBudget::new([usage(0, 0); 8].into_iter());
-        assert_eq!([(); 5].map(|()| idle.take(100, 0)), [32, 32, 32, 32, 0]);
-
-        // Four namespaces had all the writes, of which 28 have ended. A fifth waits.
-        let busy = WriteBudget::new([usage(25, 68); 4].into_iter().chain([usage(0, 100)]));
-        assert_eq!((busy.take(68, 25), busy.take(100, 0)), (0, 25));
-
-        let crowd = WriteBudget::new(std::iter::repeat_n(usage(0, 9), 1_000));
-        let started: Vec<_> = (0..1_000).map(|_| crowd.take(9, 0)).collect();
-        assert_eq!((started[0], started.iter().sum::<usize>()), (1, 128));
-    }
 
     #[test]
     fn a_refusal_names_the_limit_of_the_namespace_or_the_missing_right() {

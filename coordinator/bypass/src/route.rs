@@ -5,9 +5,10 @@ use neap_cluster::Endpoint;
 use crate::backend::{Backend, Switch};
 use crate::bypass::Bypass;
 use crate::event::Reporter;
+use crate::limits::{MAX_PER_ROUTE, Usage};
 use crate::pass::{Pass, Written, WrittenSlice};
 use crate::pod_load::PodLoad;
-use crate::pod_slices::{self, PodSlices, Usage};
+use crate::pod_slices::{self, PodSlices};
 use crate::route_slice::RouteSlice;
 use crate::sampling::SampledPods;
 use crate::slice::Slice;
@@ -46,7 +47,7 @@ impl RouteState {
             // The interceptors serve until Kubernetes has added the pods.
             self.switch = Switch::default();
         }
-        let cache = &pass.controller.cache;
+        let cache = pass.cache;
         let (mut pods, target) = bypass.pods(cache);
         if target.is_ok() {
             sampled.add(&pods);
@@ -88,7 +89,7 @@ impl RouteState {
         target: Option<f64>,
         pass: &Pass<'_, '_>,
     ) -> Option<f64> {
-        let (store, now) = (&pass.controller.store, pass.controller.clock.boottime());
+        let (store, now) = (pass.store, pass.clock.boottime());
         let (requests, load) = (store.requests(), PodLoad::read(store, ready, now));
         let (received, has_held) = requests.intercepted(&bypass.name);
         if std::mem::replace(&mut self.received, received) < received || load.is_active {
@@ -124,7 +125,7 @@ impl RouteState {
             Backend::Interceptors
         } else if pass.interceptors.is_empty() || (pass.is_leaving && has_selector) {
             Backend::Pods
-        } else if pass.is_leaving || !pass.controller.is_enabled || !bypass.is_wanted() {
+        } else if pass.is_leaving || !pass.is_enabled || !bypass.is_wanted() {
             Backend::Interceptors
         } else {
             self.switch.desired(load, pass.now)
@@ -140,7 +141,7 @@ impl RouteState {
         others: Usage,
         pass: &Pass<'_, '_>,
     ) -> Result<(), String> {
-        let is_enabled = pass.controller.is_enabled;
+        let is_enabled = pass.is_enabled;
         let needs_pod_slices = match backend {
             Backend::Pods => !bypass.has_selector(),
             Backend::Interceptors => !self.route_slice.avoids_pods() || bypass.slice.is_none(),
@@ -177,7 +178,7 @@ impl RouteState {
 
     /// Whether the Service leads to enough pods to do without the interceptors.
     fn has_pods(&self, bypass: &Bypass, wanted: &[Slice]) -> bool {
-        let mut are_shown = wanted.iter().map(|slice| bypass.shows(slice));
+        let mut are_shown = wanted.iter().map(|slice| slice.is_shown(bypass));
         if bypass.has_selector() {
             true
         } else if self.route_slice.is_sent(Backend::Pods) && self.pod_slices.error().is_none() {
@@ -197,16 +198,16 @@ fn without_slice<'a>(
 ) -> Vec<&'a Endpoint> {
     let lacks_slice = |endpoint: &&Endpoint| {
         Slice::of_pod(bypass, endpoint)
-            .is_ok_and(|own| !(wanted.contains(&own) && bypass.shows(&own)))
+            .is_ok_and(|own| !(wanted.contains(&own) && own.is_shown(bypass)))
     };
     let pods = ready.iter().filter(lacks_slice);
-    pods.take(pod_slices::MAX_PER_ROUTE).collect()
+    pods.take(MAX_PER_ROUTE).collect()
 }
 
 fn check_installation(bypass: &Bypass, pass: &Pass<'_, '_>) -> Result<(), String> {
     if pass.interceptors.is_empty() {
         Err("no interceptor is ready".into())
-    } else if bypass.is_wanted() && !pass.controller.is_enabled {
+    } else if bypass.is_wanted() && !pass.is_enabled {
         Err(DISABLED.into())
     } else {
         Ok(())

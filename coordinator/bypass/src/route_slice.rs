@@ -7,6 +7,7 @@ use neap_units::clock::BootTime;
 
 use crate::backend::Backend;
 use crate::bypass::Bypass;
+use crate::names;
 use crate::pass::{Pass, Written, WrittenSlice};
 use crate::slice::{self, RETRY_INTERVAL, Slice};
 
@@ -89,7 +90,7 @@ impl RouteSlice {
         }
         self.is_writing = true;
         self.sent = Some((slice.clone(), pass.now));
-        let (api, route) = (&pass.controller.route_slice_api, bypass.name.clone());
+        let (api, route) = (pass.route_slice_api, bypass.name.clone());
         pass.calls.push(Box::pin(async move {
             Some(Written {
                 route,
@@ -100,14 +101,14 @@ impl RouteSlice {
     }
 
     fn delete_if_unused(&mut self, bypass: &Bypass, pass: &Pass<'_, '_>) {
-        let access = pass.controller.cache.watch_access();
+        let access = pass.cache.watch_access();
         let is_listed = access.borrow().knows_routes_of(&bypass.name.namespace);
         let is_unused = is_listed && bypass.service.is_none() && bypass.slice.is_some();
         let since = self.without_service_since.take().unwrap_or(pass.now);
         if is_unused && pass.now.since(since) < DELETE_AFTER {
             self.without_service_since = Some(since);
         } else if is_unused {
-            let (api, name) = (&pass.controller.api, slice::name_of(&bypass.name));
+            let (api, name) = (pass.api, names::slice_of(&bypass.name));
             pass.calls.push(Box::pin(async move {
                 if let Err(error) = slice::delete(api, &name).await {
                     tracing::warn!(%name, %error, "cannot delete the EndpointSlice of a deleted Service");

@@ -1,8 +1,4 @@
-//! Names and contents of the EndpointSlices of the Service `NAME-bypass`.
-//!
-//! That of the route is `NAME-bypass-neap`, and that of a pod `NAME-bypass-neap.UID`. No Service has a dot in its name, so
-//! Kubernetes generates no such name. The chart's admission policy keeps Neap away from slices with other names, and
-//! ingress-nginx ignores those that do not begin with the name of their Service.
+//! Contents of the EndpointSlices of the Service `NAME-bypass`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,37 +11,13 @@ use serde_json::{Value, json};
 
 use crate::backend::Backend;
 use crate::bypass::Bypass;
+use crate::names;
 
 /// Time after which a write is repeated if it has failed, or the watch shows something else.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The interceptors' port for requests.
 const INTERCEPTOR_PORT: u16 = 8080;
-
-/// Follows the name of the route.
-const SUFFIX: &str = "-bypass-neap";
-
-/// Returns the Service of a route.
-pub(crate) fn service_of(route: &ObjectKey) -> ObjectKey {
-    ObjectKey::new(route.namespace.clone(), format!("{}-bypass", route.name))
-}
-
-/// Returns the EndpointSlice of a route.
-pub(crate) fn name_of(route: &ObjectKey) -> ObjectKey {
-    ObjectKey::new(route.namespace.clone(), format!("{}{SUFFIX}", route.name))
-}
-
-/// Returns the EndpointSlice of a pod of a route.
-pub(crate) fn name_of_pod(route: &ObjectKey, uid: &str) -> ObjectKey {
-    let name = format!("{}{SUFFIX}.{uid}", route.name);
-    ObjectKey::new(route.namespace.clone(), name)
-}
-
-/// Returns the route of either kind of EndpointSlice.
-pub(crate) fn route_of(slice: &ObjectKey) -> Option<ObjectKey> {
-    let name = slice.name.split('.').next()?.strip_suffix(SUFFIX)?;
-    Some(ObjectKey::new(slice.namespace.clone(), name))
-}
 
 fn url_path(ObjectKey { namespace, name }: &ObjectKey) -> String {
     format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
@@ -74,7 +46,7 @@ impl Slice {
         // With a selector, Kubernetes adds the pods that replace those of today.
         let is_empty = backend == Backend::Pods && bypass.has_selector();
         let interceptors = if is_empty { &[] } else { interceptors };
-        let name = name_of(&bypass.name);
+        let name = names::slice_of(&bypass.name);
         let mut slice = Self::new(bypass, name, interceptors, INTERCEPTOR_PORT)?;
         if backend == Backend::Pods {
             slice.content.leads_to_pods = true;
@@ -89,7 +61,7 @@ impl Slice {
         let port = pods.first().map_or(0, |first| first.address.port());
         let pods = pods.iter().filter(|pod| pod.address.port() == port);
         let pods: Vec<_> = pods.map(|pod| pod.pod.clone()).collect();
-        let mut slice = Self::new(bypass, name_of(&bypass.name), &pods, port)?;
+        let mut slice = Self::new(bypass, names::slice_of(&bypass.name), &pods, port)?;
         slice.content.leads_to_pods = true;
         Ok(slice)
     }
@@ -97,7 +69,7 @@ impl Slice {
     /// Returns the slice of a pod, or why there is none. The garbage collector deletes it with the pod.
     pub(crate) fn of_pod(bypass: &Bypass, endpoint: &Endpoint) -> Result<Self, String> {
         let (pod, port) = (&endpoint.pod, endpoint.address.port());
-        let name = name_of_pod(&bypass.name, pod.uid.as_str());
+        let name = names::slice_of_pod(&bypass.name, pod.uid.as_str());
         let mut slice = Self::new(bypass, name, std::slice::from_ref(pod), port)?;
         slice.content.leads_to_pods = true;
         slice.owner = Some((pod.name.clone(), pod.uid.clone()));
@@ -110,7 +82,7 @@ impl Slice {
         pods: &[Arc<PodInfo>],
         port: u16,
     ) -> Result<Self, String> {
-        let service_name = service_of(&bypass.name).name;
+        let service_name = names::service_of(&bypass.name).name;
         let no_service = || format!("a bypass needs the Service {service_name:?}, with one port");
         let service = bypass.service.as_ref().ok_or_else(no_service)?;
         let port_name = match (&*service.ports, &bypass.slice) {
@@ -151,6 +123,12 @@ impl Slice {
         } else {
             Backend::Interceptors
         }
+    }
+
+    /// Whether the watch shows this slice of a pod.
+    pub(crate) fn is_shown(&self, bypass: &Bypass) -> bool {
+        let shown = bypass.pod_slices.get(&self.name);
+        shown.is_some_and(|shown| **shown == self.content)
     }
 
     pub(crate) async fn apply(&self, api: &KubeStatusWriter) -> Result<(), StatusError> {
