@@ -141,31 +141,8 @@ impl RouteState {
         others: Usage,
         pass: &Pass<'_, '_>,
     ) -> Result<(), String> {
-        let is_enabled = pass.is_enabled;
-        let needs_pod_slices = match backend {
-            Backend::Pods => !bypass.has_selector(),
-            Backend::Interceptors => !self.route_slice.avoids_pods() || bypass.slice.is_none(),
-        };
-        let may_create = backend == Backend::Pods && is_enabled && bypass.are_slices_known;
-        let pod_slices: Vec<_> = (if needs_pod_slices { ready } else { &[] })
-            .iter()
-            .filter_map(|pod| Slice::of_pod(bypass, pod).ok())
-            .filter(|slice| may_create || bypass.pod_slices.contains_key(&slice.name))
-            .take(others.room())
-            .collect();
-
-        let needs_interceptors = backend == Backend::Interceptors
-            || !(pass.interceptors.is_empty() || self.has_pods(bypass, &pod_slices));
-        let route_slice = match bypass.slice {
-            None if !is_enabled => Err(DISABLED.to_owned()),
-            _ if needs_interceptors => {
-                Slice::of_route(bypass, Backend::Interceptors, &pass.interceptors)
-            }
-            _ if pass.interceptors.is_empty() && !bypass.has_selector() => {
-                Slice::of_route_with_pods(bypass, &without_slice(bypass, ready, &pod_slices))
-            }
-            _ => Slice::of_route(bypass, Backend::Pods, &pass.interceptors),
-        };
+        let pod_slices = self.wanted_pod_slices(bypass, backend, ready, others, pass);
+        let route_slice = self.wanted_route_slice(bypass, backend, ready, &pod_slices, pass);
         let written = self.route_slice.update(bypass, route_slice, pass);
 
         // With a selector, a forgotten slice leads nowhere that Kubernetes does not.
@@ -174,6 +151,55 @@ impl RouteState {
         self.pod_slices
             .suspect(bypass, if may_be_hidden { ready } else { &[] });
         written.and(self.pod_slices.update(bypass, pod_slices, others, pass))
+    }
+
+    fn wanted_pod_slices(
+        &self,
+        bypass: &Bypass,
+        backend: Backend,
+        ready: &[Endpoint],
+        others: Usage,
+        pass: &Pass<'_, '_>,
+    ) -> Vec<Slice> {
+        let are_needed = match backend {
+            Backend::Pods => !bypass.has_selector(),
+            // They stay until the interceptors are back.
+            Backend::Interceptors => !self.route_slice.avoids_pods() || bypass.slice.is_none(),
+        };
+        if !are_needed {
+            return Vec::new();
+        }
+        let may_create = backend == Backend::Pods && pass.is_enabled && bypass.are_slices_known;
+        ready
+            .iter()
+            .filter_map(|pod| Slice::of_pod(bypass, pod).ok())
+            .filter(|slice| may_create || bypass.pod_slices.contains_key(&slice.name))
+            .take(others.room())
+            .collect()
+    }
+
+    /// Returns the slice of the route that goes with `pod_slices`, or why there is none.
+    fn wanted_route_slice(
+        &self,
+        bypass: &Bypass,
+        backend: Backend,
+        ready: &[Endpoint],
+        pod_slices: &[Slice],
+        pass: &Pass<'_, '_>,
+    ) -> Result<Slice, String> {
+        if bypass.slice.is_none() && !pass.is_enabled {
+            return Err(DISABLED.to_owned());
+        }
+        let interceptors = &pass.interceptors;
+        match backend {
+            Backend::Pods if interceptors.is_empty() && !bypass.has_selector() => {
+                Slice::of_route_with_pods(bypass, &without_slice(bypass, ready, pod_slices))
+            }
+            Backend::Pods if !self.has_pods(bypass, pod_slices) => {
+                Slice::of_route(bypass, Backend::Interceptors, interceptors)
+            }
+            _ => Slice::of_route(bypass, backend, interceptors),
+        }
     }
 
     /// Whether the Service leads to enough pods to do without the interceptors.
@@ -190,7 +216,8 @@ impl RouteState {
     }
 }
 
-/// Returns the `ready` pods that no slice of their own is seen to lead to, as many as a route may have.
+/// Returns up to [`MAX_PER_ROUTE`] of the `ready` pods that have no slice. A slice counts only if it is `wanted` and the watch
+/// shows it.
 fn without_slice<'a>(
     bypass: &Bypass,
     ready: &'a [Endpoint],
