@@ -58,6 +58,7 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
             end: load.end(),
         };
         let outcome = simulate(&scenario);
+        // As in the capacity controller, a scheduled maximum does not apply to buffers.
         let compare =
             |horizon| forecast::compare(&outcome.track, load.end(), spec.max_replicas, horizon);
         results.push(SimulationResult {
