@@ -189,7 +189,7 @@ impl BypassController {
             now: self.clock.boottime(),
             interceptors: self.ready_interceptors(),
             is_leaving,
-            pod_writes: WriteBudget::new(namespaces.values().copied()),
+            budget: WriteBudget::new(namespaces.values().copied()),
             calls,
         };
         let mut sampled = SampledPods::default();
