@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::policy_plan::PolicyPlan;
 use crate::probe::Support;
-use crate::survey::Survey;
+use crate::surveyor::Survey;
 
 /// The last status of each CapacityPolicy, for metrics. Empty on followers.
 pub type PublishedStatuses = Arc<Mutex<Vec<(ObjectKey, CapacityPolicyStatus)>>>;

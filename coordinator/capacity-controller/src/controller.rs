@@ -15,7 +15,7 @@ use crate::protection::Protection;
 use crate::scaler::{CapacityScaler, ScaleUp};
 use crate::shortages::Shortages;
 use crate::status_writes::StatusWrites;
-use crate::survey::Surveyor;
+use crate::surveyor::Surveyor;
 
 /// Time between two calculations.
 const INTERVAL: Duration = Duration::from_secs(1);

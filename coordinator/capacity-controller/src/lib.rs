@@ -7,7 +7,7 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | `survey` | finds the free room of all nodes, and those that are hot or needed |
+//! | `surveyor` | finds the free room of all nodes, and those that are hot or needed |
 //! | `probe` | detects whether the node autoscaler reads CapacityBuffers |
 //! | `shortages` | reads why pods get no node |
 //! | `protection` | annotates the nodes that must stay |
@@ -33,7 +33,7 @@ mod report;
 mod scaler;
 mod shortages;
 mod status_writes;
-mod survey;
+mod surveyor;
 mod usage;
 
 pub use context::{CapacityParts, PublishedStatuses, ServiceParts};
