@@ -108,6 +108,17 @@ count_cargo() {
   passed=$((passed + ok)) failed=$((failed + bad))
 }
 
+# count_suite COMMAND...: runs another suite, and adds the numbers of its closing line. Without one, it has failed.
+count_suite() {
+  local output ok bad left_out
+  output=$(mktemp)
+  at_exit "rm -f '$output'"
+  "$@" 2>&1 | tee "$output"
+  read -r ok _ bad _ left_out _ < <(grep -E '^[0-9]+ passed, [0-9]+ failed' "$output" | tail -n 1)
+  [ -n "$ok" ] || echo "FAIL  $* ended without its closing line"
+  passed=$((passed + ${ok:-0})) failed=$((failed + ${bad:-1})) skipped=$((skipped + ${left_out:-0}))
+}
+
 # ignored_tests: prints "NAME REASON" for each Rust test that has the attribute "ignore".
 ignored_tests() {
   find "$neap_root" -mindepth 1 \( -name '.*' -o -path '*/target/debug' \) -prune -o -name '*.rs' -exec awk '

@@ -8,14 +8,17 @@ is_accepted() {
 }
 
 step_manifests() {
-  local file
+  local file group
   mkdir -p "$BED/manifests"
   check "the manual has manifests" python3 -B "$neap_root/tests/manual" manifests "$neap_root" "$BED/manifests" || return
   # The API server admits everything while it cannot reach the webhook.
   check "the webhook is in effect" soon prints denied add_with_idle_count 5 --dry-run=server || return
   for file in "$BED"/manifests/*; do
-    # The bed lacks the definitions of these. The suite "http" applies those of the Gateway API.
-    grep -qE '^apiVersion: (cert-manager.io|gateway.networking.k8s.io)/' "$file" ||
+    group=$(sed -En 's,^apiVersion: (cert-manager\.io|gateway\.networking\.k8s\.io)/.*,\1,p' "$file" | sed -n 1p)
+    if [ -n "$group" ]; then
+      leave_out "manifests of $group" "the bed lacks the CRDs for ${file##*/}"
+    else
       check "the manifest at ${file##*/} is valid" is_accepted "$file"
+    fi
   done
 }
