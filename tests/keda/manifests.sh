@@ -67,8 +67,9 @@ part_manifests() {
   cloud_manifests
   http_manifest
   hpa_manifest
-  check "3 and 8 rows in MySQL give 1 and 2 replicas, and cpu works beside cron" \
-    cargo_in_bed --test workloads -- --ignored manifests::
+  # 3 and 8 rows in MySQL give 1 and 2 replicas, and cpu works beside cron.
+  cargo_in_bed --test workloads -- --ignored manifests:: | tee "$BED/cargo.log"
+  count_cargo "$BED/cargo.log"
   check "the empty queue scales to zero after the default cooldown" \
     k -n users wait --for 'jsonpath={.spec.replicas}=0' --timeout 420s deployment/keda-servicebus
 }
