@@ -13,9 +13,8 @@ use neap_units::clock::{BootTime, Clock};
 use neap_units::{ObjectKey, TargetRef};
 use parking_lot::Mutex;
 
-use crate::policy_plan::PolicyPlan;
-use crate::probe::Support;
-use crate::surveyor::Survey;
+use crate::policy_plan::{PolicyPlan, Problem};
+use crate::survey::Survey;
 
 /// The last status of each CapacityPolicy, for metrics. Empty on followers.
 pub type PublishedStatuses = Arc<Mutex<Vec<(ObjectKey, CapacityPolicyStatus)>>>;
@@ -74,6 +73,15 @@ pub(crate) struct Latest {
 }
 
 type PlanAndClass = (Arc<PolicyPlan>, Arc<str>);
+
+/// Whether the node autoscaler reads CapacityBuffers.
+#[derive(Debug, Clone, Default)]
+pub(crate) enum Support {
+    #[default]
+    Unknown,
+    Yes,
+    No(Problem),
+}
 
 impl Context {
     pub(crate) fn now(&self) -> BootTime {

@@ -33,6 +33,7 @@ mod report;
 mod scaler;
 mod shortages;
 mod status_writes;
+mod survey;
 mod surveyor;
 mod usage;
 

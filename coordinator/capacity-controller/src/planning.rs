@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 
 use crate::bounds::set_bounds;
 use crate::buffer_writes::{BufferWrites, DesiredBuffer};
-use crate::context::Context;
+use crate::context::{Context, Support};
 use crate::coverage::{Coverage, CoverageError, coverage};
 use crate::pod_waits::PodWaits;
 use crate::policy_plan::PolicyPlan;
-use crate::probe::{self, Support};
+use crate::probe;
 use crate::scaler::ScaleUp;
 
 /// After this time, further writes wait for the next calculation. So a slow API server does not stop it.

@@ -10,8 +10,8 @@ use neap_api::CapacityBackend;
 use neap_cluster::{BufferId, BufferKind, BufferState, BufferWriter, PodShape, StatusError};
 use neap_units::clock::BootTime;
 
-use crate::context::{Context, Worker};
-use crate::policy_plan::{PolicyPlan, Problem};
+use crate::context::{Context, Support, Worker};
+use crate::policy_plan::PolicyPlan;
 
 /// Time within which the probe has to become ready.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,15 +21,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Time between two probes. The node autoscaler may be replaced or configured anew.
 const PROBE_INTERVAL: Duration = Duration::from_secs(600);
-
-/// Whether the node autoscaler reads CapacityBuffers.
-#[derive(Debug, Clone, Default)]
-pub(crate) enum Support {
-    #[default]
-    Unknown,
-    Yes,
-    No(Problem),
-}
 
 pub(crate) fn id() -> BufferId {
     BufferId {

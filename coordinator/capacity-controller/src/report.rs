@@ -8,9 +8,8 @@ use neap_api::{
     CapacityBackend, CapacityClassStatus, CapacityPolicyStatus, Condition, ProtectNodes, condition,
 };
 
-use crate::context::Context;
+use crate::context::{Context, Support};
 use crate::policy_plan::{PolicyPlan, Problem};
-use crate::probe::Support;
 
 pub(crate) fn status(context: &Context, plan: &PolicyPlan) -> CapacityPolicyStatus {
     let survey = context.survey();

@@ -1,52 +1,27 @@
 //! Compares the plans with all nodes and their pods.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kube_core::ResourceExt;
 use neap_api::LimitReplicas;
 use neap_cluster::{Nodes, PodPhase};
+use neap_units::NodeName;
 use neap_units::clock::BootTime;
-use neap_units::{NodeName, ObjectKey};
 
 use crate::context::{Context, Worker};
 use crate::coverage::count_scheduled;
 use crate::node_filter::NodeFilter;
-use crate::node_load::NodeLoad;
 use crate::policy_plan::PolicyPlan;
+use crate::survey::{PolicySurvey, Survey, TargetSurvey};
 use crate::usage::hot_pods;
 
 /// Minimum time between two surveys.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a survey is at least so many times its duration. This limits its CPU time in a large cluster.
 const PAUSE_FACTOR: u32 = 20;
-
-/// The result of a survey. It is empty while the nodes are unknown.
-#[derive(Default)]
-pub(crate) struct Survey {
-    pub(crate) nodes: Arc<Nodes>,
-    loads: HashMap<NodeName, NodeLoad>,
-    /// By UID.
-    pub(crate) policies: HashMap<Arc<str>, PolicySurvey>,
-    pub(crate) targets: HashMap<ObjectKey, TargetSurvey>,
-}
-
-#[derive(Default)]
-pub(crate) struct PolicySurvey {
-    /// Further pods that fit, by scheduling class.
-    pub(crate) free: HashMap<Arc<str>, u32>,
-    /// The nodes that the policy protects.
-    pub(crate) needed_nodes: HashSet<NodeName>,
-}
-
-pub(crate) struct TargetSurvey {
-    /// Pods that have a node or would get one.
-    pub(crate) fitting: u32,
-    /// See [`hot_pods`].
-    pub(crate) hot: u32,
-}
 
 #[derive(Default)]
 pub(crate) struct Surveyor {
@@ -67,11 +42,11 @@ impl Worker for Surveyor {
         if started < self.next {
             return;
         }
-        let mut survey = Survey::start(context, nodes, &plans);
+        let mut survey = start_survey(context, nodes, &plans);
         for plan in &plans {
             let mut found = PolicySurvey::default();
             for class in plan.classes.keys() {
-                survey.add_class(context, plan, class, &mut found);
+                add_class(&mut survey, context, plan, class, &mut found);
                 // A scale write may be waiting for the planning, which runs in the same task.
                 tokio::task::yield_now().await;
             }
@@ -83,91 +58,80 @@ impl Worker for Surveyor {
     }
 }
 
-impl Survey {
-    /// Counts the pods of nodes and of targets together, so that both show the same time.
-    fn start(context: &Context, nodes: Arc<Nodes>, plans: &[Arc<PolicyPlan>]) -> Self {
-        let parts = &context.parts;
-        let mut survey = Self {
-            nodes,
-            ..Self::default()
-        };
-        for target in plans.iter().flat_map(|plan| &plan.coverage.targets) {
-            let fitting = count_scheduled(&parts.cache.pods_of(&target.target));
-            survey.targets.insert(
-                target.observation.key.clone(),
-                TargetSurvey { fitting, hot: 0 },
-            );
-        }
-        for pod in parts.cache.pods() {
-            if let Some(node) = &pod.node
-                && pod.is_active()
-                && *pod.namespace != parts.buffer_namespace
-            {
-                survey.loads.entry(node.clone()).or_default().add(&pod);
-            }
-        }
-        survey
+/// Counts the pods of nodes and of targets together, so that both show the same time.
+fn start_survey(context: &Context, nodes: Arc<Nodes>, plans: &[Arc<PolicyPlan>]) -> Survey {
+    let parts = &context.parts;
+    let mut survey = Survey {
+        nodes,
+        ..Survey::default()
+    };
+    for target in plans.iter().flat_map(|plan| &plan.coverage.targets) {
+        let fitting = count_scheduled(&parts.cache.pods_of(&target.target));
+        survey.targets.insert(
+            target.observation.key.clone(),
+            TargetSurvey { fitting, hot: 0 },
+        );
     }
-
-    /// See [`NodeLoad::utilization`].
-    pub(crate) fn utilization(&self, node: &NodeName) -> Option<i64> {
-        Some(self.load(node).utilization(self.nodes.get(node)?))
-    }
-
-    fn load(&self, node: &NodeName) -> NodeLoad {
-        self.loads.get(node).copied().unwrap_or_default()
-    }
-
-    fn add_class(
-        &mut self,
-        context: &Context,
-        plan: &PolicyPlan,
-        name: &Arc<str>,
-        found: &mut PolicySurvey,
-    ) {
-        let Some((shape, class)) = plan.classes.get(name) else {
-            return;
-        };
-        let targets = plan
-            .coverage
-            .targets
-            .iter()
-            .filter(|target| target.observation.class == *name);
-        let pods = targets.clone().flat_map(|target| target.pods.iter());
-        let mut present: HashMap<&NodeName, i64> = HashMap::new();
-        for node in pods.filter(|pod| pod.is_active()).flat_map(|pod| &pod.node) {
-            *present.entry(node).or_default() += 1;
+    for pod in parts.cache.pods() {
+        if let Some(node) = &pod.node
+            && pod.is_active()
+            && *pod.namespace != parts.buffer_namespace
+        {
+            survey.loads.entry(node.clone()).or_default().add(&pod);
         }
-        let filter = NodeFilter::new(shape);
-        let rooms = self.nodes.iter().filter_map(|(name, node)| {
-            let room = self
-                .load(name)
-                .room(node, shape, present.get(name).copied().unwrap_or(0));
-            (room > 0 && filter.allows(node)).then_some((name, room))
-        });
-        let mut rooms: Vec<(&NodeName, u32)> = rooms.collect();
-        let free = rooms
-            .iter()
-            .map(|(_, room)| *room)
-            .fold(0, u32::saturating_add);
-        found.free.insert(name.clone(), free);
-        if plan.policy.spec.protect_nodes().forecast {
-            // The fullest nodes first, because they would stay anyway.
-            rooms.sort_by_cached_key(|(node, _)| (Reverse(self.utilization(node)), *node));
-            let mut missing = class.later_growth;
-            for (node, room) in rooms {
-                if missing == 0 {
-                    break;
-                }
-                found.needed_nodes.insert(node.clone());
-                missing = missing.saturating_sub(room);
+    }
+    survey
+}
+
+fn add_class(
+    survey: &mut Survey,
+    context: &Context,
+    plan: &PolicyPlan,
+    name: &Arc<str>,
+    found: &mut PolicySurvey,
+) {
+    let Some((shape, class)) = plan.classes.get(name) else {
+        return;
+    };
+    let targets = plan
+        .coverage
+        .targets
+        .iter()
+        .filter(|target| target.observation.class == *name);
+    let pods = targets.clone().flat_map(|target| target.pods.iter());
+    let mut present: HashMap<&NodeName, i64> = HashMap::new();
+    for node in pods.filter(|pod| pod.is_active()).flat_map(|pod| &pod.node) {
+        *present.entry(node).or_default() += 1;
+    }
+    let filter = NodeFilter::new(shape);
+    let rooms = survey.nodes.iter().filter_map(|(name, node)| {
+        let room = survey
+            .load(name)
+            .room(node, shape, present.get(name).copied().unwrap_or(0));
+        (room > 0 && filter.allows(node)).then_some((name, room))
+    });
+    let mut rooms: Vec<(&NodeName, u32)> = rooms.collect();
+    let free = rooms
+        .iter()
+        .map(|(_, room)| *room)
+        .fold(0, u32::saturating_add);
+    found.free.insert(name.clone(), free);
+    if plan.policy.spec.protect_nodes().forecast {
+        // The fullest nodes first, because they would stay anyway.
+        rooms.sort_by_cached_key(|(node, _)| (Reverse(survey.utilization(node)), *node));
+        let mut missing = class.later_growth;
+        for (node, room) in rooms {
+            if missing == 0 {
+                break;
             }
+            found.needed_nodes.insert(node.clone());
+            missing = missing.saturating_sub(room);
         }
-        for target in targets {
-            if let Some(result) = self.targets.get_mut(&target.observation.key) {
-                result.fitting = result.fitting.saturating_add(free);
-                result.hot = hot_pods(context, &plan.policy.spec, &target.pods);
-            }
+    }
+    for target in targets {
+        if let Some(result) = survey.targets.get_mut(&target.observation.key) {
+            result.fitting = result.fitting.saturating_add(free);
+            result.hot = hot_pods(context, &plan.policy.spec, &target.pods);
         }
     }
 }
