@@ -8,10 +8,10 @@ use openraft::async_runtime::watch::WatchReceiver;
 use crate::node::Node;
 
 /// Size of the commands in the log, in bytes, from which on the log is purged. Openraft itself
-/// limits only the number of entries.
-const MAX_LOG_BYTES: usize = 32 << 20;
+/// limits only the number of entries. A snapshot of 10,000 targets is much smaller, and cheap.
+const MAX_LOG_BYTES: usize = 12 << 20;
 /// Size that remains after a purge, for followers that lag behind.
-const KEPT_LOG_BYTES: usize = 8 << 20;
+const KEPT_LOG_BYTES: usize = 4 << 20;
 /// Interval between two checks of the size.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

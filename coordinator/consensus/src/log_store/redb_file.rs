@@ -23,7 +23,7 @@ const IDENTITY: &str = "identity";
 
 /// Size of redb's page cache in bytes. It serves only writes, because the log is mirrored in
 /// memory.
-const CACHE: usize = 4 << 20;
+const CACHE: usize = 1 << 20;
 
 /// An open log file. redb's lock prevents other processes from opening it.
 pub(crate) struct RedbFile {
