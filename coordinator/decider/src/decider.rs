@@ -175,7 +175,7 @@ impl Decider {
     }
 
     /// Returns when the event loop has to continue even if no event arrives.
-    fn next_wakeup(&mut self) -> BootTime {
+    fn next_wakeup(&self) -> BootTime {
         let idle_until = self.context.parts.clock.boottime() + IDLE_SLEEP;
         if self.context.term.is_none() || !self.context.cache_synced {
             return idle_until;

@@ -1,19 +1,16 @@
 //! When each target is evaluated next.
 
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
 /// A priority queue with one due time per target.
-///
-/// Scheduling a target earlier leaves its former heap entry in place. Such entries are skipped when they
-/// reach the top, and the heap is rebuilt when there are too many of them.
 #[derive(Debug, Default)]
 pub(super) struct EvaluationSchedule {
     due_times: HashMap<ObjectKey, BootTime>,
-    heap: BinaryHeap<Reverse<(BootTime, ObjectKey)>>,
+    /// The same entries, ordered by time.
+    queue: BTreeSet<(BootTime, ObjectKey)>,
 }
 
 impl EvaluationSchedule {
@@ -21,49 +18,41 @@ impl EvaluationSchedule {
     pub(super) fn schedule_by(&mut self, key: &ObjectKey, at: BootTime) {
         match self.due_times.get_mut(key) {
             Some(due) if *due <= at => return,
-            Some(due) => *due = at,
+            Some(due) => {
+                self.queue.remove(&(*due, key.clone()));
+                *due = at;
+            }
             None => {
                 self.due_times.insert(key.clone(), at);
             }
         }
-        self.heap.push(Reverse((at, key.clone())));
-        if self.heap.len() > 64 + 4 * self.due_times.len() {
-            let entries = self.due_times.iter();
-            self.heap = entries
-                .map(|(key, at)| Reverse((*at, key.clone())))
-                .collect();
-        }
+        self.queue.insert((at, key.clone()));
     }
 
     /// Removes the target from the schedule.
     pub(super) fn remove(&mut self, key: &ObjectKey) {
-        self.due_times.remove(key);
+        if let Some((key, due)) = self.due_times.remove_entry(key) {
+            self.queue.remove(&(due, key));
+        }
     }
 
     /// Removes all targets.
     pub(super) fn clear(&mut self) {
         self.due_times.clear();
-        self.heap.clear();
+        self.queue.clear();
     }
 
     /// Returns the earliest due time.
-    pub(super) fn next_due(&mut self) -> Option<BootTime> {
-        while let Some(Reverse((at, key))) = self.heap.peek() {
-            if self.due_times.get(key) == Some(at) {
-                return Some(*at);
-            }
-            self.heap.pop();
-        }
-        None
+    pub(super) fn next_due(&self) -> Option<BootTime> {
+        self.queue.first().map(|(at, _)| *at)
     }
 
     /// Removes and returns the targets that are due at `now`, in the order of their due times.
     pub(super) fn take_due(&mut self, now: BootTime) -> Vec<ObjectKey> {
         let mut due = Vec::new();
-        while self.next_due().is_some_and(|at| at <= now) {
-            let Some(Reverse((_, key))) = self.heap.pop() else {
-                break;
-            };
+        while self.next_due().is_some_and(|at| at <= now)
+            && let Some((_, key)) = self.queue.pop_first()
+        {
             self.due_times.remove(&key);
             due.push(key);
         }
@@ -99,12 +88,12 @@ mod tests {
     }
 
     #[test]
-    fn rescheduling_a_target_does_not_grow_the_heap() {
+    fn rescheduling_a_target_does_not_grow_the_queue() {
         let mut schedule = EvaluationSchedule::default();
         for n in (0..100_000).rev() {
             schedule.schedule_by(&key("a"), at(n));
         }
-        assert!(schedule.heap.len() <= 128, "{}", schedule.heap.len());
+        assert_eq!(schedule.queue.len(), 1);
         assert_eq!(schedule.take_due(at(0)), [key("a")]);
     }
 }
