@@ -10,9 +10,9 @@ use neap_units::{NodeName, ObjectKey};
 /// requests are built again.
 #[derive(Debug, Default)]
 pub(super) struct SignalRequests {
-    by_target: HashMap<ObjectKey, BTreeMap<NodeName, Vec<SamplingRequest>>>,
-    /// The targets with requests for a node.
-    targets_by_node: HashMap<NodeName, BTreeSet<ObjectKey>>,
+    by_node: HashMap<NodeName, BTreeMap<ObjectKey, Vec<SamplingRequest>>>,
+    /// The nodes for which a target has requests.
+    nodes_by_target: HashMap<ObjectKey, Box<[NodeName]>>,
     changed_nodes: BTreeSet<NodeName>,
     /// For each target with `node-spool` triggers, the directories whose files the agents count.
     spools_by_target: BTreeMap<ObjectKey, Vec<Spool>>,
@@ -32,24 +32,24 @@ impl SignalRequests {
         key: &ObjectKey,
         requests: BTreeMap<NodeName, Vec<SamplingRequest>>,
     ) {
-        let former = self.by_target.remove(key).unwrap_or_default();
-        for (node, signals) in &former {
-            if requests.get(node) != Some(signals) {
-                self.changed_nodes.insert(node.clone());
-            }
-            if !requests.contains_key(node)
-                && let Some(targets) = self.targets_by_node.get_mut(node)
+        for node in self.nodes_by_target.remove(key).unwrap_or_default() {
+            if !requests.contains_key(&node)
+                && let Some(targets) = self.by_node.get_mut(&node)
             {
                 targets.remove(key);
+                self.changed_nodes.insert(node);
             }
         }
-        for node in requests.keys().filter(|node| !former.contains_key(*node)) {
-            self.changed_nodes.insert(node.clone());
-            let targets = self.targets_by_node.entry(node.clone()).or_default();
-            targets.insert(key.clone());
-        }
         if !requests.is_empty() {
-            self.by_target.insert(key.clone(), requests);
+            let nodes = requests.keys().cloned().collect();
+            self.nodes_by_target.insert(key.clone(), nodes);
+        }
+        for (node, signals) in requests {
+            let targets = self.by_node.entry(node.clone()).or_default();
+            if targets.get(key) != Some(&signals) {
+                targets.insert(key.clone(), signals);
+                self.changed_nodes.insert(node);
+            }
         }
     }
 
@@ -73,7 +73,7 @@ impl SignalRequests {
         for node in std::mem::take(&mut self.changed_nodes) {
             let merged = self.merge_node(&node);
             if merged.is_empty() {
-                self.targets_by_node.remove(&node);
+                self.by_node.remove(&node);
             }
             self.published.set_requests(&node, merged.into());
         }
@@ -107,10 +107,8 @@ impl SignalRequests {
     /// Returns the requests of all targets for a node. If several triggers need the same signal, the
     /// shortest interval applies.
     fn merge_node(&self, node: &NodeName) -> Vec<SamplingRequest> {
-        let targets = self.targets_by_node.get(node).into_iter().flatten();
-        let requests = targets
-            .filter_map(|key| self.by_target.get(key)?.get(node))
-            .flatten();
+        let targets = self.by_node.get(node).into_iter();
+        let requests = targets.flat_map(BTreeMap::values).flatten();
         let mut merged: BTreeMap<_, SamplingRequest> = BTreeMap::new();
         for request in requests {
             let merged = merged
@@ -167,7 +165,7 @@ mod tests {
         requests.set(&b, BTreeMap::new());
         requests.publish();
         assert!(n1.requests().is_empty() && n2.requests().is_empty());
-        assert!(requests.by_target.is_empty() && requests.targets_by_node.is_empty());
+        assert!(requests.by_node.is_empty() && requests.nodes_by_target.is_empty());
     }
 
     fn spool(path: &str) -> Spool {
