@@ -268,7 +268,13 @@ impl Compiler {
             return true;
         }
         let compiled = match result {
-            Ok(compiled) => Arc::new(compiled),
+            Ok(mut compiled) => {
+                // The parsed fields are large, and each source has what it needs of them.
+                for trigger in &mut compiled.triggers {
+                    trigger.settings = Default::default();
+                }
+                Arc::new(compiled)
+            }
             Err(invalid) => {
                 self.set_invalid(target, invalid, context);
                 return true;

@@ -192,22 +192,23 @@ pub(super) fn collect_pod_samples(
         return collected;
     }
     let mut pods_from_api = 0;
+    let mut states = Vec::with_capacity(pod_triggers.len());
     for pod in pods {
+        states.clear();
         // One read per node and pod, so that all samples of a pod are from the same moment.
-        let read = |view: &NodeView<'_>| -> Vec<SampleState> {
-            let states = pod_triggers.iter();
-            states
-                .map(|index| sample_state(view, pod, &triggers[*index].source))
-                .collect()
+        let read = |view: &NodeView<'_>| {
+            let indexes = pod_triggers.iter();
+            states.extend(indexes.map(|index| sample_state(view, pod, &triggers[*index].source)));
         };
         let node = pod.info.node.as_ref();
-        let states = node.and_then(|node| sources.store.read(node, sources.now, read));
-        let has_no_agent = states.is_none() && node.is_some() && pod.info.is_active();
+        let has_no_agent = node
+            .is_some_and(|node| sources.store.read(node, sources.now, read).is_none())
+            && pod.info.is_active();
         collected.pods_without_agent += usize::from(has_no_agent);
         let (mut is_unmeasured, mut is_from_api) = (false, false);
         for (position, index) in pod_triggers.iter().enumerate() {
-            let mut state = match &states {
-                Some(states) => states[position],
+            let mut state = match states.get(position) {
+                Some(state) => *state,
                 None if has_no_agent && pod.info.phase == PodPhase::Running => {
                     SampleState::Unmeasured
                 }

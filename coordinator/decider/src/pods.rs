@@ -99,6 +99,21 @@ fn engine_pod(info: &PodInfo) -> Pod {
             since: None,
         })
     };
+    // `collect` would reserve room for four.
+    let mut containers = Vec::with_capacity(info.spec.containers.len());
+    containers.extend(info.spec.containers.iter().filter_map(|container| {
+        let kind = match container.role {
+            ContainerRole::App => ContainerKind::Main,
+            ContainerRole::Sidecar => ContainerKind::Sidecar,
+            ContainerRole::Init => ContainerKind::Init,
+            ContainerRole::Ephemeral => return None,
+        };
+        Some(Container {
+            name: container.name.to_string(),
+            kind,
+            requests: requests(&container.requests),
+        })
+    }));
     Pod {
         name: info.name.to_string(),
         phase: match info.phase {
@@ -116,24 +131,7 @@ fn engine_pod(info: &PodInfo) -> Pod {
             Readiness::False => ready(ReadyStatus::False),
             Readiness::Unknown => ready(ReadyStatus::Unknown),
         },
-        containers: info
-            .spec
-            .containers
-            .iter()
-            .filter_map(|container| {
-                let kind = match container.role {
-                    ContainerRole::App => ContainerKind::Main,
-                    ContainerRole::Sidecar => ContainerKind::Sidecar,
-                    ContainerRole::Init => ContainerKind::Init,
-                    ContainerRole::Ephemeral => return None,
-                };
-                Some(Container {
-                    name: container.name.to_string(),
-                    kind,
-                    requests: requests(&container.requests),
-                })
-            })
-            .collect(),
+        containers,
         pod_requests: info.spec.pod_requests.as_ref().map(requests),
         overhead: requests(&info.spec.overhead),
     }

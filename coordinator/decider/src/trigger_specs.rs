@@ -14,8 +14,8 @@ use neap_units::MilliValue;
 
 /// Returns one trigger for each metric, with the index of its trigger and of its metric.
 pub(super) fn trigger_specs(triggers: &[BuiltTrigger]) -> (Vec<TriggerSpec>, Vec<(usize, usize)>) {
-    let mut specs = Vec::new();
-    let mut inputs = Vec::new();
+    let mut specs = Vec::with_capacity(triggers.len());
+    let mut inputs = Vec::with_capacity(triggers.len());
     for (index, trigger) in triggers.iter().enumerate() {
         for (metric_index, metric) in trigger.metrics.iter().enumerate() {
             specs.push(TriggerSpec {

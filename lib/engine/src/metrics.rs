@@ -108,6 +108,7 @@ pub(crate) fn combine(
 ) -> Result<CombinedProposal, MetricError> {
     let spec = builder.spec;
     let mut results = Results::default();
+    builder.current_metrics.reserve_exact(spec.triggers.len());
     for (index, trigger) in spec.triggers.iter().enumerate() {
         let input = inputs.input(index);
         let outcome = if has_own_proposal(spec, trigger) {

@@ -95,8 +95,11 @@ impl DecisionState {
     /// Encodes the state as a version byte followed by the fields in postcard format.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        // Enough for the state of a steady target.
+        let mut bytes = Vec::with_capacity(128);
+        bytes.push(STATE_VERSION);
         // Serializing plain data into memory cannot fail. `decode` would reject an empty result.
-        postcard::to_extend(self, vec![STATE_VERSION]).unwrap_or_default()
+        postcard::to_extend(self, bytes).unwrap_or_default()
     }
 
     /// Decodes a state from [`Self::encode`].
