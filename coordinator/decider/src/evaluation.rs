@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, Owner, TargetState};
+use neap_cluster::{ClusterCache, Owner};
 use neap_engine::{Condition, Evaluation, Observation, SelectorError};
 use neap_reporting::{DecisionLog, Verdict};
 use neap_units::clock::BootTime;
@@ -75,7 +75,7 @@ impl Evaluator {
             return None;
         }
         target.last_evaluated = Some(now);
-        refresh_status_and_version(target, &context.parts.cache);
+        target.refresh_status(&context.parts.cache);
         target.resume_cooldown(&term.clock, context.parts.clock.as_ref());
 
         let error = match &target.spec {
@@ -222,7 +222,7 @@ impl Evaluator {
             context.schedule.schedule_by(&target.key, end);
         }
         let evaluation = Arc::new(evaluation);
-        let verdict = target.verdict(evaluation.clone(), evaluation.conditions.clone(), now);
+        let verdict = target.verdict(evaluation.clone(), now);
         context.report_status(target, verdict, term.clock.at(now));
 
         let scales_down = evaluation.desired < evaluation.explanation.current;
@@ -238,6 +238,7 @@ impl Evaluator {
             Action::Keep => record_decision(log, target, &evaluation, true),
             Action::Delay(allowed_at) => context.schedule.schedule_by(&target.key, allowed_at),
             Action::Write(to) => {
+                target.refresh_version(&context.parts.cache);
                 record_decision(log, target, &evaluation, true);
                 return Some(PlannedWrite {
                     key: target.key.clone(),
@@ -359,14 +360,4 @@ fn record_decision(
     if let Some(reason) = &target.scale_down_held {
         log.record_fault(key, reason);
     }
-}
-
-/// Updates the fields of a target that change without a notification from the cache.
-fn refresh_status_and_version(target: &mut Target, cache: &ClusterCache) {
-    let entry = cache.scaled_object(&target.key);
-    let workload = match cache.target(&target.reference) {
-        TargetState::Found(workload) => Some(workload),
-        TargetState::Pending | TargetState::Unavailable(_) => None,
-    };
-    target.refresh_status_and_version(entry.map(|entry| entry.object), workload.as_deref());
 }

@@ -244,7 +244,7 @@ fn on_write_failed(
                 .status_reporter
                 .record_event(event_record(target, event));
         }
-        let verdict = target.verdict(write.evaluation, refused.conditions, now);
+        let verdict = target.verdict(write.evaluation, now);
         context.report_status(target, verdict, term.clock.at(now));
     }
     // While the outcome is unknown, the log keeps the change for the next leader.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use kube_core::ResourceExt;
 use neap_api::{Pause, ScaledObject};
 use neap_cluster::{
-    CapacityBounds, Owner, PodSpec, ScaledObjectEntry, Selector, TargetInfo, TargetProblem,
-    is_older_version,
+    CapacityBounds, ClusterCache, Owner, PodSpec, ScaledObjectEntry, Selector, TargetInfo,
+    TargetProblem, TargetState, is_older_version,
 };
-use neap_engine::{Condition, DecisionState, Evaluation};
+use neap_engine::{DecisionState, Evaluation};
 use neap_poller::PollSpec;
 use neap_reporting::Verdict;
 use neap_signals::{PodNetwork, SamplingKind, SamplingRequest, Subscription, pod_sample};
@@ -284,24 +284,25 @@ impl Target {
         has_changed
     }
 
-    /// Updates what the cache does not report as a change: the object's status, and the resource version
-    /// of a workload whose scale is the same. A scale write needs the latest version.
+    /// Updates the object's status, whose changes the cache does not report.
     ///
     /// An object with another pause is left to [`update_object`](Self::update_object), which cancels the write in flight.
-    pub(super) fn refresh_status_and_version(
-        &mut self,
-        object: Option<Arc<ScaledObject>>,
-        workload: Option<&TargetInfo>,
-    ) {
-        if let Some(object) = object
+    pub(super) fn refresh_status(&mut self, cache: &ClusterCache) {
+        if let Some(ScaledObjectEntry { object, .. }) = cache.scaled_object(&self.key)
+            && !Arc::ptr_eq(&object, &self.object)
             && object.uid() == self.object.uid()
             && pauses(&object) == pauses(&self.object)
         {
             self.object = object;
         }
-        let uid = self.workload.as_ref().map(|known| &known.uid);
-        if let Some(workload) = workload.filter(|workload| Some(&workload.uid) == uid)
-            && let Some(scale) = &mut self.scale
+    }
+
+    /// Updates the resource version of a workload whose scale is the same. The cache does not report that as a change,
+    /// but a scale write needs the latest version.
+    pub(super) fn refresh_version(&mut self, cache: &ClusterCache) {
+        if let TargetState::Found(workload) = cache.target(&self.reference)
+            && let (Some(known), Some(scale)) = (&self.workload, &mut self.scale)
+            && workload.uid == known.uid
             && scale.replicas == workload.replicas
             && !is_older_version(&workload.resource_version, &scale.resource_version)
         {
@@ -400,17 +401,11 @@ impl Target {
         }
     }
 
-    /// Returns the result of an evaluation for the status of the object. `conditions` are those after the scale write.
-    pub(super) fn verdict(
-        &self,
-        evaluation: Arc<Evaluation>,
-        conditions: Vec<Condition>,
-        now: BootTime,
-    ) -> Verdict {
+    /// Returns the result of an evaluation for the status of the object.
+    pub(super) fn verdict(&self, evaluation: Arc<Evaluation>, now: BootTime) -> Verdict {
         let contested = self.conflicts.is_contested(now);
         Verdict::Evaluated {
             evaluation,
-            conditions,
             contested: contested.then(|| self.last_writer().to_owned()),
             scale_down_held: self.scale_down_held.clone(),
             capacity: self.capacity.clone(),

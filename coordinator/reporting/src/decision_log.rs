@@ -45,7 +45,7 @@ struct TargetEntry {
     /// Target values of the triggers in the latest decision.
     metric_targets: Arc<MetricTargets>,
     fault: Option<String>,
-    owner: Option<String>,
+    owner: Option<Owner>,
     cold_start: Option<Arc<ColdStart>>,
 }
 
@@ -88,7 +88,7 @@ impl DecisionLog {
             latest: Some(decision.clone()),
             metric_targets: targets.clone(),
             fault: None,
-            owner: Some(owner.to_string()),
+            owner: Some(owner.clone()),
             cold_start: entry.cold_start.take(),
         };
         drop(state);
@@ -179,7 +179,7 @@ impl DecisionLog {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
             fault: entry.shown_fault(),
-            owner: entry.owner,
+            owner: entry.owner.as_ref().map(ToString::to_string),
             cold_start: entry.cold_start.as_deref().cloned(),
             latest,
             changes,
@@ -238,7 +238,7 @@ impl TargetEntry {
             current: evaluation.map(|evaluation| evaluation.explanation.current),
             desired: evaluation.map(|evaluation| evaluation.desired),
             scaled: latest.is_some_and(|latest| latest.is_scaled),
-            owner: self.owner.clone(),
+            owner: self.owner.as_ref().map(ToString::to_string),
             fault: self.shown_fault(),
             cold_start: self.cold_start.as_deref().cloned(),
             triggers: triggers.unwrap_or_default(),

@@ -21,6 +21,7 @@ pub mod metrics;
 mod report_replica;
 mod report_replicator;
 mod status;
+mod status_inputs;
 mod status_reporter;
 mod status_table;
 mod target_list;

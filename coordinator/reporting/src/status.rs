@@ -53,8 +53,6 @@ pub enum Verdict {
     Evaluated {
         /// The evaluation.
         evaluation: Arc<Evaluation>,
-        /// The conditions after the evaluation and its scale write.
-        conditions: Vec<neap_engine::Condition>,
         /// Field manager that keeps changing the replicas.
         contested: Option<String>,
         /// Why the target is not scaled down, although the evaluation asks for it.
@@ -84,6 +82,8 @@ const LAST_ACTIVE_RESOLUTION: Duration = Duration::from_secs(30);
 
 /// Returns the status that a report calls for. `conditions` are the former ones; those that the report does not
 /// determine are kept.
+///
+/// It must read nothing that [`StatusInputs`](crate::status_inputs::StatusInputs) does not cover.
 pub(super) fn status(
     report: &Report,
     conditions: &[Condition],
@@ -137,7 +137,6 @@ pub(super) fn status(
         }
         Verdict::Evaluated {
             evaluation,
-            conditions: computed,
             contested,
             scale_down_held,
             capacity,
@@ -146,7 +145,7 @@ pub(super) fn status(
             incomplete,
         } => {
             set_evaluated_fields(report, evaluation, &mut status, clock);
-            set_evaluated_conditions(report, computed, &mut conditions);
+            set_evaluated_conditions(report, &evaluation.conditions, &mut conditions);
             set_own_condition(&mut conditions, CONTESTED, contested.as_ref().map(|manager| {
                 ("ReplicasReset", format!("{manager} keeps changing spec.replicas of the target; Neap writes it at most once in 15 s"))
             }));
@@ -222,6 +221,17 @@ fn set_metric_names(spec: &ScalingSpec, status: &mut ScaledObjectStatus) {
     }
 }
 
+/// Returns when the target was last active, in seconds since the Unix epoch, rounded down to [`LAST_ACTIVE_RESOLUTION`].
+pub(super) fn last_active_second(
+    report: &Report,
+    evaluation: &Evaluation,
+    clock: &dyn Clock,
+) -> Option<i64> {
+    let last_active = clock.wall() - report.decided_at.since(evaluation.state.last_active()?);
+    let step = i64::try_from(LAST_ACTIVE_RESOLUTION.as_secs()).unwrap_or(30);
+    Some(last_active.as_second().div_euclid(step) * step)
+}
+
 fn set_evaluated_fields(
     report: &Report,
     evaluation: &Evaluation,
@@ -232,10 +242,7 @@ fn set_evaluated_fields(
     status.original_replica_count = status
         .original_replica_count
         .or(evaluation.state.original_replicas());
-    if let Some(active) = evaluation.state.last_active() {
-        let last_active = clock.wall() - report.decided_at.since(active);
-        let step = i64::try_from(LAST_ACTIVE_RESOLUTION.as_secs()).unwrap_or(30);
-        let seconds = last_active.as_second().div_euclid(step) * step;
+    if let Some(seconds) = last_active_second(report, evaluation, clock) {
         // The decision clock and the wall clock may drift apart by seconds: never go back to an earlier step.
         let newer = status
             .last_active_time

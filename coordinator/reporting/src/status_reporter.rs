@@ -268,8 +268,10 @@ impl StatusReporter {
             if !pending.is_leading {
                 pending.reports.clear();
             }
+            // About as many will follow. A map that grows hashes all keys again.
+            let next_reports = HashMap::with_capacity(pending.reports.len());
             (
-                std::mem::take(&mut pending.reports),
+                std::mem::replace(&mut pending.reports, next_reports),
                 std::mem::take(&mut pending.deleted),
                 std::mem::take(&mut pending.leadership_started),
                 std::mem::take(&mut pending.leadership_ended),
@@ -357,7 +359,6 @@ mod tests {
             decided_at: Timestamp::from_millis(60_000),
             verdict: Verdict::Evaluated {
                 evaluation: Arc::new(evaluation),
-                conditions: Vec::new(),
                 contested: None,
                 scale_down_held: None,
                 capacity: None,

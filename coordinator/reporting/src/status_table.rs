@@ -11,10 +11,12 @@ use neap_engine::{TriggerExplanation, TriggerOutcome};
 use neap_tasks::isolate;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::merge::diff;
 use crate::status::{Report, Verdict, failure_while_ready, status, transitions};
+use crate::status_inputs::StatusInputs;
 
 /// Minimum interval between two writes of the status of one target.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,13 +36,19 @@ pub(super) struct StatusTable {
     counts: StatusCounts,
 }
 
+/// A status as JSON text, which takes a third of the memory. It is needed only when the status changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct StatusJson(Arc<str>);
+
 #[derive(Debug)]
 struct TargetStatus {
     uid: Option<String>,
     /// Status on the API server, as far as this replica knows.
-    current: Arc<ScaledObjectStatus>,
+    current: StatusJson,
     /// Status that the last report calls for. It is written if it differs from the current one.
-    wanted: Arc<ScaledObjectStatus>,
+    wanted: StatusJson,
+    /// What `wanted` was computed from.
+    inputs: Option<StatusInputs>,
     /// Earliest time of the next write; `None` if nothing was written yet.
     write_not_before: Option<BootTime>,
     last_write: Option<BootTime>,
@@ -57,7 +65,7 @@ pub(super) struct StatusWrite {
     /// UID of the ScaledObject.
     uid: Option<String>,
     /// The complete status after the write.
-    status: Arc<ScaledObjectStatus>,
+    status: StatusJson,
     /// JSON merge patch from the current status.
     pub(super) patch: Value,
 }
@@ -96,8 +104,8 @@ impl StatusTable {
     /// for the conditions that changed.
     pub(super) fn update(&mut self, report: &Report, clock: &dyn Clock) -> Vec<EventRecord> {
         let key = &report.key;
-        let uid = report.object.uid();
-        if self.targets.get(key).is_some_and(|known| known.uid != uid) {
+        let uid = &report.object.metadata.uid;
+        if self.targets.get(key).is_some_and(|known| known.uid != *uid) {
             // The object was deleted and created again.
             self.remove(key);
         }
@@ -110,14 +118,20 @@ impl StatusTable {
         self.counts.subtract(target.counts);
         self.counts.add(counts);
         target.counts = counts;
-        let status = status(report, &target.wanted.conditions, clock);
-        if status == *target.wanted {
+        let inputs = Some(StatusInputs::of(report, clock));
+        if inputs == target.inputs {
             return Vec::new();
         }
-        let events = transitions(&target.wanted.conditions, &status.conditions)
+        let former: ScaledObjectStatus = target.wanted.parse();
+        let status = status(report, &former.conditions, clock);
+        target.inputs = inputs;
+        if status == former {
+            return Vec::new();
+        }
+        let events = transitions(&former.conditions, &status.conditions)
             .into_iter()
             .chain(
-                failure_while_ready(&target.wanted, &status)
+                failure_while_ready(&former, &status)
                     .filter(|_| report.object.spec.fallback.is_some()),
             )
             .map(|transition| EventRecord {
@@ -132,7 +146,7 @@ impl StatusTable {
                 note: transition.message,
             })
             .collect();
-        target.wanted = Arc::new(status);
+        target.wanted = StatusJson::new(&status);
         // A write in flight is about to change `current`. `finish` compares the status again.
         if !target.write_in_flight {
             self.requeue(key);
@@ -172,7 +186,7 @@ impl StatusTable {
             let Some(target) = self.targets.get_mut(&key) else {
                 continue;
             };
-            let patch = || diff(&to_json(&target.current), &to_json(&target.wanted));
+            let patch = || diff(&target.current.parse(), &target.wanted.parse());
             let patch = isolate("status", patch).unwrap_or_else(|panic| {
                 tracing::error!(target = %key, %panic, "cannot write the status until it changes");
                 None
@@ -276,11 +290,12 @@ fn has_failed(trigger: &TriggerExplanation) -> bool {
 
 impl TargetStatus {
     fn new(report: &Report) -> Self {
-        let current = Arc::new(report.object.status.clone().unwrap_or_default());
+        let current = StatusJson::new(&report.object.status.clone().unwrap_or_default());
         Self {
             uid: report.object.uid(),
             wanted: current.clone(),
             current,
+            inputs: None,
             write_not_before: None,
             last_write: None,
             retry_at: None,
@@ -292,11 +307,12 @@ impl TargetStatus {
 
     /// Returns the earliest time of the next write; `None` if it may be written at once.
     fn next_write(&self) -> Option<BootTime> {
+        let wanted: ScaledObjectStatus = self.wanted.parse();
         let with_new_activity = ScaledObjectStatus {
-            last_active_time: self.wanted.last_active_time.clone(),
-            ..ScaledObjectStatus::clone(&self.current)
+            last_active_time: wanted.last_active_time.clone(),
+            ..self.current.parse()
         };
-        let interval = if with_new_activity == *self.wanted {
+        let interval = if with_new_activity == wanted {
             ACTIVITY_WRITE_INTERVAL
         } else {
             WRITE_INTERVAL
@@ -306,9 +322,16 @@ impl TargetStatus {
     }
 }
 
-fn to_json(status: &ScaledObjectStatus) -> Value {
-    // Cannot fail: the status is plain data with string keys.
-    serde_json::to_value(status).unwrap_or_default()
+impl StatusJson {
+    fn new(status: &ScaledObjectStatus) -> Self {
+        // Cannot fail: the status is plain data with string keys.
+        Self(serde_json::to_string(status).unwrap_or_default().into())
+    }
+
+    /// Returns the status as a [`ScaledObjectStatus`] or a [`Value`].
+    fn parse<T: DeserializeOwned + Default>(&self) -> T {
+        serde_json::from_str(&self.0).unwrap_or_default()
+    }
 }
 
 #[cfg(test)]
@@ -364,6 +387,21 @@ pub(crate) mod tests {
         table.finish(write, Ok(()), later);
         let write = take_write(&mut table, later + WRITE_INTERVAL);
         assert_eq!(write.status, status);
+    }
+
+    #[test]
+    fn a_status_is_the_same_after_it_was_kept_as_json() {
+        let status: ScaledObjectStatus = serde_json::from_value(json!({
+            "lastActiveTime": "2026-01-01T00:00:30Z", "authenticationsTypes": "",
+            "conditions": [{"type": "Ready", "status": "Unknown"}],
+            "health": {"s0": {"status": "Other", "numberOfFailures": 0}, "s1": {}},
+            "triggersActivity": {"s0": {"isActive": false}},
+        }))
+        .unwrap();
+        assert_eq!(
+            StatusJson::new(&status).parse::<ScaledObjectStatus>(),
+            status
+        );
     }
 
     #[test]

@@ -52,7 +52,7 @@ pub struct FailedWrite {
 }
 
 /// A condition in the status of the object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Condition {
     /// Type of the condition.
     pub kind: ConditionType,
@@ -109,7 +109,7 @@ impl fmt::Display for ConditionType {
 }
 
 /// Status of a condition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ConditionStatus {
     /// The condition holds.
     True,
