@@ -153,22 +153,15 @@ pub struct StartedContainer {
     pub is_running: bool,
 }
 
-/// The controller that created a pod.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct PodOwner {
-    /// Kind, such as `ReplicaSet`.
-    pub kind: Arc<str>,
-    /// Name.
-    pub name: Arc<str>,
-    /// UID.
-    pub uid: Arc<str>,
-}
-
-// Needed to share equal owners between pods.
-impl AsRef<PodOwner> for PodOwner {
-    fn as_ref(&self) -> &PodOwner {
-        self
-    }
+/// The kind of the controller that created a pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PodOwner {
+    /// A ReplicaSet, usually of a Deployment.
+    ReplicaSet,
+    /// A Job.
+    Job,
+    /// Any other kind.
+    Other,
 }
 
 /// The cached fields of a pod. Times are from the cluster's wall clocks.
@@ -202,8 +195,8 @@ pub struct PodInfo {
     pub ips: Box<[IpAddr]>,
     /// The part of the spec that pods of the same template share.
     pub spec: Arc<PodSpec>,
-    /// The controller.
-    pub owner: Option<Arc<PodOwner>>,
+    /// Kind of the controller.
+    pub owner: Option<PodOwner>,
 }
 
 impl PodInfo {

@@ -19,12 +19,11 @@ const CONFIG_HASH: &str = "kubernetes.io/config.hash";
 /// Annotation that marks a mirror pod.
 const CONFIG_MIRROR: &str = "kubernetes.io/config.mirror";
 
-/// Converts pods. Equal labels, specs and owners are shared between them.
+/// Converts pods. Equal labels and specs are shared between them.
 #[derive(Debug, Default)]
 pub struct PodConverter {
     labels: LabelInterner,
     specs: Interner<PodSpec>,
-    owners: Interner<PodOwner>,
     nodes: BTreeMap<String, NodeName>,
 }
 
@@ -84,7 +83,7 @@ impl PodConverter {
                 .filter_map(|ip| ip.ip.parse().ok())
                 .collect(),
             spec: self.spec(pod),
-            owner: self.owner(pod),
+            owner: owner(pod),
         })
     }
 
@@ -115,21 +114,6 @@ impl PodConverter {
                 })
             })
             .collect()
-    }
-
-    fn owner(&mut self, pod: &PartialPod) -> Option<Arc<PodOwner>> {
-        let owner = pod
-            .metadata
-            .owner_references
-            .iter()
-            .flatten()
-            .find(|owner| owner.controller == Some(true))?;
-        let owner = PodOwner {
-            kind: self.labels.string(&owner.kind),
-            name: owner.name.as_str().into(),
-            uid: owner.uid.as_str().into(),
-        };
-        Some(self.owners.intern(owner))
     }
 
     fn spec(&mut self, pod: &PartialPod) -> Arc<PodSpec> {
@@ -184,6 +168,16 @@ impl PodConverter {
                 .collect(),
         }
     }
+}
+
+fn owner(pod: &PartialPod) -> Option<PodOwner> {
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    let controller = owners.find(|owner| owner.controller == Some(true))?;
+    Some(match controller.kind.as_str() {
+        "ReplicaSet" => PodOwner::ReplicaSet,
+        "Job" => PodOwner::Job,
+        _ => PodOwner::Other,
+    })
 }
 
 /// Returns the UID in the cgroups of a static pod, given its mirror pod.
@@ -288,10 +282,7 @@ mod tests {
             Some("2026-11-22T10:00:05Z".parse().unwrap())
         );
         assert_eq!(info.ips.len(), 2);
-        assert_eq!(
-            info.owner.as_ref().map(|owner| owner.kind.as_ref()),
-            Some("ReplicaSet")
-        );
+        assert_eq!(info.owner, Some(PodOwner::ReplicaSet));
         let names: Vec<_> = info
             .spec
             .containers
@@ -334,6 +325,7 @@ mod tests {
         let info = convert(mirror);
         assert_eq!(info.cgroup_uid.as_str(), "0123456789abcdef0123456789abcdef");
         assert_eq!(info.uid.as_str(), "u-2");
+        assert_eq!(info.owner, Some(PodOwner::Other));
 
         let forged = json!({
             "metadata": {"name": "p", "namespace": "x", "uid": "u-3", "annotations": {
