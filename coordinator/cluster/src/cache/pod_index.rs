@@ -1,7 +1,7 @@
 //! Indexes pods by UID, by label, and by registered selectors.
 
 use std::collections::HashMap;
-use std::hash::Hash;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use neap_units::PodUid;
@@ -34,14 +34,25 @@ struct Selection {
     pods: Option<Arc<[Arc<PodInfo>]>>,
 }
 
+/// Stands for a label in an index, which then needs no copy of it. If two labels have the same hash, a lookup only has
+/// more candidates: the selector is evaluated for each one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct LabelHash(u64);
+
+impl LabelHash {
+    fn new(key: &str, value: &str) -> Self {
+        Self(BuildHasherDefault::<DefaultHasher>::default().hash_one((key, value)))
+    }
+}
+
 /// The pods and selectors of one namespace.
 #[derive(Debug)]
 struct NamespaceIndex<S> {
     pods: PodSet<ByName>,
     /// Pods by label key and value. Has only the keys that selectors have required, because pods have many other labels.
-    by_label: HashMap<Arc<str>, HashMap<Arc<str>, SortedSet<PodUid>>>,
+    by_label: HashMap<Arc<str>, HashMap<LabelHash, SortedSet<PodUid>>>,
     /// Selectors that require a label with one value, by that key and value.
-    selectors_by_label: HashMap<(Arc<str>, Arc<str>), Vec<S>>,
+    selectors_by_label: HashMap<LabelHash, Vec<S>>,
     /// All other selectors.
     other_selectors: Vec<S>,
 }
@@ -64,10 +75,10 @@ impl<S> NamespaceIndex<S> {
             return;
         }
         for pod in self.pods.iter() {
-            if let Some((_, value)) = pod.labels.iter().find(|(known, _)| *known == key) {
+            if let Some(value) = pod.labels.get(key) {
                 let values = self.by_label.entry(key.clone()).or_default();
                 values
-                    .entry(value.clone())
+                    .entry(LabelHash::new(key, value))
                     .or_default()
                     .insert(pod.uid.clone());
             }
@@ -141,7 +152,7 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         for (key, value) in pod.labels.iter() {
             if let Some(values) = index.by_label.get_mut(key) {
                 values
-                    .entry(value.clone())
+                    .entry(LabelHash::new(key, value))
                     .or_default()
                     .insert(pod.uid.clone());
             }
@@ -168,10 +179,11 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
             let Some(values) = index.by_label.get_mut(key) else {
                 continue;
             };
-            if let Some(uids) = values.get_mut(value) {
+            let label = LabelHash::new(key, value);
+            if let Some(uids) = values.get_mut(&label) {
                 uids.remove(&pod.uid);
                 if uids.is_empty() {
-                    values.remove(value);
+                    values.remove(&label);
                 }
             }
             if values.is_empty() {
@@ -215,10 +227,7 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         };
         labels
             .iter()
-            .filter_map(|(key, value)| {
-                let label = (key.clone(), value.clone());
-                index.selectors_by_label.get(&label)
-            })
+            .filter_map(|(key, value)| index.selectors_by_label.get(&LabelHash::new(key, value)))
             .flatten()
             .chain(&index.other_selectors)
             .filter(|selector| {
@@ -251,9 +260,11 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         let index = self.namespaces.entry(namespace.clone()).or_default();
         match selector.required_pair() {
             Some((key, value)) => {
-                let label = (key.clone(), value.clone());
-                let selectors = index.selectors_by_label.entry(label).or_default();
-                selectors.push(id.clone());
+                index
+                    .selectors_by_label
+                    .entry(LabelHash::new(key, value))
+                    .or_insert_with(|| Vec::with_capacity(1))
+                    .push(id.clone());
             }
             None => index.other_selectors.push(id.clone()),
         }
@@ -275,7 +286,7 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         if let Some(index) = self.namespaces.get_mut(&removed.namespace) {
             match removed.selector.required_pair() {
                 Some((key, value)) => {
-                    let label = (key.clone(), value.clone());
+                    let label = LabelHash::new(key, value);
                     if let Some(selectors) = index.selectors_by_label.get_mut(&label) {
                         selectors.retain(|known| known != id);
                         if selectors.is_empty() {
@@ -316,8 +327,11 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         let Some(index) = self.namespaces.get(namespace) else {
             return Vec::new();
         };
-        let pair = selector.required_pair();
-        match pair.and_then(|(key, value)| Some(index.by_label.get(key)?.get(value))) {
+        let candidates = selector.required_pair().and_then(|(key, value)| {
+            let values = index.by_label.get(key)?;
+            Some(values.get(&LabelHash::new(key, value)))
+        });
+        match candidates {
             Some(uids) => uids
                 .into_iter()
                 .flat_map(|uids| uids.iter())

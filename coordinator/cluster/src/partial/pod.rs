@@ -8,9 +8,8 @@ use serde_json::Value;
 
 use super::objects::{PartialContainer, PartialPod, PartialPort};
 use crate::interner::Interner;
-use crate::labels::LabelInterner;
 use crate::{
-    Container, ContainerRole, PodInfo, PodOwner, PodPhase, PodSpec, Readiness, Requests,
+    Container, ContainerRole, Labels, PodInfo, PodOwner, PodPhase, PodSpec, Readiness, Requests,
     StartedContainer,
 };
 
@@ -22,7 +21,7 @@ const CONFIG_MIRROR: &str = "kubernetes.io/config.mirror";
 /// Converts pods. Equal labels and specs are shared between them.
 #[derive(Debug, Default)]
 pub struct PodConverter {
-    labels: LabelInterner,
+    strings: Interner<str>,
     specs: Interner<PodSpec>,
     nodes: BTreeMap<String, NodeName>,
 }
@@ -46,18 +45,13 @@ impl PodConverter {
             .conditions
             .iter()
             .find(|condition| condition.type_ == "Ready");
-        let labels = self.labels.labels(
-            meta.labels
-                .iter()
-                .flatten()
-                .map(|(key, value)| (key.as_str(), value.as_str())),
-        );
+        let labels: Labels = meta.labels.iter().flatten().collect();
         Some(PodInfo {
             uid,
             cgroup_uid,
-            namespace: self.labels.string(meta.namespace.as_deref()?),
+            namespace: self.strings.intern(meta.namespace.as_deref()?),
             name: meta.name.as_deref()?.into(),
-            labels,
+            labels: labels.shared(&mut self.strings),
             node: pod
                 .spec
                 .node_name
@@ -108,7 +102,7 @@ impl PodConverter {
             .chain(&status.ephemeral_container_statuses)
             .filter_map(|container| {
                 Some(StartedContainer {
-                    name: self.labels.string(&container.name),
+                    name: self.strings.intern(container.name.as_str()),
                     id: parse_container_id(container.container_id.as_deref()?)?,
                     is_running: container.state.running.is_some(),
                 })
@@ -159,12 +153,12 @@ impl PodConverter {
             Some((port.name.as_deref(), number))
         });
         Container {
-            name: self.labels.string(&container.name),
+            name: self.strings.intern(container.name.as_str()),
             role,
             requests: requests_of(&container.resources.requests),
             tcp_ports: tcp_ports.clone().map(|(_, number)| number).collect(),
             named_tcp_ports: tcp_ports
-                .filter_map(|(name, number)| Some((self.labels.string(name?), number)))
+                .filter_map(|(name, number)| Some((self.strings.intern(name?), number)))
                 .collect(),
         }
     }
