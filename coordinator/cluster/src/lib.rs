@@ -34,6 +34,7 @@ mod route;
 mod scaler;
 mod selector;
 mod service;
+mod small_list;
 mod sorted_set;
 mod status_writer;
 mod sync_status;
@@ -84,6 +85,7 @@ pub use selector::{Requirement, Selector, SelectorError};
 pub use service::{
     AppProtocol, Endpoint, Endpoints, IpFamily, PublishedPort, ServiceInfo, ServiceName, TargetPort,
 };
+pub use small_list::SmallList;
 pub use status_writer::{EventRecord, EventSeverity, StatusError, StatusWriter};
 pub use sync_status::{ObjectKind, SyncStatus};
 pub use target::{ScaleResource, TargetId, TargetInfo, TargetState, is_older_version};

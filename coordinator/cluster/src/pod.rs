@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_units::{Bytes, ContainerId, MilliValue, NodeName, PodUid};
 
-use crate::{Labels, Probe};
+use crate::{Labels, Probe, SmallList};
 
 /// `status.phase` of a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -190,9 +190,9 @@ pub struct PodInfo {
     /// `status.startTime`: the time at which the kubelet accepted the pod.
     pub started: Option<jiff::Timestamp>,
     /// Containers that have started.
-    pub started_containers: Box<[StartedContainer]>,
+    pub started_containers: SmallList<StartedContainer>,
     /// `status.podIPs`.
-    pub ips: Box<[IpAddr]>,
+    pub ips: SmallList<IpAddr>,
     /// The part of the spec that pods of the same template share.
     pub spec: Arc<PodSpec>,
     /// Kind of the controller.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use neap_units::{NodeName, PodUid};
 
-use crate::{Labels, PodInfo, PodPhase, Readiness};
+use crate::{Labels, PodInfo, PodPhase, Readiness, SmallList};
 
 pub use fake_secrets::FakeSecrets;
 
@@ -35,8 +35,8 @@ pub fn pod(namespace: &str, name: &str) -> PodBuilder {
             ready: Readiness::True,
             ready_changed: Some(jiff::Timestamp::UNIX_EPOCH),
             started: Some(jiff::Timestamp::UNIX_EPOCH),
-            started_containers: Box::default(),
-            ips: Box::default(),
+            started_containers: SmallList::default(),
+            ips: SmallList::default(),
             spec: Arc::default(),
             owner: None,
         },

@@ -10,7 +10,7 @@ use super::objects::{PartialContainer, PartialPod, PartialPort};
 use crate::interner::Interner;
 use crate::{
     Container, ContainerRole, Labels, PodInfo, PodOwner, PodPhase, PodSpec, Readiness, Requests,
-    StartedContainer,
+    SmallList, StartedContainer,
 };
 
 /// Annotation of a mirror pod with the config hash of the static pod.
@@ -93,7 +93,7 @@ impl PodConverter {
         Some(node)
     }
 
-    fn started_containers(&mut self, pod: &PartialPod) -> Box<[StartedContainer]> {
+    fn started_containers(&mut self, pod: &PartialPod) -> SmallList<StartedContainer> {
         let status = &pod.status;
         status
             .container_statuses
