@@ -75,7 +75,7 @@ pub use pod::{
     StartedContainer,
 };
 pub use pod_shape::PodShape;
-pub use pod_template::{PodTemplate, TemplateContainer};
+pub use pod_template::{EnvVar, PodTemplate, TemplateContainer};
 pub use probe::Probe;
 pub use route::{
     Excess, MAX_BODY_BYTES, RouteEntry, RouteManifest, RouteObject, RouteRecord, RouteSize, Verdict,

@@ -2,9 +2,20 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
+use k8s_openapi::api::core::v1::{EnvFromSource, EnvVarSource};
 
 use crate::{PodShape, Requests};
+
+/// An entry of `env`. The type of `k8s_openapi` is several times as large, because it has room for every kind of source.
+#[derive(Debug, Clone, PartialEq)]
+pub struct EnvVar {
+    /// Name.
+    pub name: String,
+    /// `value`.
+    pub value: Option<String>,
+    /// `valueFrom`.
+    pub value_from: Option<Box<EnvVarSource>>,
+}
 
 /// One container of a pod template.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -12,9 +23,9 @@ pub struct TemplateContainer {
     /// Name.
     pub name: Arc<str>,
     /// `env`. Later entries override earlier ones.
-    pub env: Vec<EnvVar>,
+    pub env: Box<[EnvVar]>,
     /// `envFrom`.
-    pub env_from: Vec<EnvFromSource>,
+    pub env_from: Box<[EnvFromSource]>,
     /// Requests.
     pub requests: Requests,
     /// Limits. They apply as requests where a request is absent.

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
+use k8s_openapi::api::core::v1;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::objects::PartialResources;
 use super::pod::requests_of;
 use super::pod_shape::pod_shape;
-use crate::{PodTemplate, TemplateContainer};
+use crate::{EnvVar, PodTemplate, TemplateContainer};
 
 #[derive(Deserialize)]
 struct Template {
@@ -30,8 +30,8 @@ struct Spec {
 struct Container {
     name: Option<String>,
     restart_policy: Option<String>,
-    env: Option<Vec<EnvVar>>,
-    env_from: Option<Vec<EnvFromSource>>,
+    env: Option<Vec<v1::EnvVar>>,
+    env_from: Option<Vec<v1::EnvFromSource>>,
     resources: Option<PartialResources>,
 }
 
@@ -71,12 +71,15 @@ pub fn pod_template(value: &Value) -> Option<PodTemplate> {
 
 fn container(container: Container) -> Option<TemplateContainer> {
     let resources = container.resources.unwrap_or_default();
-    let mut env = container.env.unwrap_or_default();
-    env.shrink_to_fit();
+    let env = container.env.into_iter().flatten().map(|entry| EnvVar {
+        name: entry.name,
+        value: entry.value,
+        value_from: entry.value_from.map(Box::new),
+    });
     Some(TemplateContainer {
         name: container.name?.into(),
-        env,
-        env_from: container.env_from.unwrap_or_default(),
+        env: env.collect(),
+        env_from: container.env_from.unwrap_or_default().into(),
         requests: requests_of(&resources.requests),
         limits: requests_of(&resources.limits),
     })
