@@ -36,6 +36,7 @@ pub use self::routes::ChangedRoutes;
 use self::routes::Routes;
 pub use self::scaled_objects::ScaledObjectEntry;
 use crate::changes::{ChangeReceiver, ChangeSender};
+use crate::interner::Interner;
 use crate::sorted_set::SortedSet;
 use crate::watch_age::WatchAges;
 use crate::{
@@ -100,6 +101,8 @@ struct State {
     /// Watched namespaces with kinds that the API server does not allow to list, and its messages.
     unreadable: BTreeMap<Arc<str>, BTreeMap<ObjectKind, Arc<str>>>,
     changes: ChangeSender,
+    /// The parts of the keys and targets of ScaledObjects.
+    names: Interner<str>,
 }
 
 #[derive(Debug)]

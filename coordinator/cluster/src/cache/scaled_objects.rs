@@ -7,8 +7,11 @@ use kube_core::ResourceExt;
 use neap_api::{ScaledObject, validate};
 use neap_units::{ObjectKey, TargetRef};
 
-use super::ClusterCache;
+use super::{ClusterCache, State};
 use crate::{ChangeSet, TargetId};
+
+/// Maximum length of a name in Kubernetes.
+const MAX_NAME_BYTES: usize = 253;
 
 /// A cached ScaledObject.
 #[derive(Debug, Clone)]
@@ -50,7 +53,7 @@ impl ClusterCache {
     /// Adds or replaces a ScaledObject. One that is too large counts as one that cannot be decoded.
     pub fn apply_scaled_object(&self, mut object: ScaledObject) {
         object.metadata.managed_fields = None;
-        let Some(key) = super::key_of(&object) else {
+        let Some(mut key) = super::key_of(&object) else {
             return;
         };
         let mut decode_error = None;
@@ -70,14 +73,15 @@ impl ClusterCache {
         }
         // A parser reserves room for at least four.
         object.spec.triggers.shrink_to_fit();
-        let target = target_of(&object);
+        let mut target = target_of(&object);
+        let mut state = self.state.lock();
+        state.share_names(&mut key, &mut target);
         let id = TargetId::from(&target);
         let entry = ScaledObjectEntry {
             object: Arc::new(object),
             target,
             decode_error,
         };
-        let mut state = self.state.lock();
         state.decode_errors.remove(&key);
         let previous = state.scaled_objects.insert(key.clone(), entry.clone());
         let previous_target = previous.as_ref().map(|previous| &previous.target);
@@ -167,6 +171,26 @@ impl ClusterCache {
         };
         for key in removed {
             self.remove_scaled_object(&key);
+        }
+    }
+}
+
+impl State {
+    /// Replaces each name with the copy that all ScaledObjects and all their versions share.
+    fn share_names(&mut self, key: &mut ObjectKey, target: &mut TargetRef) {
+        for name in [
+            &mut key.namespace,
+            &mut key.name,
+            &mut target.namespace,
+            &mut target.group,
+            &mut target.version,
+            &mut target.kind,
+            &mut target.name,
+        ] {
+            // A shared copy outlives its object for a while, and a target may be any text.
+            if name.len() <= MAX_NAME_BYTES {
+                *name = self.names.intern(name.clone());
+            }
         }
     }
 }
