@@ -160,6 +160,10 @@ pub enum PodOwner {
     ReplicaSet,
     /// A Job.
     Job,
+    /// A DaemonSet.
+    DaemonSet,
+    /// A Node: the pod is the mirror of a static pod.
+    Node,
     /// Any other kind.
     Other,
 }

@@ -170,6 +170,8 @@ fn owner(pod: &PartialPod) -> Option<PodOwner> {
     Some(match controller.kind.as_str() {
         "ReplicaSet" => PodOwner::ReplicaSet,
         "Job" => PodOwner::Job,
+        "DaemonSet" => PodOwner::DaemonSet,
+        "Node" => PodOwner::Node,
         _ => PodOwner::Other,
     })
 }
@@ -319,7 +321,7 @@ mod tests {
         let info = convert(mirror);
         assert_eq!(info.cgroup_uid.as_str(), "0123456789abcdef0123456789abcdef");
         assert_eq!(info.uid.as_str(), "u-2");
-        assert_eq!(info.owner, Some(PodOwner::Other));
+        assert_eq!(info.owner, Some(PodOwner::Node));
 
         let forged = json!({
             "metadata": {"name": "p", "namespace": "x", "uid": "u-3", "annotations": {
@@ -328,6 +330,21 @@ mod tests {
             }},
         });
         assert_eq!(convert(forged).cgroup_uid.as_str(), "u-3");
+    }
+
+    #[test]
+    fn only_the_controller_is_the_owner() {
+        for (kind, controller, expected) in [
+            ("Job", true, Some(PodOwner::Job)),
+            ("DaemonSet", true, Some(PodOwner::DaemonSet)),
+            ("StatefulSet", true, Some(PodOwner::Other)),
+            ("Job", false, None),
+        ] {
+            let pod = json!({"metadata": {"name": "p", "namespace": "x", "uid": "u", "ownerReferences": [
+                {"apiVersion": "v1", "kind": kind, "name": "o", "uid": "u-o", "controller": controller},
+            ]}});
+            assert_eq!(convert(pod).owner, expected, "{kind}");
+        }
     }
 
     #[test]
