@@ -3,6 +3,8 @@
 //! The recordings are the files `keda_scaledobjects*.jsonl[.gz]` in the directory NEAP_VECTORS.
 #![allow(clippy::unwrap_used, clippy::expect_used)] // in tests, a panic reports the error
 
+mod schema;
+
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -11,9 +13,7 @@ use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::LimitRange;
 use neap_api::validate::{self, Reason, Refusal, Request, Surroundings, Workload};
-use neap_api::{
-    ClusterTriggerAuthentication, ScaledJob, ScaledObject, TriggerAuthentication, schema,
-};
+use neap_api::{ClusterTriggerAuthentication, ScaledJob, ScaledObject, TriggerAuthentication};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,24 +1,21 @@
 //! Validates objects against the definitions as an API server does: structure, limits, defaults and the CEL rule.
-//!
-//! For manifests that are read from a folder, which no API server has validated, and for tests.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use neap_api::crd;
 use serde_json::Value;
-
-use crate::crd;
 
 /// A violation of the schema.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: Invalid value: {value}: {allowed}")]
-pub struct SchemaError {
+pub(crate) struct SchemaError {
     /// Path of the field, such as `spec.triggers[0].type`.
-    pub field: String,
+    field: String,
     /// Actual value as JSON, shortened if it is long. `absent` if a required field is missing.
-    pub value: String,
+    value: String,
     /// What is allowed.
-    pub allowed: String,
+    allowed: String,
 }
 
 /// Maximum number of errors that are reported for one object.
@@ -26,7 +23,7 @@ const MAX_ERRORS: usize = 50;
 
 /// Applies the defaults of the schema to `object`, and returns all violations of the schema. Unknown fields are not
 /// errors, because an API server drops them. Returns `None` if `kind` is not one of the custom resources.
-pub fn admit(kind: &str, object: &mut Value) -> Option<Vec<SchemaError>> {
+pub(crate) fn admit(kind: &str, object: &mut Value) -> Option<Vec<SchemaError>> {
     let schema = schemas().get(kind)?;
     set_defaults(schema, object);
     let mut errors = Vec::new();
@@ -190,7 +187,7 @@ fn check_replica_limits(object: &Value, errors: &mut Vec<SchemaError>) {
             .pointer(&format!("/spec/{name}"))
             .and_then(Value::as_i64)
     };
-    let max = count("maxReplicaCount").unwrap_or(i64::from(crate::DEFAULT_MAX_REPLICAS));
+    let max = count("maxReplicaCount").unwrap_or(i64::from(neap_api::DEFAULT_MAX_REPLICAS));
     if let Some(min) = count("minReplicaCount").filter(|min| *min > max) {
         errors.push(SchemaError {
             field: "spec".to_owned(),
