@@ -6,7 +6,9 @@ use std::sync::Arc;
 use kube_core::ResourceExt;
 use neap_api::{CapacityPolicy, Pause, ScaledObject, Selector};
 use neap_capacity::TargetObservation;
-use neap_cluster::{ClusterCache, Nodes, Owner, PodInfo, PodShape, ScaledObjectEntry, TargetState};
+use neap_cluster::{
+    ClusterCache, Nodes, Owner, PodInfo, PodOwner, PodShape, ScaledObjectEntry, TargetState,
+};
 use neap_units::{ObjectKey, TargetRef};
 
 use crate::pod_waits::is_unscheduled;
@@ -183,9 +185,7 @@ fn covered_target(
 
 /// Returns whether any other replica can take the place of a pod. In a StatefulSet, none can.
 pub(crate) fn is_interchangeable(pod: &PodInfo) -> bool {
-    pod.owner
-        .as_ref()
-        .is_some_and(|owner| &*owner.kind == "ReplicaSet")
+    pod.owner == Some(PodOwner::ReplicaSet)
 }
 
 /// Returns how many of `pods` have a node.

@@ -306,7 +306,11 @@ impl Fixture {
         } else {
             "shop"
         };
-        let kind = if app == "job" { "Job" } else { "ReplicaSet" };
+        let owner = if app == "job" {
+            PodOwner::Job
+        } else {
+            PodOwner::ReplicaSet
+        };
         let container = Container {
             name: "main".into(),
             role: ContainerRole::App,
@@ -322,11 +326,7 @@ impl Fixture {
             if pod.node.is_none() {
                 (pod.phase, pod.ready) = (PodPhase::Pending, Readiness::Absent);
             }
-            pod.owner = Some(Arc::new(PodOwner {
-                kind: kind.into(),
-                name: app.into(),
-                uid: app.into(),
-            }));
+            pod.owner = Some(owner);
             Arc::make_mut(&mut pod.spec).containers = vec![container];
             pod.started_containers = [StartedContainer {
                 name: "main".into(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kube_core::ResourceExt;
 use neap_api::LimitReplicas;
-use neap_cluster::{Nodes, PodPhase};
+use neap_cluster::{Nodes, PodOwner, PodPhase};
 use neap_units::NodeName;
 use neap_units::clock::BootTime;
 
@@ -144,12 +144,6 @@ fn nodes_with_jobs(context: &Context, plan: &PolicyPlan) -> Vec<NodeName> {
     };
     let namespace = plan.policy.namespace().unwrap_or_default();
     let mut pods = context.parts.cache.pods_matching(&namespace, selector);
-    pods.retain(|pod| {
-        pod.phase == PodPhase::Running
-            && pod
-                .owner
-                .as_ref()
-                .is_some_and(|owner| &*owner.kind == "Job")
-    });
+    pods.retain(|pod| pod.phase == PodPhase::Running && pod.owner == Some(PodOwner::Job));
     pods.iter().filter_map(|pod| pod.node.clone()).collect()
 }

@@ -496,7 +496,7 @@ impl Target {
                 interval: *interval,
                 network: match kind {
                     SamplingKind::AcceptQueue { .. } => PodNetwork {
-                        ips: pod.info.ips.clone(),
+                        ips: pod.info.ips.to_vec().into(),
                         is_host: pod.info.spec.host_network,
                     },
                     _ => PodNetwork::default(),

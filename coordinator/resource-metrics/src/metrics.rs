@@ -71,11 +71,7 @@ impl Metrics {
     }
 
     fn metadata(&self) -> Value {
-        let labels: BTreeMap<&str, &str> = self
-            .labels
-            .iter()
-            .map(|(key, value)| (&**key, &**value))
-            .collect();
+        let labels: BTreeMap<&str, &str> = self.labels.iter().collect();
         let mut metadata =
             json!({"name": self.name, "labels": labels, "creationTimestamp": self.timestamp()});
         if let Some(namespace) = self.namespace.as_deref() {

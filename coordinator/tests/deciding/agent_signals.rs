@@ -32,7 +32,7 @@ async fn the_agent_receives_the_new_address_of_a_pod() {
     );
     let address = "10.0.0.9".parse().unwrap();
     let mut changed = pod("web", 0);
-    changed.ips = Box::new([address]);
+    changed.ips = [address].into();
     let mut plan = coordinator.wanted.watch_node(&NodeName::new(NODE).unwrap());
     assert_eq!(plan.requests().len(), 1);
     coordinator.cache.apply_pod(Arc::new(changed));

@@ -79,7 +79,7 @@ pub(crate) fn pod(name: &str, n: i32) -> PodInfo {
             is_running: true,
         }]
         .into(),
-        ips: Box::default(),
+        ips: [].into(),
         spec: Arc::new(PodSpec {
             containers: vec![container],
             ..PodSpec::default()

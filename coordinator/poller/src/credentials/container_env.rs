@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource};
+use k8s_openapi::api::core::v1::EnvVarSource;
 use neap_cluster::{
-    ConfigData, ConfigKind, ConfigReader, ReadError, TemplateContainer, expand_references,
+    ConfigData, ConfigKind, ConfigReader, EnvVar, ReadError, TemplateContainer, expand_references,
 };
 
 /// Maximum number of variables that are read for one variable. References to further ones are not expanded.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, PodInfo};
+use neap_cluster::{ClusterCache, PodInfo, PodOwner};
 use neap_signals::SignalStore;
 use neap_units::NodeName;
 use neap_units::clock::{BootTime, Clock};
@@ -53,8 +53,7 @@ fn silent_nodes(store: &SignalStore, cache: &ClusterCache, now: BootTime) -> usi
 /// Whether a pod shows that its node is in use. DaemonSet pods and static pods do not: a drained node keeps them
 /// until it shuts down.
 fn shows_node_in_use(pod: &PodInfo) -> bool {
-    let owner = pod.owner.as_ref();
-    pod.is_active() && owner.is_none_or(|owner| !matches!(&*owner.kind, "DaemonSet" | "Node"))
+    pod.is_active() && !matches!(pod.owner, Some(PodOwner::DaemonSet | PodOwner::Node))
 }
 
 impl Collector for ClusterCollector {
@@ -161,7 +160,6 @@ impl EncodeMetric for WatchAges {
 
 #[cfg(test)]
 mod tests {
-    use neap_cluster::PodOwner;
     use neap_cluster::testing::pod;
     use neap_signals::{NodeTime, SignalLimits};
     use neap_units::BootId;
@@ -184,13 +182,8 @@ mod tests {
         for name in ["silent", "reporting", "never-connected"] {
             cache.apply_pod(pod("ns", name).node(name).done());
         }
-        let daemon_set = PodOwner {
-            kind: "DaemonSet".into(),
-            name: "neap-agent".into(),
-            uid: "u".into(),
-        };
         let agent = pod("neap", "agent").node("drained");
-        let agent = agent.with(|pod| pod.owner = Some(Arc::new(daemon_set)));
+        let agent = agent.with(|pod| pod.owner = Some(PodOwner::DaemonSet));
         cache.apply_pod(agent.done());
         cache.apply_pod(pod("ns", "terminating").node("drained").deleting().done());
         let silent = |seconds| silent_nodes(&store, &cache, start + Duration::from_secs(seconds));
