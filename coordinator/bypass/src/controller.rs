@@ -189,7 +189,7 @@ impl BypassController {
             now: self.clock.boottime(),
             interceptors: self.ready_interceptors(),
             is_leaving,
-            budget: WriteBudget::new(namespaces.values().copied()),
+            pod_writes: WriteBudget::new(namespaces.values().copied()),
             calls,
         };
         let mut sampled = SampledPods::default();

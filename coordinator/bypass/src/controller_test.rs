@@ -203,14 +203,10 @@ impl Bench {
     }
 
     fn route(&self, uid: &str, bypasses: bool) {
-        self.named_route("web", uid, bypasses);
-    }
-
-    fn named_route(&self, name: &str, uid: &str, bypasses: bool) {
         let annotations = json!({"neap.dev/bypass-when-warm": bypasses.to_string()});
         let route = json!({
-            "metadata": {"name": name, "namespace": "shop", "uid": uid, "annotations": annotations},
-            "spec": {"hosts": [format!("{name}.example.com")], "scaleTargetRef": {"name": "web", "service": "web", "port": 80}},
+            "metadata": {"name": "web", "namespace": "shop", "uid": uid, "annotations": annotations},
+            "spec": {"hosts": ["example.com"], "scaleTargetRef": {"name": "web", "service": "web", "port": 80}},
         });
         self.cache
             .apply_http_scaled_object(serde_json::from_value(route).unwrap());
@@ -219,25 +215,20 @@ impl Bench {
     /// Lets time pass while the agent reports.
     async fn pass(&mut self, seconds: u32) {
         for _ in 0..seconds * 5 {
-            self.step().await;
-        }
-    }
-
-    /// Lets the controller make one pass.
-    async fn step(&mut self) {
-        self.clock.advance(INTERVAL);
-        let now = self.clock.boottime();
-        if let Some((integral, busy)) = &mut self.busy {
-            *integral += *busy as f64 * INTERVAL.as_secs_f64();
-            let at = NodeTime::from_nanos(now.as_nanos());
-            let mut batch = self.agent.batch().unwrap();
-            for id in 1..=self.series {
-                batch.append_gauge(id, at, *integral, *busy);
+            self.clock.advance(INTERVAL);
+            let now = self.clock.boottime();
+            if let Some((integral, busy)) = &mut self.busy {
+                *integral += *busy as f64 * INTERVAL.as_secs_f64();
+                let at = NodeTime::from_nanos(now.as_nanos());
+                let mut batch = self.agent.batch().unwrap();
+                for id in 1..=self.series {
+                    batch.append_gauge(id, at, *integral, *busy);
+                }
+                batch.heartbeat(at, now);
             }
-            batch.heartbeat(at, now);
+            // Tokio's paused clock advances only when all tasks wait.
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        // Tokio's paused clock advances only when all tasks wait.
-        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 
     /// Returns the slice of the route.
@@ -582,47 +573,6 @@ async fn without_interceptors_a_pod_that_can_have_no_slice_is_in_that_of_the_rou
         bench.pass(1).await;
         assert_eq!(bench.endpoints(), [INTERCEPTOR]);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn without_interceptors_routes_gain_pods_within_the_budget_and_lose_them_at_once() {
-    let names: Vec<_> = (1..=40).map(|number| format!("web-{number}")).collect();
-    let left = names.iter().map(|name| {
-        let mut slice = slice_to("interceptors", INTERCEPTOR);
-        slice["metadata"]["name"] = json!(format!("{name}-bypass-neap"));
-        slice
-    });
-    // With the bypass off, no pod gets a slice of its own.
-    let mut bench = Bench::start(false, left.collect());
-    for name in &names {
-        serve(&bench.api, &SLICE.replace("web", name));
-        bench.service(&format!("{name}-bypass"), Value::Null);
-        bench.named_route(name, name, true);
-    }
-    let routes_to = |bench: &Bench, addresses: [&str; 2]| {
-        let endpoints = bench.endpoints();
-        addresses.map(|address| endpoints.iter().filter(|found| *found == address).count())
-    };
-    bench.pass(1).await;
-    bench.cache.remove_pod("neap", "interceptor");
-    bench.step().await;
-    assert_eq!(routes_to(&bench, [INTERCEPTOR, POD]), [0, 40]);
-
-    let (second, third, writes) = ("10.0.1.2", "10.0.1.3", bench.writes());
-    bench.add_pod("second", second);
-    bench.step().await;
-    assert_eq!(bench.writes(), writes + 32);
-    bench.step().await;
-    assert_eq!(routes_to(&bench, [POD, second]), [40, 40]);
-
-    bench.cache.remove_pod("shop", "second");
-    bench.add_pod("third", third);
-    bench.step().await;
-    assert_eq!(routes_to(&bench, [second, third]), [0, 32]);
-
-    bench.pod("neap", "interceptor", INTERCEPTOR);
-    bench.step().await;
-    assert_eq!(routes_to(&bench, [INTERCEPTOR, POD]), [40, 0]);
 }
 
 #[tokio::test(start_paused = true)]

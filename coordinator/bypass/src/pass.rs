@@ -43,6 +43,6 @@ pub(crate) struct Pass<'a, 'b> {
     pub(crate) interceptors: Vec<Arc<PodInfo>>,
     /// This replica stops, and there may be no other.
     pub(crate) is_leaving: bool,
-    pub(crate) budget: WriteBudget,
+    pub(crate) pod_writes: WriteBudget,
     pub(crate) calls: &'b Calls<'a>,
 }

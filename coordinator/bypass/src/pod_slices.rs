@@ -97,13 +97,11 @@ impl PodSlices {
     }
 
     /// Writes the `wanted` slices, and deletes all others. Fails if a write has failed.
-    ///
-    /// The namespace has `other_writes` in flight.
     pub(crate) fn update(
         &mut self,
         bypass: &Bypass,
         wanted: Vec<Slice>,
-        other_writes: usize,
+        others: Usage,
         pass: &Pass<'_, '_>,
     ) -> Result<(), String> {
         self.wanted = wanted.len();
@@ -116,8 +114,8 @@ impl PodSlices {
             })
         });
         let due: Vec<_> = due.collect();
-        let in_flight = other_writes + self.usage().writes;
-        let allowed = pass.budget.take(due.len(), in_flight);
+        let in_flight = others.writes + self.usage().writes;
+        let allowed = pass.pod_writes.take(due.len(), in_flight);
         self.waiting = due.len() - allowed;
         for (name, slice) in due.into_iter().take(allowed) {
             self.start(&bypass.name, name, slice, pass);

@@ -31,9 +31,7 @@ pub(crate) struct RouteState {
 impl RouteState {
     /// Returns its part of the limits of the namespace.
     pub(crate) fn usage(&self) -> Usage {
-        let mut usage = self.pod_slices.usage();
-        usage += self.route_slice.usage();
-        usage
+        self.pod_slices.usage()
     }
 
     /// `others` is the usage of the other routes of the namespace.
@@ -145,21 +143,14 @@ impl RouteState {
     ) -> Result<(), String> {
         let pod_slices = self.wanted_pod_slices(bypass, backend, ready, others, pass);
         let route_slice = self.wanted_route_slice(bypass, backend, ready, &pod_slices, pass);
-        let other_writes = others.writes + self.pod_slices.usage().writes;
-        let written = self
-            .route_slice
-            .update(bypass, route_slice, other_writes, pass);
+        let written = self.route_slice.update(bypass, route_slice, pass);
 
         // With a selector, a forgotten slice leads nowhere that Kubernetes does not.
         let may_be_hidden =
             !bypass.are_slices_known && !bypass.has_selector() && self.route_slice.avoids_pods();
         self.pod_slices
             .suspect(bypass, if may_be_hidden { ready } else { &[] });
-        let other_writes = others.writes + self.route_slice.usage().writes;
-        written.and(
-            self.pod_slices
-                .update(bypass, pod_slices, other_writes, pass),
-        )
+        written.and(self.pod_slices.update(bypass, pod_slices, others, pass))
     }
 
     fn wanted_pod_slices(

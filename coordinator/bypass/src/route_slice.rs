@@ -7,7 +7,6 @@ use neap_units::clock::BootTime;
 
 use crate::backend::Backend;
 use crate::bypass::Bypass;
-use crate::limits::Usage;
 use crate::names;
 use crate::pass::{Pass, Written, WrittenSlice};
 use crate::slice::{self, RETRY_INTERVAL, Slice};
@@ -25,22 +24,11 @@ pub(crate) struct RouteSlice {
     /// The last one that was sent, and when.
     sent: Option<(Slice, BootTime)>,
     is_writing: bool,
-    /// The write in flight counts against the budget of the namespace.
-    uses_budget: bool,
-    waits_for_budget: bool,
     error: Option<StatusError>,
     without_service_since: Option<BootTime>,
 }
 
 impl RouteSlice {
-    pub(crate) fn usage(&self) -> Usage {
-        Usage {
-            slices: 0,
-            writes: self.uses_budget.into(),
-            waiting: self.waits_for_budget.into(),
-        }
-    }
-
     /// Whether it is known to leave no request to the pods.
     pub(crate) fn avoids_pods(&self) -> bool {
         self.backend == Some(Backend::Interceptors)
@@ -54,19 +42,14 @@ impl RouteSlice {
     }
 
     /// Writes `wanted` if that is due. Fails if there is none, or the last write has failed.
-    ///
-    /// The namespace has `other_writes` in flight.
     pub(crate) fn update(
         &mut self,
         bypass: &Bypass,
         wanted: Result<Slice, String>,
-        other_writes: usize,
         pass: &Pass<'_, '_>,
     ) -> Result<(), String> {
         self.delete_if_unused(bypass, pass);
-        self.waits_for_budget = false;
         let result = wanted.and_then(|slice| {
-            let slice = self.within_budget(slice, other_writes, pass);
             self.write_if_due(bypass, slice, pass);
             let error = self.error.as_ref();
             error.map_or(Ok(()), |error| Err(error.to_string()))
@@ -79,35 +62,11 @@ impl RouteSlice {
     }
 
     pub(crate) fn finish(&mut self, backend: Backend, result: Result<(), StatusError>) {
-        (self.is_writing, self.uses_budget) = (false, false);
+        self.is_writing = false;
         if result.is_ok() {
             self.backend = Some(backend);
         }
         self.error = result.err();
-    }
-
-    /// Returns as much of `wanted` as may be written now.
-    ///
-    /// Without interceptors, the slice changes as often as a tenant's pods do. So it gains pods only within the budget of the
-    /// namespace. It loses them at once, because their addresses may come to belong to other pods.
-    fn within_budget(&mut self, wanted: Slice, other_writes: usize, pass: &Pass<'_, '_>) -> Slice {
-        let Some((sent, _)) = &self.sent else {
-            return wanted;
-        };
-        // No tenant decides when the interceptors go or return, and requests fail until that is written.
-        let is_urgent = sent.has_interceptors() || !pass.interceptors.is_empty();
-        if is_urgent || self.is_writing || wanted.backend() == Backend::Interceptors {
-            return wanted;
-        }
-        let mut remaining = sent.clone();
-        let is_wanted = |address: &_| wanted.content.addresses.contains(address);
-        remaining.content.addresses.retain(is_wanted);
-        if remaining == wanted {
-            return wanted;
-        }
-        self.uses_budget = pass.budget.take(1, other_writes) == 1;
-        self.waits_for_budget = !self.uses_budget;
-        if self.uses_budget { wanted } else { remaining }
     }
 
     fn write_if_due(&mut self, bypass: &Bypass, slice: Slice, pass: &Pass<'_, '_>) {

@@ -125,13 +125,6 @@ impl Slice {
         }
     }
 
-    pub(crate) fn has_interceptors(&self) -> bool {
-        match self.backend() {
-            Backend::Interceptors => !self.content.addresses.is_empty(),
-            Backend::Pods => !self.content.fallbacks.is_empty(),
-        }
-    }
-
     /// Whether the watch shows this slice of a pod.
     pub(crate) fn is_shown(&self, bypass: &Bypass) -> bool {
         let shown = bypass.pod_slices.get(&self.name);
