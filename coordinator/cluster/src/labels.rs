@@ -1,5 +1,6 @@
 //! Labels of pods and nodes.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
@@ -7,42 +8,39 @@ use crate::interner::Interner;
 
 /// A set of labels, sorted by key. Clones share the labels.
 ///
-/// All keys and values are in one string, because an allocation for each would be larger than most of them. Each one
-/// follows a character whose code is its length in bytes.
+/// They are the lines `key=value` of one string, because an allocation for each would be larger than most of them.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Labels(Arc<str>);
 
 impl Labels {
     /// Returns the value of the label `key`.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.iter()
-            .find_map(|(known, value)| (known == key).then_some(value))
+        // A binary search, because a tenant chooses the number of labels, and of the keys in a selector.
+        let mut lines = &*self.0;
+        loop {
+            let mut first_half = lines.bytes().take(lines.len() / 2);
+            let start = first_half.rposition(|byte| byte == b'\n');
+            let (before, rest) = lines.split_at(start.map_or(0, |end| end + 1));
+            let (line, after) = rest.split_once('\n')?;
+            let (known, value) = line.split_once('=')?;
+            lines = match key.cmp(known) {
+                Ordering::Less => before,
+                Ordering::Equal => return Some(value),
+                Ordering::Greater => after,
+            };
+        }
     }
 
     /// Returns all labels, sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let mut rest = &*self.0;
-        std::iter::from_fn(move || Some((take_text(&mut rest)?, take_text(&mut rest)?)))
+        let lines = self.0.split_terminator('\n');
+        lines.filter_map(|line| line.split_once('='))
     }
 
     /// Returns the copy that all equal sets share.
     pub(crate) fn shared(self, strings: &mut Interner<str>) -> Self {
         Self(strings.intern(self.0))
     }
-}
-
-/// Removes the first key or value from `rest`, and returns it.
-fn take_text<'a>(rest: &mut &'a str) -> Option<&'a str> {
-    let mut characters = rest.chars();
-    let length = characters.next()? as usize;
-    let (text, after) = characters.as_str().split_at_checked(length)?;
-    *rest = after;
-    Some(text)
-}
-
-/// Returns the character that precedes `text`. There is one for each length up to 55,295 bytes. Kubernetes allows 317.
-fn length_of(text: &str) -> Option<char> {
-    char::from_u32(u32::try_from(text.len()).ok()?)
 }
 
 impl<K: AsRef<str> + Ord, V: AsRef<str> + Ord> FromIterator<(K, V)> for Labels {
@@ -53,11 +51,9 @@ impl<K: AsRef<str> + Ord, V: AsRef<str> + Ord> FromIterator<(K, V)> for Labels {
         let mut text = String::new();
         for (key, value) in &pairs {
             let (key, value) = (key.as_ref(), value.as_ref());
-            if let (Some(key_length), Some(value_length)) = (length_of(key), length_of(value)) {
-                text.push(key_length);
-                text.push_str(key);
-                text.push(value_length);
-                text.push_str(value);
+            // Kubernetes allows none of these.
+            if !key.contains(['=', '\n']) && !value.contains('\n') {
+                text.extend([key, "=", value, "\n"]);
             }
         }
         Self(text.into())
@@ -89,10 +85,29 @@ mod tests {
     #[test]
     fn keys_and_values_may_be_empty_long_or_of_any_characters() {
         let long = "k".repeat(317);
-        let pairs = [("", "a"), ("empty", ""), (&long, "\0\u{3}"), ("ü", "日本")];
+        let pairs = [("", "a"), ("empty", ""), (&long, "a=b"), ("ü", "日本")];
         let labels: Labels = pairs.into_iter().rev().collect();
         assert_eq!(labels.iter().collect::<Vec<_>>(), pairs);
         assert_eq!(labels.get("empty"), Some(""));
         assert_eq!(Labels::default().iter().count(), 0);
+    }
+
+    #[test]
+    fn each_label_is_found_in_a_set_of_any_size() {
+        let label = |n: usize| (format!("key{n}"), "ü".repeat(n % 7));
+        for size in [0, 1, 2, 3, 100] {
+            let labels: Labels = (0..size).map(|n| label(2 * n)).collect();
+            for n in 0..=2 * size {
+                let (key, value) = label(n);
+                let is_in_set = n % 2 == 0 && n < 2 * size;
+                assert_eq!(labels.get(&key), is_in_set.then_some(value.as_str()));
+            }
+        }
+    }
+
+    #[test]
+    fn a_label_cannot_pose_as_another() {
+        let labels = Labels::from_iter([("a", "1\nb=2"), ("c=3", ""), ("d", "4")]);
+        assert_eq!(labels.iter().collect::<Vec<_>>(), [("d", "4")]);
     }
 }
