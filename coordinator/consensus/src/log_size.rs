@@ -31,13 +31,14 @@ pub(crate) async fn limit_log_size(node: Arc<Node>) {
                 let metrics = member.raft.metrics();
                 metrics.borrow_watched().snapshot.map_or(0, |id| id.index)
             };
-            // Only entries that a snapshot covers can be purged. The purge follows with a later check.
-            let result = if snapshot_index < purge_index {
-                member.raft.trigger().snapshot().await
-            } else {
-                member.raft.trigger().purge_log(purge_index).await
-            };
-            if result.is_err() {
+            // Only entries that a snapshot covers can be purged. The others follow with a later check.
+            let trigger = member.raft.trigger();
+            if trigger
+                .purge_log(purge_index.min(snapshot_index))
+                .await
+                .is_err()
+                || (snapshot_index < purge_index && trigger.snapshot().await.is_err())
+            {
                 return;
             }
         }
