@@ -308,7 +308,7 @@ impl Consensus {
     }
 
     /// Asks all other voters at once, and returns those that run the release 1e8d02b or an earlier
-    /// one. A voter that does not answer in time may do so, and is among them.
+    /// one. Voters that do not answer in time are included, because their release is unknown.
     pub async fn voters_of_earlier_releases(&self) -> Vec<NodeId> {
         other_voters::of_earlier_releases(&self.node).await
     }

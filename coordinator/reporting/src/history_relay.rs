@@ -14,7 +14,7 @@ use neap_units::ObjectKey;
 use crate::history::{DecisionRow, History, LoggedDecision};
 use crate::report_replica::LeaderReport;
 
-/// How often each change is sent. A replica reads only the latest report, which may be one of the leader.
+/// How often each change is sent. A report of the leader may replace a relayed one before it is read.
 const PASSES: usize = 3;
 /// Time for the receiver to read one report before the next replaces it.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -55,8 +55,10 @@ async fn relay_once(voter: NodeId, consensus: &Consensus, history: &History) -> 
     Some(())
 }
 
-/// Returns the leader in whose name `voter` reads a report. A leader skips its own, so it gets the next id of its term.
-/// That id is forgotten with its next report, and is less than that of any successor.
+/// Returns the author that a report for `voter` has to name.
+///
+/// A leader ignores reports in its own name. So a report for the leader names the next node id, in the same term. The
+/// leader's own next report replaces it, and so does that of any later term.
 fn author_for(voter: NodeId, leader: LeaderId) -> LeaderId {
     let node = NodeId(leader.node.0 + u64::from(leader.node == voter));
     LeaderId { node, ..leader }

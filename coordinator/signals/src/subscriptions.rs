@@ -42,7 +42,9 @@ impl FromIterator<Subscription> for Subscription {
 /// A target that depends on a pod, with the signals that it uses.
 type Subscriber = (ObjectKey, Subscription);
 
-/// The subscribers of a pod. Hardly ever more than one. Whoever holds them for long keeps [`CachedSubscribers`] outdated.
+/// The subscribers of a pod. Hardly ever more than one.
+///
+/// Hold them only briefly: while a clone exists, [`CachedSubscribers`] does not notice a change.
 pub(super) type PodSubscribers = Arc<[Subscriber]>;
 
 /// Returns the longest window over which a subscriber uses one of these signals; `None` if none does.
@@ -53,8 +55,8 @@ pub(super) fn longest_window(subscribers: &[Subscriber], signals: SignalSet) -> 
         .max()
 }
 
-/// Spares each point of a pod a search of all subscriptions. A change replaces the pod's subscribers, and so ends this
-/// reference to them.
+/// Caches the subscribers of a pod, so that its points need no lookup. A change of the subscriptions drops the old list,
+/// which invalidates this weak reference.
 #[derive(Debug, Default)]
 pub(super) struct CachedSubscribers(Option<Weak<[Subscriber]>>);
 
