@@ -4,10 +4,14 @@ import json
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from plan import PARTITIONS, SECONDS_PER_MESSAGE, START_SECONDS, Workload
 from results import Recording
+
+# The partition of each message is left to chance, and a threshold can turn a small difference into a large one.
+SEEDS = range(1, 16)
 
 
 def figure(name: str, value: float, unit: str) -> None:
@@ -48,32 +52,36 @@ def print_since(recording: Recording, begin: int, suffix: str) -> None:
 
 
 def print_simulation(recording: Recording, neap: Path, folder: Path) -> None:
-    simulated = {workload: simulate(workload, recording.plan.replicas, neap, folder) for workload in recording.outcomes}
+    plan = recording.plan
+    simulated = {one: [simulate(one, plan.replicas, seed, neap, folder) for seed in SEEDS] for one in recording.outcomes}
 
-    def replicas(workload: Workload) -> float:
-        plan, result = recording.plan, simulated[workload]
+    def replicas(workload: Workload, result: dict[str, Any]) -> float:
         before_load = plan.replicas * (result["seconds"] - plan.seconds)
         mean = (result["replicaSeconds"] - before_load) / plan.seconds
         return 100 * (mean / recording.mean_replicas(workload, 0) - 1)
 
-    def wait(workload: Workload) -> float:
-        return 100 * (simulated[workload]["queue"]["waitP99"] / recording.wait_p99(workload, 0) - 1)
+    def wait(workload: Workload, result: dict[str, Any]) -> float:
+        return 100 * (result["queue"]["waitP99"] / recording.wait_p99(workload, 0) - 1)
 
-    print("how far neap simulate is above or below the whole run:")
-    figures(recording, "simulated_replicas_deviation", replicas, "%")
-    figures(recording, "simulated_wait_p99_deviation", wait, "%")
+    print(f"how far neap simulate is above or below the whole run, in the median of {len(SEEDS)} seeds:")
+    for name, deviation in {"replicas": replicas, "wait_p99": wait}.items():
+        deviations = {one: [deviation(one, result) for result in results] for one, results in simulated.items()}
+        medians = {one: median(values) for one, values in deviations.items()}
+        figures(recording, f"simulated_{name}_deviation", medians.__getitem__, "%")
+        for one, values in deviations.items():
+            print(f"the seeds of {one.name} range from {min(values):+.0f} to {max(values):+.0f} %")
 
 
-def simulate(workload: Workload, replicas: int, neap: Path, folder: Path) -> dict[str, Any]:
+def simulate(workload: Workload, replicas: int, seed: int, neap: Path, folder: Path) -> dict[str, Any]:
     """Returns the figures, and stores the whole answer."""
     pods = f"ready={START_SECONDS}s,time-per-message={1000 * SECONDS_PER_MESSAGE:.0f}ms"
     # The counts of each second are random already.
-    queue = "spacing=even" + (f",partitions={PARTITIONS}" if workload.broker == "kafka" else "")
+    queue = f"spacing=even,seed={seed}" + (f",partitions={PARTITIONS}" if workload.broker == "kafka" else "")
     own = folder / workload.name
     files = ["-f", own / "manifests/scaledobject.json", "--load", own / "arrivals.csv"]
     command = [neap, "simulate", *files, "--replicas", str(replicas), "--pods", pods, "--queue", queue, "-o", "json"]
     answer = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if answer.returncode != 0:
         raise SystemExit(f"neap simulate has failed for {workload.name}; to repeat it, use --again {folder}")
-    (own / "simulated.json").write_text(answer.stdout)
+    (own / f"simulated-{seed}.json").write_text(answer.stdout)
     return json.loads(answer.stdout)["simulations"][0]["figures"]

@@ -16,7 +16,7 @@ pub struct QueueModel {
     pub spacing: Option<Spacing>,
     /// Selects the random numbers.
     pub seed: u64,
-    /// Number of partitions, if each has one consumer. They get equal shares of the messages.
+    /// Number of partitions, if each has one consumer. Each message goes to a random one.
     pub partitions: Option<u32>,
     /// Time between two commits of a consumer.
     pub commit: Duration,

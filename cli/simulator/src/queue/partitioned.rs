@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use fastrand::Rng;
 use neap_units::PartitionOffsets;
 
 use super::backlog::Backlog;
@@ -44,8 +45,8 @@ pub(super) struct Partitioned {
     commit_ticks: u64,
     rebalance_ticks: u64,
     partitions: Vec<Partition>,
-    /// The partition that gets the next message.
-    turn: usize,
+    /// Chooses the partitions of the messages.
+    keys: Rng,
     /// Members of the group, including those without a partition. `None` before the first tick.
     pods: Option<u64>,
     /// The tick of the pending rebalance. Until then, nobody reads the partitions of consumers that have left.
@@ -61,7 +62,7 @@ impl Partitioned {
             commit_ticks: ticks.within(model.commit) + 1,
             rebalance_ticks: ticks.within(model.rebalance),
             partitions: vec![Partition::default(); partitions.max(1) as usize],
-            turn: 0,
+            keys: Rng::with_seed(model.seed).fork(),
             pods: None,
             rebalances_at: None,
             consumers: Vec::new(),
@@ -98,15 +99,17 @@ impl Partitioned {
         }
     }
 
+    /// Messages go to random partitions, as with keys. Whole rounds are dealt evenly, which bounds the work of a tick.
     fn produce(&mut self, messages: u64, tick: u64) {
-        let count = self.partitions.len();
-        let (each, rest) = (messages / count as u64, (messages % count as u64) as usize);
-        let (earlier, later) = self.partitions.split_at_mut(self.turn);
-        let in_turn = later.iter_mut().chain(earlier).enumerate();
-        for (place, partition) in in_turn.take(messages.min(count as u64) as usize) {
-            partition.backlog.push(each + u64::from(place < rest), tick);
+        let count = self.partitions.len() as u64;
+        if messages >= count {
+            self.backlogs()
+                .for_each(|backlog| backlog.push(messages / count, tick));
         }
-        self.turn = (self.turn + rest) % count;
+        for _ in 0..messages % count {
+            let chosen = self.keys.u64(..count) as usize;
+            self.partitions[chosen].backlog.push(1, tick);
+        }
     }
 
     /// Consumers commit before they give up their partitions, and all of them pause.
