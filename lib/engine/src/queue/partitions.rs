@@ -40,6 +40,9 @@ struct Partition {
     backlog: Option<f64>,
     /// The last time at which it had a new or an unfinished message.
     used_at: Timestamp,
+    /// Whether its lag only falls to 1. The marker that ends a transaction has an offset, which many consumers do not
+    /// commit. `None` until the lag has been that low.
+    has_marker: Option<bool>,
 }
 
 impl Partition {
@@ -50,6 +53,7 @@ impl Partition {
             commit_interval: COMMIT_INTERVAL,
             backlog: None,
             used_at: at,
+            has_marker: None,
         }
     }
 
@@ -57,11 +61,30 @@ impl Partition {
         self.offsets.end.saturating_sub(self.offsets.committed) as f64
     }
 
+    /// The lag without the marker.
+    fn unfinished(&self) -> f64 {
+        self.lag() - f64::from(self.has_marker == Some(true))
+    }
+
+    /// `is_at_rest` says that the offsets have not changed for longer than a message explains.
+    fn look_for_marker(&mut self, is_at_rest: bool, known: &Known<'_>) {
+        // The last message of a slow pod looks the same for long, and has to keep that pod.
+        let is_slow = |pod_rate: f64| pod_rate * COMMIT_INTERVAL.as_secs_f64() < 1.0;
+        let is_likely = self.has_marker.is_none() && !known.pod_rate.is_some_and(is_slow);
+        let PartitionOffsets { end, committed, .. } = self.offsets;
+        self.has_marker = match end.saturating_sub(committed) {
+            _ if committed == 0 => None,
+            0 => Some(false),
+            1 if is_likely || is_at_rest => Some(true),
+            _ => self.has_marker,
+        };
+    }
+
     fn waiting(&self, at: Timestamp, known: &Known<'_>) -> f64 {
         match self.backlog {
             _ if self.is_stuck(at, known) => 0.0,
             Some(backlog) if at.since(self.progress_at) <= self.commit_interval * 3 / 2 => backlog,
-            _ => self.lag(),
+            _ => self.unfinished(),
         }
     }
 
@@ -90,20 +113,22 @@ impl Partition {
         }
         // Nothing was left but the marker of a transaction, so the wait begins now.
         let was_done = arrived > 0.0 && self.lag() <= 1.0 && self.is_stuck(at, known);
+        let is_at_rest = offsets == self.offsets && !self.is_moving(at, known);
         self.offsets = offsets;
+        self.look_for_marker(is_at_rest, known);
         if known.starts.ready() == 0 || was_done {
             (self.backlog, self.progress_at) = (None, at);
-        } else if completed > 0.0 || self.lag() == 0.0 {
+        } else if completed > 0.0 || self.unfinished() == 0.0 {
             // What has arrived since the commit may be finished too.
             let unseen = COMMIT_INTERVAL.div_duration_f64(at.since(since)).min(1.0);
-            let backlog = (self.lag() - arrived * unseen).max(0.0);
+            let backlog = (self.unfinished() - arrived * unseen).max(0.0);
             if completed >= BUSY_MESSAGES && backlog == 0.0 {
                 // The consumer has kept up, so it has chosen the time of this commit.
                 self.commit_interval = span.min(MAX_COMMIT_INTERVAL);
             }
             (self.backlog, self.progress_at) = (Some(backlog), at);
         }
-        if arrived > 0.0 || self.lag() > 0.0 {
+        if arrived > 0.0 || self.unfinished() > 0.0 {
             self.used_at = at;
         }
         Some((arrived, completed))
@@ -203,4 +228,51 @@ struct Backlog {
     partitions: u32,
     /// Whether it is large enough without the partitions that may be blocked.
     is_moving: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::queue::starts::Starts;
+
+    /// Reads 48 equal partitions of one consumer every second. Each phase has its seconds, the end and the commit.
+    /// Returns the messages that wait at last, and whether the consumer seems busy.
+    fn follow(pod_rate: Option<f64>, phases: &[(usize, u64, u64)]) -> (u32, bool) {
+        let time = |second: i64| Timestamp::from_millis(second * 1000);
+        let mut starts = Starts::default();
+        starts.observe(1, 1, time(0));
+        let known = Known {
+            starts: &starts,
+            pod_rate,
+            arrival_rate: None,
+            keeps_jumping: false,
+        };
+        let readings = phases
+            .iter()
+            .flat_map(|&(seconds, end, committed)| std::iter::repeat_n((end, committed), seconds));
+        let (mut partitions, mut last) = (Partitions::default(), (0, false));
+        for (second, (end, committed)) in (1..).zip(readings) {
+            let offsets = Vec::from_iter((0..48).map(|id| PartitionOffsets { id, end, committed }));
+            let times = (time(second - 1), time(second));
+            let (level, interval) = partitions.advance(&offsets, times, &known);
+            let is_busy = interval.is_some_and(|interval| interval.is_saturated);
+            last = (level.waiting as u32, is_busy);
+        }
+        last
+    }
+
+    #[test]
+    fn markers_of_transactions_are_no_backlog() {
+        assert_eq!(follow(None, &[(30, 10, 9)]), (0, false));
+        // The commit has come before the marker.
+        assert_eq!(follow(Some(5.0), &[(2, 10, 10), (30, 11, 10)]), (0, false));
+        assert_eq!(follow(None, &[(30, 10, 9), (10, 12, 9)]), (96, true));
+    }
+
+    #[test]
+    fn a_single_message_is_no_marker() {
+        assert_eq!(follow(None, &[(30, 1, 0)]), (48, true));
+        assert_eq!(follow(None, &[(2, 10, 10), (30, 11, 10)]), (48, true));
+        assert_eq!(follow(Some(0.01), &[(30, 10, 9)]), (48, true));
+    }
 }
