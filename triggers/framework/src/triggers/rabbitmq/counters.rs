@@ -18,9 +18,13 @@ impl Totals {
         let sum =
             |of_queue: fn(&Value) -> u64| queues.iter().map(of_queue).fold(0, u64::saturating_add);
         let waiting = sum(|queue| count(&queue["messages_ready"]));
-        // This total appears with the first delivery, and never with `rates_mode = none`.
-        let has_totals = |queue: &Value| queue["message_stats"]["deliver_get"].is_u64();
-        if !queues.iter().any(has_totals) {
+        // Totals appear with the first delivery, and never with `rates_mode = none`. Consumers over AMQP 1.0 or MQTT add
+        // nothing to them. A message that someone has fetched in the web interface must not hide that.
+        let counted = match sum(|queue| count(&queue["consumers"])) {
+            0 => sum(delivered),
+            _ => sum(delivered_to_consumers),
+        };
+        if counted == 0 {
             return QueueCounters::Depth(waiting);
         }
         let traffic = sum(enqueued).saturating_add(sum(delivered));
@@ -51,6 +55,12 @@ fn enqueued(queue: &Value) -> u64 {
 
 fn delivered(queue: &Value) -> u64 {
     count(&queue["message_stats"]["deliver_get"])
+}
+
+/// Without the messages that were fetched one by one.
+fn delivered_to_consumers(queue: &Value) -> u64 {
+    let totals = &queue["message_stats"];
+    count(&totals["deliver"]).saturating_add(count(&totals["deliver_no_ack"]))
 }
 
 fn unacknowledged(queue: &Value) -> u64 {
@@ -97,6 +107,21 @@ mod tests {
             totals.counters(&[unread, dead_letters, json!({"name": "new"})]),
             shared(68, 60, 6, 2)
         );
+    }
+
+    #[test]
+    fn totals_that_miss_the_consumers_are_not_used() {
+        let counters = |totals: Value| {
+            let mut consumed = queue(9, 0, totals);
+            consumed["consumers"] = json!(2);
+            Totals::default().counters(&[consumed])
+        };
+        let fetched = json!({"deliver_get": 1, "get": 1, "deliver": 0});
+        assert_eq!(counters(fetched), QueueCounters::Depth(9));
+        for name in ["deliver", "deliver_no_ack"] {
+            let totals = json!({"deliver_get": 1, name: 1});
+            assert_eq!(counters(totals), shared(10, 1, 9, 0));
+        }
     }
 
     #[test]
