@@ -269,6 +269,7 @@ pub(crate) fn source(object: &SimulatedObject, at: usize) -> QueueSource {
             Measure::Waiting
         },
         has_counters: false,
+        depth_is_waiting: false,
     })
 }
 

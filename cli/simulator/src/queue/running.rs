@@ -133,7 +133,10 @@ impl<'a> RunningQueue<'a> {
         let source = self.input.source;
         let (count, limited) = self.read_counters();
         if let Some(meter) = &mut self.meter {
-            let depth = QueueCounters::Depth(limited);
+            let depth = QueueCounters::Depth(match self.counters {
+                QueueCounters::Shared { waiting, .. } if source.depth_is_waiting => waiting,
+                _ => limited,
+            });
             let counters = if source.has_counters {
                 &self.counters
             } else {

@@ -10,6 +10,8 @@ pub struct QueueSource {
     pub measure: Measure,
     /// Whether the source counts the messages that arrive and that are finished.
     pub has_counters: bool,
+    /// Whether a goal gets the messages that wait as the depth, and not the value of the trigger.
+    pub depth_is_waiting: bool,
 }
 
 /// What the value of a trigger counts. In a partitioned queue, a message counts until it is committed.
@@ -88,6 +90,7 @@ impl QueueSource {
         Some(Self {
             measure,
             has_counters,
+            depth_is_waiting: trigger.kind == "aws-sqs-queue",
         })
     }
 }

@@ -116,6 +116,19 @@ fn a_goal_learns_the_rate_and_does_better_than_a_tight_threshold() {
 }
 
 #[test]
+fn a_goal_sees_no_messages_in_flight_in_sqs() {
+    let flags = "--target triggers[0]=5 --load generate:constant,value=0.5,for=20m,step=1s --pods time-per-message=30s --pace 5s";
+    let with_goal = |trigger_type| {
+        let mut object = scaled_object(trigger_type, json!({}));
+        object["metadata"]["annotations"] =
+            json!({"neap.dev/max-wait": "60s", "neap.dev/time-per-message": "30s"});
+        queue(&object, flags)
+    };
+    assert_eq!(with_goal("aws-sqs-queue"), with_goal("ibmmq"));
+    assert_ne!(with_goal("aws-sqs-queue"), with_goal("solace-event-queue"));
+}
+
+#[test]
 fn keda_starts_one_replica_at_its_next_poll() {
     let mut object = rabbitmq(1);
     object["spec"]["minReplicaCount"] = 0.into();

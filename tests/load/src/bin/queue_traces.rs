@@ -131,6 +131,7 @@ impl Trace {
             source: QueueSource {
                 measure: Measure::Waiting,
                 has_counters: true,
+                depth_is_waiting: false,
             },
             max_wait: None,
         })];
