@@ -68,8 +68,8 @@ pub struct QueueEstimate {
     pub ceiling: Option<i32>,
     /// Whether the source counts the messages that arrive and that are finished.
     pub has_counters: bool,
-    /// Whether messages have arrived since the reading before the last one, or a pod is still at work on one. `None`
-    /// until there are two readings in a row.
+    /// Whether messages have arrived since the reading before the last one. `None` if the queue may be in use all the
+    /// same: until there are two readings in a row, and while a message is in flight that is not abandoned.
     pub is_flowing: Option<bool>,
     /// Whether the queue or one of its partitions makes no progress.
     pub is_stuck: bool,
@@ -233,7 +233,9 @@ impl QueueMeter {
         };
         let is_at_work = self.level.in_flight > Some(0.0)
             && self.pod_rate().zip(self.moved_at).is_some_and(is_recent);
-        (self.unbroken_seconds > 0.0).then_some(has_arrivals || is_at_work)
+        // A new leader cannot tell a message in work from one that was abandoned long ago.
+        let is_known = self.unbroken_seconds > 0.0 && (has_arrivals || !is_at_work);
+        is_known.then_some(has_arrivals)
     }
 
     fn pods_hold_messages(&self) -> bool {

@@ -111,6 +111,20 @@ fn a_new_leader_does_not_wake_an_idle_target() {
 }
 
 #[test]
+fn a_new_leader_does_not_wake_an_idle_target_for_an_abandoned_message() {
+    let mut model = Model::new(Kind::Shared, 1);
+    (model.spec.min_replicas, model.spec.idle_replicas) = (3, Some(1));
+    model.spec.wait_goal.as_mut().unwrap().time_per_message = Some(Duration::from_secs(10));
+    model.seconds_per_message = 100_000.0;
+    model.add(1, 0.0);
+    model.run(600, 1e-9);
+    model.forget_results();
+    model.fail_over();
+    model.run(10, 1e-9);
+    assert_eq!(model.range(), (1, 1));
+}
+
+#[test]
 fn a_source_that_fails() {
     let models = check(|model| {
         model.is_failing = true;
