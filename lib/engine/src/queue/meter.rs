@@ -98,7 +98,7 @@ pub struct QueueMeter {
     has_gap: bool,
     /// Intervals in a row that were dropped.
     jumps: u8,
-    /// When a message last arrived or was finished, or else the time of the first reading.
+    /// When a message last arrived, was taken or was finished, or else the time of the first reading.
     moved_at: Option<Timestamp>,
     learner: PodRateLearner,
 }
@@ -155,9 +155,10 @@ impl QueueMeter {
             keeps_jumping: self.jumps >= MAX_JUMPS,
         };
         let (level, interval) = self.flow.advance(counters, at, &known);
+        let has_taken = level.in_flight > self.level.in_flight;
         self.level = level;
         let has_moved = |one: Interval| one.arrived > 0.0 || one.completed > Some(0.0);
-        if self.moved_at.is_none() || interval.is_some_and(has_moved) {
+        if self.moved_at.is_none() || has_taken || interval.is_some_and(has_moved) {
             self.moved_at = Some(at);
         }
         self.has_counters = !matches!(counters, QueueCounters::Depth(_));

@@ -136,6 +136,20 @@ fn a_long_job_outlasts_the_cooldown_unless_it_is_abandoned() {
 }
 
 #[test]
+fn a_job_that_has_waited_long_for_its_pod_is_not_abandoned() {
+    let mut model = Model::new(Kind::Shared, 1);
+    (model.spec.min_replicas, model.spec.cooldown) = (0, Duration::from_secs(30));
+    (model.seconds_per_message, model.start_seconds) = (60.0, 300.0);
+    let mut model = with_stated_time(model);
+    model.seconds_per_message = 100_000.0;
+    model.add(1, model.now());
+    model.run(300, 1e-9);
+    model.forget_results();
+    model.run(150, 1e-9);
+    assert!(model.range().0 >= 1);
+}
+
+#[test]
 fn what_was_learnt_survives_a_failover() {
     let mut model = Model::new(Kind::Partitioned(48), 1);
     model.run(300, 40.0);
