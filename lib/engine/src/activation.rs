@@ -56,9 +56,13 @@ pub(crate) fn keep_flowing_queues_active(
     observation: &Observation<'_>,
     spec: &ScalingSpec,
 ) {
-    // An unknown flow keeps an active target active, but does not activate an idle one.
+    // An unknown flow keeps an active target active, even if its pods are unknown too. It does not activate an idle one.
     let is_up = observation.spec_replicas > spec.idle_replicas.unwrap_or(0);
-    let flowing = |queue: &&QueueEstimate| queue.is_flowing.unwrap_or(is_up) && queue.ready > 0;
+    let flowing = |queue: &&QueueEstimate| {
+        queue
+            .is_flowing
+            .map_or(is_up, |flows| flows && queue.ready > 0)
+    };
     for queue in observation.queues.iter().filter(flowing) {
         if let Some(TriggerInput::Value(_)) = inputs.get(queue.trigger) {
             active[queue.trigger] = Some(true);
@@ -520,6 +524,27 @@ mod tests {
     use crate::observation::{Observation, Reading, ValueReading};
     use crate::spec::{Pause, TriggerSpec, ValueTarget};
     use crate::state::DecisionState;
+
+    #[test]
+    fn an_unknown_flow_keeps_a_target_active_whose_pods_are_not_seen() {
+        let inputs = [TriggerInput::Value(ValueReading {
+            values: &[MilliValue::ZERO],
+            active: None,
+            at: Timestamp::from_millis(0),
+        })];
+        let observation = Observation {
+            spec_replicas: 2,
+            status_replicas: 2,
+            ready_replicas: None,
+            pods: &[],
+            selector_error: None,
+            readings: &[],
+            queues: &[QueueEstimate::default()],
+        };
+        let mut active = [Some(false)];
+        keep_flowing_queues_active(&mut active, &inputs, &observation, &ScalingSpec::default());
+        assert_eq!(active, [Some(true)]);
+    }
 
     #[test]
     fn a_paused_activation_is_not_explained_as_inactivity() {
