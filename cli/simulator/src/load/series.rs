@@ -96,6 +96,10 @@ impl Series {
 
     /// Returns whether a value above 0 applies at some time from `start` to before `end`.
     pub(crate) fn has_load(&self, start: Timestamp, end: Timestamp) -> bool {
+        // Another column may be longer.
+        if start >= self.end() {
+            return false;
+        }
         let first = self.index_at(start, 0).unwrap_or(0);
         let points = self.points[first..].iter();
         points
@@ -242,6 +246,13 @@ mod tests {
             "the search may start behind the result"
         );
         assert_eq!(series.end(), second(40));
+    }
+
+    #[test]
+    fn there_is_no_load_after_the_end() {
+        let series = series(&[(0, Some(1)), (10, Some(2))]);
+        assert!(series.has_load(second(19), second(30)));
+        assert!(!series.has_load(second(20), second(30)));
     }
 
     #[test]
