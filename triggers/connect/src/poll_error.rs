@@ -87,6 +87,18 @@ pub enum PollError {
         /// What is wrong with the response.
         reason: String,
     },
+    /// The response exceeds the limit of a [`crate::ServerStream`]. The rest of it was not read.
+    #[error(
+        "parse: unusable response of {source_name}: it has at least {received} bytes, and at most {limit} are allowed; check the address and what is queried"
+    )]
+    TooLarge {
+        /// Kind of server.
+        source_name: &'static str,
+        /// Number of bytes that were read or announced.
+        received: usize,
+        /// Maximum number of bytes.
+        limit: usize,
+    },
 }
 
 impl PollError {
@@ -140,7 +152,7 @@ impl PollError {
             Self::Tls { .. } => Step::Tls,
             Self::Login { .. } => Step::Login,
             Self::Refused { .. } | Self::RateLimited { .. } => Step::Query,
-            Self::InvalidResponse { .. } => Step::Parse,
+            Self::InvalidResponse { .. } | Self::TooLarge { .. } => Step::Parse,
         })
     }
 

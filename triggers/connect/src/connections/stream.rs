@@ -267,10 +267,11 @@ impl ServerStream {
     fn count(&mut self, length: usize) -> Result<(), PollError> {
         self.received = self.received.saturating_add(length);
         if self.received > self.max_response {
-            let (received, limit) = (self.received, self.max_response);
-            return Err(self.invalid(format!(
-                "it has at least {received} bytes, and at most {limit} are allowed"
-            )));
+            return Err(PollError::TooLarge {
+                source_name: self.source_name,
+                received: self.received,
+                limit: self.max_response,
+            });
         }
         Ok(())
     }

@@ -158,7 +158,7 @@ impl RedisClient {
 
     /// Returns the length of the list in the last reply, if `error` says that its elements were too large to read.
     pub(crate) fn length_of_large_list(&self, error: &PollError) -> Option<u64> {
-        let is_large = matches!(error, PollError::InvalidResponse { reason, .. } if reason.starts_with("it has at least"));
+        let is_large = matches!(error, PollError::TooLarge { .. });
         self.node.announced.filter(|_| is_large)
     }
 

@@ -82,7 +82,7 @@ impl Commands for QuietStreams {
             words.extend(ends.iter().map(|end| end.stream.as_str()));
             words.extend(ends.iter().map(|end| end.last_id.as_str()));
             let reply = client.call(&words).await;
-            if let Err(PollError::InvalidResponse { .. }) = reply {
+            if let Err(PollError::TooLarge { .. }) = reply {
                 // New entries can exceed the limit of a reply. That ends the connection, so the rest is left out.
                 are_quiet.extend(ends.iter().map(|_| false));
                 break;

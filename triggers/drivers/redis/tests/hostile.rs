@@ -37,7 +37,7 @@ async fn no_memory_is_reserved_for_what_a_server_claims() {
         let error = poll_at("redis", server.port).await.expect_err("too long");
         server.wait_for_close().await;
         assert!(
-            matches!(&error, PollError::InvalidResponse { reason, .. } if reason.contains("at most 262144 are allowed")),
+            matches!(error, PollError::TooLarge { limit: 262_144, .. }),
             "{reply:?}: {error}"
         );
     }

@@ -49,6 +49,7 @@ async fn poll_hostile(trigger_type: &str, script: &Script<'_>) -> String {
     server.wait_for_close().await;
     match error {
         PollError::InvalidResponse { reason, .. } => reason,
+        error @ PollError::TooLarge { .. } => error.to_string(),
         other => panic!("{other}"),
     }
 }
