@@ -63,7 +63,7 @@ impl Target {
         if !sources.cache.has_current_pods(namespace, sources.now) {
             // The work of unseen pods would count for the others. New meters learn nothing and remove no pod.
             former.clear();
-            // Pods that are long gone must not activate the target.
+            // Pods that are long gone are no capacity.
             workers.ready = workers.ready.min(workers.replicas);
         }
         let estimate = |&position: &usize| {

@@ -28,6 +28,11 @@ impl Backlog {
         self.arrived - self.taken
     }
 
+    /// Returns when the message arrived that has waited longest.
+    pub(super) fn oldest_tick(&self) -> Option<u64> {
+        Some(self.cohorts.front()?.tick)
+    }
+
     pub(super) fn push(&mut self, messages: u64, tick: u64) {
         if messages == 0 {
             return;

@@ -30,10 +30,8 @@ impl Partition {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug)]
 struct Consumer {
-    /// The one of its partitions that it reads next.
-    turn: usize,
     /// The last tick of its current work.
     busy_until: u64,
     commits_at: u64,
@@ -45,8 +43,8 @@ pub(super) struct Partitioned {
     commit_ticks: u64,
     rebalance_ticks: u64,
     partitions: Vec<Partition>,
-    /// Chooses the partitions of the messages.
-    keys: Rng,
+    /// Chooses the partitions of the messages, and when each consumer's timer of commits begins.
+    random: Rng,
     /// Members of the group, including those without a partition. `None` before the first tick.
     pods: Option<u64>,
     /// The tick of the pending rebalance. Until then, nobody reads the partitions of consumers that have left.
@@ -62,7 +60,7 @@ impl Partitioned {
             commit_ticks: ticks.within(model.commit) + 1,
             rebalance_ticks: ticks.within(model.rebalance),
             partitions: vec![Partition::default(); partitions.max(1) as usize],
-            keys: Rng::with_seed(model.seed).fork(),
+            random: Rng::with_seed(model.seed).fork(),
             pods: None,
             rebalances_at: None,
             consumers: Vec::new(),
@@ -107,7 +105,7 @@ impl Partitioned {
                 .for_each(|backlog| backlog.push(messages / count, tick));
         }
         for _ in 0..messages % count {
-            let chosen = self.keys.u64(..count) as usize;
+            let chosen = self.random.u64(..count) as usize;
             self.partitions[chosen].backlog.push(1, tick);
         }
     }
@@ -120,15 +118,12 @@ impl Partitioned {
             partition.fetched = partition.backlog.arrived;
         }
         let count = pods.min(self.partitions.len() as u64);
-        self.consumers.resize(count as usize, Consumer::default());
-        for (index, consumer) in (1..).zip(&mut self.consumers) {
-            // The consumers' timers are independent of each other.
-            let phase = self.commit_ticks.saturating_mul(index) / count;
-            *consumer = Consumer {
-                turn: 0,
-                busy_until: consumer.busy_until.max(resumes_after),
-                commits_at: resumes_after.saturating_add(phase),
-            };
+        self.consumers.resize_with(count as usize, || Consumer {
+            busy_until: 0,
+            commits_at: tick.saturating_add(self.random.u64(..self.commit_ticks)),
+        });
+        for consumer in &mut self.consumers {
+            consumer.busy_until = consumer.busy_until.max(resumes_after);
         }
     }
 
@@ -148,28 +143,29 @@ impl Partitioned {
 }
 
 impl Consumer {
-    /// Reads its partitions in turn, until it has enough for a tick or all are empty.
+    /// Takes messages until it has enough for a tick, or its partitions are empty.
     ///
-    /// After a rebalance, a client fetches the backlog of each partition in one piece, and works through one after the other.
+    /// A client fetches messages as they arrive, and works in that order. But after a rebalance, it fetches the backlog of
+    /// each partition in one piece.
     fn work(&mut self, own: &mut [Partition], ticks: Ticks, tick: u64, waits: &mut Waits) {
-        let (mut room, mut empty) = (ticks.batch, 0);
-        while room > 0 && empty < own.len() {
-            let unfinished = own.iter().position(|one| one.backlog.taken < one.fetched);
-            self.turn = unfinished.unwrap_or(self.turn);
-            let next = if self.turn + 1 < own.len() {
-                self.turn + 1
-            } else {
-                0
-            };
-            let partition = &mut own[std::mem::replace(&mut self.turn, next)];
-            let taken = partition.backlog.take_oldest(room, tick, waits);
-            if taken == 0 {
-                empty += 1;
-                continue;
-            }
-            (room, empty) = (room - taken, 0);
+        let mut room = ticks.batch;
+        while room > 0
+            && let Some(partition) = next_to_read(own)
+        {
+            room -= partition.backlog.take_oldest(room, tick, waits);
             self.busy_until = tick + ticks.per_batch - 1;
             partition.busy_until = self.busy_until;
         }
     }
+}
+
+fn next_to_read(own: &mut [Partition]) -> Option<&mut Partition> {
+    let fetched_at = |one: &Partition| match one.backlog.taken < one.fetched {
+        true => Some(0),
+        false => one.backlog.oldest_tick(),
+    };
+    own.iter_mut()
+        .filter_map(|one| Some((fetched_at(one)?, one)))
+        .min_by_key(|(tick, _)| *tick)
+        .map(|(_, one)| one)
 }

@@ -68,11 +68,12 @@ fn the_consumer_with_the_most_partitions_sets_the_pace() {
             format!("--load {load} --pods time-per-message=100ms --queue partitions={partitions}");
         queue(&fixed(pods), &flags)["waitMax"].take()
     };
-    assert_near(&longest(5, 5), 0.0, 0.5);
+    // By chance, a partition gets more than its share for a moment.
+    assert!(number(&longest(5, 5)) < 3.0);
     // One of the five has two partitions: 15 messages a second, of which it handles 10.
-    assert_near(&longest(5, 6), 100.0, 2.0);
+    assert_near(&longest(5, 6), 100.0, 6.0);
     // Six of the nine idle.
-    assert_near(&longest(9, 3), 100.0, 2.0);
+    assert_near(&longest(9, 3), 100.0, 6.0);
 }
 
 #[test]
