@@ -67,10 +67,8 @@ impl Partition {
     }
 
     /// `is_at_rest` says that the offsets have not changed for longer than a message explains.
-    fn look_for_marker(&mut self, is_at_rest: bool, known: &Known<'_>) {
-        // The last message of a slow pod looks the same for long, and has to keep that pod.
-        let is_slow = |pod_rate: f64| pod_rate * COMMIT_INTERVAL.as_secs_f64() < 1.0;
-        let is_likely = self.has_marker.is_none() && !known.pod_rate.is_some_and(is_slow);
+    fn look_for_marker(&mut self, is_at_rest: bool, expects_markers: bool) {
+        let is_likely = self.has_marker.is_none() && expects_markers;
         let PartitionOffsets { end, committed, .. } = self.offsets;
         self.has_marker = match end.saturating_sub(committed) {
             _ if committed == 0 => None,
@@ -104,6 +102,7 @@ impl Partition {
         offsets: PartitionOffsets,
         (since, at): (Timestamp, Timestamp),
         known: &Known<'_>,
+        expects_markers: bool,
     ) -> Option<(f64, f64)> {
         let arrived = offsets.end.checked_sub(self.offsets.end)? as f64;
         let completed = offsets.committed.checked_sub(self.offsets.committed)? as f64;
@@ -115,7 +114,7 @@ impl Partition {
         let was_done = arrived > 0.0 && self.lag() <= 1.0 && self.is_stuck(at, known);
         let is_at_rest = offsets == self.offsets && !self.is_moving(at, known);
         self.offsets = offsets;
-        self.look_for_marker(is_at_rest, known);
+        self.look_for_marker(is_at_rest, expects_markers);
         if known.starts.ready() == 0 || was_done {
             (self.backlog, self.progress_at) = (None, at);
         } else if completed > 0.0 || self.unfinished() == 0.0 {
@@ -150,6 +149,7 @@ impl Partitions {
     ) -> (Level, Option<Interval>) {
         // The commit that shows the end of a backlog belongs to the time before it.
         let backlog = self.backlog(since, known);
+        let expects_markers = self.expects_markers(offsets, known);
         let before = std::mem::take(&mut self.all);
         let mut is_continuous = !before.is_empty() && before.len() == offsets.len();
         let (mut arrived, mut completed) = (0.0, 0.0);
@@ -158,7 +158,7 @@ impl Partitions {
             let change = former
                 .as_mut()
                 .filter(|former| former.offsets.id == offsets.id)
-                .and_then(|former| former.advance(offsets, (since, at), known));
+                .and_then(|former| former.advance(offsets, (since, at), known, expects_markers));
             is_continuous &= change.is_some();
             let (new, committed) = change.unwrap_or_default();
             (arrived, completed) = (arrived + new, completed + committed);
@@ -184,6 +184,16 @@ impl Partitions {
             is_saturated: backlog.is_some(),
         };
         (self.level(at, known), is_continuous.then_some(interval))
+    }
+
+    /// Whether a lag of 1 is more likely a marker than a message. Mistaking messages would hide a small backlog.
+    fn expects_markers(&self, offsets: &[PartitionOffsets], known: &Known<'_>) -> bool {
+        // The last message of a slow pod looks the same for long, and has to keep that pod.
+        let is_slow = |pod_rate: f64| pod_rate * COMMIT_INTERVAL.as_secs_f64() < 1.0;
+        let is_at_end = |one: &PartitionOffsets| one.committed > 0 && one.committed >= one.end;
+        !known.pod_rate.is_some_and(is_slow)
+            && !offsets.iter().any(is_at_end)
+            && self.count(|one| one.has_marker == Some(false)) == 0
     }
 
     /// Returns `None` unless enough messages wait to keep the consumers busy, spread over the partitions.
