@@ -3,7 +3,7 @@
 use neap_units::Timestamp;
 
 use super::flow::{Interval, Level};
-use super::learnt::{Basis, PodRate};
+use super::learnt::PodRate;
 
 /// Shortest time without a backlog for an estimate. It begins anew after four times as long.
 const ESTIMATE_SECONDS: f64 = 15.0;
@@ -84,10 +84,7 @@ impl Calm {
         if !can_remove_pods || next > MAX_GUESS * self.handled() {
             return last;
         }
-        Some(PodRate {
-            basis: Basis::Guess,
-            ..PodRate::estimated(next, now)
-        })
+        Some(PodRate::guessed(next, now))
     }
 
     pub(super) fn estimate(&self, has_rate: bool) -> Option<f64> {

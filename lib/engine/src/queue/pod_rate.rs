@@ -58,6 +58,10 @@ pub(super) struct PodRateLearner {
     unfinished: Measurement,
     measurements: VecDeque<Measurement>,
     calm: Calm,
+    /// The intervals since a backlog of partitions began, whether they had one or not.
+    since_backlog: Option<Calm>,
+    /// The most that a pod has handled per second in such intervals, until their backlog is gone.
+    handled_in_backlog: Option<f64>,
     ceiling: CeilingDetector,
 }
 
@@ -70,6 +74,9 @@ impl PodRateLearner {
         learnt: &mut Learnt,
         now: Timestamp,
     ) {
+        if level.partitions.is_some() && pods.ready > 0 {
+            self.follow_backlog(interval, level, pods, &mut learnt.pod_rate, now);
+        }
         if interval.busy.is_some() && pods.ready > 0 {
             self.calm = Calm::default();
             return self.add_busy(interval, pods, learnt, now);
@@ -94,6 +101,37 @@ impl PodRateLearner {
             if pods.stated_rate.is_none() || learnt.pod_rate.is_some() {
                 self.estimate(&mut learnt.pod_rate, level.partitions.is_some(), now);
             }
+        }
+    }
+
+    /// Rebalances and lumps of commits can leave too little of a backlog to measure. But pods can do at least what they
+    /// have handled in it.
+    fn follow_backlog(
+        &mut self,
+        interval: &Interval,
+        level: &Level,
+        pods: &Pods,
+        rate: &mut Option<PodRate>,
+        now: Timestamp,
+    ) {
+        if interval.is_saturated || self.since_backlog.is_some() {
+            let sums = self.since_backlog.get_or_insert_default();
+            sums.add(interval, level, pods.range.most, None);
+        }
+        if let Some(sums) = self.since_backlog.take_if(|sums| sums.is_enough()) {
+            let best = self.handled_in_backlog.get_or_insert(0.0);
+            *best = best.max(sums.handled());
+        }
+        // While the backlog lasts, a rate that is too low would ask for far too many pods.
+        let Some(handled) = self.handled_in_backlog.take_if(|_| !interval.is_saturated) else {
+            return;
+        };
+        match rate {
+            None if pods.stated_rate.is_none() => *rate = Some(PodRate::guessed(handled, now)),
+            Some(known) if matches!(known.basis, Basis::Guess | Basis::Estimated) => {
+                known.per_second = known.per_second.max(handled);
+            }
+            _ => {}
         }
     }
 

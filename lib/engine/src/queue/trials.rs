@@ -27,6 +27,13 @@ impl PodRate {
         }
     }
 
+    pub(super) fn guessed(per_second: f64, at: Timestamp) -> Self {
+        Self {
+            basis: Basis::Guess,
+            ..Self::estimated(per_second, at)
+        }
+    }
+
     /// Returns this rate without trials beyond `highest`.
     pub(super) fn below(self, highest: f64) -> Self {
         Self {

@@ -83,6 +83,20 @@ fn consumers_are_removed_step_by_step_until_a_backlog_shows_their_rate() {
 }
 
 #[test]
+fn a_backlog_that_rebalances_keep_from_being_measured_gives_a_first_guess() {
+    let mut model = Model::new(Kind::Partitioned(48), 1);
+    model.start_seconds = 1.0;
+    model.add(400, 0.0);
+    for replicas in [4, 5].repeat(5) {
+        (model.spec.min_replicas, model.spec.max_replicas) = (replicas, replicas);
+        model.run(7, 2.0);
+    }
+    let guess = model.calculation().unwrap();
+    assert_eq!(guess.basis, Basis::Guess);
+    assert!((2.0..5.0).contains(&guess.pod_rate), "{guess:?}");
+}
+
+#[test]
 fn a_depth_needs_the_time_per_message() {
     let mut model = Model::new(Kind::Depth, 1);
     model.run(120, 40.0);
