@@ -2,7 +2,7 @@
 
 use neap_units::Timestamp;
 
-use super::flow::{Interval, Level};
+use super::flow::{Interval, Level, MIN_JUMP};
 use super::learnt::PodRate;
 
 /// Shortest time without a backlog for an estimate. It begins anew after four times as long.
@@ -25,6 +25,8 @@ const MAX_GUESS: f64 = 3.0;
 pub(super) struct Calm {
     seconds: f64,
     completed: f64,
+    /// The most messages that were finished in one interval.
+    largest_lump: f64,
     pod_seconds: f64,
     in_flight_seconds: f64,
     /// Sum of the readings, which says how far chance can have distorted them.
@@ -49,7 +51,9 @@ impl Calm {
             .zip(cpu_share)
             .map(|(sum, share)| sum + share * pod_seconds);
         self.seconds += interval.seconds;
-        self.completed += interval.completed.unwrap_or(0.0);
+        let completed = interval.completed.unwrap_or(0.0);
+        self.completed += completed;
+        self.largest_lump = self.largest_lump.max(completed);
         self.pod_seconds += pod_seconds;
         let in_flight = level.in_flight.unwrap_or(0.0);
         self.in_flight_seconds += in_flight * interval.seconds;
@@ -65,6 +69,11 @@ impl Calm {
     pub(super) fn is_complete(&self) -> bool {
         let lacks_readings = (1.0..ESTIMATE_MESSAGES).contains(&self.in_flight_seen);
         self.is_enough() && self.seconds >= 4.0 * ESTIMATE_SECONDS && !lacks_readings
+    }
+
+    /// Whether one interval has most of the messages. They may have been purged, or finished long before.
+    pub(super) fn is_one_lump(&self) -> bool {
+        self.largest_lump > MIN_JUMP.max(self.completed / 2.0)
     }
 
     /// Messages per second and pod.

@@ -14,7 +14,7 @@ const OVERDUE_MESSAGES: f64 = 20.0;
 /// Pods do not suddenly become faster by this factor. A counter that says so has jumped.
 const MAX_SPEED_UP: f64 = 5.0;
 /// Smaller differences are never taken for a jump or a purge.
-const MIN_JUMP: f64 = 100.0;
+pub(super) const MIN_JUMP: f64 = 100.0;
 /// Without a backlog, a depth does not show the arrivals. They are taken to be this share of the last estimate, which
 /// removes pods slowly until a backlog shows them again.
 const UNSEEN_ARRIVALS: f64 = 0.9;

@@ -118,7 +118,9 @@ impl PodRateLearner {
             let sums = self.since_backlog.get_or_insert_default();
             sums.add(interval, level, pods.range.most, None);
         }
-        if let Some(sums) = self.since_backlog.take_if(|sums| sums.is_enough()) {
+        if let Some(sums) = self.since_backlog.take_if(|sums| sums.is_enough())
+            && !sums.is_one_lump()
+        {
             let best = self.handled_in_backlog.get_or_insert(0.0);
             *best = best.max(sums.handled());
         }

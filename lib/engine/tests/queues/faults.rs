@@ -51,6 +51,22 @@ fn a_purged_queue() {
 }
 
 #[test]
+fn a_purge_between_rebalances_is_not_taken_for_work() {
+    let mut model = Model::new(Kind::Partitioned(48), 1);
+    model.start_seconds = 1.0;
+    model.add(3_000, 0.0);
+    for (step, replicas) in [4, 5].repeat(3).into_iter().enumerate() {
+        (model.spec.min_replicas, model.spec.max_replicas) = (replicas, replicas);
+        if step == 2 {
+            model.purge();
+        }
+        model.run(7, 2.0);
+    }
+    let learnt = model.calculation();
+    assert!(learnt.is_none_or(|one| one.pod_rate <= 6.0), "{learnt:?}");
+}
+
+#[test]
 fn a_long_rebalance() {
     check(|model| {
         model.paused_until = model.now() + 45.0;
