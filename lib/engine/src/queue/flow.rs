@@ -89,6 +89,8 @@ pub(super) struct Known<'a> {
     pub(super) pod_rate: Option<f64>,
     /// `None` before the first interval.
     pub(super) arrival_rate: Option<f64>,
+    /// Messages per second that a pod may handle, even if `pod_rate` is lower.
+    pub(super) possible_rate: f64,
     /// Whether the last intervals were dropped too. Counters that keep jumping are believed.
     pub(super) keeps_jumping: bool,
 }
@@ -97,7 +99,7 @@ impl Known<'_> {
     /// Whether `pods` can have finished `completed` messages in `seconds`.
     pub(super) fn is_plausible(&self, completed: f64, pods: u32, seconds: f64) -> bool {
         let rate = match (self.pod_rate, self.arrival_rate) {
-            (Some(pod_rate), _) => pod_rate * f64::from(pods.max(1)),
+            (Some(pod_rate), _) => pod_rate.max(self.possible_rate) * f64::from(pods.max(1)),
             // An idle queue may become busy at any rate, and the next interval shows that.
             (None, Some(arrival_rate)) => arrival_rate * MAX_SPEED_UP,
             (None, None) => return true,

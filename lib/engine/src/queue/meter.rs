@@ -152,6 +152,7 @@ impl QueueMeter {
             starts: &self.starts,
             pod_rate,
             arrival_rate: self.arrivals.as_ref().map(Arrivals::mean),
+            possible_rate: self.possible_rate(),
             keeps_jumping: self.jumps >= MAX_JUMPS,
         };
         let (level, interval) = self.flow.advance(counters, at, &known);
@@ -248,6 +249,16 @@ impl QueueMeter {
         let arrival_rate = self.arrivals.as_ref().map_or(0.0, Arrivals::mean);
         let limit = 2.0 * in_work + arrival_rate * self.goal.max_wait.as_secs_f64();
         in_work > 0.0 && self.level.in_flight.is_some_and(|count| count > limit)
+    }
+
+    /// A guess from a quiet time can be far too low. Pods that keep up with more messages are no jump.
+    fn possible_rate(&self) -> f64 {
+        match (self.pod_rate(), &self.arrivals) {
+            (Some((_, Basis::Guess)), Some(arrivals)) => {
+                arrivals.recent() / f64::from(self.starts.ready().max(1))
+            }
+            _ => 0.0,
+        }
     }
 
     fn stated_rate(&self) -> Option<f64> {

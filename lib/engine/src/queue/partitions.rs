@@ -255,6 +255,7 @@ mod tests {
             starts: &starts,
             pod_rate,
             arrival_rate: None,
+            possible_rate: 0.0,
             keeps_jumping: false,
         };
         let readings = phases

@@ -67,6 +67,16 @@ fn a_purge_between_rebalances_is_not_taken_for_work() {
 }
 
 #[test]
+fn a_low_guess_does_not_turn_commits_into_jumps() {
+    let mut model = Model::new(Kind::Partitioned(1), 1);
+    (model.spec.min_replicas, model.spec.max_replicas) = (1, 1);
+    model.seconds_per_message = 0.0001;
+    model.run(120, 3.0);
+    model.run(180, 300.0);
+    assert!(!model.last.unwrap().explanation.queues[0].is_held);
+}
+
+#[test]
 fn a_long_rebalance() {
     check(|model| {
         model.paused_until = model.now() + 45.0;
