@@ -166,6 +166,13 @@ impl Partitions {
             self.all
                 .push(advanced.unwrap_or(Partition::new(offsets, at)));
         }
+        // A purge can be small in each partition, and large in all.
+        let commits = before.iter().zip(offsets);
+        let commits = commits.filter(|(former, new)| former.offsets.committed < new.committed);
+        let spans = commits.map(|(former, _)| at.since(former.progress_at));
+        let span = spans.fold(COMMIT_INTERVAL, Duration::max).as_secs_f64();
+        let pods = known.starts.range(since).most;
+        is_continuous &= known.pod_rate.is_none() || known.is_plausible(completed, pods, span);
         let seconds = at.since(since).as_secs_f64();
         let is_undisturbed = since >= known.starts.last_change() + REBALANCE + COMMIT_INTERVAL;
         let busy = backlog.filter(|_| is_undisturbed).map(|backlog| {

@@ -51,6 +51,18 @@ fn a_purged_queue() {
 }
 
 #[test]
+fn a_purge_that_is_small_in_each_partition_is_noticed() {
+    let mut model = Model::new(Kind::Partitioned(48), 1);
+    model.spec.max_replicas = 12;
+    model.run(240, RATE);
+    model.add(7_000, model.now());
+    model.run(10, RATE);
+    model.purge();
+    model.run(5, RATE);
+    assert!(model.last.unwrap().explanation.queues[0].is_held);
+}
+
+#[test]
 fn a_purge_between_rebalances_is_not_taken_for_work() {
     let mut model = Model::new(Kind::Partitioned(48), 1);
     model.start_seconds = 1.0;
