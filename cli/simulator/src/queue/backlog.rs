@@ -28,7 +28,7 @@ impl Backlog {
         self.arrived - self.taken
     }
 
-    /// Returns when the message arrived that has waited longest.
+    /// Returns the tick in which the oldest waiting message arrived.
     pub(super) fn oldest_tick(&self) -> Option<u64> {
         Some(self.cohorts.front()?.tick)
     }

@@ -43,7 +43,7 @@ pub(super) struct Partitioned {
     commit_ticks: u64,
     rebalance_ticks: u64,
     partitions: Vec<Partition>,
-    /// Chooses the partitions of the messages, and when each consumer's timer of commits begins.
+    /// Chooses the partitions of the messages, and when each consumer first commits.
     random: Rng,
     /// Members of the group, including those without a partition. `None` before the first tick.
     pods: Option<u64>,

@@ -10,7 +10,7 @@ pub struct QueueSource {
     pub measure: Measure,
     /// Whether the source counts the messages that arrive and that are finished.
     pub has_counters: bool,
-    /// Whether a goal gets the messages that wait as the depth, and not the value of the trigger.
+    /// Whether the depth for a goal leaves out the messages in flight, even if the trigger's value counts them.
     pub depth_is_waiting: bool,
 }
 

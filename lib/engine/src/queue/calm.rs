@@ -20,7 +20,7 @@ const GUESS_STEP: f64 = 1.2;
 /// It stays below this multiple of the rate that the pods have handled. That is enough to halve them.
 const MAX_GUESS: f64 = 3.0;
 
-/// Sums over the latest intervals without a backlog, each weighted with its length.
+/// Sums over consecutive intervals, each weighted with its length. Estimates and guesses need intervals without a backlog.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Calm {
     seconds: f64,

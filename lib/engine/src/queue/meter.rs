@@ -68,8 +68,8 @@ pub struct QueueEstimate {
     pub ceiling: Option<i32>,
     /// Whether the source counts the messages that arrive and that are finished.
     pub has_counters: bool,
-    /// Whether messages have arrived since the reading before the last one. `None` if the queue may be in use all the
-    /// same: until there are two readings in a row, and while a message is in flight that is not abandoned.
+    /// Whether messages have arrived since the reading before the last one. `None` until there are two readings in a
+    /// row. Also `None` if nothing has arrived, but a pod may still be working on a message.
     pub is_flowing: Option<bool>,
     /// Whether the queue or one of its partitions makes no progress.
     pub is_stuck: bool,
@@ -235,7 +235,7 @@ impl QueueMeter {
         };
         let is_at_work = self.level.in_flight > Some(0.0)
             && self.pod_rate().zip(self.moved_at).is_some_and(is_recent);
-        // A new leader cannot tell a message in work from one that was abandoned long ago.
+        // A new leader cannot tell a message in progress from one that was abandoned long ago.
         let is_known = self.unbroken_seconds > 0.0 && (has_arrivals || !is_at_work);
         is_known.then_some(has_arrivals)
     }
@@ -251,7 +251,7 @@ impl QueueMeter {
         in_work > 0.0 && self.level.in_flight.is_some_and(|count| count > limit)
     }
 
-    /// A guess from a quiet time can be far too low. Pods that keep up with more messages are no jump.
+    /// A guess from a quiet time can be far too low. Commits that match the arrivals must not look like a jump then.
     fn possible_rate(&self) -> f64 {
         match (self.pod_rate(), &self.arrivals) {
             (Some((_, Basis::Guess)), Some(arrivals)) => {

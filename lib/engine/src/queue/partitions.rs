@@ -66,7 +66,7 @@ impl Partition {
         self.lag() - f64::from(self.has_marker == Some(true))
     }
 
-    /// `is_at_rest` says that the offsets have not changed for longer than a message explains.
+    /// `is_at_rest` says that the offsets have been unchanged for longer than one message could take.
     fn look_for_marker(&mut self, is_at_rest: bool, expects_markers: bool) {
         let is_likely = self.has_marker.is_none() && expects_markers;
         let PartitionOffsets { end, committed, .. } = self.offsets;
@@ -193,7 +193,7 @@ impl Partitions {
         (self.level(at, known), is_continuous.then_some(interval))
     }
 
-    /// Whether a lag of 1 is more likely a marker than a message. Mistaking messages would hide a small backlog.
+    /// Whether a lag of 1 is more likely a marker than a message. A wrong "yes" would hide a small backlog.
     fn expects_markers(&self, offsets: &[PartitionOffsets], known: &Known<'_>) -> bool {
         // The last message of a slow pod looks the same for long, and has to keep that pod.
         let is_slow = |pod_rate: f64| pod_rate * COMMIT_INTERVAL.as_secs_f64() < 1.0;

@@ -58,9 +58,9 @@ pub(super) struct PodRateLearner {
     unfinished: Measurement,
     measurements: VecDeque<Measurement>,
     calm: Calm,
-    /// The intervals since a backlog of partitions began, whether they had one or not.
+    /// The intervals since a backlog of partitions began, including those after its end.
     since_backlog: Option<Calm>,
-    /// The most that a pod has handled per second in such intervals, until their backlog is gone.
+    /// The highest rate per pod in such intervals. It is applied when the backlog is gone.
     handled_in_backlog: Option<f64>,
     ceiling: CeilingDetector,
 }
@@ -104,8 +104,8 @@ impl PodRateLearner {
         }
     }
 
-    /// Rebalances and lumps of commits can leave too little of a backlog to measure. But pods can do at least what they
-    /// have handled in it.
+    /// Takes the throughput during a backlog as a lower bound of the rate. Rebalances and infrequent commits can leave
+    /// too little of that backlog for a measurement.
     fn follow_backlog(
         &mut self,
         interval: &Interval,

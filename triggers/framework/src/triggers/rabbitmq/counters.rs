@@ -57,7 +57,7 @@ fn delivered(queue: &Value) -> u64 {
     count(&queue["message_stats"]["deliver_get"])
 }
 
-/// Without the messages that were fetched one by one.
+/// Leaves out `basic.get`, which the web interface uses.
 fn delivered_to_consumers(queue: &Value) -> u64 {
     let totals = &queue["message_stats"];
     count(&totals["deliver"]).saturating_add(count(&totals["deliver_no_ack"]))
