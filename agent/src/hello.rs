@@ -41,6 +41,7 @@ fn capabilities(config: &Config, sources: &Sources, machine: &Machine) -> Capabi
         Mode::V1 => CgroupMode::V1,
     };
     Capabilities {
+        scrapes: false,
         cgroup_mode: mode.into(),
         cgroup_driver: driver(hierarchies, config.kubelet_cgroup_root.as_deref()).into(),
         kernel: machine.kernel.clone(),

@@ -188,6 +188,7 @@ fn scaled_object(
             Source::NodeLocal(NodeLocal::AcceptQueue(queue)) => InputKind::PerPod(queue.window),
             Source::NodeLocal(NodeLocal::Pressure(pressure)) => InputKind::PerPod(pressure.window),
             Source::Polled(_)
+            | Source::PodMetric(_)
             | Source::Spool(_)
             | Source::Workload(_)
             | Source::Requests(_)

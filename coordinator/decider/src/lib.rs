@@ -55,6 +55,7 @@ mod invalid_triggers;
 mod limits_only;
 mod mass_scale_down;
 mod partial_count;
+mod pod_metrics;
 mod pod_samples;
 mod pods;
 mod poll_events;

@@ -238,6 +238,7 @@ pub(super) fn collect_readings(
                     }
                 }
             }
+            Source::PodMetric(_) => Failure::not_read_yet(now).into(),
             Source::Spool(source) => {
                 let max_per_node = spool::max_files_per_node(trigger, compiled.spec.max_replicas);
                 let spool_reading = sources.store.count_spool_files(

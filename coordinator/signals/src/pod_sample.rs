@@ -38,6 +38,7 @@ pub fn sample(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option<Pod
         Source::NodeLocal(NodeLocal::Pressure(pressure)) => sample_pressure(view, pod, pressure),
         Source::Polled(_)
         | Source::Schedule(_)
+        | Source::PodMetric(_)
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
@@ -77,6 +78,7 @@ pub fn covered_at(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option
         }
         Source::Polled(_)
         | Source::Schedule(_)
+        | Source::PodMetric(_)
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
@@ -302,6 +304,7 @@ fn required_signals(source: &Source) -> SignalSet {
         }
         Source::Polled(_)
         | Source::Schedule(_)
+        | Source::PodMetric(_)
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
@@ -336,6 +339,7 @@ pub fn sampling_requests(source: &Source) -> Vec<(SamplingKind, Duration)> {
         }
         Source::Polled(_)
         | Source::Schedule(_)
+        | Source::PodMetric(_)
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)

@@ -13,6 +13,7 @@ use neap_units::{MilliValue, QueueCounters};
 
 use crate::config::{ScalableObject, TriggerConfig};
 use crate::cron::CronTrigger;
+use crate::pod_metric::PodMetric;
 use crate::settings::Settings;
 
 /// A trigger whose configuration is valid.
@@ -192,6 +193,8 @@ pub enum Source {
     Spool(Spool),
     /// HTTP requests to the workload, reported by the interceptors.
     Requests(Requests),
+    /// Metrics that pods expose, read by the agents.
+    PodMetric(Arc<PodMetric>),
     /// None, because the trigger could not be built. Has the reason.
     Invalid(Arc<str>),
 }

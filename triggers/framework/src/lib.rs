@@ -22,6 +22,7 @@ mod go_text;
 mod high_water_mark;
 mod http_auth;
 mod measured;
+mod pod_metric;
 mod pooled;
 mod query;
 mod registry;
@@ -58,6 +59,7 @@ pub use neap_api::Selector as LabelSelector;
 pub use neap_api::http::{RequestMetric, RouteId, RouteKind};
 pub use neap_connect::identity::PodIdentity;
 pub use neap_connect::{AllowedHosts, FieldError, PollError, Step};
+pub use pod_metric::{PodMetric, PodPort, QueueQueries};
 pub use registry::{KEDA_TYPES, build, fields};
 pub use triggers::resource::RESOURCE_WINDOW;
 

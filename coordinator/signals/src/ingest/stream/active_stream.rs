@@ -106,6 +106,7 @@ impl ActiveStream {
             FromAgent::Hello(_) => Err(Status::invalid_argument(
                 "Hello is allowed only as the first message of a stream",
             )),
+            FromAgent::Scrapes(_) => Ok(None),
             FromAgent::Replay(replay) => self.write_replay(replay, now).map(|()| None),
             FromAgent::Samples(samples) => {
                 let sequence = samples.sequence;

@@ -210,6 +210,7 @@ impl Session {
             node: Some(NodeSettings::default()),
             pods: pod_directives(&requests),
             spools: spools.iter().map(spool_directive).collect(),
+            scrapes: Vec::new(),
         };
         self.outbox.send(ToAgent::Directives(directives)).await
     }
