@@ -1,7 +1,24 @@
 //! Reads the Prometheus and OpenMetrics text that pods expose, and keeps only the selected series.
+//!
+//! Labels are those that Prometheus 3 would store. An empty one is absent, `pod` and `namespace` get the prefix
+//! `exported_`, and numbers in `le` and `quantile` have one spelling. Timestamps and exemplars are ignored.
 
+mod bound;
+mod digest;
+mod entries;
+mod error;
+mod filter;
+mod line;
+mod matcher;
+mod reader;
 mod scrape;
 mod selection;
 
+pub use entries::{Entry, Sample, entries};
+pub use error::{Fault, SelectionError, TextError, TooManySeries};
+pub use filter::Filter;
+pub use line::{MAX_LINE, MAX_SAMPLE_LABELS};
+pub use matcher::CompiledMatcher;
+pub use reader::{Reader, Selected};
 pub use scrape::{Scrape, Series};
 pub use selection::{MatchOp, Matcher, NAME_LABEL, Selection};

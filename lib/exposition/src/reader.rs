@@ -1,0 +1,231 @@
+//! Reads an answer as it arrives, and keeps what the filters select.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::line::{ParsedSample, content, name_length, parse_value, take_line};
+use crate::{
+    CompiledMatcher, Fault, Filter, MAX_LINE, Selection, Series, TextError, TooManySeries,
+};
+
+/// The work that the matchers may do on one answer. A step takes a few nanoseconds at most.
+const MAX_STEPS: usize = 50_000_000;
+
+/// What one filter selects from an answer.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Selected {
+    /// Sorted, so the order in the answer does not matter.
+    pub series: Vec<Series>,
+    /// One for each of `series`.
+    pub values: Vec<f64>,
+}
+
+/// Reads one answer for several filters. It holds one line and the selected series.
+///
+/// For speed, a line whose metric no filter selects is not read beyond its `{`. The first sample is always read in
+/// full, so another format is an error. As in Prometheus' text format, the last line needs no line feed and `# EOF`
+/// is a comment. So the caller has to notice an answer that was cut off.
+#[derive(Debug)]
+pub struct Reader {
+    /// The start of a line whose end has not arrived.
+    pending: Vec<u8>,
+    lines_read: u64,
+    error: Option<TextError>,
+    samples: Samples,
+}
+
+#[derive(Debug)]
+struct Samples {
+    outputs: Vec<Output>,
+    /// Name of the previous sample; empty before the first. The next one mostly has the same.
+    name: Vec<u8>,
+    /// The outputs and their selectors that accept `name`.
+    candidates: Vec<(usize, u8)>,
+    sample: ParsedSample,
+    budget: Budget,
+}
+
+#[derive(Debug)]
+struct Output {
+    filter: Arc<Filter>,
+    max_series: usize,
+    found: Result<BTreeMap<Series, f64>, TooManySeries>,
+}
+
+impl Reader {
+    /// Takes each filter with the most series that it may select. [`Selection::MAX_SERIES`] applies too.
+    pub fn new(filters: Vec<(Arc<Filter>, usize)>) -> Self {
+        let outputs = filters.into_iter().map(|(filter, max_series)| Output {
+            filter,
+            max_series: max_series.min(Selection::MAX_SERIES),
+            found: Ok(BTreeMap::new()),
+        });
+        Self {
+            pending: Vec::new(),
+            lines_read: 0,
+            error: None,
+            samples: Samples {
+                outputs: outputs.collect(),
+                name: Vec::new(),
+                candidates: Vec::new(),
+                sample: ParsedSample::default(),
+                budget: Budget(MAX_STEPS),
+            },
+        }
+    }
+
+    /// Reads the next part of the answer. It may end anywhere.
+    ///
+    /// # Errors
+    /// Returns the first fault of the answer. All later calls return it too.
+    pub fn feed(&mut self, mut chunk: &[u8]) -> Result<(), TextError> {
+        while self.error.is_none() && !chunk.is_empty() {
+            self.error = self.read_part(take_line(&mut chunk)).err().map(|fault| {
+                let line = self.lines_read + 1;
+                TextError { line, fault }
+            });
+        }
+        self.error.map_or(Ok(()), Err)
+    }
+
+    /// Ends the answer, and returns one result for each filter.
+    ///
+    /// # Errors
+    /// Returns the first fault of the answer.
+    pub fn finish(mut self) -> Result<Vec<Result<Selected, TooManySeries>>, TextError> {
+        self.feed(b"\n")?;
+        let results = self.samples.outputs.into_iter().map(|output| {
+            let (series, values) = output.found?.into_iter().unzip();
+            Ok(Selected { series, values })
+        });
+        Ok(results.collect())
+    }
+
+    /// Reads a line or a part of one.
+    fn read_part(&mut self, part: &[u8]) -> Result<(), Fault> {
+        let is_end = part.ends_with(b"\n");
+        if self.pending.len() + part.len() - usize::from(is_end) > MAX_LINE {
+            return Err(Fault::TooLong);
+        }
+        let line = if is_end && self.pending.is_empty() {
+            part
+        } else {
+            self.pending.extend_from_slice(part);
+            &self.pending
+        };
+        if is_end {
+            let line = content(line, self.lines_read + 1)?;
+            if !matches!(line, [] | [b'#', ..]) {
+                self.samples.read(line)?;
+            }
+            self.pending.clear();
+            self.lines_read += 1;
+        }
+        Ok(())
+    }
+}
+
+impl Samples {
+    fn read(&mut self, line: &[u8]) -> Result<(), Fault> {
+        if !self.name.is_empty() && self.candidates.is_empty() {
+            let rest = line.strip_prefix(self.name.as_slice());
+            if matches!(rest, Some([b'{', ..])) {
+                return Ok(());
+            }
+        }
+        let (name, rest) = line.split_at(name_length(line));
+        let is_first = self.name.is_empty();
+        if is_first || name.is_empty() || !matches!(rest, [b'{' | b' ', ..]) {
+            self.sample.parse(line)?;
+            if self.name != self.sample.name().as_bytes() {
+                self.sample.name().as_bytes().clone_into(&mut self.name);
+                self.find_candidates()?;
+            }
+        } else {
+            if self.name != name {
+                name.clone_into(&mut self.name);
+                self.find_candidates()?;
+            }
+            if self.candidates.is_empty() {
+                return check_without_labels(rest);
+            }
+            self.sample.parse(line)?;
+        }
+        self.select(line.len())
+    }
+
+    fn find_candidates(&mut self) -> Result<(), Fault> {
+        self.candidates.clear();
+        let name = str::from_utf8(&self.name).map_err(|_| Fault::Encoding)?;
+        let outputs = self.outputs.iter().enumerate();
+        for (index, output) in outputs.filter(|(_, output)| output.found.is_ok()) {
+            for (position, selector) in (0..).zip(&output.filter.selectors) {
+                if self.budget.all_match(&selector.of_name, |_| name)? {
+                    self.candidates.push((index, position));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the parsed sample to the candidates that accept its labels.
+    fn select(&mut self, length: usize) -> Result<(), Fault> {
+        for &(index, position) in &self.candidates {
+            self.budget.spend(1)?;
+            let output = &mut self.outputs[index];
+            let Ok(found) = &mut output.found else {
+                continue;
+            };
+            let matchers = &output.filter.selectors[usize::from(position)].of_labels;
+            if !self
+                .budget
+                .all_match(matchers, |label| self.sample.label(label))?
+            {
+                continue;
+            }
+            // Duplicates count against no other limit.
+            self.budget.spend(length)?;
+            let series = output.filter.series(position, &self.sample);
+            found.entry(series).or_insert(self.sample.value);
+            if found.len() > output.max_series {
+                output.found = Err(TooManySeries);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks what follows the name of a metric that is not selected, unless it has labels. Prose would pass otherwise.
+fn check_without_labels(rest: &[u8]) -> Result<(), Fault> {
+    if rest.trim_ascii_start().starts_with(b"{") {
+        return Ok(());
+    }
+    parse_value(str::from_utf8(rest).map_err(|_| Fault::Encoding)?).map(drop)
+}
+
+/// The steps that are left.
+#[derive(Debug)]
+struct Budget(usize);
+
+impl Budget {
+    fn spend(&mut self, steps: usize) -> Result<(), Fault> {
+        self.0 = self.0.checked_sub(steps).ok_or(Fault::TooMuchWork)?;
+        Ok(())
+    }
+
+    fn all_match<'a>(
+        &mut self,
+        matchers: &[CompiledMatcher],
+        value_of: impl Fn(&str) -> &'a str,
+    ) -> Result<bool, Fault> {
+        self.spend(1)?;
+        for matcher in matchers {
+            let value = value_of(matcher.label());
+            self.spend(matcher.steps(value))?;
+            if !matcher.matches_normalised(value) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
