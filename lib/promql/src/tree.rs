@@ -1,0 +1,94 @@
+//! A query after it was checked. All scalars are constants, so they are computed once and are no nodes.
+
+use std::time::Duration;
+
+use neap_exposition::CompiledMatcher;
+
+use crate::histogram::BOUND_LABEL;
+use crate::operator::Operator;
+use crate::range::RangeFunction;
+use crate::statistic::Statistic;
+
+/// A part of a query whose value is an instant vector.
+pub(crate) enum Node {
+    /// One series without labels.
+    Constant(f64),
+    Instant(Selector),
+    Range(RangeFunction, Selector, Duration),
+    Aggregate {
+        statistic: Statistic,
+        by: Vec<String>,
+        operand: Box<Node>,
+    },
+    /// Treats each series by itself.
+    Map(Mapping, Box<Node>),
+    /// Combines the series that have equal labels.
+    Binary(Operator, Box<Node>, Box<Node>),
+    Or(Box<Node>, Box<Node>),
+    HistogramQuantile(f64, Box<Node>),
+}
+
+/// What becomes of the value of a series.
+#[derive(Clone, Copy)]
+pub(crate) enum Mapping {
+    Negate,
+    ScalarLeft(f64, Operator),
+    ScalarRight(Operator, f64),
+    Clamp { min: Option<f64>, max: Option<f64> },
+}
+
+/// The series of one selector of the selection, in some of the pods.
+pub(crate) struct Selector {
+    pub(crate) index: u8,
+    pub(crate) pod: Vec<CompiledMatcher>,
+    pub(crate) namespace: Vec<CompiledMatcher>,
+    /// The steps that it takes to match one byte of the pod's name or namespace.
+    pub(crate) steps_per_byte: usize,
+}
+
+impl Selector {
+    pub(crate) fn selects_pod(&self, name: &str, namespace: &str) -> bool {
+        self.pod.iter().all(|matcher| matcher.matches(name))
+            && self
+                .namespace
+                .iter()
+                .all(|matcher| matcher.matches(namespace))
+    }
+}
+
+impl Node {
+    /// Returns whether the result has at most one series. That is so if it can have no label.
+    pub(crate) fn is_single(&self) -> bool {
+        self.has_no_label_but(None)
+    }
+
+    fn has_no_label_but(&self, allowed: Option<&str>) -> bool {
+        let holds = |node: &Self| node.has_no_label_but(allowed);
+        match self {
+            Self::Constant(_) => true,
+            Self::Instant(_) | Self::Range(..) => false,
+            Self::Aggregate { by, operand, .. } => {
+                by.iter().all(|label| Some(label.as_str()) == allowed) || holds(operand)
+            }
+            Self::Map(_, operand) => holds(operand),
+            Self::HistogramQuantile(_, operand) => operand.has_no_label_but(Some(BOUND_LABEL)),
+            Self::Binary(_, left, right) => holds(left) || holds(right),
+            Self::Or(left, right) => holds(left) && holds(right),
+        }
+    }
+
+    pub(crate) fn selects_pod(&self, name: &str, namespace: &str) -> bool {
+        match self {
+            Self::Constant(_) => false,
+            Self::Instant(selector) | Self::Range(_, selector, _) => {
+                selector.selects_pod(name, namespace)
+            }
+            Self::Aggregate { operand, .. }
+            | Self::Map(_, operand)
+            | Self::HistogramQuantile(_, operand) => operand.selects_pod(name, namespace),
+            Self::Binary(_, left, right) | Self::Or(left, right) => {
+                left.selects_pod(name, namespace) || right.selects_pod(name, namespace)
+            }
+        }
+    }
+}
