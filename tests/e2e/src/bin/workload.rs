@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use neap_e2e::{Load, close_connections, drive, serve_http};
+use neap_e2e::{FakeLlm, Load, close_connections, drive, serve_http};
 use tokio::net::TcpSocket;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -41,6 +41,21 @@ enum Mode {
         /// Time for which it still answers after SIGTERM, in milliseconds.
         #[arg(long, default_value_t = 0)]
         stop_ms: u64,
+    },
+    /// A fake LLM server with slots, a queue and vLLM's metrics. SIGTERM cuts off its requests.
+    Llm {
+        /// TCP port to listen on.
+        #[arg(long, default_value_t = 8000)]
+        port: u16,
+        /// Requests that run at a time. Others wait.
+        #[arg(long, default_value_t = 4)]
+        slots: u16,
+        /// Time for each token of an answer, in milliseconds.
+        #[arg(long, default_value_t = 20)]
+        token_ms: u64,
+        /// Time until it listens, in milliseconds.
+        #[arg(long, default_value_t = 0)]
+        start_ms: u64,
     },
     /// Opens connections at a fixed rate.
     Drive {
@@ -104,6 +119,24 @@ async fn main() -> Result<()> {
             tokio::select! {
                 result = serve_http(port, Duration::from_millis(service_ms)) => result?,
                 () = stopping => {}
+            }
+        }
+        Mode::Llm {
+            port,
+            slots,
+            token_ms,
+            start_ms,
+        } => {
+            let serving = async {
+                tokio::time::sleep(Duration::from_millis(start_ms)).await;
+                let listener = tokio::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?;
+                FakeLlm::new(slots, Duration::from_millis(token_ms))
+                    .serve(listener)
+                    .await
+            };
+            tokio::select! {
+                result = serving => result.with_context(|| format!("serving on port {port}"))?,
+                _ = term.recv() => {}
             }
         }
         Mode::Drive { to, rate, seconds } => {
