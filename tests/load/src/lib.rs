@@ -1,6 +1,7 @@
 //! Shared code of the load programs: percentiles, output, the CPU time and memory of processes, and a cluster of
 //! coordinators that runs without a test bed.
 
+pub mod comparison;
 mod figure;
 mod process;
 pub mod replicas;
