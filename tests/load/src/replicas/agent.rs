@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering;
 
 use anyhow::Result;
 use neap_agent::Config;
-use neap_agent::config::{LogFormat, Profile};
+use neap_agent::config::{LogFormat, PodMetrics, Profile};
 use neap_agent::sampler::{Mailbox, SampleQueue};
 use neap_proto::node::agent_message::Message;
 use neap_proto::node::{
-    AgentMessage, Capabilities, Directives, Hello, PROTOCOL_VERSION, Replay, Samples,
+    AgentMessage, Capabilities, Directives, Hello, PROTOCOL_VERSION, Replay, Samples, Scrapes,
 };
 use neap_units::clock::{BootClock, SystemClock};
 
@@ -33,6 +33,7 @@ pub fn config(root: &Path, index: usize, ordinal: u8) -> Config {
         proc_root: "/proc".into(),
         http_listen: ([127, 0, 0, 1], 0).into(),
         profile: Profile::Full,
+        pod_metrics: PodMetrics::Off,
         spool_roots: Vec::new(),
         spool_prefix: "/".into(),
         log_format: LogFormat::Text,
@@ -116,6 +117,12 @@ impl Feed {
     /// Sends the history of the series to a new leader.
     pub fn send_replay(&self, replay: Replay) {
         self.send(Message::Replay(replay));
+    }
+
+    /// Sends the metrics of pods. Returns false if the queue was full or no stream is active.
+    #[must_use]
+    pub fn send_scrapes(&self, scrapes: Scrapes) -> bool {
+        self.send(Message::Scrapes(scrapes))
     }
 
     /// Returns the next message, without any points and with the current time. Returns `None` if no stream is active, or

@@ -81,6 +81,7 @@ pub fn connect(
     let started = SystemClock.boottime().as_nanos();
     let capabilities = Capabilities {
         sockets: true,
+        scrapes: true,
         ..Capabilities::default()
     };
     let sessions = Sessions::new(

@@ -15,6 +15,7 @@ use neap_proto::node::SeriesKind;
 use neap_units::clock::{BootClock, BootTime, SystemClock};
 
 use crate::cluster::{Cluster, MIN_REPLICAS, Pod, TARGETS_PER_NODE};
+use crate::scrapes::Scraper;
 
 /// Series per replay message, as in the agent.
 const SERIES_PER_REPLAY: usize = 16;
@@ -146,6 +147,7 @@ pub(crate) struct Sampler {
     plan: Plan,
     pods: Vec<SampledPod>,
     node_series: [Slot; 6],
+    scraper: Scraper,
     /// Number of readings, one per second. It starts differently on each node, so that not all of them read their slow
     /// series at the same time.
     seconds: u64,
@@ -162,6 +164,7 @@ impl Sampler {
             plan: Plan::default(),
             pods: Vec::new(),
             node_series: Default::default(),
+            scraper: Scraper::default(),
             seconds: node as u64,
             has_all_directives: false,
             cluster,
@@ -256,6 +259,7 @@ impl Sampler {
             return;
         }
         self.table.start_stream();
+        self.scraper.start_over();
         let mut next = Some(0);
         while let Some(from) = next {
             let now = SystemClock.boottime();
@@ -283,7 +287,10 @@ impl fleet::Sampler for Sampler {
             for pod in &mut self.pods {
                 pod.set_plan(self.plan.pod(&pod.uid), &mut self.table);
             }
-            let is_complete = self.plan.pods.len() >= TARGETS_PER_NODE * MIN_REPLICAS;
+            self.scraper.follow(directives.scrapes);
+            let mut directed = self.scraper.pod_uids();
+            directed.extend(self.plan.pods.keys().map(|uid| &**uid));
+            let is_complete = directed.len() >= TARGETS_PER_NODE * MIN_REPLICAS;
             if is_complete && !std::mem::replace(&mut self.has_all_directives, true) {
                 self.cluster.ready_nodes.fetch_add(1, Ordering::Relaxed);
             }
@@ -300,5 +307,10 @@ impl fleet::Sampler for Sampler {
         self.read_cgroups(now);
         self.read_node(now);
         self.send(true);
+        if let Some(scrapes) = self.scraper.scrape(now)
+            && !self.feed.send_scrapes(scrapes)
+        {
+            self.scraper.start_over();
+        }
     }
 }

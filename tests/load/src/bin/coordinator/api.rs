@@ -289,6 +289,11 @@ impl Api {
     }
 
     fn patch_status(&self, target: usize, mut sent: Value) -> Response {
+        if let Some(conditions) = sent["status"]["conditions"].as_array() {
+            let is_missing = |one: &Value| one["type"] == "DataMissing" && one["status"] == "True";
+            self.cluster
+                .set_lacks_data(target, conditions.iter().any(is_missing));
+        }
         let mut changed = self.changed();
         let version = changed.next_version();
         changed.statuses.insert(target, sent["status"].take());

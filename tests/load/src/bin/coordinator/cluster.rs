@@ -5,10 +5,12 @@
 //! fill up each second. Such a target gets a fourth replica, until its queue is empty again.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use neap_load::replicas::names::monotonic;
+
+use crate::scrapes::TARGETS_PER_POD_METRIC;
 
 /// Pods of a node while no queue is full.
 pub(crate) const PODS_PER_NODE: usize = 30;
@@ -112,7 +114,11 @@ pub(crate) struct Cluster {
     pub(crate) nodes: usize,
     /// Whether the targets have polled triggers instead. Then there are no other pods than theirs.
     pub(crate) is_polled: bool,
+    /// Whether some targets have a `pod-metric` trigger.
+    pub(crate) has_pod_metrics: bool,
     replicas: Vec<AtomicUsize>,
+    /// Whether the status has the condition `DataMissing`.
+    lacks_data: Vec<AtomicBool>,
     /// Connections in the accept queue of the first replica.
     connections: Vec<AtomicU64>,
     /// When the queues were filled whose targets have not been scaled yet, as CLOCK_MONOTONIC in nanoseconds.
@@ -136,6 +142,8 @@ impl Cluster {
         Self {
             nodes,
             is_polled: false,
+            has_pod_metrics: false,
+            lacks_data: (0..targets).map(|_| false.into()).collect(),
             replicas: (0..targets).map(|_| MIN_REPLICAS.into()).collect(),
             connections: (0..targets).map(|_| 0.into()).collect(),
             filled: Mutex::default(),
@@ -147,6 +155,21 @@ impl Cluster {
 
     pub(crate) fn targets(&self) -> usize {
         self.replicas.len()
+    }
+
+    pub(crate) fn has_pod_metric(&self, target: usize) -> bool {
+        self.has_pod_metrics && target.is_multiple_of(TARGETS_PER_POD_METRIC)
+    }
+
+    pub(crate) fn lacks_data(&self, target: usize) -> bool {
+        let known = self.lacks_data.get(target);
+        known.is_some_and(|known| known.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn set_lacks_data(&self, target: usize, lacks_data: bool) {
+        if let Some(known) = self.lacks_data.get(target) {
+            known.store(lacks_data, Ordering::Release);
+        }
     }
 
     /// Returns the pods that may run on a node: those that always exist, and those that exist while a queue is full.

@@ -9,11 +9,13 @@
 //! so their CPU time does not count. [`cluster`] describes the objects and the load.
 //!
 //! `load-coordinator run ROOT COORDINATOR triggers SCALEDOBJECTS` measures polled triggers instead; see [`triggers`].
+//! With `pod-metrics NODES [SECONDS]`, a tenth of the targets read the metrics of their pods; see [`scrapes`].
 
 mod agents;
 mod api;
 mod cluster;
 mod objects;
+mod scrapes;
 mod triggers;
 
 use std::collections::VecDeque;
@@ -43,6 +45,8 @@ use tokio_util::sync::CancellationToken;
 const SIZES: [usize; 2] = [500, 5_000];
 /// By how much the memory grows in the second half of the measurement.
 const RSS_GROWTH: &str = "coordinator_rss_growth";
+/// Targets with a `pod-metric` trigger whose reading is complete at the end.
+const COMPLETE_READINGS: &str = "complete_readings";
 /// Budgets, in the units of their figures.
 const BUDGETS: [(&str, f64); 5] = [
     ("coordinator_cpu", 0.6),
@@ -87,18 +91,28 @@ async fn main() -> Result<()> {
             print_figures(&triggers::measure(Path::new(root), Path::new(program), targets).await?);
             Ok(())
         }
+        ["run", root, program, "pod-metrics", nodes, rest @ ..] if rest.len() < 2 => {
+            let mut cluster = Cluster::new(parse_count(nodes)?);
+            cluster.has_pod_metrics = true;
+            let expected = cluster.targets().div_ceil(scrapes::TARGETS_PER_POD_METRIC) as f64;
+            let duration = parse_duration(rest.first().copied())?;
+            let figures = measure(Path::new(root), Path::new(program), cluster, duration).await?;
+            print_figures(&figures);
+            ensure!(
+                figures.contains(&(COMPLETE_READINGS, expected, "targets")),
+                "not all {expected} targets with a pod-metric trigger have a complete reading"
+            );
+            Ok(())
+        }
         ["run", root, program, nodes, rest @ ..] if rest.len() < 2 => {
-            let nodes = parse_count(nodes)?;
-            let duration = match rest.first() {
-                Some(seconds) => Duration::from_secs(parse_count(seconds)? as u64),
-                None => MEASURED_TIME,
-            };
-            let figures = measure(Path::new(root), Path::new(program), nodes, duration).await?;
+            let cluster = Cluster::new(parse_count(nodes)?);
+            let duration = parse_duration(rest.first().copied())?;
+            let figures = measure(Path::new(root), Path::new(program), cluster, duration).await?;
             print_figures(&figures);
             Ok(())
         }
         _ => bail!(
-            "usage: load-coordinator run ROOT COORDINATOR [NODES [SECONDS] | triggers SCALEDOBJECTS]"
+            "usage: load-coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS]"
         ),
     }
 }
@@ -108,13 +122,20 @@ fn parse_count(argument: &str) -> Result<usize> {
     count.with_context(|| format!("{argument:?} is not a number above 0"))
 }
 
+fn parse_duration(seconds: Option<&str>) -> Result<Duration> {
+    Ok(match seconds {
+        Some(seconds) => Duration::from_secs(parse_count(seconds)? as u64),
+        None => MEASURED_TIME,
+    })
+}
+
 async fn compare_sizes(root: &Path, program: &Path) -> Result<()> {
     let [small, large] = SIZES;
-    let former = measure(root, program, small, MEASURED_TIME).await?;
+    let former = measure(root, program, Cluster::new(small), MEASURED_TIME).await?;
     for (name, value, unit) in &former {
         figure(&format!("{name}_{small}_nodes"), *value, unit);
     }
-    let figures = measure(root, program, large, MEASURED_TIME).await?;
+    let figures = measure(root, program, Cluster::new(large), MEASURED_TIME).await?;
     print_figures(&figures);
     println!(
         "{large} nodes compared with {small}, which is {} times the size:",
@@ -194,16 +215,17 @@ async fn start_api(root: &Path, cluster: &Arc<Cluster>, agents: usize) -> Result
     Ok(rest)
 }
 
-/// Starts a cluster of `nodes`, and measures its coordinator for `duration`.
+/// Starts a cluster, and measures its coordinator for `duration`.
 async fn measure(
     root: &Path,
     program: &Path,
-    nodes: usize,
+    cluster: Cluster,
     duration: Duration,
 ) -> Result<Vec<Figure>> {
+    let nodes = cluster.nodes;
     let root = root.join(nodes.to_string());
     std::fs::create_dir(&root)?;
-    let cluster = Arc::new(Cluster::new(nodes));
+    let cluster = Arc::new(cluster);
     let (targets, pods) = (cluster.targets(), nodes * PODS_PER_NODE);
     println!("{nodes} nodes, {pods} pods, {targets} ScaledObjects");
     let rest = start_api(&root, &cluster, nodes).await?;
@@ -235,6 +257,11 @@ async fn measure(
     let (after, measured) = (coordinators.usage(0)?, measured_from.elapsed());
     let (latencies, waiting) = cluster.take_latencies();
     let lost_streams = cluster.lost_streams.load(Ordering::Relaxed);
+    let mut complete_readings = None;
+    if cluster.has_pod_metrics {
+        let count = scrapes::count_complete(&cluster, &coordinators).await?;
+        complete_readings = Some((COMPLETE_READINGS, count as f64, "targets"));
+    }
     changing.abort();
     agents.stop()?;
     coordinators.kill(0)?.wait().await?;
@@ -249,7 +276,7 @@ async fn measure(
     );
     let latency = |share| percentile(&latencies, share).unwrap_or_default();
     let cpu = (after.cpu - before.cpu).as_secs_f64() / measured.as_secs_f64();
-    Ok(vec![
+    let mut figures = vec![
         ("coordinator_cpu", cpu, "cores"),
         (
             "coordinator_rss",
@@ -260,7 +287,9 @@ async fn measure(
         ("signal_to_patch_p50", latency(0.5), "ms"),
         ("signal_to_patch_p99", latency(0.99), "ms"),
         ("time_to_ready", time_to_ready.as_secs_f64(), "s"),
-    ])
+    ];
+    figures.extend(complete_readings);
+    Ok(figures)
 }
 
 /// Returns by how much evenly spaced readings grow over their whole time.

@@ -7,6 +7,7 @@ use crate::cluster::{
     CONNECTIONS_PER_REPLICA, Cluster, MAX_REPLICAS, MIN_REPLICAS, PORT, Pod, has_queue, namespace,
     target_name,
 };
+use crate::scrapes;
 use crate::triggers::polled_trigger;
 
 const CREATED: &str = "2026-01-01T00:00:00Z";
@@ -129,6 +130,8 @@ pub(crate) fn scaled_object(
     let name = target_name(target);
     let trigger = if cluster.is_polled {
         polled_trigger(target)
+    } else if cluster.has_pod_metric(target) {
+        scrapes::trigger(target)
     } else if has_queue(target) {
         json!({"type": "node-accept-queue", "metadata": {
             "port": PORT.to_string(), "value": CONNECTIONS_PER_REPLICA.to_string(), "window": "200ms",
