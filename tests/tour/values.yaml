@@ -10,3 +10,4 @@ capacity:
   namespace: neap-capacity
   # Every node of a bed has this image.
   image: localhost/pause:1
+  deletionCost: true

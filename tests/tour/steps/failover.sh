@@ -1,6 +1,8 @@
 # The leader is killed. Another coordinator takes over, shows that in all places, and scales.
 # shellcheck shell=bash disable=SC2154  # run_step sets $ns, and the suite $neap_namespace
 
+HEALTHY_COORDINATORS='[.members[] | select(.voter and (.lag // infinite) <= 2 and (.silentMillis // infinite) < 1000)] | length == 3'
+
 # leader_is_published FILTER: succeeds if a jq filter is true for "neap status", and the Lease, an Event and the label of
 # a pod name the same leader. Stores the status.
 leader_is_published() {
@@ -28,9 +30,9 @@ replace_leader() {
 }
 
 step_failover() {
-  local first healthy='[.members[] | select(.voter and (.lag // infinite) <= 2 and (.silentMillis // infinite) < 1000)] | length == 3'
+  local first
   check "workers and their ScaledObject are created" add_workers || return
-  check "three coordinators have one leader" soon leader_is_published "$healthy" || return
+  check "three coordinators have one leader" soon leader_is_published "$HEALTHY_COORDINATORS" || return
   # On a busy machine the killed pod may restart in time to win the election. The kubelet delays its next restart by 10 s.
   for _ in 1 2 3; do
     first=$(jq .leader.name "$BED/status.json")
@@ -40,5 +42,5 @@ step_failover() {
   check "it is another pod" jq -e ".leader.name != $first" "$BED/status.json"
   redis rpush "$ns" 1 2 3 >/dev/null
   check "the new leader starts a worker, which handles the messages" soon handled 3
-  check "the killed coordinator joins again" soon leader_is_published "$healthy"
+  check "the killed coordinator joins again" soon leader_is_published "$HEALTHY_COORDINATORS"
 }
