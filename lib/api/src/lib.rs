@@ -47,7 +47,9 @@ pub use scaled_object::{
 };
 pub use scaled_object_defaults::{DEFAULT_MAX_REPLICAS, Pause};
 pub use selector::{LabelSet, Requirement, Selector, SelectorError};
-pub use trigger::{AuthenticationKind, AuthenticationRef, ScaleTrigger, types_and_authentications};
+pub use trigger::{
+    AuthenticationKind, AuthenticationRef, POD_METRIC, ScaleTrigger, types_and_authentications,
+};
 pub use trigger_authentication::{
     ClusterTriggerAuthentication, ClusterTriggerAuthenticationSpec, TriggerAuthentication,
     TriggerAuthenticationSpec,

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::open_enum::open_enum;
 
+/// The type of the triggers on metrics that pods expose.
+pub const POD_METRIC: &str = "pod-metric";
+
 /// An event source and its target value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -64,6 +67,12 @@ impl ScaleTrigger {
     pub fn is_pod_local(&self) -> bool {
         self.is_cpu_or_memory()
             || matches!(self.type_.as_str(), "node-accept-queue" | "node-pressure")
+    }
+
+    /// Returns whether this is a `pod-metric` trigger on the pods of the target. It keeps them while they are busy, but
+    /// cannot activate the target. Unlike a [pod-local](Self::is_pod_local) trigger, it has one value for all pods.
+    pub fn reads_own_metrics(&self) -> bool {
+        self.type_ == POD_METRIC && !self.metadata.contains_key("podSelector")
     }
 }
 

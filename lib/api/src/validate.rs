@@ -9,6 +9,7 @@ mod cloud_event_source;
 mod fallback;
 mod names;
 mod owners;
+mod pod_metrics;
 mod probes;
 mod refusal;
 mod replicas;
@@ -23,6 +24,7 @@ pub use authentication::{trigger_authentication, unknown_fields};
 pub use cloud_event_source::cloud_event_source;
 pub use fallback::FALLBACK_WITHOUT_EFFECT;
 pub use names::{MAX_LABEL_VALUE_LENGTH, is_object_name};
+pub use pod_metrics::can_activate;
 pub use probes::probe_delay;
 pub use refusal::{Reason, Refusal};
 pub use requests::never_from_zero;
@@ -59,6 +61,7 @@ pub fn scaled_object(
     let extensions = crate::Extensions::read(so, &mut refusals);
     scaling_modifiers::check(&so.spec, extensions.resources_in_formula, &mut refusals);
     behavior::check(&so.spec, &mut refusals);
+    pod_metrics::check_object(&so.spec, &mut refusals);
     owners::check(so, surroundings, &mut refusals);
     if !request.dry_run {
         requests::check(so, surroundings, &mut refusals);
@@ -70,6 +73,7 @@ pub fn scaled_object(
 pub fn scaled_job(sj: &ScaledJob) -> Vec<Refusal> {
     let mut refusals = Vec::new();
     triggers::check(&sj.spec.triggers, &mut refusals);
+    pod_metrics::check_job(&sj.spec.triggers, &mut refusals);
     refusals
 }
 

@@ -33,6 +33,7 @@ const SCALED_OBJECT: Kind = Kind {
         keys::POLLING_INTERVAL_AT_ZERO,
         keys::REPLICA_SCHEDULE,
         keys::RESOURCES_IN_FORMULA,
+        keys::SCALE_IN,
         keys::STATUS_PENDING,
         keys::TIME_PER_MESSAGE,
         keys::TRANSFER_HPA_OWNERSHIP,
@@ -64,6 +65,13 @@ const AUTHENTICATION: Kind = Kind {
     name: "an authentication",
     keys: &[keys::ALLOWED_HOSTS],
 };
+
+const POD: Kind = Kind {
+    name: "the pod template",
+    keys: &[keys::METRICS_LOOPBACK_PORTS, keys::METRICS_PATHS],
+};
+
+const KINDS: [Kind; 5] = [SCALED_OBJECT, SCALED_JOB, ROUTE, AUTHENTICATION, POD];
 
 pub(super) fn of_scaled_object(object: &ScaledObject) -> Vec<Warning> {
     let mut owners = object.metadata.owner_references.iter().flatten();
@@ -101,8 +109,7 @@ impl Kind {
     }
 
     fn misplaced(&self, key: &str) -> Option<Warning> {
-        let mut kinds = [SCALED_OBJECT, SCALED_JOB, ROUTE, AUTHENTICATION].into_iter();
-        let home = kinds.find(|kind| kind.keys.contains(&key))?;
+        let home = KINDS.iter().find(|kind| kind.keys.contains(&key))?;
         Some(Warning::new(
             "misplaced-annotation",
             annotation_path(key),
@@ -145,9 +152,8 @@ mod tests {
             .filter(|text| PREFIXES.contains(&split(text).0))
             .collect();
         assert!(declared.contains(&keys::MAX_WAIT));
-        let kinds = [SCALED_OBJECT, SCALED_JOB, ROUTE, AUTHENTICATION];
         for key in declared {
-            assert!(kinds.iter().any(|kind| kind.keys.contains(&key)), "{key}");
+            assert!(KINDS.iter().any(|kind| kind.keys.contains(&key)), "{key}");
         }
     }
 }

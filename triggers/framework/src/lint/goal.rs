@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use neap_api::http::RouteId;
 use neap_api::keys::{MAX_WAIT, POLLING_INTERVAL_AT_ZERO, TIME_PER_MESSAGE};
-use neap_api::{Extensions, ScaleTrigger, ScaledObject};
+use neap_api::{Extensions, POD_METRIC, ScaleTrigger, ScaledObject};
 
 use super::{Warning, annotation_path};
+use crate::triggers::pod_metric::describes_queue;
 
 /// The types whose value is a number of messages or connections that wait.
 pub const QUEUE_TYPES: &[&str] = &[
@@ -57,7 +58,9 @@ pub fn goal_triggers(
         let all = 0..triggers.len();
         all.filter(|index| matches(&triggers[*index])).collect()
     };
-    let queues = indexes(|trigger| QUEUE_TYPES.contains(&trigger.type_.as_str()));
+    let queues = indexes(|trigger| {
+        QUEUE_TYPES.contains(&trigger.type_.as_str()) || describes_queue(trigger)
+    });
     let polled = indexes(is_polled);
     let (reason, remedy) = if object.spec.scaling_modifiers().is_some() {
         (
@@ -66,6 +69,11 @@ pub fn goal_triggers(
         )
     } else if !queues.is_empty() {
         return Ok(queues);
+    } else if polled.len() != 1 && triggers.iter().any(|trigger| trigger.type_ == POD_METRIC) {
+        (
+            "no trigger is a queue",
+            "give the pod-metric trigger a waitingQuery and a completedQuery".to_owned(),
+        )
     } else if polled.len() != 1 {
         ("no trigger is a queue", "remove it".to_owned())
     } else if extensions.time_per_message.is_none() {
@@ -166,7 +174,10 @@ fn slow_start(goal: Duration, probe_delay: Duration) -> Option<Warning> {
 fn is_polled(trigger: &ScaleTrigger) -> bool {
     let trigger_type = trigger.type_.as_str();
     !trigger.is_pod_local()
-        && !matches!(trigger_type, "cron" | "kubernetes-workload" | "node-spool")
+        && !matches!(
+            trigger_type,
+            "cron" | "kubernetes-workload" | "node-spool" | POD_METRIC
+        )
         && RouteId::of_trigger(trigger_type, &trigger.metadata, "").is_none()
 }
 

@@ -313,8 +313,23 @@ fn a_goal_applies_to_queues_or_to_the_only_polled_trigger() {
         applies_to(&json!({}), json!({"triggers": [queue()]})),
         Ok(vec![])
     );
+    let [vllm, nginx] =
+        ["vllm", "nginx"].map(|name| trigger("pod-metric", json!({"preset": name})));
+    let own = trigger(
+        "pod-metric",
+        json!({"waitingQuery": "a", "completedQuery": "b"}),
+    );
+    assert_eq!(
+        applies_to(&goal, json!({"triggers": [vllm, nginx, own]})),
+        Ok(vec![0, 2])
+    );
     let formula = json!({"scalingModifiers": {"formula": "a", "target": "1"}});
     for (annotations, spec, remedy) in [
+        (
+            &timed,
+            json!({"triggers": [nginx]}),
+            "give the pod-metric trigger a waitingQuery and a completedQuery",
+        ),
         (
             &goal,
             json!({"triggers": [rows]}),

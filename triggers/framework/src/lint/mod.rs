@@ -6,6 +6,7 @@ mod annotations;
 mod expression;
 mod fields;
 mod goal;
+mod own_pods;
 mod queries;
 mod schedules;
 mod spelling;
@@ -18,6 +19,7 @@ use neap_api::{AuthenticationRef, Extensions, ScaleTrigger, ScaledJob, ScaledObj
 
 pub use fields::missing_fields;
 pub use goal::{QUEUE_TYPES, goal_triggers, has_goal_at_zero};
+pub use own_pods::pod_metric_hints;
 pub use spelling::meant;
 
 /// Maximum number of triggers that are examined in one object. It bounds the time of an admission.

@@ -36,7 +36,7 @@ fn average_field(trigger: &ScaleTrigger) -> Option<(&'static str, &'static str)>
     };
     let named = |field| Some((field, expression::average_in_name(value(trigger, field))?));
     match trigger.type_.as_str() {
-        "loki" | "predictkube" | "prometheus" => query("query", "threshold"),
+        "loki" | "pod-metric" | "predictkube" | "prometheus" => query("query", "threshold"),
         "new-relic" => query("nrql", "threshold"),
         "cassandra" | "clickhouse" | "postgresql" => query("query", "targetQueryValue"),
         "datadog" | "mysql" => query("query", "queryValue"),

@@ -34,19 +34,8 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             _ => FieldError::missing("value", allowed),
         });
     }
-    let text = settings.text("podSelector");
-    let selector = text.parse::<Selector>();
-    if let Err(error) = &selector {
-        let reason = &error.reason;
-        let allowed = format!(
-            "it must be a label selector such as app=demo, app!=demo, app in (a, b), !app or rank>3: {reason}"
-        );
-        errors.push(FieldError::invalid("podSelector", text, allowed));
-    }
-    if text.len() > MAX_SELECTOR {
-        let allowed = format!("it must have at most {MAX_SELECTOR} bytes");
-        errors.push(FieldError::invalid("podSelector", text, allowed));
-    }
+    let selector = pod_selector(settings.text("podSelector"));
+    errors.extend(selector.as_ref().err().cloned());
     let (Ok(selector), true) = (selector, errors.is_empty()) else {
         return Err(errors);
     };
@@ -71,4 +60,20 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         source,
         settings,
     ))
+}
+
+/// Parses the field `podSelector`.
+pub(super) fn pod_selector(text: &str) -> Result<Selector, FieldError> {
+    let invalid = |allowed| FieldError::invalid("podSelector", text, allowed);
+    if text.len() > MAX_SELECTOR {
+        return Err(invalid(format!(
+            "it must have at most {MAX_SELECTOR} bytes"
+        )));
+    }
+    Selector::parse(text).map_err(|error| {
+        let reason = error.reason;
+        invalid(format!(
+            "it must be a label selector such as app=demo, app!=demo, app in (a, b), !app or rank>3: {reason}"
+        ))
+    })
 }

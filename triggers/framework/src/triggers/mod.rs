@@ -9,6 +9,7 @@ pub(crate) mod metrics_api;
 pub(crate) mod node_accept_queue;
 pub(crate) mod node_pressure;
 pub(crate) mod node_spool;
+pub(crate) mod pod_metric;
 pub(crate) mod prometheus;
 pub(crate) mod prometheus_result;
 pub(crate) mod rabbitmq;
@@ -23,7 +24,7 @@ use crate::context::TriggerContext;
 use crate::registry::TriggerType;
 
 /// The trigger types of this crate.
-fn built_in() -> [TriggerType; 12] {
+fn built_in() -> [TriggerType; 13] {
     [
         TriggerType::new("cpu", resource::build_cpu),
         TriggerType::new("cron", cron::build),
@@ -35,6 +36,7 @@ fn built_in() -> [TriggerType; 12] {
         TriggerType::new("node-accept-queue", node_accept_queue::build),
         TriggerType::new("node-pressure", node_pressure::build),
         TriggerType::new("node-spool", node_spool::build),
+        TriggerType::new(neap_api::POD_METRIC, pod_metric::build),
         TriggerType::new("prometheus", prometheus::build),
         rabbitmq::trigger_type(),
     ]

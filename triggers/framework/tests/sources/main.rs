@@ -9,6 +9,8 @@ mod cluster_objects;
 mod cron_robfig;
 mod hosts;
 mod metrics_api_http;
+mod pod_metric_nginx;
+mod pod_metric_presets;
 mod prometheus_http;
 mod rabbitmq_http;
 mod tls;
