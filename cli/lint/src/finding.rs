@@ -24,6 +24,8 @@ const ABOUT_KEYS: [&str; 4] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
+    /// It is right, but there may be a better way. It never fails a check.
+    Hint,
     /// It could not be checked.
     Unchecked,
     /// It is accepted, but probably does not do what was meant.
@@ -99,7 +101,8 @@ impl<'a> Findings<'a> {
     ) {
         let value = self.document.get::<String>(field);
         // An object from a cluster has no lines, and is not a template. A wrong key is wrong with any value.
-        let may_be_rendered = self.document.line() > 0 && !ABOUT_KEYS.contains(&code);
+        let may_be_rendered =
+            self.document.line() > 0 && !ABOUT_KEYS.contains(&code) && severity != Severity::Hint;
         let is_template = may_be_rendered && value.is_some_and(|text| has_placeholder(&text));
         let (severity, code, message, remedy) = if is_template {
             let message = "its value has a placeholder";

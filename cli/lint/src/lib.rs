@@ -15,6 +15,7 @@ mod hpa;
 mod kinds;
 mod neighbours;
 pub mod offline;
+mod pod_metrics;
 mod scaled;
 mod structure;
 

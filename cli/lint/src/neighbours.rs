@@ -7,10 +7,11 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::path::Path;
 
-use k8s_openapi::api::core::v1::{LimitRange, PodSpec};
+use k8s_openapi::api::core::v1::{LimitRange, PodSpec, PodTemplateSpec};
 use neap_api::validate::NamespaceDefaults;
 use neap_api::{AuthenticationRef, ScaleTarget};
 use neap_manifest::Document;
+use serde::de::DeserializeOwned;
 
 /// The `apiVersion` and `kind` of the objects that are not checked, but tell something about those that are.
 pub const NEIGHBOUR_KINDS: [(&str, &str); 5] = [
@@ -163,11 +164,25 @@ impl<'a> Neighbours<'a> {
 
     /// Returns the pod of the Deployment or StatefulSet that `of` scales.
     pub(crate) fn pod(&self, of: &Document, target: &ScaleTarget) -> Option<PodSpec> {
+        self.of_workload(of, target, "spec.template.spec")
+    }
+
+    /// Returns that pod with its metadata.
+    pub(crate) fn template(&self, of: &Document, target: &ScaleTarget) -> Option<PodTemplateSpec> {
+        self.of_workload(of, target, "spec.template")
+    }
+
+    fn of_workload<T: DeserializeOwned>(
+        &self,
+        of: &Document,
+        target: &ScaleTarget,
+        field: &str,
+    ) -> Option<T> {
         let kind = target.group_version_kind();
         let workload = self.find(of, &kind.kind, &target.name)?;
         workload
             .is(&kind.group, &kind.kind)
-            .then(|| workload.get("spec.template.spec"))?
+            .then(|| workload.get(field))?
     }
 
     pub(crate) fn namespace_defaults(&self, of: &Document) -> NamespaceDefaults {

@@ -8,12 +8,13 @@ use neap_api::{AuthenticationRef, ScaleTrigger, ScaledJob, ScaledObject};
 use neap_engine::Settings;
 use neap_manifest::Document;
 use neap_triggers::lint::{self, Known};
-use neap_triggers::{ConfigError, FieldError};
+use neap_triggers::{BuiltTrigger, ConfigError, FieldError};
 
-use crate::finding::Severity::{self, Error, Unchecked, Warning};
+use crate::finding::Severity::{self, Error, Hint, Unchecked, Warning};
 use crate::finding::{Findings, split_text};
 use crate::neighbours::{Coverage, Neighbours, Place, Role};
 use crate::offline::{self, OfflineTrigger, Verdict};
+use crate::pod_metrics;
 
 const TARGET_NAME: &str = "spec.scaleTargetRef.name";
 
@@ -36,7 +37,12 @@ pub(crate) fn check_object(
     };
     add_warnings(lint::scaled_object(&object, known), findings);
     report_triggers(&object.spec.triggers, &triggers, neighbours, findings);
-    check_compilation(object, triggers, findings);
+    add_warnings(lint::pod_metric_hints(&object), findings);
+    let template = neighbours.template(document, &object.spec.scale_target_ref);
+    let built = check_compilation(object, triggers, findings);
+    if let Some(template) = template {
+        pod_metrics::check(&built, &template, findings);
+    }
 }
 
 pub(crate) fn check_job(job: &ScaledJob, neighbours: &Neighbours<'_>, findings: &mut Findings<'_>) {
@@ -152,6 +158,7 @@ fn add_warnings(warnings: Vec<lint::Warning>, findings: &mut Findings<'_>) {
             // The webhook admits these, but the trigger never works.
             "unknown-type" | "missing-field" => Error,
             "not-examined" => Unchecked,
+            "could-be-pod-metric" => Hint,
             _ => Warning,
         };
         findings.add(
@@ -256,12 +263,12 @@ fn add_field_errors(
     }
 }
 
-/// Adds what only the coordinator finds, when it compiles the object.
+/// Adds what only the coordinator finds, when it compiles the object. Returns the triggers if that succeeds.
 fn check_compilation(
     mut object: ScaledObject,
     mut triggers: Vec<OfflineTrigger>,
     findings: &mut Findings<'_>,
-) {
+) -> Vec<BuiltTrigger> {
     for (written, built) in object.spec.triggers.iter_mut().zip(&mut triggers) {
         if !matches!(built.verdict, Verdict::Built { .. }) && !written.is_pod_local() {
             built.replace(written, 1.0);
@@ -269,9 +276,9 @@ fn check_compilation(
             written.metric_type = None;
         }
     }
-    let (severity, texts) = match offline::compile(&object, triggers, Settings::default()) {
-        Ok(compiled) => (Warning, compiled.warnings),
-        Err(invalid) => (Error, invalid.errors),
+    let (severity, texts, built) = match offline::compile(&object, triggers, Settings::default()) {
+        Ok(compiled) => (Warning, compiled.warnings, compiled.triggers),
+        Err(invalid) => (Error, invalid.errors, Vec::new()),
     };
     for text in texts {
         let (field, ..) = split_text(&text);
@@ -284,4 +291,5 @@ fn check_compilation(
             findings.add_text(severity, &text);
         }
     }
+    built
 }

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used)] // clippy does not treat helper functions as tests
 
+#[path = "findings/pod_metrics.rs"]
+mod pod_metrics;
+
 use std::fs;
 
 use neap_lint::{Coverage, Files, Finding, Neighbours, check};

@@ -19,6 +19,7 @@ pub(super) struct Report {
     errors: usize,
     warnings: usize,
     unchecked: usize,
+    hints: usize,
     /// There was no object, or none could be checked. A failed `helm template` in a pipe must not pass, nor a misspelt
     /// namespace or a lack of rights.
     #[serde(skip)]
@@ -61,6 +62,7 @@ impl Report {
                 Severity::Error => &mut self.errors,
                 Severity::Warning => &mut self.warnings,
                 Severity::Unchecked => &mut self.unchecked,
+                Severity::Hint => &mut self.hints,
             } += 1;
             if self.findings.len() < MAX_LISTED {
                 self.findings.push(finding);
@@ -84,6 +86,7 @@ impl Report {
                 Severity::Error => "error",
                 Severity::Warning => "warning",
                 Severity::Unchecked => "not checked",
+                Severity::Hint => "hint",
             };
             let parts = [
                 Some(&*text),
@@ -118,4 +121,29 @@ fn counted(count: usize, noun: &str) -> String {
 /// Messages repeat parts of the files, which must not steer the terminal or start a line of their own.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
+}
+
+#[cfg(test)]
+mod tests {
+    use neap_lint::Coverage;
+
+    use super::*;
+
+    #[test]
+    fn a_hint_is_shown_and_does_not_fail_a_strict_check() {
+        let metadata = serde_json::json!({
+            "serverAddress": "http://prometheus", "query": "sum(vllm:num_requests_waiting)", "threshold": "8",
+        });
+        let object = serde_json::json!({
+            "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "metadata": {"name": "llm"},
+            "spec": {"scaleTargetRef": {"name": "llm"}, "triggers": [{"type": "prometheus", "metadata": metadata}]},
+        });
+        let documents = [Document::from_json("llm.json", object).unwrap()];
+        let neighbours = Neighbours::new(&documents, Coverage::Files);
+        let report = Report::new(&documents, &neighbours, Vec::new()).of_input(1);
+        let mut text = Vec::new();
+        report.write_text(&mut text).unwrap();
+        assert!(text.starts_with(b"llm.json: hint: "), "{report:?}");
+        assert!(!report.has_failed(true), "{report:?}");
+    }
 }
