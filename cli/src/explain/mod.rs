@@ -2,6 +2,7 @@
 
 mod cold_start;
 mod command;
+mod pods;
 mod text;
 
 pub(crate) use command::{ExplainArgs, run};

@@ -44,6 +44,9 @@ pub(super) fn write(
             conditions(latest, out)?;
         }
     }
+    for trigger in &details.pod_metrics {
+        super::pods::write(trigger, out)?;
+    }
     if let Some(cold_start) = &details.cold_start {
         super::cold_start::write(cold_start, now, out)?;
     }

@@ -21,6 +21,7 @@ mod host_owners;
 mod hpa;
 mod interner;
 mod labels;
+mod metrics_consent;
 mod node;
 mod object_source;
 mod owner;
@@ -53,8 +54,8 @@ pub use cache::{
 };
 pub use capacity::{
     AutoscalerReader, AutoscalerStatus, BufferId, BufferKind, BufferState, BufferWriter,
-    CapacityBounds, CapacityObjects, DeletionCostWriter, NodeProtector, Nodes, PolicyStatusWriter,
-    ScaleUpEvent, Shortage, WrittenBuffer,
+    CapacityBounds, CapacityObjects, DeletionCostWriter, DeletionCosts, NodeProtector, Nodes,
+    PolicyStatusWriter, ScaleUpEvent, Shortage, WrittenBuffer,
 };
 pub use changes::{ChangeReceiver, ChangeSet};
 pub use config_changes::{ConfigChanges, ConfigKey, ConfigKind};
@@ -66,6 +67,8 @@ pub use heartbeat::Heartbeat;
 pub use host_owners::{HostOwners, RouteHosts};
 pub use hpa::{HpaInfo, RemovableHpa};
 pub use labels::Labels;
+pub use metrics_consent::MetricsConsent;
+pub use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS};
 pub use node::{NodeInfo, PROTECTED_LABEL, PROTECTION_ANNOTATIONS};
 pub use object_source::{ObjectSource, SourceError};
 pub use owner::{KedaEvidence, KedaPresence, Owner};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_units::{Bytes, ContainerId, MilliValue, NodeName, PodUid};
 
-use crate::{Labels, Probe, SmallList};
+use crate::{Labels, MetricsConsent, Probe, SmallList};
 
 /// `status.phase` of a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -105,6 +105,8 @@ pub struct PodSpec {
     pub host_network: bool,
     /// The pod is ready once these succeed. `None` if only the kubelet can determine that.
     pub probes: Option<Box<[Probe]>>,
+    /// From the annotations, which come from the template too.
+    pub metrics_consent: MetricsConsent,
 }
 
 // Needed to share equal specs between pods.

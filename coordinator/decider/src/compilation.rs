@@ -14,6 +14,7 @@ use neap_triggers::{QueryKey, Source, TriggerContext};
 use super::compiled_spec::{CompileInput, CompiledSpec, compile, pause};
 use super::context::Context;
 use super::invalid_spec::InvalidSpec;
+use super::pod_metrics;
 use super::polled_reading::PolledReading;
 use super::references::References;
 use super::signal_requests::SignalRequests;
@@ -328,6 +329,8 @@ impl Compiler {
             store.set_subscription(&pod, key, signals);
         }
         self.signal_requests.set(key, target.signal_requests());
+        let scrapes = pod_metrics::subscriptions(target, &context.parts.cache);
+        store.scrapes().subscribe(key, scrapes);
         let compiled = target.compiled();
         let triggers = compiled.map_or(&[][..], |compiled| &compiled.triggers);
         let requests = triggers.iter().filter_map(|trigger| match &trigger.source {
@@ -354,6 +357,7 @@ impl Compiler {
         self.signal_requests.set(key, Default::default());
         self.signal_requests.set_spools(key, &[]);
         store.set_spool_subscriptions(key, &[]);
+        store.scrapes().subscribe(key, Vec::new());
         let now = context.parts.clock.boottime();
         store.requests().set_subscriptions(key, &[], now);
         context.parts.poller.remove(key);
@@ -422,6 +426,7 @@ fn workload_selectors(compiled: &CompiledSpec) -> Vec<Option<Selector>> {
     triggers
         .map(|trigger| match &trigger.source {
             Source::Workload(workload) => workload.selector.to_string().parse().ok(),
+            Source::PodMetric(metric) => metric.selector.clone(),
             _ => None,
         })
         .collect()

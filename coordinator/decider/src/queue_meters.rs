@@ -9,6 +9,7 @@ use neap_triggers::{NodeLocal, RESOURCE_WINDOW, ResourceKind, ResourceSource, So
 use neap_units::{MilliValue, PodQueue, QueueCounters, Timestamp};
 
 use super::compiled_spec::CompiledSpec;
+use super::pod_metrics::QueueTotals;
 use super::polled_reading::PolledReading;
 use super::reading_sources::ReadingSources;
 use super::target::Target;
@@ -36,6 +37,8 @@ struct Meter {
     metric_name: String,
     goal: WaitGoal,
     meter: QueueMeter,
+    /// Only for `pod-metric` triggers.
+    totals: QueueTotals,
 }
 
 impl CompiledSpec {
@@ -75,10 +78,11 @@ impl Target {
                     metric_name: name.clone(),
                     goal,
                     meter: QueueMeter::new(goal, &self.state, name),
+                    totals: QueueTotals::default(),
                 },
             };
             known.meter.observe_workers(&workers, now);
-            self.observe_queue(&mut known.meter, &compiled, position, sources);
+            self.observe_queue(&mut known, &compiled, position, sources);
             let estimate = known.meter.estimate(position, now);
             (known, estimate)
         };
@@ -89,7 +93,7 @@ impl Target {
 
     fn observe_queue(
         &self,
-        meter: &mut QueueMeter,
+        Meter { meter, totals, .. }: &mut Meter,
         compiled: &CompiledSpec,
         position: usize,
         sources: &ReadingSources<'_>,
@@ -100,6 +104,17 @@ impl Target {
                 match self.accept_queues(source, sources) {
                     Some(queues) => {
                         meter.observe_queue(&queues, sources.decision_clock.at(sources.now));
+                    }
+                    None => meter.observe_gap(),
+                }
+            }
+            Source::PodMetric(_) => {
+                let reading = sources.store.scrapes().read(&self.key, index, sources.now);
+                match reading.and_then(|reading| Some((reading.queue?, reading.at))) {
+                    Some((queue, at)) => {
+                        let counters = totals.advance(&queue, at);
+                        let at = sources.decision_clock.at(at);
+                        observe(meter, &counters, queue.is_complete, at);
                     }
                     None => meter.observe_gap(),
                 }
@@ -192,21 +207,26 @@ fn observe_poll(meter: &mut QueueMeter, polled: &PolledReading, metric: usize, a
     let Ok(reading) = &polled.result else {
         return meter.observe_gap();
     };
-    // Its backlog can scale the target up, but its totals cannot be compared with earlier or later ones.
-    let isolate_if_incomplete = |meter: &mut QueueMeter| {
-        if reading.incomplete.is_some() {
-            meter.observe_gap();
-        }
-    };
-    isolate_if_incomplete(meter);
+    let is_complete = reading.incomplete.is_none();
     match (&reading.counters, reading.values.get(metric)) {
-        (Some(counters), _) => meter.observe_queue(counters, at),
+        (Some(counters), _) => observe(meter, counters, is_complete, at),
         (None, Some(depth)) => {
-            meter.observe_queue(&QueueCounters::Depth(depth.as_f64() as u64), at)
+            let depth = QueueCounters::Depth(depth.as_f64() as u64);
+            observe(meter, &depth, is_complete, at);
         }
         (None, None) => meter.observe_gap(),
     }
-    isolate_if_incomplete(meter);
+}
+
+/// The backlog of an incomplete reading can scale the target up, but its totals cannot be compared with other ones.
+fn observe(meter: &mut QueueMeter, counters: &QueueCounters, is_complete: bool, at: Timestamp) {
+    if !is_complete {
+        meter.observe_gap();
+    }
+    meter.observe_queue(counters, at);
+    if !is_complete {
+        meter.observe_gap();
+    }
 }
 
 fn sample(pod: &PodInfo, source: &Source, sources: &ReadingSources<'_>) -> Option<PodSample> {
@@ -215,7 +235,7 @@ fn sample(pod: &PodInfo, source: &Source, sources: &ReadingSources<'_>) -> Optio
 }
 
 /// Returns a number for the template of a pod. It is stored, so it must not depend on the release.
-fn revision(pod: &PodInfo) -> Option<u32> {
+pub(super) fn revision(pod: &PodInfo) -> Option<u32> {
     let mut labels = REVISION_LABELS.iter();
     let bytes = labels.find_map(|name| pod.labels.get(name))?.bytes();
     Some(bytes.fold(0, |sum: u32, byte| {

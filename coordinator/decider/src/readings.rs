@@ -7,6 +7,7 @@ use neap_engine::{
     Failure, FailureCause, MetricSpec, PodReadings, QueueEstimate, Reading, Sample, ValueReading,
 };
 use neap_poller::count_pods;
+use neap_signals::scrapes::PodMetricReading;
 use neap_triggers::{Activation, BuiltTrigger, Source};
 use neap_units::{MilliValue, PodUid, Timestamp};
 
@@ -94,6 +95,44 @@ impl CollectedReadings {
         let start = start_of_interval(interval, now);
         self.recheck_within(Some((start + interval).since(now)));
         Failure::source(error, start).into()
+    }
+
+    /// Converts the reading of a `pod-metric` trigger. A failure counts once per `interval`.
+    fn pod_metric(
+        &mut self,
+        reading: PodMetricReading,
+        trigger: &BuiltTrigger,
+        interval: Duration,
+        now: Timestamp,
+    ) -> OwnedReading {
+        self.recheck_within(Some(reading.recheck_after));
+        let value = match reading.value {
+            Ok(value) => value,
+            Err(error) if error.is_failure => {
+                return self.repeated_failure(&error.message, interval, now);
+            }
+            Err(error) => {
+                return OwnedReading::Failed {
+                    cause: FailureCause::Empty,
+                    message: error.message,
+                    counts_for_fallback: false,
+                    at: now,
+                };
+            }
+        };
+        if let Some(reason) = &reading.incomplete {
+            self.mark_next_as_incomplete(reason);
+        }
+        OwnedReading::Value {
+            values: [MilliValue::from_metric_f64(value)],
+            active: Some(is_above_activation(trigger, value)),
+            at: now,
+        }
+    }
+
+    fn mark_next_as_incomplete(&mut self, reason: &str) {
+        let message = format!("the result is incomplete, so it cannot scale down: {reason}");
+        self.incomplete.push((self.readings.len(), message));
     }
 
     fn recheck_within(&mut self, delay: Option<Duration>) {
@@ -194,7 +233,10 @@ pub(super) fn collect_readings(
     for (&(index, metric), spec) in compiled.inputs.iter().zip(&compiled.spec.triggers) {
         let trigger = &compiled.triggers[index];
         let mut reading = match &trigger.source {
-            Source::Resource(_) | Source::NodeLocal(_) | Source::Workload(_)
+            Source::Resource(_)
+            | Source::NodeLocal(_)
+            | Source::Workload(_)
+            | Source::PodMetric(_)
                 if !has_current_pods =>
             {
                 OwnedReading::Failed {
@@ -238,7 +280,23 @@ pub(super) fn collect_readings(
                     }
                 }
             }
-            Source::PodMetric(_) => Failure::not_read_yet(now).into(),
+            // Another trigger has to wake the target, and a failure would keep it from scaling or count for the fallback.
+            Source::PodMetric(metric) if metric.selector.is_none() && replicas == 0 => {
+                OwnedReading::count(0, Some(false), now)
+            }
+            Source::PodMetric(_) => {
+                if compiled.queues.contains(&collected.readings.len()) {
+                    collected.recheck_within(Some(METER_INTERVAL));
+                }
+                match sources
+                    .store
+                    .scrapes()
+                    .read(&target.key, index, sources.now)
+                {
+                    Some(reading) => collected.pod_metric(reading, trigger, interval, now),
+                    None => Failure::not_read_yet(now).into(),
+                }
+            }
             Source::Spool(source) => {
                 let max_per_node = spool::max_files_per_node(trigger, compiled.spec.max_replicas);
                 let spool_reading = sources.store.count_spool_files(
@@ -266,11 +324,7 @@ pub(super) fn collect_readings(
                     let next_change = polled.next_change(sources.now).since(sources.now);
                     collected.recheck_within(Some(next_change));
                     if let Some(reason) = polled.incomplete(sources.now) {
-                        let message =
-                            format!("the result is incomplete, so it cannot scale down: {reason}");
-                        collected
-                            .incomplete
-                            .push((collected.readings.len(), message));
+                        collected.mark_next_as_incomplete(reason);
                     }
                     polled_reading(polled, metric, sources)
                 }
@@ -399,9 +453,13 @@ fn workload_reading(trigger: &BuiltTrigger, count: Option<usize>, now: Timestamp
     let Some(count) = count else {
         return Failure::not_read_yet(now).into();
     };
-    let active = match trigger.activation {
-        Activation::Above(threshold) => count as f64 > threshold,
-        Activation::Reported | Activation::Never => false,
-    };
+    let active = is_above_activation(trigger, count as f64);
     OwnedReading::count(count as u64, Some(active), now)
+}
+
+fn is_above_activation(trigger: &BuiltTrigger, value: f64) -> bool {
+    match trigger.activation {
+        Activation::Above(threshold) => value > threshold,
+        Activation::Reported | Activation::Never => false,
+    }
 }

@@ -6,6 +6,7 @@ use neap_cluster::CapacityObjects;
 use neap_kube::KubeStatusWriter;
 use neap_poller::{AuthContext, PollingDefaults, StreamSlots};
 use neap_reporting::metrics::Metrics;
+use neap_signals::SignalStore;
 use neap_triggers::TriggerContext;
 use neap_units::clock::Clock;
 use tokio::sync::Semaphore;
@@ -20,6 +21,8 @@ pub struct JobContext {
     pub triggers: TriggerContext,
     /// Limits the streams of event sources that push.
     pub streams: StreamSlots,
+    /// What the agents read from pods.
+    pub signals: Arc<SignalStore>,
     /// CapacityPolicies.
     pub capacity: Arc<CapacityObjects>,
     /// Intervals for ScaledJobs without `pollingInterval`.

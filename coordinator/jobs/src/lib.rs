@@ -19,6 +19,7 @@ mod golden_test;
 mod job;
 mod lease;
 mod new_job;
+mod pod_metrics;
 mod provisioning;
 mod push;
 mod runner;

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use crate::context::{JobContext, NamespaceSlots};
 use crate::job::{Job, jobs_path};
 use crate::new_job::{last_number, new_job, recorded_number};
+use crate::pod_metrics::PodMetrics;
 use crate::push::Streams;
 use crate::status::{NotReady, Report, scaled_job_path};
 use crate::triggers::{Poll, Triggers};
@@ -53,6 +54,7 @@ pub(crate) struct Runner {
     /// When the next round is due, or the current one was.
     due: BootTime,
     streams: Streams,
+    pod_metrics: PodMetrics,
     /// From when a reported change starts the next round. `None` if it has to wait until that is due.
     earliest_round: Option<BootTime>,
     /// Number of the last Job that is known to have been created.
@@ -74,6 +76,7 @@ impl Runner {
     ) -> Self {
         let now = context.clock.boottime();
         Self {
+            pod_metrics: PodMetrics::new(context.clone(), distinct_key(&key)),
             context,
             slots,
             key,
@@ -101,7 +104,7 @@ impl Runner {
     /// Discards the triggers, and returns when the round that reports the panic is due.
     fn on_panic(&mut self, panic: Panic) -> BootTime {
         self.triggers = Triggers::default();
-        self.streams.close();
+        self.stop_watching();
         self.publish_metrics(&[], Duration::ZERO);
         self.earliest_round = None;
         self.due = self.context.clock.boottime();
@@ -149,7 +152,7 @@ impl Runner {
         let interval = seconds.map_or(default, |seconds| Duration::from_secs(seconds.into()));
         let mut report = Report::new(self.context.clone(), self.key.clone(), &watched.object);
         if self.context.is_left_to_keda(&self.key.namespace) {
-            self.streams.close();
+            self.stop_watching();
             self.may_be_early = true;
             // KEDA would never start the Jobs that Neap has suspended. The status is KEDA's, so nothing is published.
             if self.has_waiting_jobs {
@@ -171,7 +174,7 @@ impl Runner {
                 // In KEDA, a paused ScaledJob is ready, and has no metrics of its triggers.
                 report.set_ready(Ok(()));
                 self.publish_metrics(&[], Duration::ZERO);
-                self.streams.close();
+                self.stop_watching();
             }
             self.due = now + next_round;
         }
@@ -208,7 +211,7 @@ impl Runner {
                 .compat
                 .record_invalid_scaled_job(&self.key, built.is_ok());
         }
-        built?;
+        built.inspect_err(|_| self.pod_metrics.close())?;
         let mut jobs: Vec<Job> = self.list(&jobs_path(&self.key.namespace)).await?;
         self.last_number = self.last_number.max(last_number(object, &jobs));
         self.has_waiting_jobs = jobs
@@ -229,11 +232,17 @@ impl Runner {
         };
 
         let delay = self.context.clock.boottime().since(self.due);
-        let mut polls = self.triggers.poll(&self.context, &self.slots).await;
+        let mut polls = self
+            .triggers
+            .poll(&self.context, &self.slots, &self.pod_metrics)
+            .await;
         if self.triggers.are_outdated() {
             drop(polls);
             self.build_triggers(watched).await?;
-            polls = self.triggers.poll(&self.context, &self.slots).await;
+            polls = self
+                .triggers
+                .poll(&self.context, &self.slots, &self.pod_metrics)
+                .await;
         }
         self.publish_metrics(&polls, delay);
         let readings: Vec<_> = polls
@@ -479,20 +488,18 @@ impl Runner {
         }
     }
 
-    /// Returns a key that no ScaledObject can have.
-    fn traffic_key(&self) -> ObjectKey {
-        ObjectKey::new(
-            self.key.namespace.clone(),
-            format!("scaledjob/{}", self.key.name),
-        )
+    /// Closes the streams of event sources, and lets the agents stop reading pods.
+    fn stop_watching(&mut self) {
+        self.streams.close();
+        self.pod_metrics.close();
     }
 
     fn publish_metrics(&self, polls: &[Poll<'_>], delay: Duration) {
         let traffic = &self.context.metrics.scaler_traffic;
-        traffic.set_triggers(&self.traffic_key(), self.triggers.labels());
+        traffic.set_triggers(&distinct_key(&self.key), self.triggers.labels());
         for poll in polls {
             traffic.record(
-                &[(self.traffic_key(), poll.trigger.index as usize)],
+                &[(distinct_key(&self.key), poll.trigger.index as usize)],
                 &poll.traffic,
             );
         }
@@ -512,12 +519,17 @@ impl Runner {
     }
 }
 
+/// Returns a key for a ScaledJob that no ScaledObject can have.
+fn distinct_key(key: &ObjectKey) -> ObjectKey {
+    ObjectKey::new(key.namespace.clone(), format!("scaledjob/{}", key.name))
+}
+
 impl Drop for Runner {
     fn drop(&mut self) {
         let metrics = &self.context.metrics;
         metrics.compat.forget_scaled_job(&self.key);
         metrics
             .scaler_traffic
-            .set_triggers(&self.traffic_key(), std::iter::empty());
+            .set_triggers(&distinct_key(&self.key), std::iter::empty());
     }
 }

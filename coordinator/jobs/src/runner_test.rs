@@ -24,6 +24,7 @@ use crate::JobContext;
 use crate::runner::Runner;
 
 mod faults;
+mod pod_metrics;
 
 const JOBS: &str = "/apis/batch/v1/namespaces/shop/jobs";
 const PODS: &str = "/api/v1/namespaces/shop/pods";
@@ -190,6 +191,7 @@ impl Test {
             },
             triggers: TriggerContext::new(trigger_types(queue.clone(), panics.clone())),
             streams: Default::default(),
+            signals: neap_signals::SignalStore::new(Default::default()),
             capacity: Arc::new(CapacityObjects::new(0)),
             polling: Default::default(),
             metrics: Arc::default(),

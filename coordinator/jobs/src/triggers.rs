@@ -17,6 +17,7 @@ use neap_triggers::{
 use serde_json::json;
 
 use crate::context::{JobContext, NamespaceSlots};
+use crate::pod_metrics::PodMetrics;
 
 /// Maximum duration of a poll. A trigger may have a shorter timeout.
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -100,11 +101,22 @@ impl Triggers {
             })
     }
 
-    pub(crate) async fn poll(&self, context: &JobContext, slots: &NamespaceSlots) -> Vec<Poll<'_>> {
+    pub(crate) async fn poll(
+        &self,
+        context: &JobContext,
+        slots: &NamespaceSlots,
+        pod_metrics: &PodMetrics,
+    ) -> Vec<Poll<'_>> {
+        pod_metrics.update(self.valid.iter().filter_map(
+            |Trigger { built, .. }| match &built.source {
+                Source::PodMetric(metric) => Some((built.index as usize, metric)),
+                _ => None,
+            },
+        ));
         let polls = self.valid.iter().map(|trigger| async move {
             let _slot = slots.polls.acquire().await;
             let started = context.clock.boottime();
-            let (reading, traffic) = traffic::record(read(context, trigger)).await;
+            let (reading, traffic) = traffic::record(read(context, trigger, pod_metrics)).await;
             let trigger = &trigger.built;
             let duration = context.clock.boottime().since(started);
             context.metrics.record_poll(duration, reading.is_ok());
@@ -157,13 +169,18 @@ async fn build(
 }
 
 /// As in KEDA, the first metric has the length of the queue, and the target value is the mean of all.
-async fn read(context: &JobContext, trigger: &Trigger) -> Result<JobTrigger, String> {
+async fn read(
+    context: &JobContext,
+    trigger: &Trigger,
+    pod_metrics: &PodMetrics,
+) -> Result<JobTrigger, String> {
     let Trigger {
         built: trigger,
         credentials,
         is_outdated,
     } = trigger;
     let wall = context.clock.wall();
+    let activates = |value: f64| matches!(trigger.activation, Activation::Above(threshold) if value > threshold);
     let (queue_length, active) = match &trigger.source {
         Source::Polled(source) => {
             let reading = source
@@ -196,10 +213,11 @@ async fn read(context: &JobContext, trigger: &Trigger) -> Result<JobTrigger, Str
                 &pods.selector,
                 pods.group_by_node,
             ) as f64;
-            (
-                count,
-                matches!(trigger.activation, Activation::Above(threshold) if count > threshold),
-            )
+            (count, activates(count))
+        }
+        Source::PodMetric(_) => {
+            let value = pod_metrics.read(trigger.index as usize).await?;
+            (value, activates(value))
         }
         _ => {
             return Err(format!(

@@ -264,9 +264,39 @@ pub struct TargetDetails<D = Decision> {
     /// The last cold start that the leader has observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start: Option<ColdStart>,
+    /// The pods of each `pod-metric` trigger. Only the leader knows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pod_metrics: Vec<TriggerPods>,
     /// Age of `latest`; absent if the replica has not received a report from a leader.
     #[serde(default)]
     pub as_of: Option<AsOf>,
+}
+
+/// The pods that one `pod-metric` trigger reads.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TriggerPods {
+    /// Index in `spec.triggers`.
+    pub trigger: usize,
+    /// Number of pods, which may be more than are listed.
+    pub total: usize,
+    /// Those without a value first, and then the largest values.
+    pub pods: Vec<PodMetricValue>,
+}
+
+/// The result of a trigger's query for one pod alone, at the time of the request.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PodMetricValue {
+    /// Name of the pod.
+    pub name: String,
+    /// The value, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<f64>,
+    /// Why there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// Time between two scrapes; 0 if the pod cannot be read.
+    pub interval_millis: u64,
 }
 
 /// The time from an HTTP request for a workload without replicas to the first response.

@@ -184,6 +184,7 @@ impl DecisionLog {
             latest,
             changes,
             gaps,
+            pod_metrics: Vec::new(),
             as_of: None,
         })
     }

@@ -317,6 +317,18 @@ async fn target(
     match details {
         Some(mut details) => {
             details.as_of = state.as_of();
+            if state.is_leading() {
+                let (store, now) = (state.store.clone(), state.clock.boottime());
+                let values = move || {
+                    neap_tasks::isolate("values of pods", || {
+                        crate::pod_values::of(&store, &key, now)
+                    })
+                };
+                // After a panic, which is counted, the rest of the answer still holds.
+                if let Ok(Ok(values)) = tokio::task::spawn_blocking(values).await {
+                    details.pod_metrics = values;
+                }
+            }
             Json(details).into_response()
         }
         None => match state.cache.decode_error(&key) {

@@ -18,6 +18,7 @@ mod http;
 mod http_access;
 mod merge;
 pub mod metrics;
+mod pod_values;
 mod report_replica;
 mod report_replicator;
 mod status;

@@ -195,6 +195,7 @@ impl ReportReplica {
             latest: latest.and_then(|latest| serde_json::from_str(&latest).ok()),
             changes,
             gaps,
+            pod_metrics: Vec::new(),
             // The HTTP API adds it.
             as_of: None,
         })

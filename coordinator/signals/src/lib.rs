@@ -7,6 +7,7 @@
 //! are those of the node's boot clock, converted to the local one.
 //!
 //! [`ingest`] serves the gRPC streams of the agents, and [`pod_sample`] computes the value of a trigger for one pod.
+//! [`scrapes`] has the metrics that pods expose.
 
 mod changed_targets;
 mod clock_offset;
@@ -19,6 +20,7 @@ pub mod pod_sample;
 mod point_history;
 pub mod requests;
 mod sampling_plan;
+pub mod scrapes;
 mod series;
 mod series_key;
 mod series_slots;

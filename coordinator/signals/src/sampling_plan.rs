@@ -65,34 +65,41 @@ pub struct PodNetwork {
 pub struct SamplingPlan {
     /// The nodes with requests or with a [`NodePlan`].
     by_node: Mutex<HashMap<NodeName, watch::Sender<Arc<[SamplingRequest]>>>>,
+    /// The requests of routes, with which those in `by_node` end. It is locked first.
+    route_requests: Mutex<HashMap<NodeName, Vec<SamplingRequest>>>,
     spools: watch::Sender<Arc<[Spool]>>,
 }
 
 impl SamplingPlan {
-    /// Replaces the requests for the agent of `node`, which are sorted and have no duplicates. Those for connections stay.
+    /// Replaces the requests of targets for the agent of `node`, which are sorted and have no duplicates.
     pub fn set_requests(&self, node: &NodeName, requests: Arc<[SamplingRequest]>) {
-        self.update(node, |_, connections| [&requests, connections].concat());
+        let of_routes = self.route_requests.lock();
+        let of_routes = of_routes.get(node).map_or(&[][..], Vec::as_slice);
+        self.update(node, |_| [&requests, of_routes].concat());
     }
 
-    /// Replaces the requests of the kind [`SamplingKind::Connections`], which belong to routes and not to targets.
+    /// Replaces the requests of routes, which are of the kind [`SamplingKind::Connections`].
     pub fn set_connection_requests(&self, node: &NodeName, requests: &[SamplingRequest]) {
-        self.update(node, |others, _| [others, requests].concat());
+        let mut of_routes = self.route_requests.lock();
+        let former = of_routes.remove(node).map_or(0, |former| former.len());
+        if !requests.is_empty() {
+            of_routes.insert(node.clone(), requests.to_vec());
+        }
+        self.update(node, |all| [&all[..all.len() - former], requests].concat());
     }
 
-    /// `replace` gets the current requests of targets, and those for connections.
+    /// `replace` gets the current requests: those of targets, and then those of routes.
     fn update(
         &self,
         node: &NodeName,
-        replace: impl FnOnce(&[SamplingRequest], &[SamplingRequest]) -> Vec<SamplingRequest>,
+        replace: impl FnOnce(&[SamplingRequest]) -> Vec<SamplingRequest>,
     ) {
         let mut by_node = self.by_node.lock();
         let known = by_node
             .get(node)
             .map(|known| known.borrow().clone())
             .unwrap_or_default();
-        let end = known
-            .partition_point(|request| !matches!(request.kind, SamplingKind::Connections { .. }));
-        let requests: Arc<[_]> = replace(&known[..end], &known[end..]).into();
+        let requests: Arc<[_]> = replace(&known).into();
         match by_node.get(node) {
             Some(current) if requests.is_empty() && current.receiver_count() == 0 => {
                 by_node.remove(node);
@@ -196,6 +203,22 @@ mod tests {
         assert!(!one.requests.has_changed().unwrap(), "the same requests");
         assert!(!two.requests.has_changed().unwrap(), "another node");
         assert!(two.requests().is_empty());
+    }
+
+    #[test]
+    fn targets_and_routes_replace_only_their_own_requests() {
+        let plan = Arc::new(SamplingPlan::default());
+        let node = NodeName::new("n1").unwrap();
+        let [of_target, of_route] = [80, 81].map(|port| SamplingRequest {
+            kind: SamplingKind::Connections { port },
+            ..requests()[0].clone()
+        });
+        let mut stream = plan.watch_node(&node);
+        plan.set_connection_requests(&node, std::slice::from_ref(&of_route));
+        plan.set_requests(&node, [of_target.clone()].into());
+        assert_eq!(*stream.requests(), [of_target.clone(), of_route]);
+        plan.set_connection_requests(&node, &[]);
+        assert_eq!(*stream.requests(), [of_target]);
     }
 
     #[test]

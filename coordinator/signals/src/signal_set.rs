@@ -13,6 +13,8 @@ impl SignalSet {
     pub const EMPTY: Self = Self(0);
     /// All signals.
     pub const ALL: Self = Self(u32::MAX);
+    /// The metrics that pods expose. They are not a [`Signal`].
+    pub const SCRAPES: Self = Self(1 << 31);
 
     /// Returns the set that contains the kind of `signal`.
     pub fn of(signal: &Signal) -> Self {
@@ -43,6 +45,11 @@ impl SignalSet {
         const CPU_AND_MEMORY: u32 = 0b11;
         const PRESSURE: u32 = 0b11_1111 << 9;
         self.0 & !(CPU_AND_MEMORY | PRESSURE) == 0
+    }
+
+    /// The same, but the set may have [`SCRAPES`](Self::SCRAPES) too.
+    pub fn is_usage_or_scrapes(self) -> bool {
+        Self(self.0 & !Self::SCRAPES.0).is_usage()
     }
 
     /// Returns whether the sets have a kind in common.

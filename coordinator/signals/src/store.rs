@@ -15,6 +15,7 @@ use super::limits::SignalLimits;
 use super::node_state::NodeState;
 use super::node_view::NodeView;
 use super::requests::RequestStore;
+use super::scrapes::ScrapeStore;
 use super::signal_set::SignalSet;
 use super::spool_reading::SpoolReading;
 use super::stream_writer::StreamWriter;
@@ -81,6 +82,7 @@ pub struct SignalStore {
     pub(super) subscriptions: Subscriptions,
     changed_targets: Arc<ChangedTargets>,
     requests: Arc<RequestStore>,
+    scrapes: Arc<ScrapeStore>,
     pub(super) counters: Counters,
     /// Number of streams since the store was created. Each stream is identified by its number.
     connections: AtomicU64,
@@ -99,6 +101,7 @@ impl SignalStore {
             nodes: RwLock::default(),
             subscriptions: Subscriptions::default(),
             requests: Arc::new(RequestStore::new(changed_targets.clone())),
+            scrapes: Arc::new(ScrapeStore::new(changed_targets.clone())),
             changed_targets,
             counters: Counters::default(),
             connections: AtomicU64::new(0),
@@ -115,6 +118,11 @@ impl SignalStore {
     /// Returns the HTTP requests that interceptors report.
     pub fn requests(&self) -> &Arc<RequestStore> {
         &self.requests
+    }
+
+    /// Returns the metrics that agents read from pods.
+    pub fn scrapes(&self) -> &Arc<ScrapeStore> {
+        &self.scrapes
     }
 
     /// Starts a stream of `node`, which replaces the previous one. `agent_start_ns` identifies the agent's process.
@@ -158,6 +166,7 @@ impl SignalStore {
     pub fn begin_leadership(&self, now: BootTime) {
         *self.leader_since.lock() = Some(now);
         self.requests.begin_leadership(now);
+        self.scrapes.begin_leadership(now);
     }
 
     /// Returns how much longer agents may still be about to connect: until [`SignalLimits::stale_after`] has passed since
@@ -274,6 +283,7 @@ impl SignalStore {
             }
             is_kept
         });
+        self.scrapes.expire(now);
         self.mark_pod_subscribers(&changed_pods);
         self.mark_spool_subscribers(&changed_spools);
     }

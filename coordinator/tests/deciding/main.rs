@@ -18,6 +18,7 @@ mod objects;
 mod outdated_objects;
 mod ownership;
 mod pause;
+mod pod_metric;
 mod replicas;
 mod restart;
 mod scale_writes;

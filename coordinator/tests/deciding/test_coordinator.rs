@@ -97,6 +97,7 @@ impl TestCoordinator {
             status_writer: status_writer.clone(),
             secrets: Arc::new(FakeSecrets),
             usage: None,
+            deletion_costs: None,
             clock: Arc::new(clock.clone()),
         };
         let config = ServiceConfig {

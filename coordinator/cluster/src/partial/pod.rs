@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::objects::{PartialContainer, PartialPod, PartialPort};
 use crate::interner::Interner;
 use crate::{
-    Container, ContainerRole, Labels, PodInfo, PodOwner, PodPhase, PodSpec, Readiness, Requests,
-    SmallList, StartedContainer,
+    Container, ContainerRole, Labels, MetricsConsent, PodInfo, PodOwner, PodPhase, PodSpec,
+    Readiness, Requests, SmallList, StartedContainer,
 };
 
 /// Annotation of a mirror pod with the config hash of the static pod.
@@ -132,6 +132,7 @@ impl PodConverter {
                 .iter()
                 .map(|c| self.container(c, ContainerRole::Ephemeral)),
         );
+        let annotations = pod.metadata.annotations.as_ref();
         let spec = PodSpec {
             containers,
             pod_requests: spec
@@ -142,6 +143,9 @@ impl PodConverter {
             overhead: requests_of(&spec.overhead),
             host_network: spec.host_network == Some(true),
             probes: super::probe::probes(spec),
+            metrics_consent: annotations
+                .map(MetricsConsent::from_annotations)
+                .unwrap_or_default(),
         };
         self.specs.intern(spec)
     }

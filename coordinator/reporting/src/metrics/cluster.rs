@@ -86,6 +86,11 @@ impl Collector for ClusterCollector {
             "Number of signal points in memory",
             stats.points,
         )?;
+        out.gauge(
+            "neap_scrape_memory_bytes",
+            "Memory of the scrapes that pod-metric triggers need",
+            self.store.scrapes().bytes(),
+        )?;
         out.counter(
             "neap_signal_points_taken",
             "Number of signal points stored",

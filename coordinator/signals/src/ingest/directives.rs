@@ -35,11 +35,15 @@ pub(super) fn pod_directives(requests: &[SamplingRequest]) -> Vec<PodDirective> 
                     }),
                 }
                 let network = &request.network;
-                directive.host_network = network.is_host;
+                directive.host_network |= network.is_host;
                 directive.pod_ips = network.ips.iter().map(ToString::to_string).collect();
             }
             SamplingKind::Connections { port } => {
-                directive.count_connections.push(u32::from(*port))
+                directive.host_network |= request.network.is_host;
+                let port = u32::from(*port);
+                if !directive.count_connections.contains(&port) {
+                    directive.count_connections.push(port);
+                }
             }
             SamplingKind::PassiveOpens => directive.passive_opens = true,
             SamplingKind::Listener { port } => directive.watch_listen.push(u32::from(*port)),

@@ -19,6 +19,7 @@ use crate::ingest::pod_bindings::{
 use crate::ingest::series_definition::series_key;
 use crate::ingest::spool_messages::{parse_problem, parse_spool};
 use crate::ingest::stats::IngestStats;
+use crate::scrapes::ScrapeWriter;
 use crate::{
     Batch, NodeTime, ReplayPoint, SamplingRequest, SeriesKey, SignalError, SignalStore, Spool,
     StreamWriter, Subject,
@@ -30,6 +31,7 @@ pub(super) const ACK_INTERVAL: Duration = Duration::from_secs(3);
 /// State of a stream while this replica is the leader.
 pub(super) struct ActiveStream {
     pub(super) writer: StreamWriter,
+    pub(super) scrapes: ScrapeWriter,
     bindings: PodBindings,
     cache: Arc<ClusterCache>,
     stats: Arc<IngestStats>,
@@ -37,10 +39,18 @@ pub(super) struct ActiveStream {
     series_limit: usize,
     /// Term of the leadership for which directives were sent.
     pub(super) term: u64,
-    /// Pods and spools of the last directives.
-    pub(super) last_directives: Option<(Arc<[SamplingRequest]>, Vec<Spool>)>,
+    pub(super) last_directives: Option<Directed>,
     pub(super) last_message_at: BootTime,
     last_ack_at: Option<BootTime>,
+}
+
+/// The content of directives.
+#[derive(PartialEq)]
+pub(super) struct Directed {
+    pub(super) pods: Arc<[SamplingRequest]>,
+    pub(super) spools: Vec<Spool>,
+    /// A digest, because scrape directives are large.
+    pub(super) scrapes: u64,
 }
 
 /// Converts an error of the store to the status that ends the stream.
@@ -83,6 +93,7 @@ impl ActiveStream {
             .set_spool_roots(agent.spool_roots.clone());
         Ok(Self {
             writer,
+            scrapes: store.scrapes().connect(&agent.node, agent.can_scrape),
             bindings: PodBindings::new(agent.node.clone()),
             cache,
             stats,
@@ -106,7 +117,10 @@ impl ActiveStream {
             FromAgent::Hello(_) => Err(Status::invalid_argument(
                 "Hello is allowed only as the first message of a stream",
             )),
-            FromAgent::Scrapes(_) => Ok(None),
+            FromAgent::Scrapes(scrapes) => {
+                self.scrapes.write(scrapes, now);
+                Ok(None)
+            }
             FromAgent::Replay(replay) => self.write_replay(replay, now).map(|()| None),
             FromAgent::Samples(samples) => {
                 let sequence = samples.sequence;

@@ -16,6 +16,8 @@ pub(super) struct AgentInfo {
     pub(super) start_ns: u64,
     /// Directories in and below which the agent may read spools.
     pub(super) spool_roots: Arc<[Arc<str>]>,
+    /// Whether the agent reads the metrics of pods.
+    pub(super) can_scrape: bool,
 }
 
 impl AgentInfo {
@@ -29,6 +31,7 @@ impl AgentInfo {
             boot,
             start_ns: hello.agent_start_boottime_ns,
             spool_roots: roots.unwrap_or_default(),
+            can_scrape: hello.capabilities.as_ref().is_some_and(|all| all.scrapes),
         })
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct Events {
     pub(super) node_plan: NodePlan,
     /// The spools that agents have to count.
     pub(super) spools: watch::Receiver<Arc<[Spool]>>,
+    /// Notified when the metrics that the agent has to read have changed.
+    scrapes: watch::Receiver<()>,
     token_end: BoxFuture<'static, TokenEnd>,
 }
 
@@ -45,6 +47,7 @@ impl Events {
             leader_view: parts.leader_view.clone(),
             node_plan: parts.sampling_plan.watch_node(node),
             spools: parts.sampling_plan.watch_spools(),
+            scrapes: parts.store.scrapes().watch_requests(node),
             token_end: token.wait_for_end(review_interval).boxed(),
         }
     }
@@ -63,6 +66,7 @@ impl Events {
             changed = self.leader_view.changed() => changed.map_or(Event::Stopping, |()| Event::Leadership),
             () = self.node_plan.changed() => Event::Plan,
             Ok(()) = self.spools.changed() => Event::Plan,
+            Ok(()) = self.scrapes.changed() => Event::Plan,
             end = &mut self.token_end => Event::TokenEnded(end),
             () = parts.clock.sleep_until(check_at) => Event::CheckDue,
         }

@@ -1,5 +1,6 @@
 //! A stream after the agent's `Hello`: follows the leadership, sends directives and receives samples.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +8,10 @@ use std::time::Duration;
 use neap_proto::node::coordinator_message::Message as ToAgent;
 use neap_proto::node::{AgentMessage, Directives, LeaderHint, NodeSettings};
 use neap_units::clock::BootTime;
+use prost::Message;
 use tonic::{Status, Streaming};
 
-use super::active_stream::{ActiveStream, status_of};
+use super::active_stream::{ActiveStream, Directed, status_of};
 use super::agent_info::AgentInfo;
 use super::events::{Event, Events};
 use super::outbox::Outbox;
@@ -192,7 +194,16 @@ impl Session {
             &self.events.spools.borrow_and_update(),
             &self.agent.spool_roots,
         );
-        let current = (self.events.node_plan.requests(), spools.clone());
+        let scrapes = active.scrapes.directives();
+        let mut digest = DefaultHasher::new();
+        for scrape in &scrapes {
+            digest.write(&scrape.encode_to_vec());
+        }
+        let current = Directed {
+            pods: self.events.node_plan.requests(),
+            spools: spools.clone(),
+            scrapes: digest.finish(),
+        };
         if active.last_directives.as_ref() == Some(&current) {
             return Ok(());
         }
@@ -201,17 +212,16 @@ impl Session {
             .batch()
             .map_err(|error| status_of(&error))?
             .set_requested_spools(spools);
-        active.last_directives = Some(current.clone());
         self.generation += 1;
-        let (requests, spools) = current;
         let directives = Directives {
             generation: self.generation,
             // Unset fields stand for the defaults of the protocol.
             node: Some(NodeSettings::default()),
-            pods: pod_directives(&requests),
-            spools: spools.iter().map(spool_directive).collect(),
-            scrapes: Vec::new(),
+            pods: pod_directives(&current.pods),
+            spools: current.spools.iter().map(spool_directive).collect(),
+            scrapes,
         };
+        active.last_directives = Some(current);
         self.outbox.send(ToAgent::Directives(directives)).await
     }
 

@@ -1,0 +1,57 @@
+//! What the annotations of a pod allow `pod-metric` triggers to read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS};
+
+/// Maximum length of one of these annotations, bytes. A longer one allows nothing.
+const MAX_LENGTH: usize = 2_048;
+
+/// The values of [`METRICS_PATHS`] and [`METRICS_LOOPBACK_PORTS`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct MetricsConsent {
+    /// The paths.
+    pub paths: Box<[Arc<str>]>,
+    /// The ports. Items that are not a number allow nothing.
+    pub loopback_ports: Box<[u16]>,
+}
+
+impl MetricsConsent {
+    /// Reads the annotations of a pod.
+    pub fn from_annotations(annotations: &BTreeMap<String, String>) -> Self {
+        let items = |name| {
+            let list = annotations
+                .get(name)
+                .filter(|list| list.len() <= MAX_LENGTH);
+            let items = list.into_iter().flat_map(|list| list.split(','));
+            items.map(str::trim).filter(|item| !item.is_empty())
+        };
+        Self {
+            paths: items(METRICS_PATHS).map(Arc::from).collect(),
+            loopback_ports: items(METRICS_LOOPBACK_PORTS)
+                .filter_map(|port| port.parse().ok())
+                .collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn consent(paths: &str, ports: &str) -> MetricsConsent {
+        let annotations = [(METRICS_PATHS, paths), (METRICS_LOOPBACK_PORTS, ports)];
+        let annotations = annotations.map(|(name, list)| (name.to_owned(), list.to_owned()));
+        MetricsConsent::from_annotations(&annotations.into())
+    }
+
+    #[test]
+    fn only_valid_items_of_short_lists_allow_something() {
+        let read = consent("/a, /b?c=1,", " 80,http,70000 , 9090");
+        assert_eq!(*read.paths, ["/a".into(), "/b?c=1".into()]);
+        assert_eq!(*read.loopback_ports, [80, 9090]);
+        let too_long = consent(&"/a,".repeat(1_000), &"80,".repeat(1_000));
+        assert_eq!(too_long, MetricsConsent::default());
+    }
+}

@@ -1,0 +1,19 @@
+//! The metrics that agents read from pods, and the values of `pod-metric` triggers.
+//!
+//! An object [subscribes](ScrapeStore::subscribe) with its triggers and their pods. That becomes one request for each
+//! pod and query, which the pod's agent follows. Queries are evaluated when they are read.
+
+mod history;
+mod node;
+mod reading;
+mod request;
+mod shares;
+mod store;
+mod writer;
+
+pub use reading::{PodMetricReading, PodValue, QueueReading, Unreadable};
+pub use store::{ScrapeStore, ScrapeSubscription};
+pub use writer::ScrapeWriter;
+
+#[cfg(test)]
+mod store_test;

@@ -1,0 +1,148 @@
+//! The requests for the agent of one node, and what it has sent.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_proto::node::ScrapeDirective;
+use neap_units::clock::BootTime;
+use neap_units::{ObjectKey, PodUid};
+use prost::Message;
+use tokio::sync::watch;
+
+use super::history::History;
+use super::request::Request;
+use super::shares::Shares;
+
+/// Maximum number of directives for one agent.
+pub(super) const MAX_DIRECTIVES: usize = 1_024;
+/// Their maximum size, bytes. Agents accept messages of 4 MiB.
+const MAX_DIRECTIVE_BYTES: usize = 2 << 20;
+/// Time for which scrapes are kept without a request. A new leader gets them before it has started its ScaledJobs.
+const UNREQUESTED_TIME: Duration = Duration::from_secs(30);
+
+/// A pod, and the id of a [`Need`](super::request::Need).
+pub(super) type SlotKey = (PodUid, u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Node {
+    /// Only the node's own agent writes here, and only pods of this node are looked up here.
+    pub(super) slots: BTreeMap<SlotKey, Slot>,
+    /// The latest stream of its agent.
+    pub(super) stream: Option<Stream>,
+    /// Notified when a request changes.
+    pub(super) requests_changed: watch::Sender<()>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stream {
+    pub(super) id: u64,
+    pub(super) can_scrape: bool,
+}
+
+/// One pod for one query.
+#[derive(Debug, Default)]
+pub(super) struct Slot {
+    /// `None` if there are no readers.
+    pub(super) request: Option<Request>,
+    /// An object is listed once for each of its queries with this need.
+    pub(super) readers: Vec<ObjectKey>,
+    /// Who pays for the history. Empty for scrapes that were never requested.
+    pub(super) namespace: Arc<str>,
+    pub(super) history: History,
+    /// Why the last scrape failed.
+    pub(super) problem: Option<Arc<str>>,
+    unrequested_since: Option<BootTime>,
+}
+
+impl Slot {
+    pub(super) fn clear(&mut self, shares: &mut Shares) {
+        shares.resize(&self.namespace, self.history.bytes(), 0);
+        (self.history, self.problem) = (History::default(), None);
+    }
+}
+
+impl Node {
+    pub(super) fn add_reader(
+        &mut self,
+        key: SlotKey,
+        reader: &ObjectKey,
+        request: Request,
+        shares: &mut Shares,
+    ) {
+        let slot = self.slots.entry(key).or_default();
+        if slot.namespace != reader.namespace {
+            shares.resize(&slot.namespace, slot.history.bytes(), 0);
+            shares.resize(&reader.namespace, 0, slot.history.bytes());
+            slot.namespace = reader.namespace.clone();
+        }
+        slot.readers.push(reader.clone());
+        slot.unrequested_since = None;
+        if slot.request.as_ref() != Some(&request) {
+            slot.request = Some(request);
+            self.requests_changed.send_replace(());
+        }
+    }
+
+    pub(super) fn remove_reader(&mut self, key: &SlotKey, reader: &ObjectKey) {
+        let Some(slot) = self.slots.get_mut(key) else {
+            return;
+        };
+        if let Some(index) = slot.readers.iter().position(|known| known == reader) {
+            slot.readers.swap_remove(index);
+        }
+        if slot.readers.is_empty() {
+            slot.request = None;
+            self.requests_changed.send_replace(());
+            // Edits of a query must not pile up slots.
+            if slot.history.scrapes().is_empty() {
+                self.slots.remove(key);
+            }
+        }
+    }
+
+    /// Returns the first directive of each namespace, then the second one of each, and so on, as far as they fit.
+    pub(super) fn directives(&mut self) -> Vec<ScrapeDirective> {
+        let mut counts: HashMap<Arc<str>, usize> = HashMap::new();
+        let requested = self.slots.iter_mut();
+        let requested = requested.filter(|(_, slot)| slot.request.is_some());
+        let mut ranked: Vec<_> = requested
+            .map(|((pod, _), slot)| {
+                let count = counts.entry(slot.namespace.clone()).or_default();
+                *count += 1;
+                (*count, pod, slot)
+            })
+            .collect();
+        ranked.sort_by_key(|(rank, ..)| *rank);
+        let (mut directives, mut bytes) = (Vec::new(), 0);
+        let too_many: Arc<str> = format!(
+            "its node has too many queries: at most {MAX_DIRECTIVES} are read, in equal shares for the namespaces"
+        )
+        .into();
+        for (_, pod, slot) in ranked {
+            let fits = directives.len() < MAX_DIRECTIVES && bytes < MAX_DIRECTIVE_BYTES;
+            match slot.request.as_ref().filter(|_| fits) {
+                Some(request) => {
+                    let directive = request.directive(pod, &slot.namespace);
+                    bytes += directive.encoded_len();
+                    directives.push(directive);
+                }
+                None => slot.problem = Some(too_many.clone()),
+            }
+        }
+        directives
+    }
+
+    /// Removes the scrapes that nobody has requested for a while. Returns whether the node is still needed.
+    pub(super) fn expire(&mut self, shares: &mut Shares, now: BootTime) -> bool {
+        self.slots.retain(|_, slot| {
+            let is_kept = slot.request.is_some()
+                || now.since(*slot.unrequested_since.get_or_insert(now)) < UNREQUESTED_TIME;
+            if !is_kept {
+                slot.clear(shares);
+            }
+            is_kept
+        });
+        !self.slots.is_empty() || self.requests_changed.receiver_count() > 0
+    }
+}

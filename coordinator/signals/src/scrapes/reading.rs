@@ -1,0 +1,246 @@
+//! Computes the value of a query from the scrapes of its pods.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_cluster::{PodInfo, Readiness};
+use neap_promql::{EvaluationError, PodScrapes, Query};
+use neap_units::clock::BootTime;
+
+use super::history::History;
+
+/// Steps for looking at one pod, besides its samples.
+const STEPS_PER_POD: u64 = 50;
+
+/// The value of a `pod-metric` trigger.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PodMetricReading {
+    /// Finite and not negative.
+    pub value: Result<f64, Unreadable>,
+    /// Why the value may be too low. It can then scale a target up, but not down.
+    pub incomplete: Option<String>,
+    /// Whether a pod's first scrapes are about to arrive.
+    pub is_pending: bool,
+    /// The queue, if the trigger describes one and both of its queries have a value.
+    pub queue: Option<QueueReading>,
+    /// When the reading was computed. That of a costly query is reused for a moment.
+    pub at: BootTime,
+    /// When it may differ although no scrape has brought new values.
+    pub recheck_after: Duration,
+}
+
+/// The results of [`QueueQueries`](neap_triggers::QueueQueries).
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct QueueReading {
+    /// Requests that wait.
+    pub waiting: f64,
+    /// Requests that are finished per second.
+    pub completed: f64,
+    /// Whether all ready pods were read.
+    pub is_complete: bool,
+}
+
+/// Why a query has no value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    /// The reason.
+    pub message: String,
+    /// False while pods or their first scrapes are awaited, and if the pods answer but the result is empty.
+    pub is_failure: bool,
+}
+
+impl Unreadable {
+    pub(super) fn new(message: impl Into<String>, is_failure: bool) -> Self {
+        Self {
+            message: message.into(),
+            is_failure,
+        }
+    }
+}
+
+/// The value of a query for one pod alone.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PodValue {
+    /// Name of the pod.
+    pub pod: String,
+    /// Finite, or why there is none.
+    pub value: Result<f64, String>,
+    /// Time between its scrapes.
+    pub interval: Duration,
+}
+
+/// What the store has of one pod. An error is a failure unless the first scrape is awaited.
+pub(super) struct PodInput<'a> {
+    pub(super) pod: &'a PodInfo,
+    pub(super) history: Result<History, Unreadable>,
+}
+
+impl PodInput<'_> {
+    fn is_ready(&self) -> bool {
+        self.pod.ready == Readiness::True
+    }
+
+    /// Returns the history if `query` can use it.
+    fn usable(&self, query: &Query, now: BootTime) -> Result<&History, Unreadable> {
+        let history = self.history.as_ref().map_err(Clone::clone)?;
+        let Some(last) = history.scrapes().last() else {
+            return Err(Unreadable::new(NOT_READ_YET, false));
+        };
+        if history.is_outdated(now) {
+            let message = "its last scrape is too old: the pod is slow, or its agent is silent";
+            return Err(Unreadable::new(message, true));
+        }
+        // Exporters drop their series when the server behind them fails.
+        if last.series.is_empty() && !query.has_default() {
+            let message = "its answer has none of the query's series";
+            return Err(Unreadable::new(message, true));
+        }
+        match query.shortest_rate_window() {
+            Some(window) if !history.has_two_within(window) => {
+                let (window, interval) = (window.as_secs_f64(), history.interval().as_secs_f64());
+                Err(if interval < window {
+                    Unreadable::new("a rate needs a second scrape", false)
+                } else {
+                    let message = format!(
+                        "its answer is costly and is read every {interval} s, which is too rare for a window of {window} s"
+                    );
+                    Unreadable::new(message, true)
+                })
+            }
+            _ => Ok(history),
+        }
+    }
+
+    fn scrapes<'a>(&'a self, history: &'a History) -> PodScrapes<'a> {
+        PodScrapes {
+            name: &self.pod.name,
+            namespace: &self.pod.namespace,
+            scrapes: history.scrapes(),
+        }
+    }
+
+    /// Evaluates `query` on this pod alone.
+    pub(super) fn value(&self, query: &Query, steps: &mut u64, now: BootTime) -> PodValue {
+        let history = self.usable(query, now);
+        let value = history.and_then(|history| {
+            if !history.covers(query.longest_window()) {
+                return Err(Unreadable::new(NOT_COVERED, false));
+            }
+            finite(evaluate(query, &[self.scrapes(history)], steps)?)
+        });
+        let history = self.history.as_ref().ok();
+        PodValue {
+            pod: self.pod.name.to_string(),
+            value: value.map_err(|error| error.message),
+            interval: history.map(History::interval).unwrap_or_default(),
+        }
+    }
+}
+
+pub(super) const NOT_READ_YET: &str = "it has not been read yet";
+const NOT_COVERED: &str = "its scrapes do not cover the window yet";
+
+/// The result of one query over all pods.
+pub(super) struct Total {
+    pub(super) value: Result<f64, Unreadable>,
+    pub(super) incomplete: Option<String>,
+    pub(super) is_pending: bool,
+}
+
+/// Evaluates `query` on the pods that can be read. Pods that are not ready count if they can, and are not missed.
+pub(super) fn total(query: &Query, pods: &[PodInput<'_>], steps: &mut u64, now: BootTime) -> Total {
+    *steps = steps.saturating_sub(STEPS_PER_POD * pods.len() as u64);
+    let (mut read, mut unread, mut uncovered) = (Vec::new(), Vec::new(), None);
+    for input in pods {
+        match input.usable(query, now) {
+            Ok(history) => {
+                if input.is_ready() && !history.covers(query.longest_window()) {
+                    uncovered.get_or_insert(input.pod);
+                }
+                read.push((input, input.scrapes(history)));
+            }
+            Err(error) => unread.push((input, error)),
+        }
+    }
+    let evaluate_all = |read: &[(&PodInput<'_>, PodScrapes<'_>)], steps: &mut u64| {
+        let scrapes: Vec<_> = read.iter().map(|(_, scrapes)| *scrapes).collect();
+        evaluate(query, &scrapes, steps)
+    };
+    let mut value = (!read.is_empty()).then(|| evaluate_all(&read, steps));
+    if matches!(value, Some(Ok(Some(value))) if !value.is_finite()) {
+        // The NaN of one pod must not hide the load of the others.
+        let (bad, good): (Vec<_>, Vec<_>) = read.iter().partition(|(_, scrapes)| {
+            matches!(evaluate(query, &[*scrapes], steps), Ok(Some(value)) if !value.is_finite())
+        });
+        if !good.is_empty() {
+            value = Some(evaluate_all(&good, steps));
+            let error = Unreadable::new("its value is not a number, or infinite", false);
+            unread.extend(bad.into_iter().map(|(input, _)| (input, error.clone())));
+        }
+    }
+    // The same pod is named each time, so that the status does not change without a reason.
+    unread.sort_by_key(|(input, error)| (!input.is_ready(), !error.is_failure, &input.pod.name));
+    let missed = unread.iter().filter(|(input, _)| input.is_ready()).count();
+    let first = unread.first();
+    let describe = |(input, error): &(&PodInput<'_>, Unreadable)| {
+        let others = if missed > 1 { ", and more pods" } else { "" };
+        format!(
+            "pod {} is unread{others}: {}",
+            input.pod.name, error.message
+        )
+    };
+    let value = match (value, first) {
+        (Some(value), _) => value.and_then(finite).map(|value| value.max(0.0)),
+        (None, Some(first)) => Err(Unreadable::new(
+            describe(first),
+            missed > 0 && first.1.is_failure,
+        )),
+        (None, None) => Err(Unreadable::new("no running pod is selected", false)),
+    };
+    let uncovered = uncovered.map(|pod| format!("pod {}: {NOT_COVERED}", pod.name));
+    Total {
+        value,
+        incomplete: first.filter(|_| missed > 0).map(describe).or(uncovered),
+        is_pending: unread
+            .iter()
+            .any(|(input, error)| input.is_ready() && !error.is_failure),
+    }
+}
+
+/// Returns the only value of the result, or `None` if it is empty.
+fn evaluate(
+    query: &Query,
+    pods: &[PodScrapes<'_>],
+    steps: &mut u64,
+) -> Result<Option<f64>, Unreadable> {
+    let message = match query.evaluate(pods, steps).as_deref() {
+        Ok([]) => return Ok(None),
+        Ok([only]) => return Ok(Some(only.value)),
+        Ok(_) => "the query gives several series; aggregate them, for example with sum()".to_owned(),
+        Err(EvaluationError::TooManySteps) => {
+            "the queries of this namespace need more than its share of time; select fewer series, or shorten the windows".to_owned()
+        }
+        Err(error) => format!("the query fails: {error}"),
+    };
+    Err(Unreadable::new(message, true))
+}
+
+fn finite(value: Option<f64>) -> Result<f64, Unreadable> {
+    let message = match value {
+        Some(value) if value.is_finite() => return Ok(value),
+        Some(value) => {
+            format!("the query gives {value}; if that means 0, write `(QUERY) < Inf or vector(0)`")
+        }
+        None => "the query gives no value; if that means 0, add `or vector(0)`".to_owned(),
+    };
+    Err(Unreadable::new(message, false))
+}
+
+/// Returns the pods that `query` has to read.
+pub(super) fn selected<'a>(
+    query: &'a Query,
+    pods: &'a [Arc<PodInfo>],
+) -> impl Iterator<Item = &'a PodInfo> {
+    let pods = pods.iter().map(|pod| &**pod);
+    pods.filter(|pod| pod.is_active() && query.selects_pod(&pod.name, &pod.namespace))
+}

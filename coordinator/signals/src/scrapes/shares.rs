@@ -1,0 +1,92 @@
+//! What each namespace may use for its `pod-metric` triggers.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use neap_units::clock::BootTime;
+
+/// Maximum number of requests of one namespace: for each query, the number of its pods.
+pub(super) const MAX_REQUESTS: usize = 50_000;
+/// Maximum memory for the scrapes of one namespace, bytes.
+const MAX_BYTES: usize = 128 << 20;
+/// Above this memory for all scrapes, each namespace gets an equal part of it.
+const MAX_TOTAL_BYTES: usize = 512 << 20;
+/// Steps that the queries of one namespace get each second. They run on the decider, which serves all namespaces.
+const STEPS_PER_SECOND: u64 = 20_000_000;
+/// Maximum steps of one reading.
+const MAX_STEPS: u64 = 5_000_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Shares {
+    namespaces: HashMap<Arc<str>, Share>,
+    total_bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct Share {
+    requests: usize,
+    bytes: usize,
+    /// Steps that were taken and not regained, and when that was.
+    spent: Option<(u64, BootTime)>,
+}
+
+impl Share {
+    fn spent(&self, now: BootTime) -> u64 {
+        self.spent.map_or(0, |(steps, at)| {
+            let regained = now.since(at).as_secs_f64() * STEPS_PER_SECOND as f64;
+            steps.saturating_sub(regained as u64)
+        })
+    }
+}
+
+impl Shares {
+    fn of(&mut self, namespace: &Arc<str>) -> &mut Share {
+        self.namespaces.entry(namespace.clone()).or_default()
+    }
+
+    pub(super) fn total_bytes(&self) -> usize {
+        self.total_bytes
+    }
+
+    /// Adds requests, unless they exceed the limit.
+    pub(super) fn add_requests(&mut self, namespace: &Arc<str>, count: usize) -> bool {
+        let share = self.of(namespace);
+        let fits = share.requests + count <= MAX_REQUESTS;
+        share.requests += if fits { count } else { 0 };
+        fits
+    }
+
+    pub(super) fn remove_requests(&mut self, namespace: &Arc<str>, count: usize) {
+        self.of(namespace).requests -= count;
+    }
+
+    /// Records that a history has changed its size. Returns whether the namespace is within its limit.
+    pub(super) fn resize(&mut self, namespace: &Arc<str>, before: usize, after: usize) -> bool {
+        self.total_bytes = self.total_bytes + after - before;
+        let limit = if self.total_bytes > MAX_TOTAL_BYTES {
+            MAX_BYTES.min(MAX_TOTAL_BYTES / self.namespaces.len().max(1))
+        } else {
+            MAX_BYTES
+        };
+        let share = self.of(namespace);
+        share.bytes = share.bytes + after - before;
+        share.bytes <= limit
+    }
+
+    /// Returns the steps that a reading may take.
+    pub(super) fn steps(&self, namespace: &str, now: BootTime) -> u64 {
+        let share = self.namespaces.get(namespace);
+        let spent = share.map_or(0, |share| share.spent(now));
+        STEPS_PER_SECOND.saturating_sub(spent).min(MAX_STEPS)
+    }
+
+    pub(super) fn spend(&mut self, namespace: &Arc<str>, steps: u64, now: BootTime) {
+        let share = self.of(namespace);
+        share.spent = Some((share.spent(now) + steps, now));
+    }
+
+    pub(super) fn remove_unused(&mut self, now: BootTime) {
+        self.namespaces
+            .retain(|_, share| share.requests > 0 || share.bytes > 0 || share.spent(now) > 0);
+    }
+}

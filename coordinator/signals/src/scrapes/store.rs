@@ -1,0 +1,382 @@
+//! [`ScrapeStore`]: the subscriptions of objects, and the scrapes of all nodes.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_cluster::PodInfo;
+use neap_triggers::PodMetric;
+use neap_units::clock::BootTime;
+use neap_units::{NodeName, ObjectKey};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::history::{DEFAULT_INTERVAL, History};
+use super::node::{Node, SlotKey, Stream};
+use super::reading::{
+    NOT_READ_YET, PodInput, PodMetricReading, PodValue, QueueReading, Total, Unreadable, selected,
+    total,
+};
+use super::request::{Endpoint, Need, Request};
+use super::shares::{MAX_REQUESTS, Shares};
+use super::writer::ScrapeWriter;
+use crate::ChangedTargets;
+
+/// Interval at which a complete reading without windows is checked, because an agent may have become silent.
+const IDLE_RECHECK: Duration = Duration::from_secs(5);
+/// Time for which a reading is reused, for each step that it took. So the cost of a trigger does not grow with the
+/// number of nodes that report changes.
+const REUSE_PER_STEP: Duration = Duration::from_micros(1);
+/// Time in which agents connect to a new leader.
+const CONNECTING_TIME: Duration = Duration::from_secs(5);
+
+/// A `pod-metric` trigger with its pods.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ScrapeSubscription {
+    /// Position of the trigger in its object.
+    pub trigger: usize,
+    /// What it reads.
+    pub metric: Arc<PodMetric>,
+    /// The pods of its selector or its target, in a stable order.
+    pub pods: Arc<[Arc<PodInfo>]>,
+}
+
+#[derive(Debug)]
+struct Subscribed {
+    subscription: ScrapeSubscription,
+    /// Its requests; `None` if they exceed the limit of the namespace.
+    slots: Option<Vec<(NodeName, SlotKey)>>,
+    /// The last reading, and until when it is reused.
+    last: Option<(PodMetricReading, BootTime)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) nodes: HashMap<NodeName, Node>,
+    pub(super) shares: Shares,
+    objects: HashMap<ObjectKey, Vec<Subscribed>>,
+    streams: u64,
+    leader_since: Option<BootTime>,
+}
+
+/// The recent scrapes of all pods that some trigger reads.
+#[derive(Debug)]
+pub struct ScrapeStore {
+    /// Never held while a query is evaluated.
+    pub(super) state: Mutex<State>,
+    pub(super) changed: Arc<ChangedTargets>,
+}
+
+impl ScrapeStore {
+    pub(crate) fn new(changed: Arc<ChangedTargets>) -> Self {
+        Self {
+            state: Mutex::default(),
+            changed,
+        }
+    }
+
+    pub(crate) fn begin_leadership(&self, now: BootTime) {
+        self.state.lock().leader_since = Some(now);
+    }
+
+    /// Starts a stream of `node`. Its scrapes are discarded, because the agent replays them. `can_scrape` is its capability.
+    pub fn connect(self: &Arc<Self>, node: &NodeName, can_scrape: bool) -> ScrapeWriter {
+        let id = {
+            let mut state = self.state.lock();
+            state.streams += 1;
+            state.streams
+        };
+        let writer = ScrapeWriter::new(self.clone(), node.clone(), id);
+        let State { nodes, shares, .. } = &mut *self.state.lock();
+        let node = nodes.entry(node.clone()).or_default();
+        node.stream = Some(Stream { id, can_scrape });
+        node.slots.values_mut().for_each(|slot| slot.clear(shares));
+        writer
+    }
+
+    /// Returns what is notified when the directives for the agent of `node` have changed.
+    pub fn watch_requests(&self, node: &NodeName) -> watch::Receiver<()> {
+        let mut state = self.state.lock();
+        let node = state.nodes.entry(node.clone()).or_default();
+        node.requests_changed.subscribe()
+    }
+
+    /// Replaces the triggers of `object`. It is marked as changed whenever a pod has new values for one of them.
+    pub fn subscribe(&self, object: &ObjectKey, subscriptions: Vec<ScrapeSubscription>) {
+        let mut state = self.state.lock();
+        let known = state.objects.get(object).map_or(&[][..], Vec::as_slice);
+        let known = known.iter().map(|known| &known.subscription);
+        if !known.eq(&subscriptions) {
+            state.replace(object, subscriptions);
+        }
+    }
+
+    /// Returns the value of a trigger; `None` if `object` has not subscribed with it.
+    pub fn read(
+        &self,
+        object: &ObjectKey,
+        trigger: usize,
+        now: BootTime,
+    ) -> Option<PodMetricReading> {
+        let (ScrapeSubscription { metric, pods, .. }, is_refused) = {
+            let mut state = self.state.lock();
+            let subscribed = state.subscribed(object, trigger)?;
+            if let Some((last, until)) = &subscribed.last
+                && now < *until
+            {
+                return Some(PodMetricReading {
+                    recheck_after: until.since(now),
+                    ..last.clone()
+                });
+            }
+            (subscribed.subscription.clone(), subscribed.slots.is_none())
+        };
+        let (totals, steps) = self.with_steps(&object.namespace, now, |steps| {
+            let total = |query| {
+                if is_refused {
+                    return refused();
+                }
+                let inputs = self.inputs(&metric, query, selected(query, &pods), now);
+                total(query, &inputs, steps, now)
+            };
+            metric.queries().map(total).collect::<Vec<_>>()
+        });
+        let mut totals = totals.into_iter();
+        let own = totals.next()?;
+        let queue = totals.next().zip(totals.next());
+        let is_steady = own.value.is_ok()
+            && own.incomplete.is_none()
+            && metric
+                .queries()
+                .all(|query| query.longest_window().is_zero());
+        let reading = PodMetricReading {
+            value: own.value,
+            incomplete: own.incomplete,
+            is_pending: own.is_pending,
+            queue: queue.and_then(|(waiting, completed)| {
+                Some(QueueReading {
+                    is_complete: waiting.incomplete.is_none() && completed.incomplete.is_none(),
+                    waiting: waiting.value.ok()?,
+                    completed: completed.value.ok()?,
+                })
+            }),
+            at: now,
+            recheck_after: if is_steady {
+                IDLE_RECHECK
+            } else {
+                DEFAULT_INTERVAL
+            },
+        };
+        let reuse = REUSE_PER_STEP * u32::try_from(steps).unwrap_or(u32::MAX);
+        if let Some(subscribed) = self.state.lock().subscribed(object, trigger) {
+            subscribed.last = Some((reading.clone(), now + reuse.min(DEFAULT_INTERVAL)));
+        }
+        Some(reading)
+    }
+
+    /// Returns the value of each pod alone, for each trigger of `object` with its position.
+    pub fn pod_values(&self, object: &ObjectKey, now: BootTime) -> Vec<(usize, Vec<PodValue>)> {
+        let subscriptions: Vec<_> = {
+            let state = self.state.lock();
+            let all = state.objects.get(object).into_iter().flatten();
+            let planned = all.filter(|one| one.slots.is_some());
+            planned.map(|one| one.subscription.clone()).collect()
+        };
+        // Asking for an explanation must not use up the steps that scaling needs.
+        let mut steps = self.state.lock().shares.steps(&object.namespace, now);
+        let values = |ScrapeSubscription {
+                          trigger,
+                          metric,
+                          pods,
+                      }| {
+            let query = &metric.query;
+            let inputs = self.inputs(&metric, query, selected(query, &pods), now);
+            let values = inputs.iter().map(|pod| pod.value(query, &mut steps, now));
+            (trigger, values.collect())
+        };
+        subscriptions.into_iter().map(values).collect()
+    }
+
+    /// Returns the value of a trigger's query for `pod` alone; `None` if the pod is unread.
+    pub fn value_of_pod(&self, metric: &PodMetric, pod: &PodInfo, now: BootTime) -> Option<f64> {
+        let query = &metric.query;
+        // Its default says nothing about a pod that the query leaves out.
+        let pod = Some(pod).filter(|pod| query.selects_pod(&pod.name, &pod.namespace))?;
+        let input = self.inputs(metric, query, [pod].into_iter(), now).pop()?;
+        let value = |steps: &mut u64| input.value(query, steps, now).value.ok();
+        self.with_steps(&pod.namespace, now, value).0
+    }
+
+    /// Returns the memory of all scrapes, bytes.
+    pub fn bytes(&self) -> usize {
+        self.state.lock().shares.total_bytes()
+    }
+
+    /// Removes what is no longer needed, and gives the room to triggers that were refused.
+    pub(crate) fn expire(&self, now: BootTime) {
+        let mut state = self.state.lock();
+        let State {
+            nodes,
+            shares,
+            objects,
+            ..
+        } = &mut *state;
+        nodes.retain(|_, node| node.expire(shares, now));
+        for (object, triggers) in objects {
+            for refused in triggers.iter_mut().filter(|one| one.slots.is_none()) {
+                refused.slots = request(object, &refused.subscription, nodes, shares);
+            }
+        }
+        shares.remove_unused(now);
+    }
+
+    /// Gives `work` the steps that the namespace has left. Also returns how many it took.
+    fn with_steps<T>(
+        &self,
+        namespace: &Arc<str>,
+        now: BootTime,
+        work: impl FnOnce(&mut u64) -> T,
+    ) -> (T, u64) {
+        let allowed = self.state.lock().shares.steps(namespace, now);
+        let mut steps = allowed;
+        let result = work(&mut steps);
+        let taken = allowed - steps;
+        self.state.lock().shares.spend(namespace, taken, now);
+        (result, taken)
+    }
+
+    fn inputs<'a>(
+        &self,
+        metric: &PodMetric,
+        query: &neap_promql::Query,
+        pods: impl Iterator<Item = &'a PodInfo>,
+        now: BootTime,
+    ) -> Vec<PodInput<'a>> {
+        let id = Need::id_of(metric, query);
+        let pods: Vec<_> = pods.collect();
+        let state = self.state.lock();
+        let input = |pod| PodInput {
+            history: state.history(metric, pod, id, now),
+            pod,
+        };
+        pods.into_iter().map(input).collect()
+    }
+}
+
+impl State {
+    fn subscribed(&mut self, object: &ObjectKey, trigger: usize) -> Option<&mut Subscribed> {
+        let mut all = self.objects.get_mut(object)?.iter_mut();
+        all.find(|one| one.subscription.trigger == trigger)
+    }
+
+    fn replace(&mut self, object: &ObjectKey, subscriptions: Vec<ScrapeSubscription>) {
+        let Self {
+            nodes,
+            shares,
+            objects,
+            ..
+        } = self;
+        let former = objects.remove(object).unwrap_or_default();
+        let former = former.into_iter().filter_map(|former| {
+            let slots = former.slots?;
+            shares.remove_requests(&object.namespace, request_count(&former.subscription));
+            Some(slots)
+        });
+        let former: Vec<_> = former.flatten().collect();
+        // The new requests come first, so that those which stay are never withdrawn.
+        let subscribe = |subscription| Subscribed {
+            slots: request(object, &subscription, nodes, shares),
+            subscription,
+            last: None,
+        };
+        let subscribed: Vec<_> = subscriptions.into_iter().map(subscribe).collect();
+        for (node, key) in former {
+            if let Some(node) = nodes.get_mut(&node) {
+                node.remove_reader(&key, object);
+            }
+        }
+        if !subscribed.is_empty() {
+            objects.insert(object.clone(), subscribed);
+        }
+    }
+
+    fn history(
+        &self,
+        metric: &PodMetric,
+        pod: &PodInfo,
+        id: u64,
+        now: BootTime,
+    ) -> Result<History, Unreadable> {
+        let node = pod.node.as_ref().and_then(|name| self.nodes.get(name));
+        let slot = node.and_then(|node| node.slots.get(&(pod.cgroup_uid.clone(), id)));
+        let Some((node, slot)) = node.zip(slot.filter(|slot| slot.request.is_some())) else {
+            return Err(match Endpoint::of(metric, pod) {
+                Err(reason) => Unreadable::new(reason, true),
+                Ok(_) => Unreadable::new(NOT_READ_YET, false),
+            });
+        };
+        let is_connecting = |since| now.since(since) < CONNECTING_TIME;
+        let problem = match (node.stream, &slot.problem) {
+            (None, _) if self.leader_since.is_none_or(is_connecting) => {
+                return Err(Unreadable::new(NOT_READ_YET, false));
+            }
+            (None, _) => {
+                "no agent of its node is connected (see the chart value agent.enabled, and `neap doctor`)"
+            }
+            (
+                Some(Stream {
+                    can_scrape: false, ..
+                }),
+                _,
+            ) => {
+                "the agent of its node is too old, or the chart value agent.podMetrics.enabled is false"
+            }
+            (Some(_), Some(problem)) => problem,
+            (Some(_), None) => return Ok(slot.history.clone()),
+        };
+        Err(Unreadable::new(problem, true))
+    }
+}
+
+/// Counts the pods that cannot be read too, because looking at them takes time.
+fn request_count(subscription: &ScrapeSubscription) -> usize {
+    subscription.pods.len() * subscription.metric.queries().count()
+}
+
+/// Adds the requests of a trigger and returns their slots; `None` if they exceed the limit of the namespace.
+fn request(
+    object: &ObjectKey,
+    subscription: &ScrapeSubscription,
+    nodes: &mut HashMap<NodeName, Node>,
+    shares: &mut Shares,
+) -> Option<Vec<(NodeName, SlotKey)>> {
+    if !shares.add_requests(&object.namespace, request_count(subscription)) {
+        return None;
+    }
+    let ScrapeSubscription { metric, pods, .. } = subscription;
+    let mut slots = Vec::new();
+    for query in metric.queries() {
+        let need = Arc::new(Need::new(metric, query));
+        for pod in selected(query, pods).filter(|pod| pod.namespace == object.namespace) {
+            let (Some(name), Ok(endpoint)) = (&pod.node, Endpoint::of(metric, pod)) else {
+                continue;
+            };
+            let (key, need) = ((pod.cgroup_uid.clone(), need.id), need.clone());
+            let node = nodes.entry(name.clone()).or_default();
+            node.add_reader(key.clone(), object, Request { need, endpoint }, shares);
+            slots.push((name.clone(), key));
+        }
+    }
+    Some(slots)
+}
+
+fn refused() -> Total {
+    let message = format!(
+        "the pod-metric triggers of this namespace select too many pods: at most {MAX_REQUESTS} are allowed, counted once for each query"
+    );
+    Total {
+        value: Err(Unreadable::new(message, true)),
+        incomplete: None,
+        is_pending: false,
+    }
+}
