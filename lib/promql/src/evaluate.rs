@@ -73,8 +73,8 @@ impl<'a> Evaluation<'a, '_> {
         selector: &Selector,
         pod: &PodScrapes<'_>,
     ) -> Result<bool, EvaluationError> {
-        let bytes = pod.name.len() + pod.namespace.len();
-        self.steps.charge(1 + selector.steps_per_byte * bytes)?;
+        self.steps
+            .charge(1 + selector.steps(pod.name, pod.namespace))?;
         Ok(selector.selects_pod(pod.name, pod.namespace))
     }
 

@@ -29,7 +29,6 @@ impl Needs {
 
     pub(crate) fn selector(&mut self, selector: &VectorSelector) -> Result<Selector, QueryError> {
         let (mut pod, mut namespace, mut for_agent) = (Vec::new(), Vec::new(), Vec::new());
-        let mut steps_per_byte = 0;
         let mut selects_everything = true;
         for matcher in matchers(selector)? {
             let compiled =
@@ -44,7 +43,6 @@ impl Needs {
                 }
             };
             list.push(compiled);
-            steps_per_byte += matching_steps(&matcher);
             if matches!(matcher.op, MatchOp::Matches | MatchOp::NotMatches) {
                 self.own_patterns.push(matcher);
             }
@@ -59,7 +57,6 @@ impl Needs {
             index: self.index_of(for_agent)?,
             pod,
             namespace,
-            steps_per_byte,
         })
     }
 
@@ -132,16 +129,6 @@ fn matchers(selector: &VectorSelector) -> Result<Vec<Matcher>, QueryError> {
         )));
     }
     Ok(matchers)
-}
-
-/// Estimates the steps for matching one byte. They grow with the states of a regular expression.
-fn matching_steps(matcher: &Matcher) -> usize {
-    match matcher.op {
-        MatchOp::Equal | MatchOp::NotEqual => 0,
-        // A counted repetition makes many states out of few characters.
-        _ if matcher.value.contains('{') => Selection::MAX_TEXT,
-        _ => 1 + matcher.value.len() / 4,
-    }
 }
 
 pub(crate) fn check_label(label: &str) -> Result<(), QueryError> {

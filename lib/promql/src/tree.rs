@@ -42,11 +42,20 @@ pub(crate) struct Selector {
     pub(crate) index: u8,
     pub(crate) pod: Vec<CompiledMatcher>,
     pub(crate) namespace: Vec<CompiledMatcher>,
-    /// The steps that it takes to match one byte of the pod's name or namespace.
-    pub(crate) steps_per_byte: usize,
 }
 
 impl Selector {
+    /// Returns the most steps that [`Self::selects_pod`] takes.
+    pub(crate) fn steps(&self, name: &str, namespace: &str) -> usize {
+        let pod = self.pod.iter().map(|matcher| matcher.steps(name));
+        pod.chain(
+            self.namespace
+                .iter()
+                .map(|matcher| matcher.steps(namespace)),
+        )
+        .sum()
+    }
+
     pub(crate) fn selects_pod(&self, name: &str, namespace: &str) -> bool {
         self.pod.iter().all(|matcher| matcher.matches(name))
             && self
