@@ -28,6 +28,17 @@ impl Profile {
     }
 }
 
+/// How the agent may read the metrics that pods expose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum PodMetrics {
+    /// At the pod's address, or from inside its network namespace if the pod allows that.
+    On,
+    /// Only at the pod's address.
+    AddressOnly,
+    /// Not at all.
+    Off,
+}
+
 /// Measures the pods of this node and streams the results to Neap's coordinator.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "neap-agent", version)]
@@ -74,6 +85,9 @@ pub struct Config {
     /// Directory at which the node's file system is mounted, for spools.
     #[arg(long, env = "NEAP_SPOOL_PREFIX", default_value = "/")]
     pub spool_prefix: PathBuf,
+    /// How the agent may read the metrics that pods expose, for pod-metric triggers.
+    #[arg(long, env = "NEAP_POD_METRICS", value_enum, default_value = "on")]
+    pub pod_metrics: PodMetrics,
     /// Format of log lines.
     #[arg(long, env = "NEAP_LOG_FORMAT", value_enum, default_value = "text")]
     pub log_format: LogFormat,
@@ -141,6 +155,7 @@ mod tests {
             ("--coordinator", "https://host:1", "without a scheme"),
             ("--node-name", "Not A Name", "a-z, 0-9"),
             ("--profile", "privileged", "restricted"),
+            ("--pod-metrics", "inside", "address-only"),
             ("--http-listen", "9710", "invalid socket address"),
             ("--log-format", "xml", "json"),
             ("--spool-root", "var/spool", "absolute path"),

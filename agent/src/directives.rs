@@ -322,7 +322,7 @@ mod tests {
                 passive_opens: true,
                 ..Default::default()
             }],
-            spools: Vec::new(),
+            ..Default::default()
         };
         let (plan, refused) = Plan::from_wire(&wire);
         assert_eq!((plan.generation, refused.len()), (4, 0));

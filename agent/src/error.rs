@@ -33,12 +33,12 @@ pub enum Error {
         source: io::Error,
     },
     /// No file descriptor or thread is left.
-    #[error("cannot start the sampler")]
+    #[error("cannot start the sampler or the scraper")]
     Start(#[source] io::Error),
     /// The sampler's thread ended without a request.
     #[error("the sampler stopped unexpectedly: {0}")]
     Sampler(String),
-    /// The HTTP server or the streams to the coordinators ended without a request.
+    /// The HTTP server, the scraper or the streams to the coordinators ended without a request.
     #[error(transparent)]
     TaskEnded(#[from] TaskEnded),
 }

@@ -8,7 +8,7 @@ use neap_units::clock::{BootClock, SystemClock};
 
 use crate::cgroup::hierarchy::{Hierarchies, Mode, find_kubepods};
 use crate::cgroup::names::Driver;
-use crate::config::Config;
+use crate::config::{Config, PodMetrics};
 use crate::error::Error;
 use crate::local::PodSource;
 use crate::machine::Machine;
@@ -41,7 +41,7 @@ fn capabilities(config: &Config, sources: &Sources, machine: &Machine) -> Capabi
         Mode::V1 => CgroupMode::V1,
     };
     Capabilities {
-        scrapes: false,
+        scrapes: config.pod_metrics != PodMetrics::Off,
         cgroup_mode: mode.into(),
         cgroup_driver: driver(hierarchies, config.kubelet_cgroup_root.as_deref()).into(),
         kernel: machine.kernel.clone(),

@@ -10,6 +10,7 @@
 //! The sampler is a thread that reads the node and never waits for the network. The sessions are
 //! asynchronous tasks that never read the node. Samples pass through a bounded queue. Directives
 //! say what to read and how often; they pass through a mailbox that keeps only the latest.
+//! The [scraper](scrape) is another thread. It reads the metrics that pods expose, and uses the same queue.
 
 pub mod cgroup;
 pub mod config;
@@ -26,6 +27,7 @@ pub mod process;
 pub mod psi_trigger;
 mod run;
 pub mod sampler;
+pub mod scrape;
 pub mod series;
 pub mod session;
 pub mod spool;

@@ -1,11 +1,20 @@
 //! The `neap-agent` program.
 
+use std::process::ExitCode;
+
 use clap::Parser;
 use neap_agent::Config;
 
-// One thread is enough for two streams and /metrics. The sampler has its own thread.
+fn main() -> anyhow::Result<ExitCode> {
+    match neap_agent::scrape::parser::run_if_requested() {
+        Some(code) => Ok(code),
+        None => run_agent().map(|()| ExitCode::SUCCESS),
+    }
+}
+
+// One thread is enough for two streams and /metrics. The sampler and the scraper have their own.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
+async fn run_agent() -> anyhow::Result<()> {
     let config = Config::parse();
     let shutdown = neap_process::init(config.log_format)?;
     neap_agent::run(config, shutdown).await?;

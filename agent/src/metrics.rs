@@ -19,6 +19,25 @@ pub struct EndLabels {
     pub reason: &'static str,
 }
 
+/// Labels of `scrape_failures`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct FailureLabels {
+    pub(crate) reason: &'static str,
+}
+
+/// Metrics of the scraper. [`Metrics::register_scrapes`] describes them.
+#[derive(Debug, Default)]
+pub(crate) struct ScrapeMetrics {
+    pub(crate) endpoints: Gauge,
+    pub(crate) slowed: Gauge,
+    pub(crate) history_bytes: Gauge,
+    pub(crate) requests: Counter,
+    pub(crate) received_bytes: Counter,
+    pub(crate) evicted: Counter,
+    pub(crate) parser_starts: Counter,
+    pub(crate) failures: Family<FailureLabels, Counter>,
+}
+
 /// Labels of the `filesystem` metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct FilesystemLabels {
@@ -89,6 +108,7 @@ pub struct Metrics {
     pub network_received: Family<InterfaceLabels, Counter>,
     /// Bytes transmitted by each interface.
     pub network_transmitted: Family<InterfaceLabels, Counter>,
+    pub(crate) scrapes: ScrapeMetrics,
     backwards: Counter<u64, AtomicU64>,
     node: Family<NodeLabels, Gauge>,
     cpus: Gauge,
@@ -119,6 +139,7 @@ impl Metrics {
             filesystem_available: Family::default(),
             network_received: Family::default(),
             network_transmitted: Family::default(),
+            scrapes: ScrapeMetrics::default(),
             backwards: Counter::default(),
             node: Family::default(),
             cpus: Gauge::default(),
@@ -129,6 +150,7 @@ impl Metrics {
         metrics.register_build(profile);
         metrics.register_sampler();
         metrics.register_streams();
+        metrics.register_scrapes();
         metrics.register_machine();
         metrics
     }
@@ -223,6 +245,29 @@ impl Metrics {
             "Streams that ended, by reason",
             self.streams_ended.clone(),
         );
+    }
+
+    fn register_scrapes(&mut self) {
+        let (registry, scrapes) = (&mut self.registry, &self.scrapes);
+        let help = "Ports and paths of pods whose metrics are read";
+        registry.register("scrape_endpoints", help, scrapes.endpoints.clone());
+        let help = "Endpoints that were left out in the last second, because they are costly";
+        registry.register("scrape_endpoints_slowed", help, scrapes.slowed.clone());
+        let help = "Attempts to read an endpoint";
+        registry.register("scrapes", help, scrapes.requests.clone());
+        let help = "Results of queries that are problems, by reason: directive, connection, timeout, answer, limit or parser";
+        registry.register("scrape_failures", help, scrapes.failures.clone());
+        let (help, received) = ("Answers of pods", scrapes.received_bytes.clone());
+        registry.register_with_unit("scrape_received", help, Unit::Bytes, received);
+        let (help, history) = (
+            "Results that are kept for the next leader",
+            scrapes.history_bytes.clone(),
+        );
+        registry.register_with_unit("scrape_history", help, Unit::Bytes, history);
+        let help = "Results that were dropped early, because the history was full";
+        registry.register("scrape_results_evicted", help, scrapes.evicted.clone());
+        let help = "Starts of the process that parses the answers of pods";
+        registry.register("scrape_parser_starts", help, scrapes.parser_starts.clone());
     }
 
     fn register_machine(&mut self) {

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cgroup::hierarchy::Hierarchies;
 use crate::cgroup::tree::Tree;
-use crate::config::{Config, Profile};
+use crate::config::{Config, PodMetrics, Profile};
 use crate::error::Error;
 use crate::hello::hello;
 use crate::http;
@@ -22,13 +22,15 @@ use crate::net::namespace::Namespaces;
 use crate::node::NodeReader;
 use crate::psi_trigger::PsiTrigger;
 use crate::sampler::{Mailbox, Sampler, Sources};
+use crate::scrape::{self, Inbox, Network};
 use crate::session::Sessions;
 use crate::spool::SpoolRoots;
 
 /// Time for the streams to end when the agent stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs an agent until `shutdown` is cancelled. The caller must have installed a rustls provider.
+/// Runs an agent until `shutdown` is cancelled. The caller must have installed a rustls provider, and
+/// its program must begin with [`scrape::parser::run_if_requested`].
 ///
 /// # Errors
 /// Returns [`Error`] if the node cannot be read. An unreachable coordinator is not an error: the
@@ -108,6 +110,7 @@ async fn run_on(
         .await
         .map_err(listen_failed)?;
     let mailbox = Arc::new(Mailbox::new().map_err(Error::Start)?);
+    let network = network(&config, &sources, &mailbox).map_err(Error::Start)?;
     let mut sampler = start_sampler(sources, mailbox.clone(), metrics.clone())?;
 
     let stop = shutdown.child_token();
@@ -116,7 +119,19 @@ async fn run_on(
     let serving = axum::serve(listener, router).into_future();
     let serving = stop.clone().run_until_cancelled_owned(serving);
     tasks.try_spawn("HTTP server", async { serving.await.unwrap_or(Ok(())) });
-    let sessions = Sessions::new(config, hello, mailbox.clone(), metrics);
+    let mut inbox = None;
+    if config.pod_metrics != PodMetrics::Off {
+        let inbox = inbox.insert(Arc::new(Inbox::default())).clone();
+        let ended = scrape::start(network, inbox, metrics.clone(), stop.clone())
+            .inspect_err(|_| mailbox.stop())
+            .map_err(Error::Start)?;
+        tasks.try_spawn("scraper", async {
+            ended
+                .await
+                .unwrap_or_else(|_| Err(io::Error::other("panic")))
+        });
+    }
+    let sessions = Sessions::with_scraper(config, hello, mailbox.clone(), inbox, metrics);
     tasks.spawn("sessions", sessions.run(stop.clone()));
 
     let result = tokio::select! {
@@ -138,6 +153,22 @@ async fn run_on(
     };
     tracing::info!("agent stopped");
     result
+}
+
+/// Returns how the scraper reaches pods.
+fn network(config: &Config, sources: &Sources, mailbox: &Mailbox) -> io::Result<Network> {
+    let namespaces = if config.pod_metrics != PodMetrics::On {
+        Err("the administrator has forbidden it (agent.podMetrics.fromInside)")
+    } else if sources.namespaces.is_none() {
+        Err("the agent needs the profile full, with hostPID, SYS_ADMIN and SYS_PTRACE")
+    } else {
+        Ok(Namespaces::new(&config.proc_root)?)
+    };
+    Ok(Network {
+        pods: mailbox.pods.clone(),
+        namespaces,
+        is_local: !matches!(sources.pods, PodSource::Cgroups(_, None)),
+    })
 }
 
 fn describe(ended: Result<io::Result<()>, oneshot::error::RecvError>) -> String {

@@ -2,6 +2,7 @@
 //! only compares when each connection last received and sent data.
 
 use std::io;
+use std::net::SocketAddr;
 
 use super::diag::DiagSocket;
 use super::wire::TcpConnection;
@@ -24,13 +25,20 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Counts the connections to `port`.
+    /// Counts the connections to `port`, except those from the peers that are `ignored`.
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub fn count(diag: &mut DiagSocket, port: u16) -> io::Result<Self> {
+    pub fn count(
+        diag: &mut DiagSocket,
+        port: u16,
+        ignored: impl Fn(SocketAddr) -> bool,
+    ) -> io::Result<Self> {
         let mut counts = Self::default();
         diag.connections(port, |connection| {
+            if connection.peer.is_some_and(&ignored) {
+                return;
+            }
             let mut ages = [connection.received_ago, connection.sent_ago]
                 .into_iter()
                 .flatten();
@@ -70,7 +78,7 @@ mod tests {
         let client = TcpStream::connect(("127.0.0.1", port)).unwrap();
         let (server, _) = listener.accept().unwrap();
         let mut diag = DiagSocket::open().unwrap();
-        let mut count = || Connections::count(&mut diag, port).unwrap();
+        let mut count = || Connections::count(&mut diag, port, |_| false).unwrap();
         let send = |mut from: &TcpStream, mut to: &TcpStream| {
             // Longer than a tick of the kernel.
             std::thread::sleep(Duration::from_millis(25));
@@ -84,6 +92,9 @@ mod tests {
             send(&server, &client);
             assert_eq!(count().busy, 0);
         }
+        let is_client = |peer| peer == client.local_addr().unwrap();
+        let others = Connections::count(&mut diag, port, is_client).unwrap();
+        assert_eq!(others, Connections::default());
     }
 
     #[test]
@@ -93,6 +104,7 @@ mod tests {
                 received_ago: Some(ago),
                 sent_ago: Some(ago),
                 acknowledged_ago,
+                peer: None,
             })
         };
         assert!(is_busy(500, Some(500)));

@@ -14,6 +14,9 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::diag::DiagSocket;
 
+/// Maximum number of processes above a container.
+const MAX_ANCESTORS: usize = 64;
+
 /// Identity of a namespace: device and inode of its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NamespaceId {
@@ -148,7 +151,27 @@ impl Namespaces {
         self.inside(namespace, DiagSocket::open).map_err(failed)
     }
 
-    fn inside<T>(
+    /// Whether the namespace of a container's first process is known to be neither the agent's nor the node's.
+    ///
+    /// The ancestors of that process are in the node's. Some may be hidden even from root, as the init process can be.
+    pub(crate) fn is_apart_from_node(&self, namespace: &Namespace) -> bool {
+        let (mut pid, mut is_node_known) = (namespace.pid, false);
+        for _ in 0..MAX_ANCESTORS {
+            match self.parent_of(pid) {
+                None => break,
+                Some(0) => return is_node_known && !self.is_own(namespace.id),
+                Some(parent) => pid = parent,
+            }
+            match self.id_of(pid) {
+                Some(id) if id == namespace.id => break,
+                id => is_node_known |= id.is_some(),
+            }
+        }
+        false
+    }
+
+    /// Runs `call` in a namespace. Panics like [`Self::open_diag`].
+    pub(crate) fn inside<T>(
         &self,
         namespace: &Namespace,
         call: impl FnOnce() -> io::Result<T>,
@@ -230,6 +253,7 @@ mod tests {
         let (pid, own) = (child.id(), namespaces.id_of(std::process::id()));
         let shared = namespaces.of_container(&[pid], true).unwrap();
         assert_eq!((shared.pid, Some(shared.id)), (pid, own));
+        assert!(!namespaces.is_apart_from_node(&shared));
         assert!(namespaces.of_container(&[pid], false).is_none());
         assert!(namespaces.of_container(&[], true).is_none());
         assert!(namespaces.id_of(u32::MAX).is_none());

@@ -3,7 +3,7 @@
 //! Not taken from a library, because look-ups happen at 10 Hz per port and must not allocate. The
 //! parsers accept any bytes without panicking.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// Length of a netlink message header, bytes.
 const HEADER: usize = 16;
@@ -211,6 +211,8 @@ pub struct TcpConnection {
     pub sent_ago: Option<u32>,
     /// Time since the peer acknowledged all sent data. `None` if it has not.
     pub acknowledged_ago: Option<u32>,
+    /// The other end. An IPv4 peer of a dual-stack listener has its IPv4 address.
+    pub peer: Option<SocketAddr>,
 }
 
 /// Parses struct inet_diag_msg and the attributes after it. Returns `None` if they have no struct tcp_info.
@@ -223,7 +225,13 @@ pub fn tcp_connection(body: &[u8]) -> Option<TcpConnection> {
     let info = attribute.get(4..)?;
     let (unacknowledged, segments_in, segments_out) =
         (u32_at(info, 24)?, u32_at(info, 152)?, u32_at(info, 156)?);
+    let address = match *body.first()? {
+        AF_INET => array::<4>(body, 24).map(IpAddr::from),
+        _ => array::<16>(body, 24).map(|octets| IpAddr::from(octets).to_canonical()),
+    };
+    let port = array(body, 6).map(u16::from_be_bytes);
     Some(TcpConnection {
+        peer: address.zip(port).map(SocketAddr::from),
         received_ago: u32_at(info, 52).filter(|_| segments_in > 0),
         sent_ago: u32_at(info, 44).filter(|_| segments_out > 0),
         acknowledged_ago: u32_at(info, 56).filter(|_| unacknowledged == 0),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use neap_proto::node::SeriesKind;
 use neap_units::clock::BootTime;
 
+use super::pod_index::PodIndex;
 use crate::net::connections::Connections;
 use crate::net::diag::DiagSocket;
 use crate::series::slot::Slot;
@@ -35,14 +36,19 @@ impl CountedPort {
         }
     }
 
+    /// `actual` is the port that the pod listens on.
     pub(super) fn read(
         &mut self,
         pod: &Arc<str>,
+        actual: u16,
+        pods: &PodIndex,
         diag: &mut DiagSocket,
         at: BootTime,
         table: &mut Table,
     ) -> io::Result<()> {
-        let connections = Connections::count(diag, self.port)?;
+        // A pod whose metrics are read would otherwise never be idle.
+        let is_own = |peer| pods.is_own(pod, peer, actual, at);
+        let connections = Connections::count(diag, actual, is_own)?;
         self.due = (at + INTERVAL_PER_CONNECTION * connections.total).next_multiple(INTERVAL);
         for (slot, kind, count) in [
             (

@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use rustix::event::EventfdFlags;
 use tokio::sync::mpsc;
 
+use super::pod_index::PodIndex;
+
 /// Queue of the stream to the leader.
 #[derive(Clone, Debug)]
 pub struct SampleQueue {
@@ -40,6 +42,8 @@ pub struct Mailbox {
     last_step: AtomicU64,
     /// eventfd that is readable after a request or [`Mailbox::wake`].
     event: OwnedFd,
+    /// Shared with the scraper.
+    pub(crate) pods: Arc<PodIndex>,
 }
 
 impl Mailbox {
@@ -53,6 +57,7 @@ impl Mailbox {
             requests: Mutex::default(),
             last_step: AtomicU64::new(0),
             event,
+            pods: Arc::default(),
         })
     }
 

@@ -13,6 +13,7 @@ mod context;
 mod mailbox;
 mod node_series;
 mod pod;
+mod pod_index;
 mod sockets;
 mod spools;
 mod usage;
@@ -32,6 +33,7 @@ use self::context::ReadContext;
 pub use self::mailbox::{Mailbox, Requests, SampleQueue};
 use self::node_series::NodeSeries;
 use self::pod::Pod;
+pub(crate) use self::pod_index::{OwnConnection, PodIndex};
 use self::sockets::SocketContext;
 use self::spools::Spools;
 use crate::cgroup::file::Scratch;
@@ -254,6 +256,7 @@ impl<C: BootClock> Sampler<C> {
                 });
                 let pid = self.sources.pods.pid(&uid, &container);
                 pod.add_container(container, path, pid, now);
+                self.update_index(&uid);
             }
             Change::ContainerVanished {
                 pod: uid,
@@ -262,6 +265,7 @@ impl<C: BootClock> Sampler<C> {
                 if let Some(pod) = self.pods.get_mut(&uid) {
                     pod.remove_container(&container, now, &mut self.table);
                 }
+                self.update_index(&uid);
             }
             Change::PodVanished { pod: uid } => self.remove_pod(&uid),
         }
@@ -273,6 +277,16 @@ impl<C: BootClock> Sampler<C> {
             pod.remove_series(&mut self.table);
             self.metrics.pods_vanished.inc();
         }
+        self.update_index(uid);
+    }
+
+    fn update_index(&self, uid: &Arc<str>) {
+        let root = self.sources.pods.cgroup_root().unwrap_or_default();
+        let containers = self.pods.get(uid).map(|pod| pod.processes(&root));
+        let port_mapping = self.sources.pods.port_mapping(uid);
+        self.mailbox
+            .pods
+            .set(uid, containers.unwrap_or_default(), port_mapping);
     }
 
     fn read_sockets(&mut self, now: BootTime) {
@@ -280,6 +294,7 @@ impl<C: BootClock> Sampler<C> {
         let mut context = SocketContext {
             namespaces: self.sources.namespaces.as_ref(),
             cgroup_root: cgroup_root.as_deref(),
+            pods: &self.mailbox.pods,
             buffer: self.scratch.buffer(),
             at: now,
             errors: 0,

@@ -9,6 +9,7 @@ use neap_units::clock::BootTime;
 
 use super::container::{Container, keep_open};
 use super::context::ReadContext;
+use super::pod_index::Processes;
 use super::sockets::{SocketContext, Sockets};
 use super::usage::{CpuFile, MemoryFile};
 use crate::cgroup::file::CgroupFile;
@@ -140,6 +141,15 @@ impl Pod {
             remains
         });
         self.sockets.check_namespace_at(now);
+    }
+
+    /// Returns where the processes of each container are listed. `root` is that of the cgroups.
+    pub(super) fn processes(&self, root: &Path) -> Vec<Processes> {
+        let of = |container: &Container| match container.pid() {
+            Some(pid) => Processes::First(pid),
+            None => Processes::Cgroup(root.join(&container.cgroup)),
+        };
+        self.containers.iter().map(of).collect()
     }
 
     pub(super) fn container_count(&self) -> usize {

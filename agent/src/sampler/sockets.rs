@@ -13,6 +13,7 @@ use neap_proto::node::{PortListening, SeriesKind};
 use neap_units::clock::BootTime;
 
 use super::connections::CountedPort;
+use super::pod_index::PodIndex;
 use crate::cgroup::parse::number;
 use crate::directives::PodPlan;
 use crate::net::accept_queue::{AcceptQueue, is_listening};
@@ -42,6 +43,8 @@ pub(super) struct SocketContext<'a> {
     pub(super) namespaces: Option<&'a Namespaces>,
     /// Root of the hierarchy in which pods were found. `None` if they have no cgroups.
     pub(super) cgroup_root: Option<&'a Path>,
+    /// Knows the agent's own connections.
+    pub(super) pods: &'a PodIndex,
     pub(super) buffer: &'a mut [u8],
     /// Time of the reading.
     pub(super) at: BootTime,
@@ -328,7 +331,8 @@ impl Sockets {
             }
         }
         for counted in self.counted.iter_mut().filter(|port| port.due <= now) {
-            counted.read(pod, &mut open.diag, context.at, table)?;
+            let actual = actual_port(&self.port_mapping, counted.port);
+            counted.read(pod, actual, context.pods, &mut open.diag, context.at, table)?;
         }
         if self.passive_opens_due <= now {
             self.passive_opens_due = now.next_multiple(PASSIVE_OPENS_INTERVAL);
@@ -458,7 +462,7 @@ impl Port {
 }
 
 /// Returns the port that a pod listens on in place of a declared one.
-fn actual_port(port_mapping: &[(u16, u16)], declared: u16) -> u16 {
+pub(super) fn actual_port(port_mapping: &[(u16, u16)], declared: u16) -> u16 {
     port_mapping
         .iter()
         .find(|(from, _)| *from == declared)
@@ -467,7 +471,7 @@ fn actual_port(port_mapping: &[(u16, u16)], declared: u16) -> u16 {
 
 /// Returns the processes of a container's cgroup or, if it has none, of the cgroups directly below
 /// it. A container with its own init system has its processes there.
-fn processes(cgroup: &Path, buffer: &mut [u8]) -> Vec<u32> {
+pub(super) fn processes(cgroup: &Path, buffer: &mut [u8]) -> Vec<u32> {
     let mut pids = read_pids(&cgroup.join("cgroup.procs"), buffer);
     if pids.is_empty()
         && let Ok(entries) = std::fs::read_dir(cgroup)

@@ -13,6 +13,7 @@ use self::stream::StreamHandle;
 use crate::config::Config;
 use crate::metrics::{EndLabels, Metrics};
 use crate::sampler::Mailbox;
+use crate::scrape::Inbox;
 
 /// Interval of pings to coordinators, and the time for an answer.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
@@ -28,6 +29,17 @@ impl Sessions {
         mailbox: Arc<Mailbox>,
         metrics: Arc<Metrics>,
     ) -> Self {
+        Self::with_scraper(config, hello, mailbox, None, metrics)
+    }
+
+    /// Like [`Self::new`]. `scraper` gets the active stream and the directives for scrapes.
+    pub(crate) fn with_scraper(
+        config: Arc<Config>,
+        hello: Hello,
+        mailbox: Arc<Mailbox>,
+        scraper: Option<Arc<Inbox>>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
         let connector = Connector {
             server_name: config.server_name.clone(),
             ca_file: config.ca_file.clone(),
@@ -38,6 +50,7 @@ impl Sessions {
             connector,
             hello,
             mailbox,
+            scraper,
             metrics,
             directives_generation: None,
         };
@@ -57,6 +70,7 @@ struct Agent {
     connector: Connector,
     hello: Hello,
     mailbox: Arc<Mailbox>,
+    scraper: Option<Arc<Inbox>>,
     metrics: Arc<Metrics>,
     /// Generation of the last directives from the active stream.
     directives_generation: Option<u64>,
@@ -74,17 +88,23 @@ impl Client for Agent {
         let queue = stream.map(|(_, stream)| stream.queue.clone());
         self.metrics.connected.set(i64::from(queue.is_some()));
         self.directives_generation = None;
+        if let Some(scraper) = &self.scraper {
+            scraper.set_queue(queue.clone());
+        }
         self.mailbox.set_queue(queue);
     }
 
     /// Applies directives if they come from the leader and are newer than the last ones.
-    fn receive(&mut self, _id: StreamId, is_active: bool, directives: Directives) {
+    fn receive(&mut self, _id: StreamId, is_active: bool, mut directives: Directives) {
         let generation = directives.generation;
         let is_newer = self
             .directives_generation
             .is_none_or(|last| generation > last);
         if is_active && is_newer {
             self.directives_generation = Some(generation);
+            if let Some(scraper) = &self.scraper {
+                scraper.set_directives(std::mem::take(&mut directives.scrapes));
+            }
             self.mailbox.set_directives(directives);
         }
     }

@@ -81,6 +81,7 @@ impl Received {
                     points.collect(),
                 )
             }
+            Message::Scrapes(_) => panic!("scrapes without a directive"),
             Message::Hello(_) => panic!("a second hello"),
         };
         for series in gone.iter().filter_map(|id| self.series.remove(id)) {

@@ -145,6 +145,14 @@ impl AgentProcess {
         Self { child, http }
     }
 
+    /// Returns the ids of the processes that the agent has started.
+    pub(crate) fn children(&self) -> Vec<i32> {
+        let process = procfs::process::Process::new(self.child.id().cast_signed()).unwrap();
+        let threads = process.tasks().unwrap().flatten();
+        let children = threads.flat_map(|thread| thread.children().unwrap());
+        children.map(u32::cast_signed).collect()
+    }
+
     /// Stops the agent and returns its log.
     pub(crate) fn stop(mut self) -> String {
         use std::io::Read;

@@ -58,6 +58,7 @@ impl AgentStream {
         let defined = match &message {
             Message::Samples(samples) => &samples.defined,
             Message::Replay(replay) => &replay.defined,
+            Message::Scrapes(_) => return message,
             Message::Hello(_) => panic!("a second hello"),
         };
         for defined in defined {
@@ -87,7 +88,7 @@ impl AgentStream {
                     |series: &node::ReplaySeries| Some((series.series, *series.values.last()?));
                 replay.series.iter().filter_map(last).collect()
             }
-            Message::Hello(_) => Vec::new(),
+            Message::Hello(_) | Message::Scrapes(_) => Vec::new(),
         };
         for (id, value) in points {
             self.values

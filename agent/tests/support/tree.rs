@@ -25,11 +25,19 @@ impl Tree {
     }
 
     fn container(&self) -> PathBuf {
-        self.0
-            .path()
-            .join("kubepods")
-            .join(format!("pod{}", Self::POD))
-            .join("ab".repeat(32))
+        self.pod(Self::POD).join("ab".repeat(32))
+    }
+
+    fn pod(&self, uid: &str) -> PathBuf {
+        self.0.path().join("kubepods").join(format!("pod{uid}"))
+    }
+
+    pub(crate) fn add_pod(&self, uid: &str) {
+        std::fs::create_dir_all(self.pod(uid).join("ab".repeat(32))).unwrap();
+    }
+
+    pub(crate) fn remove_pod(&self, uid: &str) {
+        std::fs::remove_dir_all(self.pod(uid)).unwrap();
     }
 
     pub(crate) fn set_usage(&self, usage: u64) {

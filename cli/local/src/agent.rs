@@ -4,9 +4,10 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::process::ExitCode;
 use std::sync::Arc;
 
-use neap_agent::config::{LogFormat, Profile};
+use neap_agent::config::{LogFormat, PodMetrics, Profile};
 use neap_agent::local::{LocalContainer, LocalPod, LocalPods};
 use neap_agent::net::diag::DiagSocket;
 use neap_agent::{Config, Local};
@@ -14,7 +15,16 @@ use neap_agent::{Config, Local};
 use crate::NODE;
 use crate::cgroups::CGROUP_MOUNT;
 use crate::coordinator::LocalCoordinator;
+use crate::programs::Programs;
 use crate::replica::RunningPod;
+
+impl Programs {
+    /// Runs the agent's parser of metrics if this process was started as one, and returns its exit code. Call it before
+    /// anything else.
+    pub fn run_parser_if_requested() -> Option<ExitCode> {
+        neap_agent::scrape::parser::run_if_requested()
+    }
+}
 
 /// Returns the settings of the agent, and writes its token and certificate authority to `state_dir`, readable only for this
 /// user.
@@ -41,6 +51,7 @@ pub(crate) fn config(coordinator: &LocalCoordinator, state_dir: &Path) -> io::Re
         // The agent runs as this user, so it can read no more than the user.
         spool_roots: vec!["/".into()],
         spool_prefix: "/".into(),
+        pod_metrics: PodMetrics::On,
         log_format: LogFormat::Text,
     })
 }
