@@ -2,7 +2,7 @@
 # docs/install.md describes the most important ones, and docs/platforms.md those that a platform needs.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
-valuesVersion: 5
+valuesVersion: 6
 
 global:
   # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
@@ -138,8 +138,8 @@ capacity:
   namespace: ""
   # Image of the placeholder pods.
   image: registry.k8s.io/pause:3.10.1
-  # Whether CapacityPolicies may choose the pods that scaling in removes. Lets Neap patch pods, and creates a
-  # ValidatingAdmissionPolicy that limits it to the annotation controller.kubernetes.io/pod-deletion-cost.
+  # Whether CapacityPolicies and neap.dev/scale-in may choose the pods that scaling in removes. Lets Neap patch pods, and
+  # creates a ValidatingAdmissionPolicy that limits it to the annotation controller.kubernetes.io/pod-deletion-cost.
   deletionCost: false
   # Whether CapacityPolicies may keep the node autoscaler from removing nodes. Lets Neap patch nodes, and creates a
   # ValidatingAdmissionPolicy that limits it to two annotations and one label.
@@ -160,6 +160,10 @@ networkPolicy:
       - {}
     # The same for the interceptors, which connect to the pods of routes. The default allows all pods.
     interceptor:
+      - to:
+          - namespaceSelector: {}
+    # The same for the agents, which connect to the pods of pod-metric triggers. Ignored without agent.podMetrics.enabled.
+    agent:
       - to:
           - namespaceSelector: {}
 
@@ -379,6 +383,12 @@ agent:
   # read-only into the agents, and created empty on nodes that do not have them. The user of the agent must be able to
   # list them: root without DAC_READ_SEARCH in the profile full, 65532 in the profile restricted.
   spoolRoots: []
+  podMetrics:
+    # Whether agents read the metrics that pods expose, for pod-metric triggers. See SECURITY.md.
+    enabled: true
+    # Whether they may connect from inside the network namespace of a pod with the annotation
+    # neap.dev/metrics-loopback-ports. That passes NetworkPolicies and service meshes. Needs the profile full.
+    fromInside: true
   # The cgroupRoot setting of the kubelet, if it has one, such as /kubelet on nodes inside containers.
   kubeletCgroupRoot: ""
   resources:

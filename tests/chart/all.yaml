@@ -23,7 +23,7 @@ rbac:
   kedaNamespace: keda
   clusterObjectNamespace: keda
 networkPolicy:
-  egress: {enabled: true, coordinator: [{ports: [{port: 443}]}], interceptor: []}
+  egress: {enabled: true, coordinator: [{ports: [{port: 443}]}], interceptor: [], agent: [{ports: [{port: 8000}]}]}
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
 decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSeconds: 0}
@@ -65,6 +65,7 @@ agent:
   podSecurityContext: {runAsUser: 1}
   securityContext: {seLinuxOptions: {type: spc_t}}
   kubeletCgroupRoot: /kubelet
+  podMetrics: {fromInside: false}
   spoolRoots: [/var/spool/jobs, /srv/in]
   priorityClassName: neap-agent
   maxUnavailable: 1

@@ -1,6 +1,6 @@
 # The defaults of all settings that the first release did not have, for templates/_defaults.tpl. Add each new setting here
 # too, and raise valuesVersion in both files. tests/chart/run compares this file with values.yaml.
-valuesVersion: 5
+valuesVersion: 6
 clusterDomain: cluster.local
 assignedUsers: false
 rbac: {watchSecrets: true, clusterObjectNamespace: ''}
@@ -32,6 +32,9 @@ networkPolicy:
     coordinator:
     - {}
     interceptor:
+    - to:
+      - namespaceSelector: {}
+    agent:
     - to:
       - namespaceSelector: {}
 dashboard:
@@ -68,6 +71,7 @@ agent:
   podSecurityContext: {}
   securityContext: {}
   ports: {http: 9710}
+  podMetrics: {enabled: true, fromInside: true}
 interceptor:
   enabled: false
   replicas: 2

@@ -80,7 +80,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
   {{- if $egress.enabled }}
-  {{- include "neap.egress" (list . $nodePorts list) | nindent 2 }}
+  {{- include "neap.egress" (list . $nodePorts (and .Values.agent.podMetrics.enabled $egress.agent)) | nindent 2 }}
   {{- end }}
 {{- end }}
 {{- if .Values.interceptor.enabled }}

@@ -87,6 +87,14 @@ spec:
               value: {{ printf "%s:%d" .Values.listenAddress (int .Values.agent.ports.http) | quote }}
             - name: NEAP_PROFILE
               value: {{ .Values.agent.profile }}
+            - name: NEAP_POD_METRICS
+              {{- if not .Values.agent.podMetrics.enabled }}
+              value: "off"
+              {{- else if not .Values.agent.podMetrics.fromInside }}
+              value: address-only
+              {{- else }}
+              value: "on"
+              {{- end }}
             - name: NEAP_LOG_FORMAT
               value: {{ .Values.logFormat }}
             {{- with .Values.agent.extraEnv }}
