@@ -7,6 +7,7 @@ use kube_core::ResourceExt;
 use neap_units::parse_go_duration;
 use serde::Deserialize;
 
+use crate::keys::ScaleIn;
 use crate::validate::{Reason, Refusal};
 use crate::{ScaledObject, keys};
 
@@ -28,6 +29,8 @@ pub struct Extensions {
     pub max_wait: Option<Duration>,
     /// [`keys::TIME_PER_MESSAGE`].
     pub time_per_message: Option<Duration>,
+    /// [`keys::SCALE_IN`].
+    pub scale_in: Option<ScaleIn>,
 }
 
 /// A recurring period with its own limits.
@@ -61,13 +64,7 @@ impl ReplicaPeriod {
 
     fn check_limits(&self, index: usize, object: &ScaledObject) -> Option<Refusal> {
         // Triggers on the target's own pods cannot activate it.
-        let lowest = i32::from(
-            object
-                .spec
-                .triggers
-                .iter()
-                .all(|trigger| trigger.is_pod_local()),
-        );
+        let lowest = i32::from(!crate::validate::can_activate(&object.spec));
         let (field, value, allowed) = match self.limits(lowest, object.spec.max_replicas()) {
             (_, max @ ..1) => ("maxReplicaCount", max, "1 or more".to_owned()),
             (min, max) if !(lowest..=max).contains(&min) => {
@@ -111,6 +108,7 @@ impl Extensions {
             gradual_scale_to_zero: read(object, keys::GRADUAL_SCALE_TO_ZERO, flag, refusals),
             max_wait: read(object, keys::MAX_WAIT, duration, refusals),
             time_per_message: read(object, keys::TIME_PER_MESSAGE, duration, refusals),
+            scale_in: read(object, keys::SCALE_IN, scale_in, refusals),
         }
     }
 }
@@ -146,6 +144,11 @@ fn duration(text: &str) -> Result<Option<Duration>, String> {
         }
         _ => Err("a duration above 0 and up to 24h, with a unit: 200ms, 10s, 5m".to_owned()),
     }
+}
+
+fn scale_in(text: &str) -> Result<Option<ScaleIn>, String> {
+    let mode = ScaleIn::parse(text).map(Some);
+    mode.ok_or_else(|| "least-busy or idle-only".to_owned())
 }
 
 fn schedule(text: &str) -> Result<Vec<ReplicaPeriod>, String> {

@@ -40,6 +40,8 @@ pub const RESOURCES_IN_FORMULA: &str = "neap.dev/resources-in-formula";
 pub const REPLICA_SCHEDULE: &str = "neap.dev/replica-schedule";
 /// Annotation of Neap: with `true`, the policies of `behavior.scaleDown` also apply on the way to zero.
 pub const GRADUAL_SCALE_TO_ZERO: &str = "neap.dev/gradual-scale-to-zero";
+/// Annotation of Neap: which pods scaling in removes. See [`ScaleIn`].
+pub const SCALE_IN: &str = "neap.dev/scale-in";
 /// Annotation of Neap on a ScaledJob: the class of its ProvisioningRequests, or `none`.
 pub const PROVISIONING_CLASS: &str = "neap.dev/provisioning-class";
 /// Annotation that Neap sets on a ScaledJob: the number in the name of its last Job.
@@ -55,6 +57,11 @@ pub const BYPASS_WHEN_WARM: &str = "neap.dev/bypass-when-warm";
 pub const PROBE_PODS: &str = "neap.dev/probe-pods";
 /// Annotation of Neap on a route: comma-separated namespaces that may use its hosts too, or `*` for all.
 pub const SHARE_HOSTS_WITH: &str = "neap.dev/share-hosts-with";
+/// Annotation of Neap on a pod: comma-separated paths that `pod-metric` triggers may read, besides `/metrics` and those of
+/// the presets.
+pub const METRICS_PATHS: &str = "neap.dev/metrics-paths";
+/// Annotation of Neap on a pod: comma-separated ports that the agent reads from inside the pod's network namespace.
+pub const METRICS_LOOPBACK_PORTS: &str = "neap.dev/metrics-loopback-ports";
 /// Label on a ConfigMap: with `true`, routes may send its values as responses.
 pub const RESPONSE_BODY: &str = "http.keda.sh/response-body";
 /// Label on a ScaledObject and on the objects created for it: the name of the ScaledObject.
@@ -67,6 +74,31 @@ pub const SCALED_JOB_GENERATION: &str = "scaledjob.keda.sh/generation";
 pub const JOB_EXCLUDED_LABELS: &str = "scaledjob.keda.sh/job-excluded-labels";
 /// Finalizer that KEDA adds to objects of all four kinds.
 pub const FINALIZER: &str = "finalizer.keda.sh";
+
+/// A value of [`SCALE_IN`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ScaleIn {
+    /// `least-busy`: the pods with the least work go first.
+    LeastBusy,
+    /// `idle-only`: the same, and no more pods go than are idle.
+    IdleOnly,
+}
+
+impl ScaleIn {
+    /// Parses the value of the annotation.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text {
+            "least-busy" => Some(Self::LeastBusy),
+            "idle-only" => Some(Self::IdleOnly),
+            _ => None,
+        }
+    }
+
+    /// Returns what `object` asks for. `None` if the annotation is absent or invalid.
+    pub fn of(object: &crate::ScaledObject) -> Option<Self> {
+        Self::parse(object.metadata.annotations.as_ref()?.get(SCALE_IN)?)
+    }
+}
 
 /// Returns the value of a boolean annotation as KEDA does: `false` if it is absent, and `true` if it is not a boolean,
 /// so that a misspelt pause does not cause scaling.
@@ -101,6 +133,34 @@ mod tests {
         assert!(bool_annotation(Some(&annotations), PAUSED));
         assert!(!bool_annotation(Some(&annotations), PAUSED_SCALE_IN));
         assert!(!bool_annotation(None, PAUSED));
+    }
+
+    #[test]
+    fn another_way_to_scale_in_is_refused_with_the_allowed_ones() {
+        let read = |value: &str| {
+            let object = serde_json::json!({
+                "metadata": {"name": "web", "annotations": {SCALE_IN: value}},
+                "spec": {"scaleTargetRef": {"name": "web"}, "triggers": []},
+            });
+            let (object, mut refusals) = (serde_json::from_value(object).unwrap(), Vec::new());
+            crate::Extensions::read(&object, &mut refusals);
+            (
+                ScaleIn::of(&object),
+                refusals.first().map(ToString::to_string),
+            )
+        };
+        assert_eq!(read("least-busy"), (Some(ScaleIn::LeastBusy), None));
+        assert_eq!(read("idle-only"), (Some(ScaleIn::IdleOnly), None));
+        let (mode, refusal) = read("idle");
+        let refusal = refusal.unwrap();
+        assert_eq!(mode, None);
+        for part in [
+            "metadata.annotations[neap.dev/scale-in]",
+            "= idle;",
+            "least-busy or idle-only",
+        ] {
+            assert!(refusal.contains(part), "{refusal}");
+        }
     }
 
     #[test]
