@@ -10,6 +10,7 @@ use crate::{CompiledMatcher, Matcher, NAME_LABEL, Selection, SelectionError, Ser
 pub struct Filter {
     pub(crate) selectors: Vec<Selector>,
     labels: Vec<String>,
+    memory: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +33,27 @@ impl Filter {
         let selectors = selectors
             .iter()
             .map(|matchers| Selector::new(matchers, &mut slots));
+        let selectors = selectors.collect::<Result<Vec<_>, _>>()?;
+        let matchers = selectors
+            .iter()
+            .flat_map(|selector| selector.of_name.iter().chain(&selector.of_labels));
+        // Lists have spare room.
+        let lists = selectors.len() * (size_of::<Selector>() + 8 * size_of::<CompiledMatcher>());
+        let texts = labels.iter().map(|label| size_of::<String>() + label.len());
         Ok(Self {
-            selectors: selectors.collect::<Result<_, _>>()?,
+            memory: lists
+                + matchers
+                    .map(CompiledMatcher::memory)
+                    .chain(texts)
+                    .sum::<usize>(),
+            selectors,
             labels: labels.clone(),
         })
+    }
+
+    /// Returns an upper estimate of the bytes that it holds while one thread uses it.
+    pub fn memory(&self) -> usize {
+        self.memory
     }
 
     /// Returns the identity of a sample that belongs to a selector.

@@ -68,6 +68,11 @@ impl ParsedSample {
         &self.text[self.name.clone()]
     }
 
+    /// Returns the bytes that it holds.
+    pub(crate) fn memory(&self) -> usize {
+        self.text.capacity() + self.labels.capacity() * 2 * size_of::<Range<usize>>()
+    }
+
     /// Returns the labels in the order of their names.
     pub(crate) fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         self.labels

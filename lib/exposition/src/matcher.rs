@@ -7,6 +7,10 @@ use crate::{MatchOp, Matcher, Selection, SelectionError};
 
 /// Size of one state of a compiled expression in regex-lite.
 const STATE_BYTES: usize = 32;
+/// A slot holds two positions, in each of two tables.
+const SLOT_BYTES: usize = 32;
+/// What a compiled expression needs whatever its size.
+const ENGINE_BYTES: usize = 1_024;
 const MAX_STATES: usize = 512;
 const MAX_NESTING: u32 = 24;
 /// Limit of [`CompiledMatcher::slots`] for all matchers of a selection. It amounts to 256 KiB.
@@ -84,13 +88,22 @@ impl CompiledMatcher {
     }
 
     /// Returns the most work that matching can take. A step is one state of an expression at one byte.
-    pub(crate) fn steps(&self, value: &str) -> usize {
+    pub fn steps(&self, value: &str) -> usize {
         match &self.pattern {
             Some(pattern) if value.starts_with(&*pattern.prefix) => {
                 pattern.states * (value.len() + 1)
             }
             _ => 1,
         }
+    }
+
+    /// Returns an upper estimate of the bytes that it holds, with the tables of the engine.
+    pub(crate) fn memory(&self) -> usize {
+        let texts = self.matcher.label.len() + self.matcher.value.len();
+        let engine = self.pattern.as_ref().map_or(0, |pattern| {
+            ENGINE_BYTES + 2 * texts + 4 * STATE_BYTES * pattern.states + SLOT_BYTES * self.slots()
+        });
+        size_of::<Self>() + texts + engine
     }
 
     /// Returns the size of the engine's table, which has a slot for each group in each state.

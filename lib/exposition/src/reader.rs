@@ -1,6 +1,6 @@
 //! Reads an answer as it arrives, and keeps what the filters select.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::Arc;
 
 use crate::line::{ParsedSample, content, name_length, parse_value, take_line};
@@ -43,6 +43,8 @@ struct Samples {
     candidates: Vec<(usize, u8)>,
     sample: ParsedSample,
     budget: Budget,
+    /// Sum of [`series_memory`] over all outputs.
+    series_memory: usize,
 }
 
 #[derive(Debug)]
@@ -70,6 +72,7 @@ impl Reader {
                 candidates: Vec::new(),
                 sample: ParsedSample::default(),
                 budget: Budget(MAX_STEPS),
+                series_memory: 0,
             },
         }
     }
@@ -99,6 +102,15 @@ impl Reader {
             Ok(Selected { series, values })
         });
         Ok(results.collect())
+    }
+
+    /// Returns an estimate of the bytes that it holds now, without its filters.
+    pub fn memory(&self) -> usize {
+        let samples = &self.samples;
+        let lists = samples.outputs.capacity() * size_of::<Output>()
+            + samples.candidates.capacity() * size_of::<(usize, u8)>();
+        let line = self.pending.capacity() + samples.name.capacity() + samples.sample.memory();
+        lists + line + samples.series_memory
     }
 
     /// Reads a line or a part of one.
@@ -186,13 +198,26 @@ impl Samples {
             // Duplicates count against no other limit.
             self.budget.spend(length)?;
             let series = output.filter.series(position, &self.sample);
-            found.entry(series).or_insert(self.sample.value);
+            if let Entry::Vacant(entry) = found.entry(series) {
+                self.series_memory += series_memory(entry.key());
+                entry.insert(self.sample.value);
+            }
             if found.len() > output.max_series {
+                self.series_memory -= found.keys().map(series_memory).sum::<usize>();
                 output.found = Err(TooManySeries);
             }
         }
         Ok(())
     }
+}
+
+/// Estimates the bytes of a series in a map. Its nodes may be half empty, and allocations are rounded up.
+fn series_memory(series: &Series) -> usize {
+    let labels = series
+        .labels
+        .iter()
+        .map(|value| 2 * size_of::<Box<str>>() + value.len());
+    2 * size_of::<(Series, f64)>() + labels.sum::<usize>()
 }
 
 /// Checks what follows the name of a metric that is not selected, unless it has labels. Prose would pass otherwise.
