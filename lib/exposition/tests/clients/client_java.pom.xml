@@ -1,0 +1,20 @@
+<!-- Names the version of Prometheus' client library that the suite downloads. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.neap</groupId>
+  <artifactId>client-java</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>io.prometheus</groupId>
+      <artifactId>prometheus-metrics-core</artifactId>
+      <version>1.4.3</version>
+    </dependency>
+    <dependency>
+      <groupId>io.prometheus</groupId>
+      <artifactId>prometheus-metrics-exposition-textformats</artifactId>
+      <version>1.4.3</version>
+    </dependency>
+  </dependencies>
+</project>
