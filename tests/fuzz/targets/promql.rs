@@ -1,0 +1,8 @@
+//! Fuzzes the queries of pod-metric triggers.
+#![no_main]
+
+#[path = "../src/pod_metrics.rs"]
+#[allow(dead_code, reason = "each program runs one target")]
+mod pod_metrics;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| pod_metrics::promql(data));
