@@ -266,6 +266,11 @@ impl Consensus {
         }
     }
 
+    /// Returns whether another member has led since this one started. The leader on its disk is no evidence of that.
+    pub fn has_followed(&self) -> bool {
+        self.node.leader_contact.borrow().is_some()
+    }
+
     /// Returns the current status of this member.
     pub fn status(&self) -> Status {
         let mut status = Status {

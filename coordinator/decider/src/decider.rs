@@ -1,6 +1,8 @@
 //! The decider's event loop. It passes each event to one of its parts, and keeps the order of commit and write.
 
 #[cfg(test)]
+mod busy_pods_test;
+#[cfg(test)]
 mod compilation_test;
 #[cfg(test)]
 mod evaluation_test;
@@ -44,7 +46,9 @@ use super::{cleanup, usage_reads};
 /// Minimum time between two evaluations for which only the usage of pods has changed. It is averaged over many seconds, and
 /// each node of a target reports it once a second.
 const USAGE_INTERVAL: Duration = Duration::from_millis(500);
-/// From this number of targets on, that time is twice as long.
+/// The same for the metrics that pods expose.
+const SCRAPE_INTERVAL: Duration = Duration::from_millis(100);
+/// From this number of targets on, these times are twice as long.
 const MANY_TARGETS: usize = 5_000;
 /// Sleep time when nothing is scheduled.
 const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
@@ -64,8 +68,6 @@ pub struct Decider {
     stop: CancellationToken,
     /// A leader without a lease checks for one again at this time.
     next_lease_check: BootTime,
-    /// Whether the entries that were on the local disk at startup have been applied.
-    log_replayed: bool,
 }
 
 impl Decider {
@@ -97,7 +99,6 @@ impl Decider {
             task_results,
             stop,
             next_lease_check: now,
-            log_replayed: false,
         }
     }
 
@@ -190,12 +191,6 @@ impl Decider {
     }
 
     fn on_leadership_change(&mut self, leadership: &Leadership) {
-        let leader = leadership.leader.as_ref();
-        let follows = leader.is_some_and(|leader| Some(leader.id.node) != leadership.node);
-        if !self.log_replayed && (leadership.is_self || follows) {
-            self.log_replayed = true;
-            self.context.parts.log_opened.replayed_until = self.context.parts.clock.boottime();
-        }
         let former = self.context.term.map(|term| term.id);
         match leadership.own().map(|leader| leader.id) {
             current if current == former => {}
@@ -205,9 +200,13 @@ impl Decider {
     }
 
     fn start_leading(&mut self, id: LeaderId) {
+        let parts = &mut self.context.parts;
+        let now = parts.clock.boottime();
+        // After a restart of this replica alone, the difference between two nodes' wall clocks would pass for an outage.
+        let outage_until = parts.log_opened.outage_until.unwrap_or(now);
+        parts.log_opened.outage_until = (!parts.consensus.has_followed()).then_some(outage_until);
         let clock = self.context.resume_decision_clock();
         let term = LeaderTerm { id, clock };
-        let now = self.context.parts.clock.boottime();
         self.context.term = Some(term);
         self.context.parts.store.begin_leadership(now);
         self.committer = Committer::for_term(now);
@@ -234,14 +233,16 @@ impl Decider {
     }
 
     fn on_signal_changes(&mut self) {
-        let usage_interval = if self.targets.len() < MANY_TARGETS {
-            USAGE_INTERVAL
+        let factor = if self.targets.len() < MANY_TARGETS {
+            1
         } else {
-            2 * USAGE_INTERVAL
+            2
         };
         for (key, signals) in self.context.parts.store.changed_targets().drain() {
             let interval = if signals.is_usage() {
-                usage_interval
+                factor * USAGE_INTERVAL
+            } else if signals.is_usage_or_scrapes() {
+                factor * SCRAPE_INTERVAL
             } else {
                 self.context.parts.settings.coalesce
             };

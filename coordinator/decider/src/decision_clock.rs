@@ -40,8 +40,7 @@ impl DecisionClock {
                 base_at: clock.boottime(),
             };
         };
-        // An entry replayed from the local disk is older than this process.
-        let outage = if committed.applied_at <= log_opened.replayed_until {
+        let outage = if Some(committed.applied_at) <= log_opened.outage_until {
             let micros = log_opened.wall_micros.saturating_sub(committed.wall_micros);
             Duration::from_micros(micros.max(0).unsigned_abs())
         } else {
@@ -91,18 +90,18 @@ pub struct LogOpenTime {
     pub boottime: BootTime,
     /// Wall clock at the same moment, in microseconds since the Unix epoch.
     pub wall_micros: i64,
-    /// Entries applied up to this time were replayed from the local disk.
-    pub replayed_until: BootTime,
+    /// When this replica began to lead, if no other has led since it started. Entries that were applied until then are
+    /// from before an outage.
+    pub outage_until: Option<BootTime>,
 }
 
 impl LogOpenTime {
     /// Reads both clocks. Call it just before opening the log.
     pub fn now(clock: &dyn Clock) -> Self {
-        let boottime = clock.boottime();
         Self {
-            boottime,
+            boottime: clock.boottime(),
             wall_micros: clock.wall().as_microsecond(),
-            replayed_until: boottime,
+            outage_until: None,
         }
     }
 }
@@ -127,7 +126,7 @@ mod tests {
         let log_opened = LogOpenTime {
             boottime: ms(1_000),
             wall_micros: 5,
-            replayed_until: ms(1_200),
+            outage_until: Some(ms(1_200)),
         };
         let committed = CommittedTime {
             at: Timestamp::from_millis(700_000),
@@ -165,7 +164,7 @@ mod tests {
         let log_opened = LogOpenTime {
             boottime: ms(1_000),
             wall_micros: wall(1_040).as_microsecond(),
-            replayed_until: ms(1_200),
+            outage_until: Some(ms(1_200)),
         };
         let clock = ManualClock::new(ms(3_000), wall(1_042));
         let time = DecisionClock::resume(Some(committed), log_opened, &clock);

@@ -48,7 +48,7 @@ struct Replica {
 }
 
 pub(crate) struct Bench {
-    clock: ManualClock,
+    pub(crate) clock: ManualClock,
     pub(crate) scaler: Arc<FakeScaler>,
     /// Makes the next status write of any replica panic.
     pub(crate) status_write_panics: Arc<AtomicBool>,
@@ -145,6 +145,14 @@ impl Bench {
         self.replicas[index]
             .as_ref()
             .expect("the replica is running")
+    }
+
+    /// Waits until a replica has received a message from a leader.
+    pub(crate) async fn wait_until_following(&self, index: usize) {
+        self.until("a message from the leader", async |bench| {
+            bench.replica(index).consensus.status().last_contact
+        })
+        .await;
     }
 
     /// Waits for a leader with a lease.
@@ -357,6 +365,7 @@ impl Replica {
             }),
             secrets: Arc::new(FakeSecrets),
             usage: None,
+            deletion_costs: None,
             clock: Arc::new(bench.clock.clone()),
         };
         let config = ServiceConfig {

@@ -69,6 +69,41 @@ async fn the_next_leader_continues_the_stabilization_window() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_replica_with_a_wrong_clock_does_not_end_the_window_when_it_leads() {
+    let mut bench = Bench::start().await;
+    scale_to_five(&bench).await;
+    (1..5).for_each(|n| bench.remove_pod("producer", n));
+    bench.advance(Duration::from_secs(10));
+    bench.evaluate_again("web").await;
+    // The clock stands still from here on. So the last time in the log is one that the replica has on its disk.
+    let restarted = (bench.leader().await + 1) % 3;
+    bench.kill(restarted).await;
+    bench.clock.set_wall(crate::objects::wall(3_600));
+    bench.open(restarted).await;
+    bench.wait_until_following(restarted).await;
+    bench.pod("producer", 0);
+    (0..5).for_each(|n| bench.pod("web", n));
+    bench.scaled_object("web", spec());
+    let other = 3 - restarted - bench.leader().await;
+    bench.kill(other).await;
+    bench
+        .until("the restarted replica leads", async |bench| {
+            let leader = bench.leader().await;
+            if leader != restarted {
+                let _ = bench.try_hand_over(leader).await;
+            }
+            (leader == restarted).then_some(())
+        })
+        .await;
+    for _ in 0..4 {
+        bench.advance(Duration::from_secs(10));
+        bench.evaluate_again("web").await;
+        assert_eq!(bench.scaler.writes().len(), 1, "inside the window");
+    }
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_that_take_longer_than_the_lease_succeed_at_the_first_attempt() {
     const TARGETS: usize = 10;
     let bench = Bench::start().await;
