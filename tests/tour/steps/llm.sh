@@ -15,22 +15,28 @@ add_llm_example() {
         else . end' | add
 }
 
-# add_peak: creates a fake whose trigger adds a gauge to its maximum in the last 25 s.
+# add_peak: creates a fake, and a workload that is scaled on its gauge "now" plus the maximum of its gauge "peak" in 30 s.
 add_peak() {
   local spec
   spec=$(pod_spec '[/neap-workload, llm]')
   add <<YAML
 $(deployment peak 1 "${spec/name: main,/name: main, ports: [{containerPort: 8000\}],}")
+$(deployment follower 1 "$(pod_spec '[/neap-workload, wait]')")
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata: {name: peak}
 spec:
-  scaleTargetRef: {name: peak}
+  scaleTargetRef: {name: follower}
   minReplicaCount: 1
+  advanced: {horizontalPodAutoscalerConfig: {behavior: {scaleDown: {stabilizationWindowSeconds: 0}}}}
   triggers:
     - type: pod-metric
-      metadata: {port: "8000", query: "sum(max_over_time(fake_gauge[25s])) + sum(fake_gauge)", threshold: "1000"}
+      metadata:
+        podSelector: app=peak
+        port: "8000"
+        query: sum(fake_gauge{name="now"}) + sum(max_over_time(fake_gauge{name="peak"}[30s]))
+        threshold: "1000"
 YAML
 }
 
@@ -39,20 +45,16 @@ newest_pod() {
   api "/api/v1/namespaces/$ns/pods?labelSelector=app=$1" |
     jq -er '.items | max_by(.metadata.creationTimestamp) | "\(.metadata.name) \(.status.podIP)"'
 }
-# set_gauge ADDRESS VALUE
-set_gauge() { nsenter --net="$NETNS" curl -fsS --noproxy '*' --max-time 10 "http://$1:8000/gauge/peak/$2"; }
+# set_gauge ADDRESS NAME VALUE
+set_gauge() { nsenter --net="$NETNS" curl -fsS --noproxy '*' --max-time 10 "http://$1:8000/gauge/$2/$3"; }
 
 # start_requests ADDRESS COUNT: sends requests that take ten minutes. They end with the process $!, or with the pod.
 start_requests() {
   nsenter --net="$NETNS" curl -s --noproxy '*' --parallel --parallel-immediate "http://$1:8000/generate/100/30000?[1-$2]" &>/dev/null &
 }
 
-# explains OBJECT POD VALUE: succeeds if neap explain shows this value for the pod. Stores the text.
-explains() {
-  run_neap explain "scaledobject/$1" -n "$ns" | tee "$BED/explanation" && grep -qE "^ +$2 +$3( |\$)" "$BED/explanation"
-}
-explanation_is_complete() { ! grep -i incomplete "$BED/explanation"; }
-explains_completely() { explains "$@" && explanation_is_complete; }
+# explains OBJECT POD VALUE: succeeds if neap explain shows this value for the pod.
+explains() { prints "^ +$2 +$3( |\$)" run_neap explain "scaledobject/$1" -n "$ns"; }
 
 scale_llm() {
   local first busy address queue request
@@ -82,16 +84,17 @@ step_llm() {
   check "another fake gets a trigger with a window" add_peak || return
   check "it starts" reaches peak '.status.readyReplicas == 1' || return
   read -r peak address < <(newest_pod peak)
-  check "its gauge is set" soon set_gauge "$address" 400 || return
+  check "it gets a peak" soon set_gauge "$address" peak 400 || return
+  check "and a present value" set_gauge "$address" now 1200 || return
   check "the example has a ready pod" reaches llm '.status.readyReplicas == 1' || return
   scale_llm
 
-  check "the window is full" soon explains_completely peak "$peak" 800 || return
+  check "the trigger with the window needs two replicas" reaches follower '.spec.replicas == 2' || return
   check "three coordinators have one leader" soon leader_is_published "$HEALTHY_COORDINATORS" || return
-  check "the gauge falls" set_gauge "$address" 0 || return
+  check "the peak ends" set_gauge "$address" peak 0 || return
   check "the leader is replaced" replace_leader || return
-  # The old leader never saw this value, and the new one gets the maximum only from the agent.
-  check "the gauge changes again" set_gauge "$address" 17 || return
-  check "the new leader knows the maximum from before its time" soon explains peak "$peak" 417 || return
-  check "its reading is complete at once" explanation_is_complete
+  check "the present value falls" set_gauge "$address" now 17 || return
+  # An incomplete reading cannot scale down. Without the agent's replay, the window would have to fill first.
+  check "the new leader scales down" reaches follower '.spec.replicas == 1' || return
+  check "its window still has the peak from before its time" explains peak "$peak" 417
 }
