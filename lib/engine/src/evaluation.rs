@@ -241,6 +241,67 @@ impl Evaluation {
         self
     }
 
+    /// If this evaluation scales down to fewer than `fewest` replicas, returns it with a shorter step, or without one.
+    /// `message` says why the others have to stay.
+    ///
+    /// The recommendation stays recorded. Policies count only the replicas that the shorter step removes.
+    #[must_use]
+    pub fn with_at_least(mut self, fewest: i32, message: &str) -> Self {
+        let (wanted, now) = (self.desired, self.explanation.at);
+        if fewest >= self.explanation.current {
+            return self.without_scaling_down(message);
+        }
+        if wanted >= fewest {
+            return self;
+        }
+        // A deactivation is not recorded, and neither is any change without policies.
+        let is_recorded = self.state.down_events != self.state_without_write().down_events;
+        let mut events = self.state.down_events.iter_mut().rev();
+        let removed = self.explanation.current.saturating_sub(wanted);
+        if is_recorded
+            && let Some(event) = events.find(|event| event.at == now && event.delta == removed)
+        {
+            event.delta = self.explanation.current - fewest;
+        }
+        self.state.scaled_to_zero = self.state.scaled_to_zero.map(|_| false);
+
+        let limited = ConditionType::ScalingLimited;
+        self.conditions
+            .retain(|condition| condition.kind != limited);
+        for condition in &mut self.conditions {
+            if condition.kind == ConditionType::AbleToScale {
+                condition.message = rescale_message(fewest).into();
+            }
+        }
+        self.conditions.push(Condition {
+            kind: limited,
+            status: ConditionStatus::True,
+            reason: "ScaleDownLimit".into(),
+            message: format!("no scale down to {wanted}: {message}").into(),
+        });
+        self.events.retain(|event| event.kind == EventKind::Warning);
+        self.events.push(Event {
+            kind: EventKind::Normal,
+            reason: "SuccessfulRescale".into(),
+            message: format!("New size: {fewest}; reason: {wanted} wanted, but {message}"),
+        });
+        let steps = &mut self.explanation.steps;
+        for step in steps.iter_mut() {
+            if let Step::Deactivated { to, .. } = step {
+                *to = fewest;
+            }
+        }
+        steps.push(Step::DirectionPaused {
+            direction: Direction::Down,
+            from: wanted,
+        });
+        self.explanation.desired = fewest;
+        self.desired = fewest;
+        self.write = Some(fewest);
+        self.hpa_desired = self.hpa_desired.map(|_| fewest);
+        self
+    }
+
     /// Returns this evaluation with the state from `before` it, whether its write succeeds or not. Only the original
     /// replicas are recorded.
     ///
@@ -254,6 +315,11 @@ impl Evaluation {
         self.state_without_write = None;
         self
     }
+}
+
+/// Returns the message of the condition AbleToScale after a change to `replicas`.
+pub(crate) fn rescale_message(replicas: i32) -> String {
+    format!("the HPA controller was able to update the target scale to {replicas}")
 }
 
 /// Returns the event to emit instead of `event` after a failed write.

@@ -7,6 +7,7 @@ use neap_units::{MilliValue, Timestamp};
 
 use crate::evaluation::{
     Condition, ConditionStatus, ConditionType, Evaluation, Event, EventKind, MetricStatus,
+    rescale_message,
 };
 use crate::explanation::{
     Direction, Explanation, NextCause, NextChange, Step, TriggerExplanation, direction_of,
@@ -145,7 +146,7 @@ impl<'a> EvaluationBuilder<'a> {
                 ConditionType::AbleToScale,
                 ConditionStatus::True,
                 "SucceededRescale",
-                format!("the HPA controller was able to update the target scale to {desired}"),
+                rescale_message(desired),
             );
             let hpa_from = match decision.rules {
                 Rules::Hpa { reason } => {
