@@ -77,7 +77,7 @@ pub struct Config {
     /// Let placeholder pods request no user, because the platform assigns one.
     #[arg(long, env = "NEAP_CAPACITY_ASSIGNED_USERS")]
     pub capacity_assigned_users: bool,
-    /// Allow CapacityPolicies to set the deletion cost of pods. Needs the right to patch pods.
+    /// Allow CapacityPolicies and neap.dev/scale-in to set the deletion cost of pods. Needs the right to patch pods.
     #[arg(long, env = "NEAP_CAPACITY_DELETION_COST")]
     pub capacity_deletion_cost: bool,
     /// Allow CapacityPolicies to protect nodes. Needs the right to patch nodes.

@@ -72,6 +72,7 @@ impl Controllers<'_> {
             auth: service.auth.clone(),
             triggers: service.triggers.clone(),
             streams: StreamSlots::default(),
+            signals: service.store.clone(),
             capacity,
             polling: self.config.polling(),
             metrics: service.metrics.clone(),

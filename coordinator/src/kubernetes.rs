@@ -10,9 +10,9 @@ use neap_consensus::{Bootstrap, PeerConfig, RecoverError};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_identity::{Identity, IdentityConfig, IdentityError};
 use neap_kube::{
-    ApiServerProbe, BootstrapPods, Client, ClientError, Discovery, FinalizerRemover, KubeReader,
-    KubeScaler, KubeSource, KubeStatusWriter, KubeUsageReader, LeaderLabeler, RouteController,
-    Scope, StatefulSetClient, infer_client,
+    ApiServerProbe, BootstrapPods, Client, ClientError, Discovery, FinalizerRemover, KubeAnnotator,
+    KubeReader, KubeScaler, KubeSource, KubeStatusWriter, KubeUsageReader, LeaderLabeler,
+    RouteController, Scope, StatefulSetClient, infer_client,
 };
 use neap_membership::{
     Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus, recover,
@@ -349,6 +349,11 @@ fn ports(
 ) -> Ports {
     let discovery = Arc::new(Discovery::new(client.clone(), clock.clone()));
     let keda_namespace = Some(config.keda_namespace.as_str()).filter(|name| !name.is_empty());
+    let annotator = KubeAnnotator(KubeStatusWriter::new(
+        client.clone(),
+        clock.clone(),
+        &config.pod_name,
+    ));
     Ports {
         source: Arc::new(
             KubeSource::new(
@@ -368,6 +373,7 @@ fn ports(
             clock.clone(),
             &config.pod_name,
         )),
+        deletion_costs: config.capacity_deletion_cost.then_some(Arc::new(annotator)),
         status_writer: Arc::new(status_writer),
         secrets: Arc::new(KubeReader::new(client.clone())),
         usage: Some(Arc::new(KubeUsageReader::new(

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use neap_cluster::{ClusterCache, ConfigReader, ObjectSource, Scaler, StatusWriter, UsageReader};
+use neap_cluster::{
+    ClusterCache, ConfigReader, DeletionCostWriter, ObjectSource, Scaler, StatusWriter, UsageReader,
+};
 use neap_connect::Network;
 use neap_consensus::{
     Consensus, HandOverError, LeaderView, OpenError, leader_view_channel, publish_leader_view,
@@ -39,6 +41,8 @@ pub struct Ports {
     pub source: Arc<dyn ObjectSource>,
     /// Reads and writes replicas.
     pub scaler: Arc<dyn Scaler>,
+    /// Chooses the pods that scaling in removes. `None` if Neap may not annotate pods.
+    pub deletion_costs: Option<Arc<dyn DeletionCostWriter>>,
     /// Writes status and events.
     pub status_writer: Arc<dyn StatusWriter>,
     /// Reads Secrets and ConfigMaps.
@@ -223,6 +227,7 @@ impl Service {
                 consensus: consensus.clone(),
                 table,
                 scaler: ports.scaler,
+                deletion_costs: ports.deletion_costs,
                 status_reporter: status_reporter.clone(),
                 decision_log: decision_log.clone(),
                 metrics: metrics.clone(),

@@ -36,12 +36,19 @@ pub(crate) fn pod_object(replica: &Replica, now: jiff::Timestamp) -> serde_json:
     let mut pod_spec = serde_json::to_value(&spec.workload.template.spec).unwrap_or_default();
     pod_spec["nodeName"] = json!(NODE);
     pod_spec["hostNetwork"] = json!(true);
+    let template = spec.workload.template.metadata.as_ref();
+    let mut annotations = template
+        .and_then(|template| template.annotations.clone())
+        .unwrap_or_default();
+    // Replicas have no network namespace of their own, and their address is the loopback anyway.
+    annotations.remove(neap_api::keys::METRICS_LOOPBACK_PORTS);
     json!({
         "metadata": {
             "name": spec.name,
             "namespace": spec.namespace,
             "uid": spec.uid,
             "labels": labels,
+            "annotations": annotations,
             "deletionTimestamp": replica.deleting.then_some(now),
             "ownerReferences": [{
                 "apiVersion": "apps/v1",

@@ -89,6 +89,7 @@ impl LocalCoordinator {
             Ports {
                 source: cluster.source.clone(),
                 scaler: Arc::new(LocalScaler::new(cluster.store.clone(), clock.clone())),
+                deletion_costs: Some(cluster.store.clone()),
                 status_writer: Arc::new(LocalStatusWriter::new(reports)),
                 secrets: cluster.store.clone(),
                 usage: None,

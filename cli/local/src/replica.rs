@@ -44,6 +44,8 @@ pub(crate) struct Replica {
     pub(crate) ordinal: Option<u32>,
     /// Number of replicas that were created before this one.
     pub(crate) creation_order: u64,
+    /// Among ready replicas of a Deployment, those with the lowest cost are deleted first.
+    pub(crate) deletion_cost: i32,
     /// Stops the replica.
     pub(crate) stop: CancellationToken,
     pub(crate) deleting: bool,

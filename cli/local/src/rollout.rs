@@ -22,8 +22,14 @@ pub(crate) fn deployment_changes(scaled: &ScaledWorkload, replicas: &[&Replica])
         .copied()
         .filter(|replica| !replica.deleting)
         .partition(|replica| replica.has_template(scaled.workload.template_hash));
-    // Unready replicas are deleted first, then the youngest ones.
-    current.sort_by_key(|replica| (!replica.is_ready(), replica.creation_order));
+    // Unready replicas are deleted first, then those with the lowest cost, then the youngest ones.
+    current.sort_by_key(|replica| {
+        (
+            !replica.is_ready(),
+            Reverse(replica.deletion_cost),
+            replica.creation_order,
+        )
+    });
     let ready = current.iter().filter(|replica| replica.is_ready()).count();
     let surplus = current.iter().skip(wanted);
     // Ready replicas with an old template remain until enough new ones are ready.

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Service;
 use neap_cluster::{
-    ConfigData, ConfigKind, ConfigReader, Precondition, ReadError, Scale, ScaleError, UpdatedScale,
+    ConfigData, ConfigKind, ConfigReader, DeletionCostWriter, PodInfo, Precondition, ReadError,
+    Scale, ScaleError, StatusError, UpdatedScale,
 };
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
@@ -46,6 +47,8 @@ struct State {
     /// Content of [`SCALES_FILE`], by the text of the [`WorkloadId`].
     saved_scales: BTreeMap<String, SavedScale>,
     last_resource_version: u64,
+    /// The deletion costs that the supervisor has yet to take, by the UID of the pod.
+    deletion_costs: BTreeMap<String, i32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +99,11 @@ impl LocalStore {
     /// Returns a receiver that is notified when an object or a scale changes.
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
+    }
+
+    /// Returns the deletion costs that were set since the last call, by the UID of the pod.
+    pub(crate) fn take_deletion_costs(&self) -> BTreeMap<String, i32> {
+        std::mem::take(&mut self.state.lock().deletion_costs)
     }
 
     fn notify(&self) {
@@ -278,6 +286,22 @@ fn set_or_remove(
         Some(data) => objects.insert(key, data),
         None => objects.remove(&key),
     };
+}
+
+impl DeletionCostWriter for LocalStore {
+    fn set_deletion_cost<'a>(
+        &'a self,
+        pod: &'a PodInfo,
+        cost: i32,
+    ) -> BoxFuture<'a, Result<(), StatusError>> {
+        Box::pin(async move {
+            self.state
+                .lock()
+                .deletion_costs
+                .insert(pod.uid.to_string(), cost);
+            Ok(())
+        })
+    }
 }
 
 impl ConfigReader for LocalStore {

@@ -132,6 +132,12 @@ impl Supervisor {
     /// Creates and deletes replicas according to the workloads' scales and templates, and updates the Services.
     fn reconcile(&mut self) {
         let workloads = self.context.store.workloads();
+        // After the scales, because the costs for a scale are set before it.
+        for (uid, cost) in self.context.store.take_deletion_costs() {
+            if let Some(replica) = self.replicas.get_mut(&uid) {
+                replica.deletion_cost = cost;
+            }
+        }
         let ids: BTreeSet<&WorkloadId> =
             workloads.iter().map(|scaled| &scaled.workload.id).collect();
         let without_workload: Vec<String> = self
@@ -209,6 +215,7 @@ impl Supervisor {
             workload: workload.id.clone(),
             ordinal,
             creation_order: self.created,
+            deletion_cost: 0,
             stop: stop.clone(),
             deleting: false,
             containers: vec![ContainerState::default(); workload.containers().len()],

@@ -304,6 +304,24 @@ async fn scaling_in_removes_idle_pods_and_then_empties_the_least_loaded_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_policy_sets_no_costs_for_a_target_whose_busy_pods_stay() {
+    let mut test = Fixture::new(json!({"deletionCost": true}));
+    test.set_replicas(3);
+    test.set_node("a", |_| {});
+    for pod in ["web-1", "web-2", "web-3"] {
+        test.set_pod(pod, "a");
+    }
+    test.run(1).await;
+    assert_eq!(test.scale(2).await.len(), 2);
+    let entry = test.cache.scaled_object(&ObjectKey::new("shop", "web"));
+    let mut object = neap_api::ScaledObject::clone(&entry.unwrap().object);
+    let annotation = (neap_api::keys::SCALE_IN.to_owned(), "least-busy".to_owned());
+    object.metadata.annotations = Some([annotation].into());
+    test.cache.apply_scaled_object(object);
+    assert_eq!(test.scale(2).await, ["web replicas 2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn nodes_are_protected_while_jobs_or_the_forecast_need_them() {
     let mut test =
         Fixture::new(json!({"backend": "None", "protectNodes": {"forecast": true, "jobs": true}}));

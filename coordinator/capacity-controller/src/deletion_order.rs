@@ -13,8 +13,6 @@ use crate::usage::usage;
 const IDLE_FACTOR: u64 = 10;
 /// Differences below this usage are noise. In thousandths of a core.
 const MIN_USAGE: u64 = 2;
-/// 2026-01-01, in seconds of Unix time. Costs count from here, so that they fit into 32 bits.
-const EPOCH: i64 = 1_767_225_600;
 
 /// Returns the ready pods that should go if only `replicas` of `pods` stay: those on leaving nodes, then idle ones, then
 /// those on the least loaded node.
@@ -44,10 +42,4 @@ pub(crate) fn pods_to_remove(
     });
     ready.truncate(ready.len().saturating_sub(replicas));
     ready.into_iter().map(|(pod, _)| pod.clone()).collect()
-}
-
-/// Returns the cost of pods that should be removed at `now`. It falls with time, so the costs that a failed scale write
-/// has left behind need not be reset.
-pub(crate) fn deletion_cost(now: jiff::Timestamp) -> i32 {
-    i32::try_from((EPOCH - now.as_second()).min(-1)).unwrap_or(-i32::MAX)
 }

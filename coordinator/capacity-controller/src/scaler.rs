@@ -3,26 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use neap_api::CapacityBackend;
+use neap_api::keys::ScaleIn;
 use neap_cluster::{
-    Precondition, Scale, ScaleError, Scaler, StatusError, TargetState, UpdatedScale,
+    DeletionCosts, Precondition, Scale, ScaleError, Scaler, StatusError, TargetState, UpdatedScale,
 };
 use neap_units::clock::BootTime;
 use neap_units::{LeaderId, TargetRef};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
-use crate::deletion_order::{deletion_cost, pods_to_remove};
+use crate::deletion_order::pods_to_remove;
+use crate::policy_plan::PolicyPlan;
 
 /// Maximum time by which a buffer delays a scale write. Without a smaller buffer, the new pods still get their places,
 /// but the node autoscaler may add a node too many.
 const MAX_BUFFER_DELAY: Duration = Duration::from_millis(200);
-/// The same for deletion costs. It is taken from the 2 s of a write that scales down.
-const MAX_COST_DELAY: Duration = Duration::from_millis(500);
-/// Maximum number of pods that get a cost before one scale write. The ReplicaSet chooses the others.
-const MAX_COSTS: usize = 32;
 
 /// Replicas that are about to be added.
 pub(crate) struct ScaleUp {
@@ -68,7 +66,10 @@ impl CapacityScaler {
             if self.scale_ups.try_send(scale_up).is_ok() && plan.backend != CapacityBackend::None {
                 let _ = timeout(MAX_BUFFER_DELAY, is_done).await;
             }
-        } else if (1..from).contains(&to) && plan.policy.spec.sets_deletion_cost() {
+        } else if (1..from).contains(&to)
+            && plan.policy.spec.sets_deletion_cost()
+            && !self.keeps_busy_pods(&plan, target)
+        {
             let result = self.set_deletion_costs(target, to).await;
             let mut errors = self.context.latest.deletion_cost_errors.lock();
             match result {
@@ -76,6 +77,23 @@ impl CapacityScaler {
                 Err(error) => errors.insert(plan.uid.clone(), error),
             };
         }
+    }
+
+    /// Whether the ScaledObject has `neap.dev/scale-in`. The decider has then chosen the pods.
+    fn keeps_busy_pods(&self, plan: &PolicyPlan, target: &TargetRef) -> bool {
+        let covered = plan
+            .coverage
+            .targets
+            .iter()
+            .filter(|covered| covered.target == *target);
+        // The plan may be older than the annotation.
+        let mut objects = covered.filter_map(|covered| {
+            self.context
+                .parts
+                .cache
+                .scaled_object(&covered.observation.key)
+        });
+        objects.any(|entry| ScaleIn::of(&entry.object).is_some())
     }
 
     async fn set_deletion_costs(
@@ -92,18 +110,11 @@ impl CapacityScaler {
             &parts.cache.pods_of(target),
             replicas as usize,
         );
-        let cost = deletion_cost(parts.clock.wall());
-        let writes: Vec<_> = pods
-            .iter()
-            .take(MAX_COSTS)
-            .map(|pod| writer.set_deletion_cost(pod, cost))
-            .collect();
-        let results = timeout(MAX_COST_DELAY, join_all(writes))
+        let costs = DeletionCosts::new(pods, parts.clock.wall(), None);
+        // The delay is taken from the 2 s of a write that scales down.
+        costs
+            .write(writer.as_ref(), sleep(DeletionCosts::MAX_DELAY))
             .await
-            .map_err(|_| {
-                StatusError::Unreachable(format!("no response within {MAX_COST_DELAY:?}"))
-            })?;
-        results.into_iter().collect()
     }
 }
 

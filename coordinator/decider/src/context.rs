@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, Owner, Scaler, UsageReader};
+use neap_cluster::{ClusterCache, DeletionCostWriter, Owner, Scaler, UsageReader};
 use neap_consensus::{Consensus, LeaderId};
 use neap_engine::Settings;
 use neap_reporting::metrics::Metrics;
@@ -39,6 +39,8 @@ pub struct DeciderParts {
     pub table: DecisionTable,
     /// Writes the scale subresource.
     pub scaler: Arc<dyn Scaler>,
+    /// Chooses the pods that scaling in removes. `None` if Neap may not annotate pods.
+    pub deletion_costs: Option<Arc<dyn DeletionCostWriter>>,
     /// Publishes status and events.
     pub status_reporter: Arc<StatusReporter>,
     /// The latest decisions, as shown by `neap explain`.

@@ -20,7 +20,7 @@ use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 use super::target_set::TargetSet;
 use super::usage_reads::UsageReads;
-use super::{cleanup, limits_only};
+use super::{busy_pods, cleanup, limits_only};
 
 /// Minimum time until a target is evaluated for a deadline. A time that has passed must not cause a busy loop.
 const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
@@ -97,10 +97,13 @@ impl Evaluator {
                 .follow_unmeasured_pods(key, unmeasured, now, targets, context);
             evaluation
         };
+        let (evaluation, removal) =
+            busy_pods::choose(targets.get_mut(key)?, evaluation, now, context);
         let scale_down_held = self.reason_to_hold_scale_down(key, &evaluation, now, targets);
         let target = targets.get_mut(key)?;
         target.scale_down_held = scale_down_held;
-        self.apply(target, evaluation, term, now, committer, context)
+        let write = self.apply(target, evaluation, term, now, committer, context)?;
+        Some(PlannedWrite { removal, ..write })
     }
 
     /// Decides by the current readings, and schedules the next evaluation in case no input changes before. Also returns the
@@ -246,6 +249,7 @@ impl Evaluator {
                     evaluation,
                     from: target.scale.as_ref()?.replicas,
                     to,
+                    removal: None,
                 });
             }
         }
@@ -351,6 +355,9 @@ fn record_decision(
     let (key, compiled) = (&target.key, target.compiled());
     let targets = compiled.map_or_else(Arc::default, |compiled| compiled.targets.clone());
     log.record(key, evaluation, &target.owner, is_scaled, &targets);
+    if let Some(problem) = target.removals.problem() {
+        log.record_fault(key, problem);
+    }
     let errors = match &target.spec {
         SpecState::Ready(compiled) => compiled.trigger_errors.as_ref(),
         SpecState::Invalid(errors) => Some(errors),

@@ -34,6 +34,7 @@
 
 mod api_usage;
 mod behavior;
+mod busy_pods;
 mod cleanup;
 mod commit;
 mod compilation;
@@ -57,6 +58,7 @@ mod mass_scale_down;
 mod partial_count;
 mod pod_metrics;
 mod pod_samples;
+mod pod_work;
 mod pods;
 mod poll_events;
 mod polled_reading;

@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use neap_cluster::{Precondition, Scale, ScaleError, Scaler, UpdatedScale};
+use neap_cluster::{
+    DeletionCostWriter, DeletionCosts, Precondition, Scale, ScaleError, Scaler, StatusError,
+    UpdatedScale,
+};
 use neap_consensus::{Consensus, LeaderId};
 use neap_signals::requests::Drain;
 use neap_tasks::isolate_future;
@@ -54,6 +57,16 @@ impl ScaleWrite {
     }
 }
 
+/// Deletion costs that are written just before the replicas.
+pub(super) struct Marking {
+    pub(super) writer: Arc<dyn DeletionCostWriter>,
+    pub(super) costs: DeletionCosts,
+    /// Whether the replicas stay as they are unless all costs have been written.
+    pub(super) is_required: bool,
+    /// `None` if the scale write ended before the costs did.
+    pub(super) result: Option<Result<(), StatusError>>,
+}
+
 /// Sends scale writes, each under a valid lease. Clones share the same limits.
 #[derive(Clone)]
 pub(super) struct ScaleClient {
@@ -92,11 +105,19 @@ impl ScaleClient {
     /// The write may have to wait for others. It is cancelled when the leader loses its lease, and not sent if the
     /// API server has asked to wait ([`ScaleError::Throttled`]).
     pub(super) async fn write(&self, write: &ScaleWrite) -> Result<UpdatedScale, ScaleError> {
+        self.write_marked(None, write).await
+    }
+
+    async fn write_marked(
+        &self,
+        marking: Option<&mut Marking>,
+        write: &ScaleWrite,
+    ) -> Result<UpdatedScale, ScaleError> {
         let result = tokio::select! {
             // The lease is checked first, also before the write is sent.
             biased;
             () = self.consensus.lease_ended(write.leader) => Err(ScaleError::Cancelled),
-            result = self.write_in_slot(write) => result,
+            result = self.write_in_slot(marking, write) => result,
         };
         if let Err(ScaleError::Throttled { retry_after }) = &result {
             let retry_at = self.clock.boottime() + *retry_after;
@@ -107,14 +128,15 @@ impl ScaleClient {
     }
 
     /// Like [`write`](Self::write). With a `drain`, the write is sent only if no interceptor has had a request since the
-    /// decision.
+    /// decision. Otherwise, the costs of a `marking` are written first.
     pub(super) async fn write_after(
         &self,
         drain: Option<&mut Drain>,
+        marking: Option<&mut Marking>,
         write: &ScaleWrite,
     ) -> Result<UpdatedScale, ScaleError> {
         let Some(drain) = drain else {
-            return self.write(write).await;
+            return self.write_marked(marking, write).await;
         };
         let is_idle = tokio::select! {
             biased;
@@ -150,7 +172,11 @@ impl ScaleClient {
         }
     }
 
-    async fn write_in_slot(&self, write: &ScaleWrite) -> Result<UpdatedScale, ScaleError> {
+    async fn write_in_slot(
+        &self,
+        marking: Option<&mut Marking>,
+        write: &ScaleWrite,
+    ) -> Result<UpdatedScale, ScaleError> {
         let decided_at = self.clock.boottime();
         let slot = tokio::select! {
             slot = self.slots.acquire(&write.target.namespace) => slot,
@@ -164,13 +190,50 @@ impl ScaleClient {
             let retry_after = retry_at.since(now);
             return Err(ScaleError::Throttled { retry_after });
         }
-        let sending = self.send(write);
+        let sending = async {
+            if let Some(marking) = marking {
+                self.mark(marking, write, decided_at).await?;
+            }
+            self.send(write).await
+        };
         tokio::pin!(sending);
         tokio::select! {
             result = &mut sending => return result,
             () = self.clock.sleep_until(now + MAX_SLOT_TIME) => drop(slot),
         }
         sending.await
+    }
+
+    /// Writes deletion costs. The API server has stored them before it gets the replicas, so the ReplicaSet controller
+    /// knows them unless its watch of pods lags behind its other watches.
+    async fn mark(
+        &self,
+        marking: &mut Marking,
+        write: &ScaleWrite,
+        decided_at: BootTime,
+    ) -> Result<(), ScaleError> {
+        self.check_lease(write.leader)?;
+        let deadline = if marking.is_required {
+            // Later, the pods may no longer be idle.
+            decided_at + write.max_time()
+        } else {
+            self.clock.boottime() + DeletionCosts::MAX_DELAY
+        };
+        let timeout = self.clock.sleep_until(deadline);
+        let result = marking.costs.write(marking.writer.as_ref(), timeout).await;
+        let has_failed = marking.result.insert(result).is_err();
+        if has_failed && marking.is_required {
+            return Err(ScaleError::NotSent);
+        }
+        Ok(())
+    }
+
+    /// After a suspend of the machine, the lease has ended before [`Consensus::lease_ended`] completes.
+    fn check_lease(&self, leader: LeaderId) -> Result<(), ScaleError> {
+        match self.consensus.lease() {
+            Some(lease) if lease.leader() == leader => Ok(()),
+            _ => Err(ScaleError::Cancelled),
+        }
     }
 
     /// Sends the write on condition that the target is unchanged. If it has changed, sends it on condition that the
@@ -186,8 +249,7 @@ impl ScaleClient {
             .await
     }
 
-    /// Sends one request, if the leader still has its lease. After a suspend of the machine, the lease has ended before
-    /// [`Consensus::lease_ended`] completes.
+    /// Sends one request, if the leader still has its lease.
     ///
     /// The time limit applies to each request: before a second one is sent, the first one has ended.
     async fn send_if(
@@ -196,10 +258,7 @@ impl ScaleClient {
         write: &ScaleWrite,
     ) -> Result<UpdatedScale, ScaleError> {
         let (target, leader) = (&write.target, write.leader);
-        let lease = self.consensus.lease();
-        if lease.is_none_or(|lease| lease.leader() != leader) {
-            return Err(ScaleError::Cancelled);
-        }
+        self.check_lease(leader)?;
         let deadline = self.clock.boottime() + write.max_time();
         self.scaler
             .write(target, write.to, precondition, leader, deadline)

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use kube_core::ResourceExt;
-use neap_cluster::{EventRecord, EventSeverity, Scale, ScaleError, UpdatedScale, is_older_version};
+use neap_cluster::{
+    EventRecord, EventSeverity, Scale, ScaleError, StatusError, UpdatedScale, is_older_version,
+};
 use neap_engine::{Evaluation, EventKind};
 use neap_signals::requests::Drain;
 use neap_tasks::isolate_future;
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
+use super::busy_pods::{self, Removal};
 use super::commit::Committer;
 use super::context::{Context, LeaderTerm};
 use super::scale_client::{ScaleClient, ScaleWrite};
@@ -27,6 +30,8 @@ pub(super) struct PlannedWrite {
     pub(super) from: i32,
     /// Replicas to write.
     pub(super) to: i32,
+    /// The pods that it should remove.
+    pub(super) removal: Option<Removal>,
 }
 
 /// Starts scale writes, and numbers them.
@@ -81,6 +86,8 @@ impl ScaleWriter {
             .last_evaluated
             .filter(|_| write.to == 0 && !is_paused);
         let mut drain = idle_at.and_then(|at| Drain::start(requests, &write.key, at));
+        let removal = write.removal.as_ref();
+        let mut marking = removal.and_then(|removal| busy_pods::marking(target, removal, context));
 
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = context.parts.clock.clone();
@@ -90,8 +97,8 @@ impl ScaleWriter {
             .spawn_with_sender(TASK, move |results| async move {
                 let sent_at = clock.boottime();
                 // Without a result, the target would wait for this write for ever.
-                let writing =
-                    isolate_future(TASK, client.write_after(drain.as_mut(), &scale_write));
+                let writing = client.write_after(drain.as_mut(), marking.as_mut(), &scale_write);
+                let writing = isolate_future(TASK, writing);
                 let result = match cancelled.run_until_cancelled(writing).await {
                     Some(Ok(result)) => result,
                     Some(Err(panic)) => Err(ScaleError::Unreachable(panic.to_string())),
@@ -113,6 +120,7 @@ impl ScaleWriter {
                     sent: scale_write.clone(),
                     evaluation,
                     result,
+                    marked: marking.and_then(|marking| marking.result),
                     scale_after,
                     sent_at,
                     duration,
@@ -155,6 +163,9 @@ pub(super) fn on_write_finished(
         return;
     };
     target.conflicts.on_write_answered();
+    if let Some(result) = &write.marked {
+        busy_pods::on_marked(target, result, context);
+    }
     match write.confirmed_result() {
         Ok(written) => on_write_succeeded(target, &write, &written, &term, committer, context),
         Err(error) => on_write_failed(target, write, &error, &term, committer, context),
@@ -222,6 +233,14 @@ fn on_write_failed(
         ScaleError::Conflict | ScaleError::Cancelled | ScaleError::NotSent
     );
     let retry_at = match error {
+        // The costs were required, and their error has been reported.
+        ScaleError::NotSent if let Some(Err(error)) = &write.marked => {
+            let retry_after = match error {
+                StatusError::Throttled { retry_after } => Some(*retry_after),
+                _ => None,
+            };
+            target.throttle.on_failure(now, retry_after)
+        }
         _ if is_outdated => {
             tracing::debug!(target = %write.key, %error, "not scaled; evaluating again");
             target.throttle.on_conflict(now);

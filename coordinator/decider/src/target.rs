@@ -18,6 +18,7 @@ use neap_units::{NodeName, ObjectKey, PodUid, TargetRef, Timestamp};
 use tokio_util::sync::DropGuard;
 
 use super::api_usage::ApiUsage;
+use super::busy_pods::Removals;
 use super::compiled_spec::{CompiledSpec, measures_requests};
 use super::conflict_detector::ConflictDetector;
 use super::decision_clock::{DecisionClock, boottime_of_wall};
@@ -25,6 +26,7 @@ use super::decision_table::TargetRecord;
 use super::http_requests::listeners;
 use super::invalid_spec::InvalidSpec;
 use super::mass_scale_down::TargetActivity;
+use super::pod_work::{WorkSource, connection_requests};
 use super::pods::PodView;
 use super::polled_reading::PolledReading;
 use super::queue_meters::QueueMeters;
@@ -131,6 +133,7 @@ pub(super) struct Target {
     pub(super) conflicts: ConflictDetector,
     /// Why Neap keeps the replicas although the last evaluation asked for fewer.
     pub(super) scale_down_held: Option<Arc<str>>,
+    pub(super) removals: Removals,
     /// What the nodes of the cluster mean for the replicas.
     pub(super) capacity: Option<Arc<CapacityBounds>>,
     /// The values of `metrics.k8s.io`. `None` while agents measure all pods, and in followers.
@@ -186,6 +189,7 @@ impl Target {
             throttle: TargetThrottle::default(),
             conflicts: ConflictDetector::default(),
             scale_down_held: None,
+            removals: Removals::default(),
             capacity: None,
             api_usage: None,
             pods_without_agent: 0,
@@ -236,7 +240,7 @@ impl Target {
     }
 
     /// The target's pods that are running or pending, and not terminating.
-    fn current_pods(&self) -> impl Iterator<Item = &PodView> {
+    pub(super) fn current_pods(&self) -> impl Iterator<Item = &PodView> {
         self.pods.iter().filter(|pod| pod.info.is_active())
     }
 
@@ -490,6 +494,16 @@ impl Target {
                 };
                 for listener in listeners(&pod.info) {
                     requests.entry(node.clone()).or_default().push(listener);
+                }
+            }
+        }
+        if matches!(WorkSource::of(self), Some(WorkSource::Connections)) {
+            for pod in self.current_pods() {
+                let Some(node) = &pod.info.node else {
+                    continue;
+                };
+                for request in connection_requests(&pod.info) {
+                    requests.entry(node.clone()).or_default().push(request);
                 }
             }
         }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::ScaledObject;
-use neap_cluster::{PodUsage, RemovableHpa, Scale, ScaleError, UpdatedScale, UsageError};
+use neap_cluster::{
+    PodUsage, RemovableHpa, Scale, ScaleError, StatusError, UpdatedScale, UsageError,
+};
 use neap_engine::Evaluation;
 use neap_tasks::{Panic, counted, isolate_future};
 use neap_units::ObjectKey;
@@ -134,6 +136,8 @@ pub(super) struct FinishedWrite {
     pub(super) sent: ScaleWrite,
     pub(super) evaluation: Arc<Evaluation>,
     pub(super) result: Result<UpdatedScale, ScaleError>,
+    /// The result of the deletion costs that preceded it, if any.
+    pub(super) marked: Option<Result<(), StatusError>>,
     /// The scale as read after a conflict or an unknown outcome.
     pub(super) scale_after: Option<Scale>,
     pub(super) sent_at: BootTime,

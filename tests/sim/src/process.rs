@@ -201,6 +201,7 @@ impl Sim {
                 Arc::new(KubeSource::new(kube, scope, None, "neap", discovery, clock))
             },
             scaler: client.clone(),
+            deletion_costs: None,
             status_writer: client.clone(),
             secrets: client,
             usage: None,

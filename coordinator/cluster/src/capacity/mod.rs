@@ -4,6 +4,7 @@ mod annotations;
 mod autoscaler_reader;
 mod bounds;
 mod buffer_writer;
+mod deletion_costs;
 mod objects;
 mod policy_status_writer;
 
@@ -11,5 +12,6 @@ pub use annotations::{DeletionCostWriter, NodeProtector};
 pub use autoscaler_reader::{AutoscalerReader, AutoscalerStatus, ScaleUpEvent};
 pub use bounds::{CapacityBounds, Shortage};
 pub use buffer_writer::{BufferId, BufferKind, BufferState, BufferWriter, WrittenBuffer};
+pub use deletion_costs::DeletionCosts;
 pub use objects::{CapacityObjects, Nodes};
 pub use policy_status_writer::PolicyStatusWriter;

@@ -85,6 +85,7 @@ impl TestDecider {
             consensus,
             table: DecisionTable::new(shared.clone()),
             scaler: Arc::new(EmptyCluster::default()),
+            deletion_costs: None,
             status_reporter,
             decision_log: Arc::new(DecisionLog::new(
                 shared.clone(),
@@ -474,6 +475,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         },
         evaluation: write.evaluation,
         result: Ok(written),
+        marked: None,
         scale_after: None,
         sent_at: now,
         duration: Duration::ZERO,
