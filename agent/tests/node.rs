@@ -237,7 +237,7 @@ async fn short_lived_pods_leak_no_descriptors_and_no_namespaces() {
         .await;
     assert_eq!(
         agent.namespaces(),
-        1,
-        "only the agent's own namespace remains"
+        2,
+        "only the agent's own namespace remains, for the sampler and the scraper"
     );
 }
