@@ -13,6 +13,7 @@ use crate::get::GetArgs;
 use crate::handback::{HandbackArgs, TakebackArgs};
 use crate::init::InitArgs;
 use crate::lint::LintArgs;
+use crate::metrics::MetricsArgs;
 use crate::migrate::MigrateArgs;
 use crate::pause::{PauseArgs, ResumeArgs};
 use crate::pressure::PressureArgs;
@@ -48,6 +49,8 @@ pub(crate) enum Command {
     Get(GetArgs),
     /// Show resource usage of pods or nodes: CPU, memory, pressure and accept queues
     Top(TopArgs),
+    /// Show the Prometheus metrics that a pod exposes, or what a query of pod-metric gives
+    Metrics(Box<MetricsArgs>),
     /// Show the room that CapacityPolicies request for new replicas
     Pressure(PressureArgs),
     /// Show where Neap would set other replicas than the KEDA or HPA that it observes

@@ -23,6 +23,7 @@ mod inventory;
 mod lint;
 mod local;
 mod measured;
+mod metrics;
 mod migrate;
 mod output;
 mod pause;

@@ -11,8 +11,8 @@ use crate::args::{Cli, Command};
 use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::{
-    completion, demo, diff, doctor, explain, get, handback, init, lint, migrate, pause, pressure,
-    status, top, up,
+    completion, demo, diff, doctor, explain, get, handback, init, lint, metrics, migrate, pause,
+    pressure, status, top, up,
 };
 
 /// Runs the command with `args`, which start with the name of the program. Results go to standard output, errors to
@@ -72,6 +72,7 @@ fn run(
         Command::Explain(args) => explain::run(&args, clock, out),
         Command::Get(args) => get::run(&args, clock, out),
         Command::Top(args) => top::run(&args, out),
+        Command::Metrics(args) => metrics::run(&args, out),
         Command::Pressure(args) => pressure::run(&args, out),
         Command::Diff(args) => {
             let differs = diff::run(&args, out)?;

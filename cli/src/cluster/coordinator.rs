@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::flags::CoordinatorFlags;
-use super::pod_request::{MAX_ANSWER_BYTES, PodPort, container_port};
+use super::pod_request::{Get, MAX_ANSWER_BYTES, PodPort, container_port};
 use super::proxy::is_loopback;
 use super::route::Route;
 use super::token::{TOKEN_HEADER, UserToken};
@@ -160,7 +160,8 @@ impl Coordinator {
                 REQUEST_TIMEOUT
             };
             let proxied = Box::pin(pod.get_by_proxy(client, header, path));
-            let forwarded = Box::pin(pod.get_by_port_forward(client, header, path));
+            let forwarded =
+                Box::pin(pod.send_by_port_forward(client, Get::of_coordinator(header, path)));
             let answer = route.fetch(pod, proxied, forwarded, timeout).await;
             match answer.and_then(|(status, body)| parse_pod_response(status, body, &token)) {
                 Ok(body) => return Ok(body),

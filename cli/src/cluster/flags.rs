@@ -80,7 +80,8 @@ impl ClusterFlags {
     }
 }
 
-fn parse_address(text: &str) -> Result<reqwest::Url, String> {
+/// Parses an HTTP or HTTPS address.
+pub(crate) fn parse_address(text: &str) -> Result<reqwest::Url, String> {
     let invalid = || "it must be an address like http://localhost:9702".to_owned();
     let url = reqwest::Url::parse(text).map_err(|_| invalid())?;
     if matches!(url.scheme(), "http" | "https") && url.has_host() {

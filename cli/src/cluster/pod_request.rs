@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use http::StatusCode;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
@@ -33,6 +33,26 @@ pub(crate) struct PodPort {
     pub(crate) port: u16,
 }
 
+/// A GET request.
+#[derive(Clone, Copy)]
+pub(super) struct Get<'a> {
+    pub(super) path: &'a str,
+    /// The user's token for a coordinator.
+    pub(super) token: Option<&'a str>,
+    /// Maximum size of the answer.
+    pub(super) max_bytes: usize,
+}
+
+impl<'a> Get<'a> {
+    pub(super) fn of_coordinator(token: &'a str, path: &'a str) -> Self {
+        Self {
+            path,
+            token: Some(token),
+            max_bytes: MAX_ANSWER_BYTES,
+        }
+    }
+}
+
 /// Why a request through the proxy has no response.
 #[derive(Debug)]
 pub(crate) enum ProxyError {
@@ -53,6 +73,16 @@ impl PodPort {
         token: &str,
         path: &str,
     ) -> Result<Response, ProxyError> {
+        self.send_by_proxy(client, Get::of_coordinator(token, path))
+            .await
+    }
+
+    /// Like [`Self::get_by_proxy`], for any pod.
+    pub(super) async fn send_by_proxy(
+        &self,
+        client: &Client,
+        get: Get<'_>,
+    ) -> Result<Response, ProxyError> {
         let Self {
             namespace,
             name,
@@ -61,27 +91,31 @@ impl PodPort {
         let failed = |error: &dyn std::error::Error| {
             ProxyError::ApiServer(CliError::Unreachable(chain(error)))
         };
-        let path = format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy{path}");
-        let request = request(&path, token).map_err(|error| failed(&error))?;
+        let path = format!(
+            "/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy{}",
+            get.path
+        );
+        let request = request(&path, get.token).map_err(|error| failed(&error))?;
         // Not sent as a typed request of the client, which would not understand error responses of the coordinator.
         let response = client.send(request).await;
         let response = response.map_err(|error| ProxyError::ApiServer(from_api(error)))?;
-        let (status, body) = read(response).await.map_err(|error| failed(&*error))?;
+        let (status, body) = read(response, get.max_bytes)
+            .await
+            .map_err(|error| failed(&*error))?;
         match connection_error(status, &body) {
             Some(reason) => Err(ProxyError::Pod(reason)),
             None => Ok((status, body)),
         }
     }
 
-    /// Requests `path` through a port-forward. The API server connects to the kubelet, which every cluster allows.
+    /// Sends a request through a port-forward. The API server connects to the kubelet, which every cluster allows.
     ///
     /// # Errors
     /// The reason why there is no response of the pod.
-    pub(super) async fn get_by_port_forward(
+    pub(super) async fn send_by_port_forward(
         &self,
         client: &Client,
-        token: &str,
-        path: &str,
+        get: Get<'_>,
     ) -> Result<Response, String> {
         let pods: Api<Pod> = Api::namespaced(client.clone(), &self.namespace);
         let forward = pods.portforward(&self.name, &[self.port]).await;
@@ -95,7 +129,7 @@ impl PodPort {
         ) else {
             return Err("it has no stream for the port".to_owned());
         };
-        match exchange(stream, token, path).await {
+        match exchange(stream, get).await {
             Ok(response) => Ok(response),
             Err(error) => {
                 let reason = tokio::time::timeout(REASON_TIMEOUT, reason).await;
@@ -123,29 +157,40 @@ pub(crate) fn container_port(pod: &PodSpec, name: &str) -> Option<u16> {
     u16::try_from(port.container_port).ok()
 }
 
-fn request(path: &str, token: &str) -> Result<http::Request<Body>, http::Error> {
-    http::Request::get(path)
-        .header(TOKEN_HEADER, token)
-        .body(Body::empty())
+/// Returns the reason for refusing an answer that exceeds a limit.
+pub(crate) fn too_large(max_bytes: usize) -> String {
+    format!("the answer is larger than {} MiB", max_bytes >> 20)
 }
 
-async fn exchange(stream: DuplexStream, token: &str, path: &str) -> Result<Response, BoxError> {
+fn request(path: &str, token: Option<&str>) -> Result<http::Request<Body>, http::Error> {
+    let mut request = http::Request::get(path);
+    if let Some(token) = token {
+        request = request.header(TOKEN_HEADER, token);
+    }
+    request.body(Body::empty())
+}
+
+async fn exchange(stream: DuplexStream, get: Get<'_>) -> Result<Response, BoxError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // Ends when the sender is dropped.
     tokio::spawn(connection);
-    let mut request = request(path, token)?;
+    let mut request = request(get.path, get.token)?;
     let host = http::HeaderValue::from_static("localhost");
     request.headers_mut().insert(http::header::HOST, host);
-    read(sender.send_request(request).await?).await
+    read(sender.send_request(request).await?, get.max_bytes).await
 }
 
-async fn read<B>(response: http::Response<B>) -> Result<Response, BoxError>
+async fn read<B>(response: http::Response<B>, max_bytes: usize) -> Result<Response, BoxError>
 where
     B: hyper::body::Body<Error: Into<BoxError>>,
 {
     let status = response.status();
-    let body = Limited::new(response.into_body(), MAX_ANSWER_BYTES);
-    Ok((status, body.collect().await?.to_bytes().into()))
+    let body = Limited::new(response.into_body(), max_bytes);
+    match body.collect().await {
+        Ok(body) => Ok((status, body.to_bytes().into())),
+        Err(error) if error.is::<LengthLimitError>() => Err(too_large(max_bytes).into()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Returns the reason if the API server reports that it got no response from the pod.

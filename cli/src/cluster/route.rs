@@ -12,25 +12,52 @@ use crate::error::CliError;
 /// gives up only after 30 s.
 const HEAD_START: Duration = Duration::from_secs(2);
 
-/// The way to the coordinators that has worked last.
+/// Why neither way gave a response.
+pub(super) enum RouteError {
+    /// The API server did not respond.
+    ApiServer(CliError),
+    /// Both ways to the pod failed, for these reasons.
+    Pod { proxy: String, port_forward: String },
+}
+
+/// The way to the pods that has worked last.
 #[derive(Debug, Default)]
 pub(crate) struct Route {
     prefers_port_forward: AtomicBool,
 }
 
 impl Route {
-    /// Returns the first response of two requests to `pod`. The preferred one starts at once, the other when that has
+    /// Like [`Self::race`], for a coordinator. The error has the remedies.
+    pub(super) async fn fetch(
+        &self,
+        pod: &PodPort,
+        proxied: impl Future<Output = Result<Response, ProxyError>> + Unpin,
+        forwarded: impl Future<Output = Result<Response, String>> + Unpin,
+        timeout: Duration,
+    ) -> Result<Response, CliError> {
+        let response = self.race(proxied, forwarded, timeout).await;
+        response.map_err(|error| match error {
+            RouteError::ApiServer(error) => error,
+            RouteError::Pod { proxy, port_forward } => CliError::Unreachable(format!(
+                "the API server cannot reach {pod} ({proxy}), and a port-forward failed too ({port_forward}). If the \
+                 pod and its node are running, a firewall or a NetworkPolicy blocks the port. Open it for the control \
+                 plane, set coordinator.ports.http to an open port (neap doctor finds one), or get the rights get and \
+                 create on pods/portforward"
+            )),
+        })
+    }
+
+    /// Returns the first response of two requests to a pod. The preferred one starts at once, the other when that has
     /// failed or is slow.
     ///
     /// # Errors
     /// Both have failed or taken longer than `timeout`, or the API server does not respond.
-    pub(super) async fn fetch(
+    pub(super) async fn race(
         &self,
-        pod: &PodPort,
         mut proxied: impl Future<Output = Result<Response, ProxyError>> + Unpin,
         mut forwarded: impl Future<Output = Result<Response, String>> + Unpin,
         timeout: Duration,
-    ) -> Result<Response, CliError> {
+    ) -> Result<Response, RouteError> {
         let started = Instant::now();
         let mut forwards = self.prefers_port_forward.load(Ordering::Relaxed);
         let mut proxies = !forwards;
@@ -42,7 +69,7 @@ impl Route {
                         self.prefers_port_forward.store(false, Ordering::Relaxed);
                         return Ok(response);
                     }
-                    Err(ProxyError::ApiServer(error)) => return Err(error),
+                    Err(ProxyError::ApiServer(error)) => return Err(RouteError::ApiServer(error)),
                     Err(ProxyError::Pod(reason)) => proxy_error = Some(reason),
                 },
                 answer = &mut forwarded, if forwards && forward_error.is_none() => match answer {
@@ -58,14 +85,10 @@ impl Route {
             (proxies, forwards) = (true, true);
         }
         let silence = || format!("no answer within {} s", timeout.as_secs());
-        Err(CliError::Unreachable(format!(
-            "the API server cannot reach {pod} ({}), and a port-forward failed too ({}). If the pod and its node are \
-             running, a firewall or a NetworkPolicy blocks the port. Open it for the control plane, set \
-             coordinator.ports.http to an open port (neap doctor finds one), or get the rights get and create on \
-             pods/portforward",
-            proxy_error.unwrap_or_else(silence),
-            forward_error.unwrap_or_else(silence),
-        )))
+        Err(RouteError::Pod {
+            proxy: proxy_error.unwrap_or_else(silence),
+            port_forward: forward_error.unwrap_or_else(silence),
+        })
     }
 }
 

@@ -7,4 +7,5 @@ mod answers;
 mod asking;
 mod command;
 mod lint;
+mod metrics;
 mod proxy;

@@ -12,7 +12,7 @@ const REACHED: &str = "no Neap coordinator found";
 const BEHIND_PROXY: &str = "http://api.neap.test:6443";
 
 /// Accepts connections, and calls `serve` with each and the head of its first request.
-fn listen(serve: impl Fn(TcpStream, String) + Clone + Send + 'static) -> SocketAddr {
+pub(crate) fn listen(serve: impl Fn(TcpStream, String) + Clone + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
