@@ -1,6 +1,6 @@
 //! Fake coordinator that requests all series, accepts every token, and counts what it receives.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -14,7 +14,7 @@ use neap_proto::node::coordinator_message::Message as Down;
 use neap_proto::node::node_service_server::{NodeService, NodeServiceServer};
 use neap_proto::node::{
     AcceptQueue, Ack, AgentMessage, CoordinatorMessage, Directives, LeaderHint, PodDirective,
-    SeriesDefinition, SeriesKind,
+    Scrape, ScrapeDirective, SeriesDefinition, SeriesKind,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -32,6 +32,7 @@ pub(crate) struct Coordinator {
     /// File with the CA of the server's certificate.
     pub ca_file: PathBuf,
     received: watch::Receiver<Received>,
+    directives: watch::Sender<Directives>,
     server: tokio::task::JoinHandle<()>,
     _dir: tempfile::TempDir,
 }
@@ -46,6 +47,10 @@ pub(crate) struct Received {
     bytes: u64,
     /// Number of values of accept-queue backlogs.
     pub backlog_points: u64,
+    /// By pod: the number of results of scrapes, and the last one.
+    pub scrapes: HashMap<String, (u64, Scrape)>,
+    /// Number of results that are problems.
+    pub scrape_problems: u64,
 }
 
 impl Received {
@@ -73,6 +78,13 @@ impl Received {
                     .iter()
                     .filter(|point| self.backlogs.contains(&point.series))
                     .count() as u64;
+            }
+            Message::Scrapes(message) => {
+                for scrape in &message.scrapes {
+                    let of_pod = self.scrapes.entry(scrape.pod_uid.clone()).or_default();
+                    *of_pod = (of_pod.0 + 1, scrape.clone());
+                    self.scrape_problems += u64::from(!scrape.problem.is_empty());
+                }
             }
             Message::Hello(_) => {}
         }
@@ -109,8 +121,9 @@ impl Coordinator {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = format!("localhost:{}", listener.local_addr()?.port());
         let (sender, received) = watch::channel(Received::default());
+        let directives = watch::Sender::new(directives(all, queues, port));
         let service = Service {
-            directives: directives(all, queues, port),
+            directives: directives.subscribe(),
             address: address.clone(),
             received: Arc::new(sender),
         };
@@ -132,9 +145,18 @@ impl Coordinator {
             token_file,
             ca_file,
             received,
+            directives,
             server,
             _dir: dir,
         })
+    }
+
+    /// Also requests these scrapes from now on.
+    pub(crate) fn set_scrapes(&self, scrapes: Vec<ScrapeDirective>) {
+        self.directives.send_modify(|directives| {
+            directives.generation += 1;
+            directives.scrapes = scrapes;
+        });
     }
 
     /// Returns the current counts.
@@ -199,12 +221,13 @@ fn directives(all: &[String], queues: &[String], port: u16) -> Directives {
         node: None,
         pods: all.iter().map(pod).collect(),
         spools: Vec::new(),
+        scrapes: Vec::new(),
     }
 }
 
 #[derive(Clone)]
 struct Service {
-    directives: Directives,
+    directives: watch::Receiver<Directives>,
     address: String,
     received: Arc<watch::Sender<Received>>,
 }
@@ -226,19 +249,21 @@ impl NodeService for Service {
             replicas: vec![self.address.clone()],
             address: self.address.clone(),
         };
-        let (received, directives) = (self.received.clone(), self.directives.clone());
+        let (received, mut directives) = (self.received.clone(), self.directives.clone());
+        let orders = down.clone();
         tokio::spawn(async move {
-            for message in [Down::Leader(hint), Down::Directives(directives)] {
-                if down
-                    .send(Ok(CoordinatorMessage {
-                        message: Some(message),
-                    }))
-                    .await
-                    .is_err()
-                {
-                    return;
-                }
+            directives.mark_changed();
+            let mut message = Some(Down::Leader(hint));
+            while orders
+                .send(Ok(CoordinatorMessage { message }))
+                .await
+                .is_ok()
+                && directives.changed().await.is_ok()
+            {
+                message = Some(Down::Directives(directives.borrow_and_update().clone()));
             }
+        });
+        tokio::spawn(async move {
             while let Ok(Some(AgentMessage {
                 message: Some(message),
             })) = up.message().await

@@ -4,12 +4,15 @@
 //!
 //! Prints `agent_cpu_idle` and `agent_cpu_moving` (percent of one core) and `agent_rss` (MiB). Needs root. All cgroups
 //! are created below one parent, which is removed at the end.
+//!
+//! Then another agent reads the metrics of 30 pods, for `scrape_cpu` and `scrape_memory` ([`scrapes`]).
 
 mod cgroups;
 mod coordinator;
 mod pod;
+mod scrapes;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -40,6 +43,7 @@ fn main() -> Result<()> {
         .as_slice()
     {
         ["pod"] => pod::run_sandbox(PORT),
+        ["exporter"] => scrapes::run_exporter(),
         ["container"] => pod::run_container(),
         [agent] => measure(PathBuf::from(agent), Duration::from_secs(30)),
         [agent, seconds] => {
@@ -59,19 +63,22 @@ async fn measure(agent: PathBuf, phase: Duration) -> Result<()> {
     }
     let mut stop = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     tokio::select! {
-        result = run_phases(agent, phase) => result,
+        result = async {
+            run_phases(&agent, phase).await?;
+            scrapes::measure(&agent, phase).await
+        } => result,
         _ = tokio::signal::ctrl_c() => bail!("interrupted"),
         _ = stop.recv() => bail!("terminated"),
     }
 }
 
-async fn run_phases(agent: PathBuf, phase: Duration) -> Result<()> {
+async fn run_phases(agent: &Path, phase: Duration) -> Result<()> {
     let cgroups = Cgroups::create()?;
     println!("creating {PODS} pods below {cgroups}");
     let mut pods = Vec::with_capacity(PODS);
     for number in 0..PODS {
         pods.push(
-            Pod::start(&cgroups, number)
+            Pod::start(&cgroups, number, "pod")
                 .await
                 .with_context(|| format!("pod {number}"))?,
         );
@@ -79,7 +86,7 @@ async fn run_phases(agent: PathBuf, phase: Duration) -> Result<()> {
     let busy: Vec<String> = pods.iter().take(BUSY).map(|pod| pod.uid.clone()).collect();
     let all: Vec<String> = pods.iter().map(|pod| pod.uid.clone()).collect();
     let mut coordinator = Coordinator::start(&all, &busy, PORT).await?;
-    let agent = Agent::start(&agent, &cgroups, &coordinator)?;
+    let agent = Agent::start(agent, &cgroups, &coordinator)?;
     coordinator
         .wait_for_pods(PODS, Duration::from_secs(60))
         .await?;
@@ -131,7 +138,7 @@ struct Measurement {
 }
 
 impl Agent {
-    fn start(program: &PathBuf, cgroups: &Cgroups, coordinator: &Coordinator) -> Result<Self> {
+    fn start(program: &Path, cgroups: &Cgroups, coordinator: &Coordinator) -> Result<Self> {
         let child = Command::new(program)
             .args(["--node-name", "load", "--http-listen", "127.0.0.1:0"])
             .arg("--coordinator")

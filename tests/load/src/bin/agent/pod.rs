@@ -20,14 +20,15 @@ pub(crate) struct Pod {
 
 impl Pod {
     /// Starts the processes, and moves each into its cgroup.
-    pub(crate) async fn start(cgroups: &Cgroups, number: usize) -> Result<Self> {
+    /// `role` is the argument with which this program runs the sandbox.
+    pub(crate) async fn start(cgroups: &Cgroups, number: usize, role: &str) -> Result<Self> {
         let program = std::env::current_exe()?;
         let uid = format!("{number:08x}-1234-4abc-8def-0123456789ab");
         let id = |container: usize| format!("{number:032x}{container:032x}");
         let mut sandbox = tokio::process::Command::new("unshare")
             .arg("--net")
             .arg(&program)
-            .arg("pod")
+            .arg(role)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true)
@@ -82,9 +83,8 @@ impl Pod {
     }
 }
 
-/// Runs the sandbox. It listens on `port`, and once it is told to, connects to itself so that its queue changes ten
-/// times a second.
-pub(crate) fn run_sandbox(port: u16) -> Result<()> {
+/// Listens on `port` in a new network namespace, and tells the parent.
+pub(crate) fn listen(port: u16) -> Result<TcpListener> {
     let up = std::process::Command::new("ip")
         .args(["link", "set", "lo", "up"])
         .status();
@@ -94,6 +94,13 @@ pub(crate) fn run_sandbox(port: u16) -> Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))?;
     println!("ready");
     std::io::stdout().flush()?;
+    Ok(listener)
+}
+
+/// Runs the sandbox. It listens on `port`, and once it is told to, connects to itself so that its queue changes ten
+/// times a second.
+pub(crate) fn run_sandbox(port: u16) -> Result<()> {
+    let listener = listen(port)?;
     if !wait_for_start() {
         return Ok(());
     }
@@ -124,7 +131,7 @@ pub(crate) fn run_container() -> Result<()> {
 }
 
 /// Waits for a byte on standard input. Returns false if the input was closed, because the parent has ended.
-fn wait_for_start() -> bool {
+pub(crate) fn wait_for_start() -> bool {
     let mut byte = [0u8];
     let mut stdin = BufReader::new(std::io::stdin());
     stdin.fill_buf().is_ok_and(|bytes| !bytes.is_empty()) && stdin.read_exact(&mut byte).is_ok()
