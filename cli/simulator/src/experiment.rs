@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use neap_decider::{CompiledSpec, ReplicaSchedule};
 use neap_engine::ScalingSpec;
-use neap_poller::PollingDefaults;
 
 use crate::args::ScenarioArgs;
 use crate::drive::{Pace, Scenario};
 use crate::error::CliError;
 use crate::inputs::Input;
 use crate::load::{Load, Series};
-use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject};
+use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject, reading_interval};
 use crate::period::Period;
 use crate::replay::{self, Replay};
 use crate::workload::PodModel;
@@ -132,7 +131,7 @@ impl<'a> Experiment<'a> {
 /// Returns how often the coordinator polls the trigger `at`, if its server is private and has room in its budget.
 fn polling(compiled: &CompiledSpec, at: usize) -> Pace {
     let trigger = &compiled.triggers[compiled.inputs[at].0];
-    let interval = |replicas| compiled.interval(&PollingDefaults::default(), trigger, replicas);
+    let interval = |replicas| reading_interval(compiled, trigger, replicas);
     Pace::Events {
         polling: interval(i32::MAX),
         at_zero: interval(0),

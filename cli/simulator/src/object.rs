@@ -11,7 +11,7 @@ use neap_engine::{MetricSpec, ScalingSpec, Settings, TriggerSpec, ZeroHandling};
 use neap_lint::{Coverage, Finding, Neighbours, Severity, offline};
 use neap_manifest::Document;
 use neap_triggers::lint::goal_triggers;
-use neap_triggers::{CronTrigger, NodeLocal, Source, metadata};
+use neap_triggers::{BuiltTrigger, CronTrigger, NodeLocal, Source, metadata};
 
 use super::args::{PaceArg, ScenarioArgs};
 use super::inputs::Input;
@@ -23,6 +23,8 @@ use crate::load::Load;
 const METRICS_SERVER_WINDOW: Duration = Duration::from_secs(30);
 /// Sync period of the HPA controller.
 const HPA_SYNC_PERIOD: Duration = Duration::from_secs(15);
+/// The agents read the metrics of pods so often.
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(1);
 /// Name of the load column that sets the replicas externally.
 pub(super) const EXTERNAL_REPLICAS_COLUMN: &str = "spec.replicas";
 
@@ -158,9 +160,10 @@ fn scaled_object(
         .map_err(|invalid| several(invalid.errors))?;
     placeholder::keep_goal(&mut compiled, &replaced, &goal_triggers.unwrap_or_default());
     // A simulation has one pace, that of a running target.
-    let intervals = compiled.triggers.iter().map(|trigger| {
-        compiled.interval(&neap_poller::PollingDefaults::default(), trigger, i32::MAX)
-    });
+    let intervals = compiled
+        .triggers
+        .iter()
+        .map(|trigger| reading_interval(&compiled, trigger, i32::MAX));
     let polling_interval = intervals.min().unwrap_or_default();
     let kept = compiled.clone();
     let mut spec = Arc::unwrap_or_clone(compiled.spec);
@@ -215,6 +218,18 @@ fn scaled_object(
     })
 }
 
+/// Returns how often the coordinator gets a value of `trigger` while the target has `replicas`.
+pub(super) fn reading_interval(
+    compiled: &CompiledSpec,
+    trigger: &BuiltTrigger,
+    replicas: i32,
+) -> Duration {
+    match trigger.source {
+        Source::PodMetric(_) => SCRAPE_INTERVAL,
+        _ => compiled.interval(&neap_poller::PollingDefaults::default(), trigger, replicas),
+    }
+}
+
 fn request_parameters(settings: &metadata::Settings) -> Vec<(String, String)> {
     let namespace = ("namespace", settings.text("namespace"));
     let namespace = Some(namespace).filter(|(_, value)| !value.is_empty());
@@ -265,7 +280,7 @@ fn warnings(document: &Document, neighbours: &Neighbours<'_>) -> Vec<String> {
     let matters = |finding: &Finding| match finding.severity {
         Severity::Warning => true,
         Severity::Error => !matches!(finding.code, "invalid-trigger" | "unknown-type"),
-        Severity::Unchecked => false,
+        Severity::Unchecked | Severity::Hint => false,
     };
     let text = |finding: Finding| {
         let (line, field) = (finding.line.unwrap_or(1), finding.field.unwrap_or_default());

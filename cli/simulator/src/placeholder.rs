@@ -1,7 +1,7 @@
 //! Placeholders for the triggers whose target is given on the command line. A simulation does not query event sources;
 //! it only needs names and targets.
 
-use neap_api::ScaledObject;
+use neap_api::{POD_METRIC, ScaledObject};
 use neap_decider::CompiledSpec;
 use neap_lint::offline::{OfflineTrigger, Verdict};
 
@@ -38,6 +38,13 @@ pub(super) fn replace(
         };
         let target = targets.iter().find(|(name, _)| matches(name));
         if let Some((_, target)) = target.filter(|_| !trigger.is_pod_local()) {
+            // It depends on no other object, and its queries say what it reads of a queue.
+            if trigger.type_ == POD_METRIC {
+                trigger
+                    .metadata
+                    .insert("threshold".to_owned(), target.to_string());
+                continue;
+            }
             let kind = trigger.type_.clone();
             built.replace(trigger, *target);
             replaced.push(ReplacedTrigger { index, kind });
@@ -48,7 +55,7 @@ pub(super) fn replace(
                 has_target: true, ..
             } => continue,
             Verdict::Built { .. } => "its target is in another object".to_owned(),
-            Verdict::Refused(error) if trigger.is_pod_local() => {
+            Verdict::Refused(error) if trigger.is_pod_local() || trigger.type_ == POD_METRIC => {
                 faults.push(format!("spec.triggers[{index}]: {error}"));
                 continue;
             }

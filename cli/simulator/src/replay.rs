@@ -305,7 +305,7 @@ pub(crate) fn looks_like_a_backlog(text: &str) -> bool {
     (has_part || has_word(&text, &["lag", "depth", "waiting"])) && !is_rate(&text)
 }
 
-fn is_rate(text: &str) -> bool {
+pub(crate) fn is_rate(text: &str) -> bool {
     // Published minus finished messages are a backlog.
     has_word(text, &["rate", "irate", "increase"])
         || has_word(text, &[ARRIVALS, "published", "sent"]) && !text.contains("_total")

@@ -163,7 +163,7 @@ impl<'a> RunningQueue<'a> {
                     arrived: queue.backlog.arrived,
                     completed: queue.backlog.taken - in_flight,
                     waiting,
-                    in_flight: Some(in_flight),
+                    in_flight: (!self.input.source.depth_is_waiting).then_some(in_flight),
                 };
                 let count = match measure {
                     Measure::Waiting | Measure::ArrivalRate => waiting,

@@ -1,7 +1,11 @@
 //! What the event source of a trigger reports about its queue.
 
+use neap_api::POD_METRIC;
 use neap_engine::{MetricSpec, TriggerSpec, ValueTarget};
 use neap_triggers::metadata::{Settings, Value};
+use neap_triggers::pod_metric_preset;
+
+use crate::replay::is_rate;
 
 /// What a trigger learns from its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,7 +14,7 @@ pub struct QueueSource {
     pub measure: Measure,
     /// Whether the source counts the messages that arrive and that are finished.
     pub has_counters: bool,
-    /// Whether the depth for a goal leaves out the messages in flight, even if the trigger's value counts them.
+    /// Whether the depth and counters for a goal leave out the messages in flight, even if the trigger's value counts them.
     pub depth_is_waiting: bool,
 }
 
@@ -85,13 +89,26 @@ impl QueueSource {
             "ibmmq" | "rabbitmq" | "redis" | "redis-cluster" | "redis-sentinel" => {
                 (Measure::Waiting, false)
             }
+            POD_METRIC => (pod_metric_measure(settings)?, settings.has("waitingQuery")),
             _ => return None,
         };
         Some(Self {
             measure,
             has_counters,
-            depth_is_waiting: trigger.kind == "aws-sqs-queue",
+            depth_is_waiting: matches!(&*trigger.kind, "aws-sqs-queue" | POD_METRIC),
         })
+    }
+}
+
+/// Returns what the query of a `pod-metric` trigger counts, or `None` if nothing shows that.
+fn pod_metric_measure(settings: &Settings) -> Option<Measure> {
+    let (query, waiting) = (settings.text("query"), settings.text("waitingQuery"));
+    let preset = pod_metric_preset(settings.text("preset")).filter(|preset| preset.query == query);
+    match preset {
+        Some(preset) if preset.name != "istio" => Some(Measure::Unfinished),
+        _ if is_rate(query) => Some(Measure::ArrivalRate),
+        _ if query == waiting => Some(Measure::Waiting),
+        _ => (!waiting.is_empty()).then_some(Measure::Unfinished),
     }
 }
 

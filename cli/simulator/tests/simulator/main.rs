@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // clippy does not treat helper functions as tests
 
 mod command;
+mod pod_metrics;
 mod prometheus;
 mod queues;
 mod sequences;
