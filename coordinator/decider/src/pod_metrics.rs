@@ -3,12 +3,18 @@
 use std::sync::Arc;
 
 use neap_cluster::{ClusterCache, PodInfo};
-use neap_signals::scrapes::{QueueReading, ScrapeSubscription};
+use neap_signals::scrapes::{PodMetricReading, QueueReading, ScrapeSubscription};
 use neap_triggers::Source;
 use neap_units::QueueCounters;
 use neap_units::clock::BootTime;
 
+use super::reading_sources::ReadingSources;
 use super::target::Target;
+
+/// Larger values of a queue count as this one, so that a wrong value cannot saturate the totals.
+const MAX_COUNT: f64 = 1e9;
+/// Seconds by which the rate of finished requests may lag behind the queue.
+const MAX_LAG: f64 = 5.0;
 
 /// Returns each `pod-metric` trigger of `target` with its pods.
 pub(super) fn subscriptions(target: &Target, cache: &ClusterCache) -> Vec<ScrapeSubscription> {
@@ -23,7 +29,6 @@ pub(super) fn subscriptions(target: &Target, cache: &ClusterCache) -> Vec<Scrape
             None => target.pods.iter().map(|pod| pod.info.clone()).collect(),
         };
         pods.retain(|pod| pod.is_active());
-        pods.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Some(ScrapeSubscription {
             trigger,
             metric: metric.clone(),
@@ -33,27 +38,46 @@ pub(super) fn subscriptions(target: &Target, cache: &ClusterCache) -> Vec<Scrape
     triggers.filter_map(subscription).collect()
 }
 
+/// Returns the reading of a trigger. One that was refused for a limit of its namespace is tried again once there is room.
+pub(super) fn read(
+    target: &Target,
+    trigger: usize,
+    sources: &ReadingSources<'_>,
+) -> Option<PodMetricReading> {
+    let scrapes = sources.store.scrapes();
+    scrapes.read(&target.key, trigger, sources.now).or_else(|| {
+        scrapes.subscribe(&target.key, subscriptions(target, sources.cache));
+        scrapes.read(&target.key, trigger, sources.now)
+    })
+}
+
 /// Adds up the rate of finished requests. A sum of the pods' own totals would jump whenever a pod comes or goes.
 #[derive(Debug, Default)]
 pub(super) struct QueueTotals {
     at: Option<BootTime>,
     completed: f64,
-    arrived: u64,
+    arrived: f64,
+    /// Requests that have left the queue without being finished, as when a pod restarts.
+    dropped: f64,
 }
 
 impl QueueTotals {
     /// Returns the counters of the queue after a reading that was taken at `at`.
     pub(super) fn advance(&mut self, queue: &QueueReading, at: BootTime) -> QueueCounters {
         let seconds = self.at.replace(at).map(|last| at.since(last).as_secs_f64());
-        self.completed += queue.completed * seconds.unwrap_or(0.0);
-        // The conversions saturate.
-        let (completed, waiting) = (self.completed as u64, queue.waiting.round() as u64);
-        // The rate lags behind the queue, so their sum can fall for a moment.
-        self.arrived = self.arrived.max(completed.saturating_add(waiting));
+        let (rate, waiting) = (
+            queue.completed.min(MAX_COUNT),
+            queue.waiting.min(MAX_COUNT).round(),
+        );
+        self.completed += rate * seconds.unwrap_or(0.0);
+        // Because of the lag, the sum can fall for a moment.
+        let sum = self.completed + waiting + self.dropped;
+        self.arrived = self.arrived.max(sum);
+        self.dropped += (self.arrived - sum - rate * MAX_LAG).max(0.0);
         QueueCounters::Shared {
-            arrived: self.arrived,
-            completed,
-            waiting,
+            arrived: self.arrived as u64,
+            completed: self.completed as u64,
+            waiting: waiting as u64,
             in_flight: None,
         }
     }
@@ -83,5 +107,8 @@ mod tests {
         assert_eq!(advance(12, 30.0, 5.0), (40, 10));
         assert_eq!(advance(13, 0.0, 10.0), (40, 20));
         assert_eq!(advance(16, 0.0, 10.0), (50, 50));
+        assert_eq!(advance(17, 1_000.0, 0.0), (1_050, 50));
+        assert_eq!(advance(18, 0.0, 0.0), (1_050, 50), "they were dropped");
+        assert_eq!(advance(19, 0.0, 10.0), (1_060, 60));
     }
 }

@@ -16,6 +16,7 @@ use super::formula_resources;
 use super::http_requests::{self, RequestFailure};
 use super::partial_count::start_of_interval;
 use super::partial_count::{RECHECK_INTERVAL, count_to_keep};
+use super::pod_metrics;
 use super::pod_samples::{PodSamples, ScaleUpThreshold, TargetSamples, collect_pod_samples};
 use super::polled_reading::PolledReading;
 use super::polling_intervals::failure_interval;
@@ -288,11 +289,7 @@ pub(super) fn collect_readings(
                 if compiled.queues.contains(&collected.readings.len()) {
                     collected.recheck_within(Some(METER_INTERVAL));
                 }
-                match sources
-                    .store
-                    .scrapes()
-                    .read(&target.key, index, sources.now)
-                {
+                match pod_metrics::read(target, index, sources) {
                     Some(reading) => collected.pod_metric(reading, trigger, interval, now),
                     None => Failure::not_read_yet(now).into(),
                 }

@@ -31,7 +31,6 @@ impl PodMetrics {
         let subscriptions = triggers.filter_map(|(trigger, metric)| {
             let mut pods = cache.pods_matching(&self.key.namespace, metric.selector.as_ref()?);
             pods.retain(|pod| pod.is_active());
-            pods.sort_unstable_by(|a, b| a.name.cmp(&b.name));
             Some(ScrapeSubscription {
                 trigger,
                 metric: metric.clone(),
@@ -54,7 +53,7 @@ impl PodMetrics {
             let now = clock.boottime();
             let reading = scrapes
                 .read(&self.key, trigger, now)
-                .ok_or("podSelector is missing: a ScaledJob has no pods of its own to read")?;
+                .ok_or("no pods are selected; a ScaledJob needs podSelector")?;
             if !reading.is_pending || now >= deadline {
                 return reading.value.map_err(|error| error.message);
             }

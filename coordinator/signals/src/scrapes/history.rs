@@ -1,9 +1,11 @@
 //! The recent scrapes of one pod for one query.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use neap_exposition::{Scrape, Series};
+use neap_promql::Query;
 use neap_units::clock::BootTime;
 
 /// Interval between scrapes, unless the agent names a longer one.
@@ -23,6 +25,8 @@ pub(super) struct History {
     last: Option<(BootTime, Duration)>,
     /// Node time from which no scrape has been missing, milliseconds.
     unbroken_since_ms: i64,
+    /// The same, if an answer without series counts as missing too.
+    with_series_since_ms: i64,
 }
 
 impl History {
@@ -44,18 +48,59 @@ impl History {
             .is_some_and(|(at, interval)| now.since(at) > interval + MAX_DELAY)
     }
 
-    /// Whether no scrape is missing within `window`. Otherwise a rate over it is too low.
-    pub(super) fn covers(&self, window: Duration) -> bool {
+    /// Whether the last scrape is at most `age` old.
+    pub(super) fn was_read_within(&self, age: Duration, now: BootTime) -> bool {
+        self.last.is_some_and(|(at, _)| now.since(at) <= age)
+    }
+
+    /// Whether no scrape is missing within the windows of `query`. Otherwise a rate is too low.
+    pub(super) fn covers(&self, query: &Query) -> bool {
+        let since = if query.has_default() {
+            self.unbroken_since_ms
+        } else {
+            self.with_series_since_ms
+        };
         self.scrapes.last().is_some_and(|last| {
-            let unbroken = last.at_ms.saturating_sub(self.unbroken_since_ms);
             // The scrape at the start of a window is not part of it.
-            unbroken.saturating_add(millis(self.interval())) >= millis(window)
+            last.at_ms - since + millis(self.interval()) >= millis(query.longest_window())
         })
     }
 
     /// Whether `window` holds two scrapes, as a rate needs.
     pub(super) fn has_two_within(&self, window: Duration) -> bool {
         matches!(self.scrapes(), [.., before, last] if last.at_ms - before.at_ms < millis(window))
+    }
+
+    /// If the last two scrapes are further apart than `window`, inserts one at its start, on the line between them. So a
+    /// pod that is read less often, as an overloaded one is, keeps its rates.
+    pub(super) fn interpolate_for(&mut self, window: Duration) {
+        let [.., before, last] = self.scrapes() else {
+            return;
+        };
+        if self.has_two_within(window) {
+            return;
+        }
+        let at_ms = last.at_ms - millis(window) + 1;
+        let share = (at_ms - before.at_ms) as f64 / (last.at_ms - before.at_ms) as f64;
+        let former: HashMap<_, _> = before.series.iter().zip(&*before.values).collect();
+        let values = last
+            .series
+            .iter()
+            .zip(&*last.values)
+            .map(|(series, &value)| {
+                match former.get(series) {
+                    Some(&&former) if former <= value => former + (value - former) * share,
+                    // It is new, or it has fallen. A counter has then been reset, and nothing says when.
+                    _ => value,
+                }
+            });
+        let scrape = Scrape {
+            at_ms,
+            series: last.series.clone(),
+            values: values.collect(),
+        };
+        let scrapes = Arc::make_mut(&mut self.scrapes);
+        scrapes.insert(scrapes.len() - 1, scrape);
     }
 
     /// Appends a scrape that is later than the last one, and removes those before `window`. `at` is its local time.
@@ -73,6 +118,10 @@ impl History {
         if last.is_none_or(|last| scrape.at_ms - last.at_ms > max_gap) {
             self.unbroken_since_ms = scrape.at_ms;
         }
+        if last.is_none_or(|last| last.series.is_empty()) || self.unbroken_since_ms == scrape.at_ms
+        {
+            self.with_series_since_ms = scrape.at_ms;
+        }
         let mut has_changed = true;
         if let Some(last) = last
             && (Arc::ptr_eq(&last.series, &scrape.series) || last.series == scrape.series)
@@ -88,7 +137,8 @@ impl History {
         let start = scrape.at_ms - millis(window);
         scrapes.push(scrape);
         let expired = scrapes.partition_point(|scrape| scrape.at_ms <= start);
-        let expired = expired.min(scrapes.len() - 1);
+        let kept = if window.is_zero() { 1 } else { 2 };
+        let expired = expired.min(scrapes.len().saturating_sub(kept));
         for pair in scrapes[..=expired].windows(2) {
             self.bytes -= unshared_bytes(&pair[0], Some(&pair[1]));
         }

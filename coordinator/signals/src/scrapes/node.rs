@@ -28,8 +28,10 @@ pub(super) type SlotKey = (PodUid, u64);
 pub(super) struct Node {
     /// Only the node's own agent writes here, and only pods of this node are looked up here.
     pub(super) slots: BTreeMap<SlotKey, Slot>,
-    /// The latest stream of its agent.
+    /// The open stream of its agent.
     pub(super) stream: Option<Stream>,
+    /// When it was first noticed that there is none.
+    pub(super) without_stream_since: Option<BootTime>,
     /// Notified when a request changes.
     pub(super) requests_changed: watch::Sender<()>,
 }
@@ -63,6 +65,12 @@ impl Slot {
 }
 
 impl Node {
+    /// Discards the scrapes, because the agent replays them to each stream.
+    pub(super) fn set_stream(&mut self, stream: Option<Stream>, shares: &mut Shares) {
+        (self.stream, self.without_stream_since) = (stream, None);
+        self.slots.values_mut().for_each(|slot| slot.clear(shares));
+    }
+
     pub(super) fn add_reader(
         &mut self,
         key: SlotKey,
@@ -135,6 +143,9 @@ impl Node {
 
     /// Removes the scrapes that nobody has requested for a while. Returns whether the node is still needed.
     pub(super) fn expire(&mut self, shares: &mut Shares, now: BootTime) -> bool {
+        if self.stream.is_none() {
+            self.without_stream_since.get_or_insert(now);
+        }
         self.slots.retain(|_, slot| {
             let is_kept = slot.request.is_some()
                 || now.since(*slot.unrequested_since.get_or_insert(now)) < UNREQUESTED_TIME;

@@ -1,6 +1,5 @@
 //! Computes the value of a query from the scrapes of its pods.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{PodInfo, Readiness};
@@ -10,7 +9,7 @@ use neap_units::clock::BootTime;
 use super::history::History;
 
 /// Steps for looking at one pod, besides its samples.
-const STEPS_PER_POD: u64 = 50;
+pub(super) const STEPS_PER_POD: u64 = 50;
 
 /// The value of a `pod-metric` trigger.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,13 +72,11 @@ pub struct PodValue {
 pub(super) struct PodInput<'a> {
     pub(super) pod: &'a PodInfo,
     pub(super) history: Result<History, Unreadable>,
+    /// Whether the result lacks something without it: it is ready, or was read until a moment ago.
+    pub(super) is_expected: bool,
 }
 
 impl PodInput<'_> {
-    fn is_ready(&self) -> bool {
-        self.pod.ready == Readiness::True
-    }
-
     /// Returns the history if `query` can use it.
     fn usable(&self, query: &Query, now: BootTime) -> Result<&History, Unreadable> {
         let history = self.history.as_ref().map_err(Clone::clone)?;
@@ -97,15 +94,7 @@ impl PodInput<'_> {
         }
         match query.shortest_rate_window() {
             Some(window) if !history.has_two_within(window) => {
-                let (window, interval) = (window.as_secs_f64(), history.interval().as_secs_f64());
-                Err(if interval < window {
-                    Unreadable::new("a rate needs a second scrape", false)
-                } else {
-                    let message = format!(
-                        "its answer is costly and is read every {interval} s, which is too rare for a window of {window} s"
-                    );
-                    Unreadable::new(message, true)
-                })
+                Err(Unreadable::new("a rate needs a second scrape", false))
             }
             _ => Ok(history),
         }
@@ -123,7 +112,7 @@ impl PodInput<'_> {
     pub(super) fn value(&self, query: &Query, steps: &mut u64, now: BootTime) -> PodValue {
         let history = self.usable(query, now);
         let value = history.and_then(|history| {
-            if !history.covers(query.longest_window()) {
+            if !history.covers(query) {
                 return Err(Unreadable::new(NOT_COVERED, false));
             }
             finite(evaluate(query, &[self.scrapes(history)], steps)?)
@@ -138,6 +127,7 @@ impl PodInput<'_> {
 }
 
 pub(super) const NOT_READ_YET: &str = "it has not been read yet";
+pub(super) const NO_STEPS: &str = "the queries of this namespace need more than its share of time; select fewer series, or shorten the windows";
 const NOT_COVERED: &str = "its scrapes do not cover the window yet";
 
 /// The result of one query over all pods.
@@ -147,15 +137,25 @@ pub(super) struct Total {
     pub(super) is_pending: bool,
 }
 
-/// Evaluates `query` on the pods that can be read. Pods that are not ready count if they can, and are not missed.
+impl Total {
+    pub(super) fn failed(message: impl Into<String>) -> Self {
+        Self {
+            value: Err(Unreadable::new(message, true)),
+            incomplete: None,
+            is_pending: false,
+        }
+    }
+}
+
+/// Evaluates `query` on the pods that can be read, whether they are ready or not.
 pub(super) fn total(query: &Query, pods: &[PodInput<'_>], steps: &mut u64, now: BootTime) -> Total {
-    *steps = steps.saturating_sub(STEPS_PER_POD * pods.len() as u64);
     let (mut read, mut unread, mut uncovered) = (Vec::new(), Vec::new(), None);
     for input in pods {
         match input.usable(query, now) {
             Ok(history) => {
-                if input.is_ready() && !history.covers(query.longest_window()) {
-                    uncovered.get_or_insert(input.pod);
+                if input.is_expected && !history.covers(query) {
+                    let name = &*input.pod.name;
+                    uncovered = Some(uncovered.map_or(name, |first: &str| first.min(name)));
                 }
                 read.push((input, input.scrapes(history)));
             }
@@ -179,8 +179,8 @@ pub(super) fn total(query: &Query, pods: &[PodInput<'_>], steps: &mut u64, now: 
         }
     }
     // The same pod is named each time, so that the status does not change without a reason.
-    unread.sort_by_key(|(input, error)| (!input.is_ready(), !error.is_failure, &input.pod.name));
-    let missed = unread.iter().filter(|(input, _)| input.is_ready()).count();
+    unread.sort_by_key(|(input, error)| (!input.is_expected, !error.is_failure, &input.pod.name));
+    let missed = unread.iter().filter(|(input, _)| input.is_expected).count();
     let first = unread.first();
     let describe = |(input, error): &(&PodInput<'_>, Unreadable)| {
         let others = if missed > 1 { ", and more pods" } else { "" };
@@ -197,13 +197,19 @@ pub(super) fn total(query: &Query, pods: &[PodInput<'_>], steps: &mut u64, now: 
         )),
         (None, None) => Err(Unreadable::new("no running pod is selected", false)),
     };
-    let uncovered = uncovered.map(|pod| format!("pod {}: {NOT_COVERED}", pod.name));
+    let uncovered = uncovered.map(|pod| format!("pod {pod}: {NOT_COVERED}"));
+    let has_ready = pods.iter().any(|input| input.pod.ready == Readiness::True);
+    let none_ready = (!has_ready).then(|| "no pod is ready".to_owned());
     Total {
         value,
-        incomplete: first.filter(|_| missed > 0).map(describe).or(uncovered),
+        incomplete: first
+            .filter(|_| missed > 0)
+            .map(describe)
+            .or(uncovered)
+            .or(none_ready),
         is_pending: unread
             .iter()
-            .any(|(input, error)| input.is_ready() && !error.is_failure),
+            .any(|(input, error)| input.is_expected && !error.is_failure),
     }
 }
 
@@ -216,10 +222,10 @@ fn evaluate(
     let message = match query.evaluate(pods, steps).as_deref() {
         Ok([]) => return Ok(None),
         Ok([only]) => return Ok(Some(only.value)),
-        Ok(_) => "the query gives several series; aggregate them, for example with sum()".to_owned(),
-        Err(EvaluationError::TooManySteps) => {
-            "the queries of this namespace need more than its share of time; select fewer series, or shorten the windows".to_owned()
+        Ok(_) => {
+            "the query gives several series; aggregate them, for example with sum()".to_owned()
         }
+        Err(EvaluationError::TooManySteps) => NO_STEPS.to_owned(),
         Err(error) => format!("the query fails: {error}"),
     };
     Err(Unreadable::new(message, true))
@@ -234,13 +240,4 @@ fn finite(value: Option<f64>) -> Result<f64, Unreadable> {
         None => "the query gives no value; if that means 0, add `or vector(0)`".to_owned(),
     };
     Err(Unreadable::new(message, false))
-}
-
-/// Returns the pods that `query` has to read.
-pub(super) fn selected<'a>(
-    query: &'a Query,
-    pods: &'a [Arc<PodInfo>],
-) -> impl Iterator<Item = &'a PodInfo> {
-    let pods = pods.iter().map(|pod| &**pod);
-    pods.filter(|pod| pod.is_active() && query.selects_pod(&pod.name, &pod.namespace))
 }

@@ -11,8 +11,10 @@ pub(super) const MAX_REQUESTS: usize = 50_000;
 const MAX_BYTES: usize = 128 << 20;
 /// Above this memory for all scrapes, each namespace gets an equal part of it.
 const MAX_TOTAL_BYTES: usize = 512 << 20;
-/// Steps that the queries of one namespace get each second. They run on the decider, which serves all namespaces.
-const STEPS_PER_SECOND: u64 = 20_000_000;
+/// Steps per second that the namespaces with costly queries share. Queries run on the decider, which serves all.
+const STEPS_PER_SECOND: u64 = 10_000_000;
+/// Steps per second that each namespace gets in any case. One that has spent more counts as costly.
+const MIN_STEPS_PER_SECOND: u64 = 500_000;
 /// Maximum steps of one reading.
 const MAX_STEPS: u64 = 5_000_000;
 
@@ -20,6 +22,8 @@ const MAX_STEPS: u64 = 5_000_000;
 pub(super) struct Shares {
     namespaces: HashMap<Arc<str>, Share>,
     total_bytes: usize,
+    /// Number of namespaces with costly queries.
+    costly: u64,
 }
 
 #[derive(Debug, Default)]
@@ -31,9 +35,10 @@ struct Share {
 }
 
 impl Share {
-    fn spent(&self, now: BootTime) -> u64 {
+    fn spent(&self, costly: u64, now: BootTime) -> u64 {
+        let per_second = (STEPS_PER_SECOND / costly.max(1)).max(MIN_STEPS_PER_SECOND);
         self.spent.map_or(0, |(steps, at)| {
-            let regained = now.since(at).as_secs_f64() * STEPS_PER_SECOND as f64;
+            let regained = now.since(at).as_secs_f64() * per_second as f64;
             steps.saturating_sub(regained as u64)
         })
     }
@@ -48,12 +53,13 @@ impl Shares {
         self.total_bytes
     }
 
-    /// Adds requests, unless they exceed the limit.
-    pub(super) fn add_requests(&mut self, namespace: &Arc<str>, count: usize) -> bool {
-        let share = self.of(namespace);
-        let fits = share.requests + count <= MAX_REQUESTS;
-        share.requests += if fits { count } else { 0 };
-        fits
+    pub(super) fn has_room_for(&self, namespace: &str, requests: usize) -> bool {
+        let share = self.namespaces.get(namespace);
+        share.map_or(0, |share| share.requests) + requests <= MAX_REQUESTS
+    }
+
+    pub(super) fn add_requests(&mut self, namespace: &Arc<str>, count: usize) {
+        self.of(namespace).requests += count;
     }
 
     pub(super) fn remove_requests(&mut self, namespace: &Arc<str>, count: usize) {
@@ -76,17 +82,24 @@ impl Shares {
     /// Returns the steps that a reading may take.
     pub(super) fn steps(&self, namespace: &str, now: BootTime) -> u64 {
         let share = self.namespaces.get(namespace);
-        let spent = share.map_or(0, |share| share.spent(now));
+        let spent = share.map_or(0, |share| share.spent(self.costly, now));
         STEPS_PER_SECOND.saturating_sub(spent).min(MAX_STEPS)
     }
 
     pub(super) fn spend(&mut self, namespace: &Arc<str>, steps: u64, now: BootTime) {
+        let costly = self.costly;
         let share = self.of(namespace);
-        share.spent = Some((share.spent(now) + steps, now));
+        share.spent = Some((share.spent(costly, now) + steps, now));
     }
 
-    pub(super) fn remove_unused(&mut self, now: BootTime) {
-        self.namespaces
-            .retain(|_, share| share.requests > 0 || share.bytes > 0 || share.spent(now) > 0);
+    /// Counts the costly namespaces, and removes those that use nothing.
+    pub(super) fn update(&mut self, now: BootTime) {
+        let mut costly = 0;
+        self.namespaces.retain(|_, share| {
+            let spent = share.spent(self.costly, now);
+            costly += u64::from(spent > MIN_STEPS_PER_SECOND);
+            share.requests > 0 || share.bytes > 0 || spent > 0
+        });
+        self.costly = costly;
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::PodInfo;
+use neap_cluster::{PodInfo, Readiness};
 use neap_triggers::PodMetric;
 use neap_units::clock::BootTime;
 use neap_units::{NodeName, ObjectKey};
@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::history::{DEFAULT_INTERVAL, History};
-use super::node::{Node, SlotKey, Stream};
+use super::node::{Node, Slot, SlotKey, Stream};
 use super::reading::{
-    NOT_READ_YET, PodInput, PodMetricReading, PodValue, QueueReading, Total, Unreadable, selected,
-    total,
+    NO_STEPS, NOT_READ_YET, PodInput, PodMetricReading, PodValue, QueueReading, STEPS_PER_POD,
+    Total, Unreadable, total,
 };
 use super::request::{Endpoint, Need, Request};
 use super::shares::{MAX_REQUESTS, Shares};
@@ -27,7 +27,9 @@ const IDLE_RECHECK: Duration = Duration::from_secs(5);
 /// Time for which a reading is reused, for each step that it took. So the cost of a trigger does not grow with the
 /// number of nodes that report changes.
 const REUSE_PER_STEP: Duration = Duration::from_micros(1);
-/// Time in which agents connect to a new leader.
+/// Time for which a pod that is no longer ready is still missed. An overloaded one fails its probes too.
+const MISSED_FOR: Duration = Duration::from_secs(120);
+/// Time in which an agent connects again, or to a new leader.
 const CONNECTING_TIME: Duration = Duration::from_secs(5);
 
 /// A `pod-metric` trigger with its pods.
@@ -37,14 +39,17 @@ pub struct ScrapeSubscription {
     pub trigger: usize,
     /// What it reads.
     pub metric: Arc<PodMetric>,
-    /// The pods of its selector or its target, in a stable order.
+    /// The pods of its selector or its target.
     pub pods: Arc<[Arc<PodInfo>]>,
 }
 
 #[derive(Debug)]
 struct Subscribed {
+    /// Without pods if it is refused.
     subscription: ScrapeSubscription,
-    /// Its requests; `None` if they exceed the limit of the namespace.
+    /// What counts against the limit of the namespace. Pods that cannot be read count too: looking at them takes time.
+    requests: usize,
+    /// `None` if it is refused, because of that limit.
     slots: Option<Vec<(NodeName, SlotKey)>>,
     /// The last reading, and until when it is reused.
     last: Option<(PodMetricReading, BootTime)>,
@@ -79,7 +84,7 @@ impl ScrapeStore {
         self.state.lock().leader_since = Some(now);
     }
 
-    /// Starts a stream of `node`. Its scrapes are discarded, because the agent replays them. `can_scrape` is its capability.
+    /// Starts a stream of `node`, which replaces the previous one. `can_scrape` is the capability of its agent.
     pub fn connect(self: &Arc<Self>, node: &NodeName, can_scrape: bool) -> ScrapeWriter {
         let id = {
             let mut state = self.state.lock();
@@ -89,8 +94,7 @@ impl ScrapeStore {
         let writer = ScrapeWriter::new(self.clone(), node.clone(), id);
         let State { nodes, shares, .. } = &mut *self.state.lock();
         let node = nodes.entry(node.clone()).or_default();
-        node.stream = Some(Stream { id, can_scrape });
-        node.slots.values_mut().for_each(|slot| slot.clear(shares));
+        node.set_stream(Some(Stream { id, can_scrape }), shares);
         writer
     }
 
@@ -111,7 +115,7 @@ impl ScrapeStore {
         }
     }
 
-    /// Returns the value of a trigger; `None` if `object` has not subscribed with it.
+    /// Returns the value of a trigger; `None` if `object` has to subscribe with it, perhaps again.
     pub fn read(
         &self,
         object: &ObjectKey,
@@ -134,9 +138,15 @@ impl ScrapeStore {
         let (totals, steps) = self.with_steps(&object.namespace, now, |steps| {
             let total = |query| {
                 if is_refused {
-                    return refused();
+                    return Total::failed(format!(
+                        "the pod-metric triggers of this namespace select too many pods: at most {MAX_REQUESTS} are allowed, counted once for each query"
+                    ));
                 }
-                let inputs = self.inputs(&metric, query, selected(query, &pods), now);
+                *steps = steps.saturating_sub(STEPS_PER_POD * pods.len() as u64);
+                if *steps == 0 {
+                    return Total::failed(NO_STEPS);
+                }
+                let inputs = self.inputs(&metric, query, active(&pods), now);
                 total(query, &inputs, steps, now)
             };
             metric.queries().map(total).collect::<Vec<_>>()
@@ -190,7 +200,7 @@ impl ScrapeStore {
                           pods,
                       }| {
             let query = &metric.query;
-            let inputs = self.inputs(&metric, query, selected(query, &pods), now);
+            let inputs = self.inputs(&metric, query, active(&pods), now);
             let values = inputs.iter().map(|pod| pod.value(query, &mut steps, now));
             (trigger, values.collect())
         };
@@ -200,11 +210,11 @@ impl ScrapeStore {
     /// Returns the value of a trigger's query for `pod` alone; `None` if the pod is unread.
     pub fn value_of_pod(&self, metric: &PodMetric, pod: &PodInfo, now: BootTime) -> Option<f64> {
         let query = &metric.query;
-        // Its default says nothing about a pod that the query leaves out.
-        let pod = Some(pod).filter(|pod| query.selects_pod(&pod.name, &pod.namespace))?;
         let input = self.inputs(metric, query, [pod].into_iter(), now).pop()?;
         let value = |steps: &mut u64| input.value(query, steps, now).value.ok();
-        self.with_steps(&pod.namespace, now, value).0
+        let (value, _) = self.with_steps(&pod.namespace, now, value);
+        // Its default says nothing about a pod that the query leaves out.
+        value.filter(|_| query.selects_pod(&pod.name, &pod.namespace))
     }
 
     /// Returns the memory of all scrapes, bytes.
@@ -212,7 +222,7 @@ impl ScrapeStore {
         self.state.lock().shares.total_bytes()
     }
 
-    /// Removes what is no longer needed, and gives the room to triggers that were refused.
+    /// Removes what is no longer needed, and the refused triggers for which there is room now.
     pub(crate) fn expire(&self, now: BootTime) {
         let mut state = self.state.lock();
         let State {
@@ -222,12 +232,13 @@ impl ScrapeStore {
             ..
         } = &mut *state;
         nodes.retain(|_, node| node.expire(shares, now));
-        for (object, triggers) in objects {
-            for refused in triggers.iter_mut().filter(|one| one.slots.is_none()) {
-                refused.slots = request(object, &refused.subscription, nodes, shares);
-            }
-        }
-        shares.remove_unused(now);
+        objects.retain(|object, triggers| {
+            triggers.retain(|one| {
+                one.slots.is_some() || !shares.has_room_for(&object.namespace, one.requests)
+            });
+            !triggers.is_empty()
+        });
+        shares.update(now);
     }
 
     /// Gives `work` the steps that the namespace has left. Also returns how many it took.
@@ -254,12 +265,18 @@ impl ScrapeStore {
     ) -> Vec<PodInput<'a>> {
         let id = Need::id_of(metric, query);
         let pods: Vec<_> = pods.collect();
-        let state = self.state.lock();
-        let input = |pod| PodInput {
-            history: state.history(metric, pod, id, now),
-            pod,
+        let mut inputs: Vec<_> = {
+            let state = self.state.lock();
+            let input = |pod| state.input(metric, pod, id, now);
+            pods.into_iter().map(input).collect()
         };
-        pods.into_iter().map(input).collect()
+        if let Some(window) = query.shortest_rate_window() {
+            let histories = inputs
+                .iter_mut()
+                .filter_map(|pod| pod.history.as_mut().ok());
+            histories.for_each(|history| history.interpolate_for(window));
+        }
+        inputs
     }
 }
 
@@ -279,15 +296,26 @@ impl State {
         let former = objects.remove(object).unwrap_or_default();
         let former = former.into_iter().filter_map(|former| {
             let slots = former.slots?;
-            shares.remove_requests(&object.namespace, request_count(&former.subscription));
+            shares.remove_requests(&object.namespace, former.requests);
             Some(slots)
         });
         let former: Vec<_> = former.flatten().collect();
         // The new requests come first, so that those which stay are never withdrawn.
-        let subscribe = |subscription| Subscribed {
-            slots: request(object, &subscription, nodes, shares),
-            subscription,
-            last: None,
+        let subscribe = |mut subscription: ScrapeSubscription| {
+            let requests = subscription.pods.len() * subscription.metric.queries().count();
+            let slots = if shares.has_room_for(&object.namespace, requests) {
+                shares.add_requests(&object.namespace, requests);
+                Some(request(object, &subscription, nodes, shares))
+            } else {
+                subscription.pods = Arc::default();
+                None
+            };
+            Subscribed {
+                subscription,
+                requests,
+                slots,
+                last: None,
+            }
         };
         let subscribed: Vec<_> = subscriptions.into_iter().map(subscribe).collect();
         for (node, key) in former {
@@ -300,24 +328,36 @@ impl State {
         }
     }
 
-    fn history(
+    fn input<'a>(
         &self,
         metric: &PodMetric,
-        pod: &PodInfo,
+        pod: &'a PodInfo,
         id: u64,
         now: BootTime,
-    ) -> Result<History, Unreadable> {
+    ) -> PodInput<'a> {
         let node = pod.node.as_ref().and_then(|name| self.nodes.get(name));
         let slot = node.and_then(|node| node.slots.get(&(pod.cgroup_uid.clone(), id)));
-        let Some((node, slot)) = node.zip(slot.filter(|slot| slot.request.is_some())) else {
-            return Err(match Endpoint::of(metric, pod) {
+        let slot = slot.filter(|slot| slot.request.is_some());
+        let history = match node.zip(slot) {
+            Some((node, slot)) => self.history(node, slot, now),
+            None => Err(match Endpoint::of(metric, pod) {
                 Err(reason) => Unreadable::new(reason, true),
                 Ok(_) => Unreadable::new(NOT_READ_YET, false),
-            });
+            }),
         };
-        let is_connecting = |since| now.since(since) < CONNECTING_TIME;
+        let was_read = slot.is_some_and(|slot| slot.history.was_read_within(MISSED_FOR, now));
+        PodInput {
+            pod,
+            history,
+            is_expected: pod.ready == Readiness::True || was_read,
+        }
+    }
+
+    fn history(&self, node: &Node, slot: &Slot, now: BootTime) -> Result<History, Unreadable> {
+        let is_recent =
+            |since: Option<BootTime>| since.is_none_or(|at| now.since(at) < CONNECTING_TIME);
         let problem = match (node.stream, &slot.problem) {
-            (None, _) if self.leader_since.is_none_or(is_connecting) => {
+            (None, _) if is_recent(self.leader_since) || is_recent(node.without_stream_since) => {
                 return Err(Unreadable::new(NOT_READ_YET, false));
             }
             (None, _) => {
@@ -338,26 +378,22 @@ impl State {
     }
 }
 
-/// Counts the pods that cannot be read too, because looking at them takes time.
-fn request_count(subscription: &ScrapeSubscription) -> usize {
-    subscription.pods.len() * subscription.metric.queries().count()
+fn active(pods: &[Arc<PodInfo>]) -> impl Iterator<Item = &PodInfo> {
+    pods.iter().map(|pod| &**pod).filter(|pod| pod.is_active())
 }
 
-/// Adds the requests of a trigger and returns their slots; `None` if they exceed the limit of the namespace.
+/// Adds the requests of a trigger, and returns their slots.
 fn request(
     object: &ObjectKey,
     subscription: &ScrapeSubscription,
     nodes: &mut HashMap<NodeName, Node>,
     shares: &mut Shares,
-) -> Option<Vec<(NodeName, SlotKey)>> {
-    if !shares.add_requests(&object.namespace, request_count(subscription)) {
-        return None;
-    }
+) -> Vec<(NodeName, SlotKey)> {
     let ScrapeSubscription { metric, pods, .. } = subscription;
     let mut slots = Vec::new();
     for query in metric.queries() {
         let need = Arc::new(Need::new(metric, query));
-        for pod in selected(query, pods).filter(|pod| pod.namespace == object.namespace) {
+        for pod in active(pods).filter(|pod| pod.namespace == object.namespace) {
             let (Some(name), Ok(endpoint)) = (&pod.node, Endpoint::of(metric, pod)) else {
                 continue;
             };
@@ -367,16 +403,5 @@ fn request(
             slots.push((name.clone(), key));
         }
     }
-    Some(slots)
-}
-
-fn refused() -> Total {
-    let message = format!(
-        "the pod-metric triggers of this namespace select too many pods: at most {MAX_REQUESTS} are allowed, counted once for each query"
-    );
-    Total {
-        value: Err(Unreadable::new(message, true)),
-        incomplete: None,
-        is_pending: false,
-    }
+    slots
 }

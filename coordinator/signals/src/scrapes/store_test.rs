@@ -206,6 +206,66 @@ fn pods_that_are_not_ready_count_if_they_can_be_read() {
     test.assert_complete(1.0);
     test.answer(&[1.0, 2.0]);
     test.assert_complete(3.0);
+
+    // It has answered before, so it may be overloaded.
+    for _ in 0..120 {
+        test.answer(&[1.0]);
+    }
+    test.assert_incomplete(1.0, "pod b is unread");
+    test.answer(&[1.0]);
+    test.assert_complete(1.0);
+}
+
+#[test]
+fn without_a_ready_pod_the_result_is_incomplete() {
+    let mut test = Test::new();
+    let starting = server("ns", "a").ready(Readiness::False, jiff::Timestamp::UNIX_EPOCH);
+    test.subscribe("ns", metric("sum(waiting)"), vec![starting.done()]);
+    test.answer(&[0.0]);
+    test.assert_incomplete(0.0, "no pod is ready");
+}
+
+#[test]
+fn a_pod_that_is_read_less_often_than_the_window_keeps_its_rate() {
+    let mut test = Test::with("sum(rate(requests_total[2s]))", &["a"]);
+    let [directive] = test.agent.directives().try_into().unwrap();
+    for total in [1_000.0, 1_080.0] {
+        test.second += 7;
+        test.send(vec![Scrape {
+            interval_ms: 8_000,
+            ..scrape(&directive, &[total])
+        }]);
+    }
+    assert!((test.read().value.unwrap() - 10.0).abs() < 1e-6);
+    assert_eq!(test.read().incomplete, None);
+}
+
+#[test]
+fn answers_without_series_do_not_cover_a_window() {
+    let mut test = Test::with("sum(rate(requests_total[10s]))", &["a"]);
+    let [directive] = test.agent.directives().try_into().unwrap();
+    for _ in 0..10 {
+        test.send(vec![scrape(&directive, &[])]);
+    }
+    test.answer(&[5.0]);
+    test.answer(&[5.0]);
+    test.assert_incomplete(0.0, "do not cover the window");
+}
+
+#[test]
+fn a_second_replay_replaces_the_scrapes() {
+    let mut test = Test::with("sum(max_over_time(waiting[3s]))", &["a"]);
+    let [directive] = test.agent.directives().try_into().unwrap();
+    for _ in 0..3 {
+        test.answer(&[1.0]);
+    }
+    let replay = (1..=4).map(|second| Scrape {
+        boottime_ms: (1_000 + second) * 1_000,
+        same_series: second > 1,
+        ..scrape(&directive, &[2.0])
+    });
+    test.send(replay.collect());
+    test.assert_complete(2.0);
 }
 
 #[test]
@@ -353,15 +413,22 @@ fn a_node_without_an_agent_is_a_failure_once_agents_have_had_time_to_connect() {
         vec![server("ns", "a").node("n2").done()],
     );
     test.assert_unreadable("not been read yet", false);
+    test.store.scrapes().expire(test.now());
     test.second = 5;
+    test.assert_unreadable("no agent of its node is connected", true);
+
+    drop(test.store.scrapes().connect(&node("n2"), true));
+    test.second += 1;
+    test.store.scrapes().expire(test.now());
+    test.assert_unreadable("not been read yet", false);
+    test.second += 5;
     test.assert_unreadable("no agent of its node is connected", true);
 }
 
 #[test]
 fn an_invalid_scrape_costs_the_reading_of_its_pod() {
-    let changes: [fn(&mut Scrape); 4] = [
+    let changes: [fn(&mut Scrape); 3] = [
         |scrape| scrape.values.push(1.0),
-        |scrape| scrape.boottime_ms = 1,
         |scrape| scrape.series[0].selector = 256,
         |scrape| scrape.series[0].labels = vec!["x".repeat(257)],
     ];
@@ -433,11 +500,29 @@ fn a_namespace_with_too_many_pods_gets_its_share_of_a_node_and_no_more() {
 }
 
 #[test]
+fn a_refused_trigger_may_subscribe_again_once_there_is_room() {
+    let test = Test::new();
+    let (scrapes, other) = (test.store.scrapes(), ObjectKey::new("ns", "other"));
+    let all = ScrapeSubscription {
+        trigger: 0,
+        metric: Arc::new(metric("sum(up)")),
+        pods: vec![pod("ns", "pending").done(); 50_000].into(),
+    };
+    scrapes.subscribe(&other, vec![all]);
+    test.subscribe("ns", metric("sum(up)"), servers(&["a"]));
+    scrapes.expire(test.now());
+    test.assert_unreadable("too many pods", true);
+    scrapes.subscribe(&other, Vec::new());
+    scrapes.expire(test.now());
+    assert_eq!(scrapes.read(&key("ns"), 0, test.now()), None);
+}
+
+#[test]
 fn costly_queries_use_up_only_the_steps_and_the_memory_of_their_namespace() {
     let (mut shares, now) = (shares::Shares::default(), BootTime::from_micros(0));
     let (greedy, modest) = (Arc::from("greedy"), Arc::from("modest"));
     let all = shares.steps("modest", now);
-    for _ in 0..4 {
+    for _ in 0..2 {
         shares.spend(&greedy, shares.steps("greedy", now), now);
     }
     assert_eq!(
@@ -445,6 +530,10 @@ fn costly_queries_use_up_only_the_steps_and_the_memory_of_their_namespace() {
         (0, all)
     );
     assert_eq!(shares.steps("greedy", now + Duration::from_secs(1)), all);
+    shares.spend(&Arc::from("third"), 2 * all, now);
+    shares.update(now);
+    let later = now + Duration::from_millis(500);
+    assert_eq!(shares.steps("greedy", later), all / 2, "two share the rate");
     assert!(!shares.resize(&greedy, 0, 600 << 20));
     assert!(shares.resize(&modest, 0, 100 << 20));
 }

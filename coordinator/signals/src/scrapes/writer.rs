@@ -91,6 +91,17 @@ impl ScrapeWriter {
     }
 }
 
+impl Drop for ScrapeWriter {
+    fn drop(&mut self) {
+        let State { nodes, shares, .. } = &mut *self.store.state.lock();
+        if let Some(node) = nodes.get_mut(&self.node)
+            && node.stream.is_some_and(|one| one.id == self.stream)
+        {
+            node.set_stream(None, shares);
+        }
+    }
+}
+
 /// Returns whether the values have changed, or why the pod is unread. The times are those of the node and the local one.
 fn append(
     slot: &mut Slot,
@@ -113,10 +124,14 @@ fn append(
     let is_later = last.is_none_or(|last| at_ms > last.at_ms);
     let count = scrape.values.len();
     let is_valid = |series: &Arc<[Series]>| series.len() == count && count <= Selection::MAX_SERIES;
-    let Some(series) = series.filter(|series| is_later && is_valid(series)) else {
+    let Some(series) = series.filter(is_valid) else {
         slot.clear(shares);
         return Err("its agent has sent an invalid scrape".to_owned());
     };
+    if !is_later {
+        // The agent replays a directive that has returned.
+        slot.clear(shares);
+    }
     let interval = Duration::from_millis(scrape.interval_ms.into());
     let interval = interval.clamp(DEFAULT_INTERVAL, MAX_INTERVAL);
     let request = slot.request.as_ref();
