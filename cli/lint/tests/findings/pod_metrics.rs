@@ -113,6 +113,11 @@ fn a_query_of_the_targets_own_pods_gets_a_hint() {
             r#"sum(rate(requests_total{app="web"}[1m]))"#,
             "without the labels",
         ),
+        (
+            1,
+            r#"sum(sidekiq_jobs_waiting_count{queue="mail"})"#,
+            "without the labels",
+        ),
         (0, r#"sum(busy{pod=~"web-.*"})"#, "minimum of 1"),
     ] {
         assert_finds(
@@ -123,6 +128,7 @@ fn a_query_of_the_targets_own_pods_gets_a_hint() {
     }
     for query in [
         "vector(1)",
+        r#"sum(rate(istio_requests_total{reporter="source"}[1m]))"#,
         r#"sum(busy{app="other"})"#,
         r#"sum(busy{app="web"}) + sum(jobs)"#,
         r#"sum(busy{app="web"} offset 1h)"#,

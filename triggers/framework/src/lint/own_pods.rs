@@ -71,7 +71,7 @@ fn hint(path: &str, trigger: &ScaleTrigger, object: &ScaledObject) -> Option<War
             && matcher.value == *target
             && WORKLOAD_LABELS.contains(&&*matcher.label)
     };
-    let mut preset = None;
+    let (mut preset, mut selects_part) = (None, false);
     for selector in selectors {
         let name = &selector
             .iter()
@@ -88,9 +88,19 @@ fn hint(path: &str, trigger: &ScaleTrigger, object: &ScaledObject) -> Option<War
         if known.is_none() && (is_foreign || !(names_pods || selector.iter().any(names_target))) {
             return None;
         }
+        // Istio's callers report these.
+        if selector
+            .iter()
+            .any(|one| one.label == "reporter" && one.value == "source")
+        {
+            return None;
+        }
+        let is_plain =
+            |one: &Matcher| one.label == NAME_LABEL || WORKLOAD_LABELS.contains(&&*one.label);
+        selects_part |= !selector.iter().all(is_plain);
         preset = preset.or(known.map(|(_, preset)| preset));
     }
-    let mut remedy = match preset {
+    let mut remedy = match preset.filter(|_| !selects_part) {
         Some(preset) => format!("try the type pod-metric with preset: {preset}"),
         None => "try the type pod-metric, without the labels that Prometheus adds".to_owned(),
     };

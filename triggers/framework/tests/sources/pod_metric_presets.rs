@@ -87,6 +87,9 @@ fn vllm_counts_running_and_waiting_requests_of_all_engines() {
         vllm:request_success_total{engine="0",finished_reason="length",model_name="m"} 1/s"#;
     assert_eq!(load("vllm", &[pod, pod]), Some(18.0));
     assert_eq!(queue("vllm", &[pod, pod]), [8.0, 12.0]);
+    let unused = r#"vllm:request_success_total{finished_reason="stop"} 0"#;
+    assert_eq!(load("vllm", &[unused]), Some(0.0));
+    assert_eq!(load("vllm", &[pod, unused]), Some(9.0));
 }
 
 #[test]
@@ -130,7 +133,8 @@ fn triton_gets_the_running_requests_from_their_time() {
 #[test]
 fn envoy_leaves_out_its_admin_listener() {
     let pod = r#"envoy_http_downstream_rq_active{envoy_http_conn_manager_prefix="admin"} 1
-        envoy_http_downstream_rq_active{envoy_http_conn_manager_prefix="ingress"} 9"#;
+        envoy_http_downstream_rq_active{envoy_http_conn_manager_prefix="ingress"} 7
+        envoy_http_v1_downstream_rq_active{envoy_http_conn_manager_prefix="api"} 2"#;
     assert_eq!(load("envoy", &[pod, pod]), Some(18.0));
 }
 

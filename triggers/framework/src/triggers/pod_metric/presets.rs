@@ -33,13 +33,14 @@ impl Preset {
 
 /// All presets.
 pub const POD_METRIC_PRESETS: &[Preset] = &[
+    // With several API servers, the gauges appear with the first request. The counter shows that it is vLLM.
     Preset {
         name: "vllm",
         port: 8000,
         path: DEFAULT_PATH,
-        query: "sum(vllm:num_requests_running) + sum(vllm:num_requests_waiting)",
+        query: "sum(vllm:num_requests_running) + sum(vllm:num_requests_waiting) or 0 * sum(vllm:request_success_total)",
         queue: Some([
-            "sum(vllm:num_requests_waiting)",
+            "sum(vllm:num_requests_waiting) or 0 * sum(vllm:request_success_total)",
             "sum(rate(vllm:request_success_total[5s])) or vector(0)",
         ]),
     },
@@ -84,12 +85,12 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
         ]),
     },
     // The scrape is a request of the admin listener. `usedonly` would hide the gauge until the first request, and an
-    // idle pod could not be told from one without a listener.
+    // idle pod could not be told from one without a listener. What follows a dot in a `stat_prefix` is part of the name.
     Preset {
         name: "envoy",
         port: 9901,
         path: "/stats/prometheus?filter=downstream_rq_active",
-        query: r#"sum(envoy_http_downstream_rq_active{envoy_http_conn_manager_prefix!="admin"})"#,
+        query: r#"sum({__name__=~"envoy_http_(.+_)?downstream_rq_active",envoy_http_conn_manager_prefix!="admin"})"#,
         queue: None,
     },
     // By default a sidecar has no gauge of its requests. The counter appears with the first request, and with
