@@ -278,6 +278,7 @@ impl Fixture {
                 ..PodTemplate::default()
             })),
             template_error: None,
+            is_rolling_out: false,
             last_writer: None,
         };
         let id = TargetId::from(&target());

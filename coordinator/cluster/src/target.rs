@@ -95,6 +95,8 @@ pub struct TargetInfo {
     pub replicas: i32,
     /// `status.replicas`.
     pub status_replicas: i32,
+    /// Whether it is a Deployment that has pods of a former template.
+    pub is_rolling_out: bool,
     /// Selector of the target's pods. `None` if the resource does not publish one, an error if it cannot be parsed.
     pub selector: Result<Option<Selector>, SelectorError>,
     /// `metadata.resourceVersion`, for the next write of the scale.

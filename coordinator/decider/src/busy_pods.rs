@@ -26,11 +26,11 @@ const PROBLEM_TIME: Duration = Duration::from_secs(600);
 
 const NO_RIGHT: &str = "Neap may not set deletion costs without capacity.deletionCost in its chart";
 const NO_REPLICA_SET: &str = "only a ReplicaSet lets Neap choose the pods to remove";
-const NO_WORK_KNOWN: &str = "the work of no pod is known; it needs an agent, and a pod-metric trigger or a declared containerPort";
+const NO_WORK_KNOWN: &str = "the work of no pod is known; it needs an agent, and a pod-metric trigger or 1 to 16 declared containerPorts";
 
 /// Which pods a write that scales in should remove.
 pub(super) enum Removal {
-    /// These ready pods. If that `is_required`, the replicas are not written without their costs.
+    /// These pods. If that `is_required`, the replicas are not written without their costs.
     Chosen {
         pods: Vec<Arc<PodInfo>>,
         is_required: bool,
@@ -44,11 +44,19 @@ pub(super) enum Removal {
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     last_cost: Option<i32>,
+    /// Number of times in a row that costs were not written.
+    failures: u32,
     /// Why Neap could not choose, and when that last occurred.
     problem: Option<(String, BootTime)>,
 }
 
 impl Removals {
+    /// Returns how long scaling in waits after required costs were not written.
+    pub(super) fn backoff(&self) -> Duration {
+        let doublings = self.failures.saturating_sub(1).min(6);
+        RECHECK_INTERVAL * 2u32.pow(doublings)
+    }
+
     pub(super) fn problem(&self) -> Option<&str> {
         self.problem.as_ref().map(|(problem, _)| problem.as_str())
     }
@@ -104,6 +112,8 @@ pub(super) fn choose(
 struct ReadyPods {
     /// The least busy one first, and those whose work is unknown last.
     by_work: Vec<(Arc<PodInfo>, Option<f64>)>,
+    /// The scheduled pods that are not ready. They need a cost too, because they may become ready before the write.
+    starting: Vec<Arc<PodInfo>>,
     has_replica_sets: bool,
     /// A Deployment then divides a step among its ReplicaSets by their size.
     is_rolling_out: bool,
@@ -132,12 +142,15 @@ impl ReadyPods {
             (Some(a), Some(b)) => a.total_cmp(b),
             _ => a.is_none().cmp(&b.is_none()),
         });
+        let is_starting = |pod: &&Arc<PodInfo>| pod.ready != Readiness::True && pod.node.is_some();
         let mut revisions = pods().map(|pod| revision(pod));
         let first = revisions.next();
         Some(Self {
             by_work,
+            starting: pods().filter(is_starting).cloned().collect(),
             has_replica_sets: has_replica_sets(target),
-            is_rolling_out: revisions.any(|other| Some(other) != first),
+            is_rolling_out: target.workload.as_ref()?.is_rolling_out
+                || revisions.any(|other| Some(other) != first),
         })
     }
 
@@ -186,8 +199,15 @@ impl ReadyPods {
             .len()
             .saturating_sub(usize::try_from(replicas).ok()?);
         // Where Neap cannot choose, a strict step means that all pods are idle.
-        if surplus == 0 || (is_strict && (!self.has_replica_sets || self.is_rolling_out)) {
+        if is_strict && (!self.has_replica_sets || self.is_rolling_out) {
             return None;
+        }
+        if surplus == 0 {
+            let is_needed = self.has_replica_sets && !self.starting.is_empty();
+            return is_needed.then_some(Removal::Chosen {
+                pods: self.starting,
+                is_required: false,
+            });
         }
         if !self.has_replica_sets {
             return Some(Removal::Unguided(NO_REPLICA_SET));
@@ -198,7 +218,7 @@ impl ReadyPods {
             Removal::Unguided(NO_WORK_KNOWN)
         } else {
             Removal::Chosen {
-                pods,
+                pods: [pods, self.starting].concat(),
                 is_required: is_strict,
             }
         })
@@ -241,6 +261,8 @@ pub(super) fn marking(
 
 /// Processes the result of the costs that preceded a write.
 pub(super) fn on_marked(target: &mut Target, result: &Result<(), StatusError>, context: &Context) {
+    let failures = &mut target.removals.failures;
+    *failures = result.as_ref().map_or(failures.saturating_add(1), |()| 0);
     match result {
         Ok(()) => target.removals.problem = None,
         Err(error) => report_problem(

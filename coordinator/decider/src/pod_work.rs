@@ -10,6 +10,9 @@ use neap_units::clock::BootTime;
 
 use super::target::Target;
 
+/// The connections of a pod that declares more ports are not counted.
+const MAX_PORTS: usize = 16;
+
 /// What counts as the work of a pod.
 #[derive(Clone, Copy)]
 pub(super) enum WorkSource<'a> {
@@ -54,7 +57,7 @@ impl<'a> WorkSource<'a> {
 /// The target does not subscribe to these series. The store keeps their latest points anyway, and each change would cause
 /// an evaluation.
 pub(super) fn connection_requests(pod: &PodInfo) -> impl Iterator<Item = SamplingRequest> {
-    let ports = pod.spec.declared_tcp_ports().into_iter();
+    let ports = counted_ports(pod).into_iter();
     ports.map(|port| SamplingRequest {
         pod: pod.cgroup_uid.clone(),
         kind: SamplingKind::Connections { port },
@@ -66,10 +69,18 @@ pub(super) fn connection_requests(pod: &PodInfo) -> impl Iterator<Item = Samplin
     })
 }
 
+fn counted_ports(pod: &PodInfo) -> Vec<u16> {
+    let declared = pod.spec.containers.iter().map(|one| one.tcp_ports.len());
+    if declared.sum::<usize>() > MAX_PORTS {
+        return Vec::new();
+    }
+    pod.spec.declared_tcp_ports()
+}
+
 /// A connection that streams a response is active but not busy. One that waits for a response is both, so it weighs more
 /// than one whose response has just ended.
 fn connections(pod: &PodInfo, store: &SignalStore, now: BootTime) -> Option<f64> {
-    let ports = pod.spec.declared_tcp_ports();
+    let ports = counted_ports(pod);
     if ports.is_empty() {
         return None;
     }

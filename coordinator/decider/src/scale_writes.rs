@@ -236,10 +236,13 @@ fn on_write_failed(
         // The costs were required, and their error has been reported.
         ScaleError::NotSent if let Some(Err(error)) = &write.marked => {
             let retry_after = match error {
-                StatusError::Throttled { retry_after } => Some(*retry_after),
-                _ => None,
+                StatusError::Throttled { retry_after } => *retry_after,
+                _ => target.removals.backoff(),
             };
-            target.throttle.on_failure(now, retry_after)
+            // Scaling up needs no costs, so it is not delayed.
+            target.throttle.on_conflict(now);
+            target.throttle.delay_scale_down(now + retry_after);
+            now + retry_after
         }
         _ if is_outdated => {
             tracing::debug!(target = %write.key, %error, "not scaled; evaluating again");

@@ -45,6 +45,7 @@ pub(crate) fn facts(name: &str, replicas: i32, version: u64) -> TargetInfo {
         deleting: false,
         template: None,
         template_error: None,
+        is_rolling_out: false,
         last_writer: None,
     }
 }

@@ -53,6 +53,7 @@ fn target_info(replicas: i32, version: &str) -> TargetInfo {
         deleting: false,
         template: None,
         template_error: None,
+        is_rolling_out: false,
         last_writer: None,
     }
 }

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 
 use crate::{DeletionCostWriter, PodInfo, StatusError};
 
 /// 2026-01-01, in seconds of Unix time. Costs count from here, so that they fit into 32 bits.
 const EPOCH: i64 = 1_767_225_600;
+
+/// Maximum number of requests of one write at a time.
+const CONCURRENCY: usize = 8;
 
 /// The deletion costs that precede one scale write.
 #[derive(Debug, Clone)]
@@ -39,7 +42,7 @@ impl DeletionCosts {
         self.cost
     }
 
-    /// Writes all costs at the same time, and gives up when `timeout` completes.
+    /// Writes the costs, and gives up when `timeout` completes.
     ///
     /// # Errors
     /// The first error. Other pods may have got their cost.
@@ -55,7 +58,7 @@ impl DeletionCosts {
             .collect();
         tokio::select! {
             biased;
-            results = join_all(writes) => results.into_iter().collect(),
+            results = stream::iter(writes).buffered(CONCURRENCY).collect::<Vec<_>>() => results.into_iter().collect(),
             () = timeout => Err(StatusError::Unreachable("no response in time".to_owned())),
         }
     }

@@ -392,7 +392,9 @@ pub(super) struct PartialWorkloadSpec {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct PartialWorkloadStatus {
     pub(super) replicas: Option<i32>,
+    pub(super) updated_replicas: Option<i32>,
+    pub(super) observed_generation: Option<i64>,
 }

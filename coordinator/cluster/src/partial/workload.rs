@@ -16,12 +16,16 @@ pub fn workload_info(
     resource: &Arc<ScaleResource>,
     object: &PartialWorkload,
 ) -> Option<TargetInfo> {
-    let meta = &object.metadata.meta;
+    let (meta, status) = (&object.metadata.meta, &object.status);
     Some(TargetInfo {
         resource: resource.clone(),
         uid: meta.uid.as_deref()?.into(),
         replicas: object.spec.replicas.unwrap_or(1),
-        status_replicas: object.status.replicas.unwrap_or(0),
+        status_replicas: status.replicas.unwrap_or(0),
+        // The controller leaves out a count of 0.
+        is_rolling_out: &*resource.kind == "Deployment"
+            && status.observed_generation.is_some()
+            && status.updated_replicas.unwrap_or(0) < status.replicas.unwrap_or(0),
         selector: object
             .spec
             .selector
@@ -68,6 +72,7 @@ pub fn scale_info(
             .and_then(|spec| spec.replicas)
             .unwrap_or(0),
         status_replicas: status.map_or(0, |status| status.replicas),
+        is_rolling_out: false,
         selector: selector.map(str::parse).transpose(),
         resource_version: meta.resource_version.as_deref().unwrap_or_default().into(),
         generation: meta.generation.unwrap_or(0),
@@ -85,4 +90,33 @@ pub fn template_of(object: &DynamicObject) -> Option<Arc<PodTemplate>> {
         .pointer("/spec/template")
         .and_then(pod_template)
         .map(Arc::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_deployment_rolls_out_while_it_has_pods_of_a_former_template() {
+        let rolls_out = |kind: &str, status: Value| {
+            let resource = Arc::new(ScaleResource {
+                group: "apps".into(),
+                version: "v1".into(),
+                kind: kind.into(),
+                plural: format!("{}s", kind.to_lowercase()).into(),
+            });
+            let object =
+                json!({"metadata": {"uid": "1", "resourceVersion": "2"}, "status": status});
+            workload_info_from_json(&resource, object)
+                .unwrap()
+                .is_rolling_out
+        };
+        let blocked = json!({"observedGeneration": 2, "replicas": 8});
+        assert!(rolls_out("Deployment", blocked.clone()));
+        assert!(!rolls_out("ReplicaSet", blocked));
+        let done = json!({"observedGeneration": 2, "replicas": 8, "updatedReplicas": 8});
+        assert!(!rolls_out("Deployment", done));
+    }
 }

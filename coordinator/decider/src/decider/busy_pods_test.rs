@@ -126,10 +126,42 @@ async fn outdated_pods_are_not_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unready_pods_go_without_a_cost() {
+async fn an_unready_pod_gets_a_cost_because_it_may_become_ready() {
     let mut leader = Leader::start("idle-only", &spec(1), &[4, 4, 4]).await;
     leader.set_pod(web_pod(1).ready(Readiness::False, jiff::Timestamp::UNIX_EPOCH));
-    assert_eq!(leader.step().await, ["to 2"]);
+    assert_eq!(leader.step().await, ["web-1", "to 2"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_work_of_a_pod_with_very_many_ports_is_unknown() {
+    let mut leader = Leader::start("idle-only", &spec(1), &[0, 0]).await;
+    for number in 0..2 {
+        leader.set_pod(web_pod(number).with(|pod| {
+            std::sync::Arc::make_mut(&mut pod.spec).containers[0].tcp_ports = (1..=PORT).collect();
+        }));
+    }
+    assert!(
+        leader
+            .test
+            .target()
+            .signal_requests()
+            .values()
+            .all(Vec::is_empty)
+    );
+    assert_eq!(leader.step().await, NOTHING);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_costs_do_not_delay_scaling_up() {
+    let mut leader = Leader::start("idle-only", &spec(1), &[0, 1]).await;
+    leader.api.state.lock().cost_error = Some(StatusError::Throttled {
+        retry_after: 60 * SECOND,
+    });
+    assert_eq!(leader.step().await, NOTHING);
+    let now = leader.test.clock.boottime();
+    let throttle = &leader.test.target().throttle;
+    assert_eq!(throttle.delayed_until(now, false, false), None);
+    assert!(throttle.delayed_until(now, false, true).is_some());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

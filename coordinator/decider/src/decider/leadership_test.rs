@@ -177,6 +177,7 @@ impl TestDecider {
             deleting: false,
             template: None,
             template_error: None,
+            is_rolling_out: false,
             last_writer: None,
         };
         let target = TargetRef::new("ns", "apps/v1", "Deployment", "web");

@@ -18,6 +18,8 @@ use super::shares::Shares;
 pub(super) const MAX_DIRECTIVES: usize = 1_024;
 /// Their maximum size, bytes. Agents accept messages of 4 MiB.
 const MAX_DIRECTIVE_BYTES: usize = 2 << 20;
+/// Their maximum number of matchers, which take much more memory in the agent than in a message.
+const MAX_MATCHERS: usize = 16_384;
 /// Time for which scrapes are kept without a request. A new leader gets them before it has started its ScaledJobs.
 const UNREQUESTED_TIME: Duration = Duration::from_secs(30);
 
@@ -122,17 +124,26 @@ impl Node {
             })
             .collect();
         ranked.sort_by_key(|(rank, ..)| *rank);
-        let (mut directives, mut bytes) = (Vec::new(), 0);
+        let (mut directives, mut bytes, mut matchers) = (Vec::new(), 0, 0);
         let too_many: Arc<str> = format!(
             "its node has too many queries: at most {MAX_DIRECTIVES} are read, in equal shares for the namespaces"
         )
         .into();
         for (_, pod, slot) in ranked {
-            let fits = directives.len() < MAX_DIRECTIVES && bytes < MAX_DIRECTIVE_BYTES;
+            let fits = directives.len() < MAX_DIRECTIVES
+                && bytes < MAX_DIRECTIVE_BYTES
+                && matchers < MAX_MATCHERS;
             match slot.request.as_ref().filter(|_| fits) {
                 Some(request) => {
                     let directive = request.directive(pod, &slot.namespace);
                     bytes += directive.encoded_len();
+                    matchers += request
+                        .need
+                        .selection
+                        .selectors
+                        .iter()
+                        .map(Vec::len)
+                        .sum::<usize>();
                     directives.push(directive);
                 }
                 None => slot.problem = Some(too_many.clone()),
