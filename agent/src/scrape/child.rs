@@ -184,26 +184,28 @@ impl Parser {
         wanted: &[Wanted],
         deadline: BootTime,
     ) -> Result<Answer, Problem> {
-        let request = Request {
-            token: self.last_token.fetch_add(1, Ordering::Relaxed) + 1,
+        let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
+        let packet = Request {
+            token,
             namespace: namespace.into(),
             deadline_ns: deadline.as_nanos(),
             selections: wanted
                 .iter()
                 .map(|wanted| wanted.selection.clone())
                 .collect(),
-        };
+        }
+        .encode_to_vec();
         let (asker, answer) = oneshot::channel();
-        self.waiting.lock().insert(request.token, asker);
-        let packet = request.encode_to_vec();
+        self.waiting.lock().insert(token, asker);
         let ask = async {
             let send = || send(&self.requests, &packet, socket);
             if let Err(error) = self.requests.async_io(Interest::WRITABLE, send).await {
-                self.waiting.lock().remove(&request.token);
+                self.waiting.lock().remove(&token);
                 return Err(
                     Reason::Parser.because(format!("the agent cannot reach its parser: {error}"))
                 );
             }
+            drop(packet);
             answer.await.map_err(|_| self.problem())
         };
         let patience = deadline.since(SystemClock.boottime()) + GRACE;

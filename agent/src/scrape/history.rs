@@ -1,6 +1,7 @@
 //! The recent results of all directives, and which of them the active stream has received.
 
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ const REPEAT_SERIES: Duration = Duration::from_secs(50);
 const MESSAGE_BYTES: usize = 32 * 1024;
 /// What the allocator adds to an allocation, bytes.
 const OVERHEAD: usize = 24;
+/// Size of a result in a message without its series and values, roughly, bytes.
+const RESULT_BYTES: usize = 64;
 
 const NO_MEMORY: &str = "the selected series exceed the namespace's share of the agent's memory";
 
@@ -33,6 +36,12 @@ struct SeriesList {
     /// Differs between the lists of one directive.
     version: u64,
     series: Vec<ScrapedSeries>,
+    /// Size in a message, bytes.
+    encoded: usize,
+}
+
+fn encoded_size(series: &[ScrapedSeries]) -> usize {
+    series.iter().map(|series| series.encoded_len() + 2).sum()
 }
 
 impl SeriesList {
@@ -77,6 +86,8 @@ struct SentList {
 #[derive(Debug, Default)]
 struct History {
     namespace: Arc<str>,
+    /// Where the entries were read.
+    address: Option<IpAddr>,
     span: Duration,
     withdrawn_at: Option<BootTime>,
     entries: VecDeque<Entry>,
@@ -109,14 +120,15 @@ impl History {
         }
     }
 
+    /// Returns the latest list if it has these series.
+    fn same_list(&self, series: &[ScrapedSeries]) -> Option<&Arc<SeriesList>> {
+        let mut newest_first = self.entries.iter().rev();
+        let (last, _) = newest_first.find_map(|entry| entry.outcome.as_ref().ok())?;
+        (last.series == series).then_some(last)
+    }
+
     fn list_of(&mut self, mut series: Vec<ScrapedSeries>) -> Arc<SeriesList> {
-        let mut successes = self
-            .entries
-            .iter()
-            .filter_map(|entry| entry.outcome.as_ref().ok());
-        if let Some((last, _)) = successes.next_back()
-            && last.series == series
-        {
+        if let Some(last) = self.same_list(&series) {
             return last.clone();
         }
         series.shrink_to_fit();
@@ -125,7 +137,11 @@ impl History {
             .for_each(|series| series.labels.shrink_to_fit());
         self.last_version += 1;
         let version = self.last_version;
-        let list = SeriesList { version, series };
+        let list = SeriesList {
+            version,
+            encoded: encoded_size(&series),
+            series,
+        };
         self.bytes += list.bytes();
         Arc::new(list)
     }
@@ -173,6 +189,20 @@ impl History {
 
     fn has_unsent(&self) -> bool {
         self.withdrawn_at.is_none() && self.sent < self.entries.len()
+    }
+
+    /// Returns roughly the bytes that wait to be sent.
+    fn backlog(&self) -> usize {
+        let (mut bytes, mut version) = (0, self.sent_list.map(|sent| sent.version));
+        for entry in self.entries.range(self.sent..) {
+            bytes += entry.bytes();
+            if let Ok((list, _)) = &entry.outcome
+                && version.replace(list.version) != Some(list.version)
+            {
+                bytes += list.encoded;
+            }
+        }
+        bytes
     }
 
     fn take_next(&mut self, key: &DirectiveKey, now: BootTime) -> Option<Scrape> {
@@ -228,10 +258,18 @@ impl Histories {
         for Retention {
             key,
             namespace,
+            address,
             span,
         } in retentions
         {
             let history = self.histories.entry(key).or_default();
+            // The old address may have led to another pod.
+            if history.address != address {
+                *history = History {
+                    address,
+                    ..History::default()
+                };
+            }
             (history.namespace, history.span, history.withdrawn_at) = (namespace, span, None);
         }
         self.expire(now);
@@ -251,6 +289,14 @@ impl Histories {
         for (_, history) in self.histories.iter_mut().filter(|(key, _)| !is_known(key)) {
             history.rewind();
         }
+    }
+
+    /// Returns roughly the bytes that the next result of a directive takes in the stream if it has these series.
+    pub(super) fn size_in_stream(&self, key: &DirectiveKey, series: &[ScrapedSeries]) -> usize {
+        let history = self.histories.get(key);
+        let is_same = history.is_some_and(|history| history.same_list(series).is_some());
+        let list = if is_same { 0 } else { encoded_size(series) };
+        RESULT_BYTES + list + series.len() * size_of::<f64>()
     }
 
     /// Adds a result. Returns the number of results that were dropped to make room.
@@ -294,8 +340,7 @@ impl Histories {
         // Namespaces with little to send come first, so that they do not wait for a long replay.
         let mut backlogs: HashMap<Arc<str>, usize> = HashMap::new();
         for (_, history) in &waiting {
-            let unsent = history.entries.range(history.sent..).map(Entry::bytes);
-            *backlogs.entry(history.namespace.clone()).or_default() += unsent.sum::<usize>();
+            *backlogs.entry(history.namespace.clone()).or_default() += history.backlog();
         }
         waiting.sort_by_cached_key(|(_, history)| {
             let oldest = history.entries.get(history.sent).map(|entry| entry.at);

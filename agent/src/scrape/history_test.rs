@@ -17,6 +17,7 @@ fn direct(histories: &mut Histories, namespaces: &[&str], span: u32, now: u32) {
     let retention = |namespace: &&str| Retention {
         key: key(namespace),
         namespace: (*namespace).into(),
+        address: None,
         span: SECOND * span,
     };
     histories.set_directives(namespaces.iter().map(retention).collect(), at(now));
@@ -129,4 +130,46 @@ fn a_result_that_does_not_fit_becomes_a_problem() {
     direct(&mut histories, &["a"], 600, 0);
     assert_eq!(push(&mut histories, "a", 1, 200_000), 1);
     assert_eq!(histories.take_message(at(1))[0].problem, NO_MEMORY);
+}
+
+#[test]
+fn results_from_another_address_are_not_replayed() {
+    let mut histories = Histories::default();
+    for (second, host) in [(1, 1), (2, 2), (3, 2)] {
+        let retention = Retention {
+            key: key("a"),
+            namespace: "a".into(),
+            address: Some([10, 0, 0, host].into()),
+            span: SECOND * 600,
+        };
+        histories.set_directives(vec![retention], at(second));
+        push(&mut histories, "a", second, 1);
+    }
+    assert_eq!(drain(&mut histories, 3), [(2, false), (3, true)]);
+}
+
+#[test]
+fn a_changed_list_counts_as_sent_bytes_and_waits_for_smaller_results() {
+    let mut histories = Histories::default();
+    direct(&mut histories, &["wordy", "modest"], 600, 0);
+    let series = |letter: &str| {
+        let labels = vec![letter.repeat(256); 8];
+        vec![
+            ScrapedSeries {
+                labels,
+                ..ScrapedSeries::default()
+            };
+            20
+        ]
+    };
+    histories.push(
+        &key("wordy"),
+        at(1),
+        SECOND,
+        Ok((series("a"), vec![0.0; 20])),
+    );
+    assert!(histories.size_in_stream(&key("wordy"), &series("a")) < 300);
+    assert!(histories.size_in_stream(&key("wordy"), &series("b")) > 40_000);
+    push(&mut histories, "modest", 2, 100);
+    assert_eq!(histories.take_message(at(2))[0].pod_uid, "modest");
 }

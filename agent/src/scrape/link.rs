@@ -18,8 +18,11 @@ use super::plan::{Endpoint, Wanted, is_pod_address};
 use crate::net::namespace::{Namespace, Namespaces};
 use crate::sampler::{OwnConnection, PodIndex};
 
-/// Size of a socket's receive buffer, bytes. It counts as the agent's memory, and would grow to megabytes.
+/// Size of a socket's receive buffer, bytes, which the kernel doubles. It counts as the agent's memory, and would grow
+/// to megabytes.
 const RECEIVE_BUFFER: u32 = 64 * 1024;
+/// The same for a probe, which is never read.
+const PROBE_BUFFER: u32 = 1024;
 /// Time for which a probe may block a server.
 const PROBE_TIME: Duration = Duration::from_millis(250);
 /// Pauses after a probe that has blocked a server. Each is four times the previous one.
@@ -41,6 +44,7 @@ impl Network {
         &self,
         endpoint: &Endpoint,
         port: u16,
+        buffer: u32,
         deadline: BootTime,
     ) -> Result<Connection, Problem> {
         let inside = if endpoint.from_inside && !self.is_local {
@@ -67,7 +71,7 @@ impl Network {
             let peer = SocketAddr::new(address, port);
             let connect = async {
                 let socket = socket?;
-                socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
+                socket.set_recv_buffer_size(buffer)?;
                 // The runtime need not wake up for an answer that the parser reads.
                 let stream = socket.connect(peer).await?.into_std()?;
                 let own = self.pods.add_own(&endpoint.pod, stream.local_addr()?, port);
@@ -162,6 +166,8 @@ pub(super) struct Order {
     pub(super) port: u16,
     pub(super) wanted: Arc<[Wanted]>,
     pub(super) parser: Arc<Parser>,
+    /// The connection may stay open afterwards.
+    pub(super) may_keep: bool,
 }
 
 /// The connection to one endpoint.
@@ -191,14 +197,15 @@ impl Link {
                 return self.finish(kept, answer);
             }
         }
-        let connect = || network.connect(&order.endpoint, order.port, deadline);
+        let connect = |buffer| network.connect(&order.endpoint, order.port, buffer, deadline);
         let mut probe = None;
-        if self.offers_keep_alive && !self.is_concurrent && self.probe_due <= now {
-            probe = Some(connect().await?);
+        if order.may_keep && self.offers_keep_alive && !self.is_concurrent && self.probe_due <= now
+        {
+            probe = Some(connect(PROBE_BUFFER).await?);
             self.probe_pause = (4 * self.probe_pause).clamp(MIN_PROBE_PAUSE, MAX_PROBE_PAUSE);
             self.probe_due = now + self.probe_pause;
         }
-        let connection = connect().await?;
+        let connection = connect(RECEIVE_BUFFER).await?;
         let answer = {
             let mut get = pin!(connection.get(order, deadline));
             if probe.is_some()

@@ -19,6 +19,7 @@ mod pace;
 pub mod parser;
 mod plan;
 mod scraper;
+mod turns;
 
 use std::io;
 use std::sync::Arc;

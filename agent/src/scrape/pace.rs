@@ -1,12 +1,17 @@
 //! How often an endpoint is read: every second, unless that costs the agent or the pod too much.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 
-/// CPU time that the parser may use per second for one endpoint, and for all of them, microseconds.
+/// CPU time that the scraper and the parser may use per second for one endpoint, and for all of them, microseconds.
 pub(super) const CPU_PER_ENDPOINT: u64 = 20_000;
 pub(super) const CPU_OF_ALL: u64 = 200_000;
 /// Bytes per second of one endpoint.
 const BYTES_PER_ENDPOINT: u64 = 1024 * 1024;
+/// Bytes per second that the results of one endpoint may take in the stream, and those of all.
+pub(super) const SENT_PER_ENDPOINT: u64 = 128 * 1024;
+pub(super) const SENT_OF_ALL: u64 = 2 * 1024 * 1024;
 /// Time per second that a pod may spend answering, microseconds.
 const ANSWER_TIME: u64 = 100_000;
 /// Maximum interval for slow answers alone, seconds. An overloaded pod is slow too, and then its metrics matter most.
@@ -20,10 +25,38 @@ const SCRAPES: usize = 5;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Cost {
     pub(super) bytes: u64,
-    /// CPU time of the parser. Unlike elapsed time, it does not grow on a busy machine.
+    /// CPU time of the scraper and the parser. Unlike elapsed time, it does not grow on a busy machine.
     pub(super) cpu_us: u64,
     /// Time from the request to the first byte of the answer.
     pub(super) answer_us: u64,
+    /// Size of the results in the stream, bytes.
+    pub(super) sent: u64,
+}
+
+/// What one endpoint may cost per second, by the fair shares of its namespace.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Share {
+    pub(super) cpu_us: u64,
+    pub(super) sent: u64,
+}
+
+/// Returns the CPU time of this thread.
+pub(super) fn cpu_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::try_from(time).unwrap_or_default()
+}
+
+/// Returns the output of a future, and the CPU time of its polls.
+pub(super) async fn with_cpu_time<T>(future: impl Future<Output = T>) -> (T, Duration) {
+    let (mut future, mut cpu) = (pin!(future), Duration::ZERO);
+    let output = poll_fn(|context| {
+        let before = cpu_time();
+        let poll = future.as_mut().poll(context);
+        cpu += cpu_time().saturating_sub(before);
+        poll
+    })
+    .await;
+    (output, cpu)
 }
 
 /// The costs of the last scrapes of one endpoint, the latest first.
@@ -41,14 +74,23 @@ impl Pace {
         self.0.iter().map(|cost| cost.cpu_us / SCRAPES as u64).sum()
     }
 
-    /// Returns the interval, in whole seconds, if the endpoint's fair share of CPU time is `share_us` per second.
-    pub(super) fn interval(&self, share_us: u64) -> Duration {
-        let for_cpu = self.cpu_us().div_ceil(share_us.clamp(1, CPU_PER_ENDPOINT));
+    /// Mean size of the results of a scrape, bytes.
+    pub(super) fn sent(&self) -> u64 {
+        self.0.iter().map(|cost| cost.sent / SCRAPES as u64).sum()
+    }
+
+    /// Returns the interval, in whole seconds.
+    pub(super) fn interval(&self, share: Share) -> Duration {
+        let for_cpu = self
+            .cpu_us()
+            .div_ceil(share.cpu_us.clamp(1, CPU_PER_ENDPOINT));
+        let for_stream = self.sent().div_ceil(share.sent.clamp(1, SENT_PER_ENDPOINT));
         let for_bytes = self.0[0].bytes.div_ceil(BYTES_PER_ENDPOINT);
         // The fastest answer shows what answering costs. The others may have waited for something else.
         let fastest = self.0.iter().map(|cost| cost.answer_us).min().unwrap_or(0);
         let for_pod = fastest.div_ceil(ANSWER_TIME).min(MAX_FOR_SLOW_ANSWERS);
-        Duration::from_secs(for_cpu.max(for_bytes).max(for_pod).clamp(1, MAX_INTERVAL))
+        let seconds = for_cpu.max(for_stream).max(for_bytes).max(for_pod);
+        Duration::from_secs(seconds.clamp(1, MAX_INTERVAL))
     }
 }
 
@@ -63,9 +105,47 @@ mod tests {
                 bytes,
                 cpu_us,
                 answer_us,
+                sent: 0,
             });
         }
-        pace.interval(share_us).as_secs()
+        let share = Share {
+            cpu_us: share_us,
+            sent: u64::MAX,
+        };
+        pace.interval(share).as_secs()
+    }
+
+    #[test]
+    fn large_results_lengthen_the_interval_unless_they_are_rare() {
+        let seconds = |sizes: [u64; SCRAPES], sent| {
+            let pace = Pace(sizes.map(|sent| Cost {
+                sent,
+                ..Cost::default()
+            }));
+            pace.interval(Share {
+                cpu_us: u64::MAX,
+                sent,
+            })
+            .as_secs()
+        };
+        assert_eq!(seconds([256_000, 8_000, 8_000, 8_000, 8_000], u64::MAX), 1);
+        assert_eq!(seconds([1_000_000; SCRAPES], u64::MAX), 8);
+        assert_eq!(seconds([8_000; SCRAPES], 2_000), 4);
+    }
+
+    #[tokio::test]
+    async fn a_future_is_charged_for_its_own_polls_only() {
+        let work = |millis| {
+            let until = cpu_time() + Duration::from_millis(millis);
+            while cpu_time() < until {}
+        };
+        let measured = with_cpu_time(async {
+            work(1);
+            tokio::task::yield_now().await;
+            work(1);
+        });
+        let (((), cpu), ()) = tokio::join!(biased; measured, async { work(100) });
+        assert!((2..100).contains(&cpu.as_millis()), "{cpu:?}");
     }
 
     #[test]

@@ -67,6 +67,7 @@ pub(super) struct Wanted {
 pub(super) struct Retention {
     pub(super) key: DirectiveKey,
     pub(super) namespace: Arc<str>,
+    pub(super) address: Option<IpAddr>,
     pub(super) span: Duration,
 }
 
@@ -118,6 +119,7 @@ impl Plan {
             plan.retentions.push(Retention {
                 key,
                 namespace: wire.namespace.as_str().into(),
+                address: wire.address.parse().ok(),
                 span,
             });
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use neap_proto::node::agent_message::Message;
 use neap_proto::node::{AgentMessage, ScrapeDirective, ScrapedSeries, Scrapes};
 use neap_units::clock::{BootClock, BootTime, Clock, SystemClock};
+use prost::Message as _;
 use tokio::task::JoinSet;
 
 use super::child::{Supervisor, checked};
@@ -15,8 +16,12 @@ use super::history::Histories;
 use super::inbox::{Changes, Inbox};
 use super::link::{Link, Network, Order};
 use super::messages::{Answer, Problem, Reason};
-use super::pace::{CPU_OF_ALL, CPU_PER_ENDPOINT, Cost, Pace};
+use super::pace::{
+    CPU_OF_ALL, CPU_PER_ENDPOINT, Cost, Pace, SENT_OF_ALL, SENT_PER_ENDPOINT, Share, cpu_time,
+    with_cpu_time,
+};
 use super::plan::{DirectiveKey, Endpoint, Plan, Wanted};
+use super::turns::Turns;
 use crate::metrics::{FailureLabels, Metrics};
 use crate::sampler::SampleQueue;
 
@@ -28,6 +33,8 @@ const TICK_OFFSET: Duration = Duration::from_millis(15);
 const BATCH_TIME: Duration = Duration::from_millis(30);
 /// Number of messages in the stream's queue at which no results are added. The rest is for Samples, the heartbeat.
 const MAX_QUEUED: usize = 8;
+/// Bytes of results in that queue at which none are added. Samples and other namespaces wait behind them.
+const MAX_QUEUED_BYTES: usize = 128 * 1024;
 /// Pause before the next attempt when the queue is that full.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
@@ -50,6 +57,8 @@ struct Finished {
     tick: BootTime,
     started_at: BootTime,
     answer: Result<Answer, Problem>,
+    /// CPU time on the scraper's thread.
+    cpu: Duration,
 }
 
 pub(super) struct Scraper {
@@ -58,11 +67,16 @@ pub(super) struct Scraper {
     supervisor: Supervisor,
     targets: HashMap<Arc<Endpoint>, Target>,
     refused: Arc<[(DirectiveKey, Problem)]>,
+    turns: Turns<Arc<Endpoint>>,
     scrapes: JoinSet<Finished>,
     /// For each namespace, the CPU time per second that one of its endpoints may cost, microseconds.
     cpu_shares: HashMap<Arc<str>, u64>,
+    /// The same for its bytes in the stream.
+    sent_shares: HashMap<Arc<str>, u64>,
     histories: Histories,
     queue: Option<SampleQueue>,
+    /// Bytes of results that were added to the queue since it was last seen empty.
+    queued_bytes: usize,
     /// The active stream has sent directives. Before that, its leader may not know what to do with results.
     is_directed: bool,
     /// `None` while there is nothing to read or to keep.
@@ -78,10 +92,13 @@ impl Scraper {
             supervisor: Supervisor::default(),
             targets: HashMap::new(),
             refused: Arc::default(),
+            turns: Turns::new(),
             scrapes: JoinSet::new(),
             cpu_shares: HashMap::new(),
+            sent_shares: HashMap::new(),
             histories: Histories::default(),
             queue: None,
+            queued_bytes: 0,
             is_directed: false,
             next_tick: None,
             send_at: None,
@@ -104,6 +121,7 @@ impl Scraper {
             if self.next_tick.is_some_and(|at| at <= now) {
                 self.tick(now);
             }
+            self.start_waiting(now);
             if self.send_at.is_some_and(|at| at <= now) {
                 self.send(now);
             }
@@ -114,6 +132,7 @@ impl Scraper {
         let now = SystemClock.boottime();
         if let Some(queue) = changes.queue {
             self.queue = queue;
+            self.queued_bytes = 0;
             self.is_directed = false;
             self.histories.rewind(|_| false);
         }
@@ -173,62 +192,106 @@ impl Scraper {
         }
         self.next_tick = Some(tick_after(now));
         let tick = tick_after(now) - TICK;
-        let demands = self.targets.iter().map(|(endpoint, target)| {
-            (
-                &endpoint.namespace,
-                target.pace.cpu_us().min(CPU_PER_ENDPOINT),
-            )
-        });
-        self.cpu_shares = fair::limits(demands, CPU_OF_ALL);
+        self.cpu_shares = self.shares(Pace::cpu_us, CPU_PER_ENDPOINT, CPU_OF_ALL);
+        self.sent_shares = self.shares(Pace::sent, SENT_PER_ENDPOINT, SENT_OF_ALL);
         let slowed = self.targets.values().filter(|target| target.due > tick);
         self.metrics.scrapes.slowed.set(slowed.count() as i64);
 
-        let mut failed = self.refused.to_vec();
+        // Those that found no socket on earlier ticks come first.
+        let mut targets: Vec<_> = self.targets.iter().collect();
+        targets.sort_unstable_by_key(|(_, target)| target.due);
+        self.turns
+            .line_up(targets.into_iter().map(|(endpoint, target)| {
+                let is_due = target.link.is_some() && target.due <= tick;
+                (&endpoint.namespace, is_due.then(|| endpoint.clone()))
+            }));
         for (endpoint, target) in &mut self.targets {
-            let Some(mut link) = target.link.take_if(|_| target.due <= tick) else {
-                continue;
-            };
-            // The address of a pod that has ended may belong to another one.
-            let port = self.network.pods.actual_port(&endpoint.pod, endpoint.port);
-            let order = port
-                .ok_or_else(|| {
-                    Reason::Connection.because("the pod has no running container on this node")
-                })
-                .and_then(|port| {
-                    Ok(Order {
-                        endpoint: endpoint.clone(),
-                        port,
-                        wanted: target.wanted.clone(),
-                        parser: self.supervisor.parser(tick, &self.metrics)?,
-                    })
-                });
-            match order {
-                Ok(order) => {
-                    let network = self.network.clone();
-                    self.scrapes
-                        .spawn(neap_tasks::counted("scrape", async move {
-                            let started_at = SystemClock.boottime();
-                            let answer = link.scrape(&network, &order).await;
-                            Finished {
-                                order,
-                                link,
-                                tick,
-                                started_at,
-                                answer,
-                            }
-                        }));
-                }
-                Err(problem) => {
-                    link.close();
-                    target.link = Some(link);
-                    let keys = target.wanted.iter().map(|wanted| wanted.key.clone());
-                    failed.extend(keys.map(|key| (key, problem.clone())));
+            if let Some(link) = &mut target.link
+                && !self.turns.may_keep(&endpoint.namespace)
+            {
+                link.close();
+            }
+        }
+        for (key, problem) in &*self.refused.clone() {
+            self.record(key, now, TICK, Err(problem.clone()));
+            self.send_by(now + BATCH_TIME);
+        }
+    }
+
+    fn shares(&self, cost: fn(&Pace) -> u64, of_one: u64, of_all: u64) -> HashMap<Arc<str>, u64> {
+        let targets = self.targets.iter();
+        let demands =
+            targets.map(|(endpoint, target)| (&endpoint.namespace, cost(&target.pace).min(of_one)));
+        fair::limits(demands, of_all)
+    }
+
+    fn start_waiting(&mut self, now: BootTime) {
+        loop {
+            let round = self.turns.next_round();
+            if round.is_empty() {
+                return;
+            }
+            for endpoint in round {
+                if !self.start(&endpoint, now) {
+                    self.turns.end(&endpoint.namespace);
                 }
             }
         }
-        for (key, problem) in failed {
-            self.record(&key, now, TICK, Err(problem));
-            self.send_by(now + BATCH_TIME);
+    }
+
+    /// Returns whether a scrape has started.
+    fn start(&mut self, endpoint: &Arc<Endpoint>, now: BootTime) -> bool {
+        // It may have been withdrawn while it waited.
+        let Some(target) = self.targets.get_mut(endpoint) else {
+            return false;
+        };
+        let Some(mut link) = target.link.take() else {
+            return false;
+        };
+        let tick = tick_after(now) - TICK;
+        // The address of a pod that has ended may belong to another one.
+        let port = self.network.pods.actual_port(&endpoint.pod, endpoint.port);
+        let order = port
+            .ok_or_else(|| {
+                Reason::Connection.because("the pod has no running container on this node")
+            })
+            .and_then(|port| {
+                Ok(Order {
+                    endpoint: endpoint.clone(),
+                    port,
+                    wanted: target.wanted.clone(),
+                    parser: self.supervisor.parser(tick, &self.metrics)?,
+                    may_keep: self.turns.may_keep(&endpoint.namespace),
+                })
+            });
+        match order {
+            Ok(order) => {
+                let network = self.network.clone();
+                self.scrapes
+                    .spawn(neap_tasks::counted("scrape", async move {
+                        let started_at = SystemClock.boottime();
+                        let (answer, cpu) = with_cpu_time(link.scrape(&network, &order)).await;
+                        Finished {
+                            order,
+                            link,
+                            tick,
+                            started_at,
+                            answer,
+                            cpu,
+                        }
+                    }));
+                true
+            }
+            Err(problem) => {
+                link.close();
+                target.link = Some(link);
+                target.due = tick + TICK;
+                for wanted in &*target.wanted.clone() {
+                    self.record(&wanted.key, now, TICK, Err(problem.clone()));
+                }
+                self.send_by(now + BATCH_TIME);
+                false
+            }
         }
     }
 
@@ -239,8 +302,11 @@ impl Scraper {
             tick,
             started_at,
             answer,
+            cpu,
         } = finished;
-        let now = SystemClock.boottime();
+        let (now, cpu_before) = (SystemClock.boottime(), cpu_time());
+        let namespace = &order.endpoint.namespace;
+        self.turns.end(namespace);
         let Some(target) = self.targets.get_mut(&order.endpoint) else {
             return;
         };
@@ -259,30 +325,44 @@ impl Scraper {
             nanos => BootTime::from_nanos(nanos).clamp(started_at, now),
         };
         let answer_time = began_at.since(if was_asked { started_at } else { now });
+        let (mut outcomes, mut sent) = (Vec::new(), 0);
+        for (index, wanted) in order.wanted.iter().enumerate() {
+            let outcome = match &answer.problem {
+                Some(problem) => Err(problem.clone()),
+                None => checked(answer.results.get(index).map(Vec::as_slice), wanted),
+            };
+            sent += match &outcome {
+                Ok((series, _)) => self.histories.size_in_stream(&wanted.key, series),
+                Err(problem) => problem.text.len(),
+            };
+            outcomes.push(outcome);
+        }
+        let cpu = cpu + cpu_time().saturating_sub(cpu_before);
         target.pace.record(Cost {
             bytes: answer.bytes,
-            cpu_us: answer.cpu_us,
-            answer_us: u64::try_from(answer_time.as_micros()).unwrap_or(u64::MAX),
+            cpu_us: answer.cpu_us.saturating_add(micros(cpu)),
+            answer_us: micros(answer_time),
+            sent: sent as u64,
         });
-        let share = self.cpu_shares.get(&order.endpoint.namespace);
-        let interval = target.pace.interval(share.copied().unwrap_or(u64::MAX));
+        let interval = target.pace.interval(Share {
+            cpu_us: *self.cpu_shares.get(namespace).unwrap_or(&u64::MAX),
+            sent: *self.sent_shares.get(namespace).unwrap_or(&u64::MAX),
+        });
         target.due = tick + interval;
-        if interval > TICK {
-            // An open socket would keep the network namespace of an ended pod alive until then.
+        // During a longer interval, an open socket would keep the network namespace of an ended pod alive.
+        if interval > TICK || !self.turns.may_keep(namespace) {
             link.close();
         }
         target.link = Some(link);
         self.metrics.scrapes.requests.inc();
         self.metrics.scrapes.received_bytes.inc_by(answer.bytes);
 
-        for (index, wanted) in order.wanted.iter().enumerate() {
-            let (at, outcome) = match &answer.problem {
-                Some(problem) => (now, Err(problem.clone())),
-                None => (
-                    began_at,
-                    checked(answer.results.get(index).map(Vec::as_slice), wanted),
-                ),
-            };
+        let at = if answer.problem.is_some() {
+            now
+        } else {
+            began_at
+        };
+        for (wanted, outcome) in order.wanted.iter().zip(outcomes) {
             self.record(&wanted.key, at, interval, outcome);
         }
         self.send_by(if self.scrapes.is_empty() {
@@ -324,7 +404,11 @@ impl Scraper {
             return;
         };
         while self.histories.has_unsent() && !messages.is_closed() {
-            let has_room = messages.max_capacity() - messages.capacity() < MAX_QUEUED;
+            let queued = messages.max_capacity() - messages.capacity();
+            if queued == 0 {
+                self.queued_bytes = 0;
+            }
+            let has_room = queued < MAX_QUEUED && self.queued_bytes < MAX_QUEUED_BYTES;
             // Reserves room before taking results, which would otherwise be lost.
             let Some(permit) = has_room.then(|| messages.try_reserve().ok()).flatten() else {
                 self.send_at = Some(now + RETRY_PAUSE);
@@ -334,11 +418,16 @@ impl Scraper {
                 boottime_ns: now.as_nanos(),
                 scrapes: self.histories.take_message(now),
             };
+            self.queued_bytes += scrapes.encoded_len();
             permit.send(AgentMessage {
                 message: Some(Message::Scrapes(scrapes)),
             });
         }
     }
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
 fn tick_after(now: BootTime) -> BootTime {

@@ -116,7 +116,11 @@ async fn receive(
                 is_leader = hint.is_leader;
                 events.send_hint(hint).await;
             }
-            CoordinatorPayload::Directives(directives) => events.send_message(directives).await,
+            CoordinatorPayload::Directives(directives) => {
+                events.send_message(directives).await;
+                // A decoded set can take megabytes. It replaces the previous one before the next is decoded.
+                tokio::task::yield_now().await;
+            }
             CoordinatorPayload::Ack(ack) => {
                 acknowledged = ack.sequence;
                 last_progress = Instant::now();

@@ -11,6 +11,7 @@ mod server;
 #[path = "../support/mod.rs"]
 mod support;
 
+use std::collections::HashSet;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -257,6 +258,42 @@ async fn a_namespace_that_fills_the_parser_does_not_stop_another() {
 
 #[tokio::test]
 #[ignore = "needs cgroups, ip: tests/run unit"]
+async fn a_namespace_with_many_endpoints_gets_only_its_share_of_the_sockets() {
+    isolate();
+    let (silent, good, tree) = (Server::start(|_, _| Ok(())), Server::start(count), tree());
+    let mut node = Node::start(&tree.flags()).await;
+    let directives = (0..200).map(|id| ScrapeDirective {
+        id,
+        path: format!("/{id}"),
+        ..directive(1, silent.port)
+    });
+    node.direct(directives.chain([directive(0, good.port)]).collect());
+    node.value(0, 2.0).await;
+    let parser = procfs::process::Process::new(node.agent.children()[0]).unwrap();
+    let connections = parser.tcp().unwrap().into_iter().filter(|entry| {
+        entry.remote_address.port() == silent.port
+            && entry.state == procfs::net::TcpState::Established
+    });
+    // The list is no snapshot, so it may have an entry twice.
+    let open: HashSet<_> = connections.map(|entry| entry.local_address).collect();
+    assert!(open.len() < 200, "{}", open.len());
+    // The last one gets its turn too.
+    let mut tried = HashSet::new();
+    while tried.len() < 200 {
+        tried.insert(
+            node.result(1, |scrape| !tried.contains(&scrape.id))
+                .await
+                .id,
+        );
+    }
+    assert!(
+        node.results(0)
+            .all(|scrape| scrape.problem.is_empty() && scrape.interval_ms == 1_000)
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs cgroups, ip: tests/run unit"]
 async fn the_parser_is_confined_and_is_replaced_if_it_dies_or_hangs() {
     isolate();
     let (server, tree) = (Server::start(count), tree());
@@ -283,6 +320,11 @@ async fn the_parser_is_confined_and_is_replaced_if_it_dies_or_hangs() {
             .lines()
             .any(|line| line.starts_with("Max data size") && line.contains("33554432"))
     );
+    let address_space = parser.limits().unwrap().max_address_space.hard_limit;
+    assert!(matches!(
+        address_space,
+        procfs::process::LimitValue::Value(_)
+    ));
     for fd in parser.fd().unwrap().flatten().filter(|fd| fd.fd > 2) {
         assert!(
             matches!(fd.target, procfs::process::FDTarget::Socket(_)),

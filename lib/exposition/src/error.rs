@@ -71,7 +71,7 @@ pub enum Fault {
     /// Something else than a timestamp or an exemplar follows the value.
     #[error("is not Prometheus text: only a timestamp and an exemplar may follow the value")]
     Trailer,
-    /// The matchers have used up the work that one answer may cost.
+    /// The matchers have used up the work that one line or one answer may cost.
     #[error("was not read: matching takes too long; use fewer or simpler regular expressions")]
     TooMuchWork,
 }

@@ -10,6 +10,9 @@ use crate::{
 
 /// The work that the matchers may do on one answer. A step takes a few nanoseconds at most.
 const MAX_STEPS: usize = 50_000_000;
+/// The same for one line, during which the caller can do nothing else. An expression of 64 states on a label of 100
+/// bytes takes 6,500.
+const MAX_LINE_STEPS: usize = 500_000;
 
 /// What one filter selects from an answer.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -71,7 +74,10 @@ impl Reader {
                 name: Vec::new(),
                 candidates: Vec::new(),
                 sample: ParsedSample::default(),
-                budget: Budget(MAX_STEPS),
+                budget: Budget {
+                    of_answer: MAX_STEPS,
+                    of_line: MAX_LINE_STEPS,
+                },
                 series_memory: 0,
             },
         }
@@ -145,6 +151,7 @@ impl Samples {
                 return Ok(());
             }
         }
+        self.budget.of_line = MAX_LINE_STEPS;
         let (name, rest) = line.split_at(name_length(line));
         let is_first = self.name.is_empty();
         if is_first || name.is_empty() || !matches!(rest, [b'{' | b' ', ..]) {
@@ -230,11 +237,16 @@ fn check_without_labels(rest: &[u8]) -> Result<(), Fault> {
 
 /// The steps that are left.
 #[derive(Debug)]
-struct Budget(usize);
+struct Budget {
+    of_answer: usize,
+    of_line: usize,
+}
 
 impl Budget {
     fn spend(&mut self, steps: usize) -> Result<(), Fault> {
-        self.0 = self.0.checked_sub(steps).ok_or(Fault::TooMuchWork)?;
+        for left in [&mut self.of_answer, &mut self.of_line] {
+            *left = left.checked_sub(steps).ok_or(Fault::TooMuchWork)?;
+        }
         Ok(())
     }
 

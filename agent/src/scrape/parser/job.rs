@@ -19,9 +19,9 @@ use crate::scrape::messages::{
 
 /// Maximum number of bytes per read.
 const READ: usize = 32 * 1024;
-/// Bytes that are parsed between two looks at the clock. With large filters, one line can take long.
+/// Bytes that are parsed between two looks at the clock. With large filters, a slice ends with its first line,
+/// because even a short one can take long.
 const SLICE: usize = 4 * 1024;
-const SLICE_OF_LARGE_FILTERS: usize = 128;
 /// Memory above which the filters of a job are large, bytes.
 const LARGE_FILTERS: usize = 32 * 1024;
 
@@ -46,7 +46,7 @@ struct Progress {
     response: Response,
     /// `None` until all filters are compiled.
     reader: Option<Reader>,
-    slice: usize,
+    has_large_filters: bool,
     /// Bytes that were read in a turn that ended before they were parsed.
     unparsed: Vec<u8>,
 }
@@ -125,11 +125,7 @@ impl Job {
         let reader = progress.reader.get_or_insert_with(|| {
             let valid = progress.filters.iter().flatten();
             let bytes: usize = valid.clone().map(|(filter, _)| filter.memory()).sum();
-            progress.slice = if bytes > LARGE_FILTERS {
-                SLICE_OF_LARGE_FILTERS
-            } else {
-                SLICE
-            };
+            progress.has_large_filters = bytes > LARGE_FILTERS;
             Reader::new(valid.cloned().collect())
         });
         while !progress.response.is_complete() {
@@ -156,7 +152,13 @@ impl Job {
                 self.answer.bytes += bytes.len() as u64;
             }
             while !bytes.is_empty() {
-                let (slice, rest) = bytes.split_at(progress.slice.min(bytes.len()));
+                let mut length = SLICE.min(bytes.len());
+                if progress.has_large_filters
+                    && let Some(end) = bytes[..length].iter().position(|byte| *byte == b'\n')
+                {
+                    length = end + 1;
+                }
+                let (slice, rest) = bytes.split_at(length);
                 progress
                     .response
                     .feed(slice, |body| reader.feed(body).map_err(not_metrics))?;

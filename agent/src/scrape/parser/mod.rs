@@ -24,6 +24,7 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 use self::job::Job;
 use self::tenant::Tenant;
 use super::messages::{Answer, MAX_REQUEST, Problem, Reason, Request};
+use super::pace::cpu_time;
 
 /// The only argument of the parser's process.
 pub(super) const ARGUMENT: &str = "--parse-pod-metrics";
@@ -187,11 +188,6 @@ impl Parser {
             }
         }
     }
-}
-
-fn cpu_time() -> Duration {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    Duration::try_from(time).unwrap_or_default()
 }
 
 fn receive(buffer: &mut [u8]) -> Result<(usize, Option<OwnedFd>), Errno> {

@@ -19,18 +19,15 @@ const MAX_DATA: u64 = 32 * 1024 * 1024;
 const NOBODY: u32 = 65_534;
 
 /// The system calls that are allowed with any arguments. All exist on amd64 and arm64.
-const ALLOWED: [libc::c_long; 18] = [
+const ALLOWED: [libc::c_long; 15] = [
     libc::SYS_read,
     libc::SYS_recvmsg,
     libc::SYS_ppoll,
-    libc::SYS_close,
     libc::SYS_clock_gettime,
     // For the allocators of glibc and musl.
     libc::SYS_brk,
-    libc::SYS_mmap,
     libc::SYS_mremap,
     libc::SYS_munmap,
-    libc::SYS_mprotect,
     libc::SYS_madvise,
     // For the keys of hash maps.
     libc::SYS_getrandom,
@@ -47,7 +44,14 @@ const ALLOWED: [libc::c_long; 18] = [
 pub(super) fn enter() -> io::Result<()> {
     rustix::thread::set_name(c"neap-parser")?;
     close_inherited_descriptors()?;
-    for (resource, limit) in [(Resource::Data, MAX_DATA), (Resource::Core, 0)] {
+    let stat = procfs::process::Process::myself().and_then(|process| process.stat());
+    let mapped = stat.map_err(io::Error::other)?.vsize;
+    for (resource, limit) in [
+        (Resource::Data, MAX_DATA),
+        // The limit above does not count the stack, which mremap can enlarge.
+        (Resource::As, mapped.saturating_add(MAX_DATA)),
+        (Resource::Core, 0),
+    ] {
         let maximum = rustix::process::getrlimit(resource).maximum;
         let limit = Some(maximum.map_or(limit, |maximum| maximum.min(limit)));
         rustix::process::setrlimit(
@@ -112,9 +116,27 @@ fn forbid_system_calls() -> io::Result<()> {
 
 fn filter() -> Result<BpfProgram, BackendError> {
     let mut rules: BTreeMap<_, _> = ALLOWED.into_iter().map(|call| (call, Vec::new())).collect();
-    // It cannot write to a pod, so it cannot make a request of its own.
-    let to_stdout = SeccompCondition::new(0, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, 1)?;
-    rules.insert(libc::SYS_write, vec![SeccompRule::new(vec![to_stdout])?]);
+    let private = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED | libc::MAP_NORESERVE;
+    let other_flags = SeccompCmpOp::MaskedEq((!private.unsigned_abs()).into());
+    for (call, argument, comparison, value) in [
+        // It cannot write to a pod, so it cannot make a request of its own.
+        (libc::SYS_write, 0, SeccompCmpOp::Eq, 1),
+        // The next socket that it receives would otherwise become descriptor 1.
+        (libc::SYS_close, 0, SeccompCmpOp::Gt, 2),
+        // Memory that is shared, grows down or has become read-only does not count as data.
+        (libc::SYS_mmap, 3, other_flags, 0),
+        (
+            libc::SYS_mprotect,
+            2,
+            SeccompCmpOp::Eq,
+            libc::PROT_READ | libc::PROT_WRITE,
+        ),
+    ] {
+        let value = value.unsigned_abs().into();
+        let condition =
+            SeccompCondition::new(argument, SeccompCmpArgLen::Dword, comparison, value)?;
+        rules.insert(call, vec![SeccompRule::new(vec![condition])?]);
+    }
     let refuse = SeccompAction::Errno(libc::EPERM.unsigned_abs());
     let architecture = std::env::consts::ARCH.try_into()?;
     SeccompFilter::new(rules, refuse, SeccompAction::Allow, architecture)?.try_into()
@@ -123,6 +145,7 @@ fn filter() -> Result<BpfProgram, BackendError> {
 #[cfg(test)]
 mod tests {
     use std::net::TcpListener;
+    use std::os::fd::IntoRawFd;
     use std::os::unix::net::UnixStream;
     use std::process::Command;
 
@@ -139,7 +162,10 @@ mod tests {
             let output = test.args(["--exact", &name]).env(IS_CONFINED, "1").output();
             let text = String::from_utf8(output.unwrap().stdout).unwrap();
             assert!(
-                text.ends_with("read: true, refused: [true, true, true, true, true]"),
+                text.ends_with(&format!(
+                    "allowed: {:?}, refused: {:?}",
+                    [true; 4], [true; 9]
+                )),
                 "{text}"
             );
             return;
@@ -149,7 +175,26 @@ mod tests {
         let (given, peer) = UnixStream::pair().unwrap();
         rustix::io::write(&peer, b"x").unwrap();
         forbid_system_calls().unwrap();
+        let writable = libc::PROT_READ | libc::PROT_WRITE;
+        let map = |flags| {
+            let flags = flags | libc::MAP_ANONYMOUS;
+            // SAFETY: The kernel chooses an unused address.
+            let page = unsafe { libc::mmap(std::ptr::null_mut(), 1, writable, flags, -1, 0) };
+            (page != libc::MAP_FAILED)
+                .then_some(page)
+                .ok_or_else(io::Error::last_os_error)
+        };
+        let error_of = |result| (result != 0).then(io::Error::last_os_error);
+        let page = map(libc::MAP_PRIVATE).unwrap();
+        // SAFETY: Nothing uses the page.
+        let protect = |protection| error_of(unsafe { libc::mprotect(page, 1, protection) });
+        // SAFETY: Nothing uses the descriptors afterwards, unless the test fails.
+        let close = |fd| error_of(unsafe { libc::close(fd) });
         let refused = [
+            close(1),
+            map(libc::MAP_SHARED).err(),
+            map(libc::MAP_PRIVATE | libc::MAP_GROWSDOWN).err(),
+            protect(libc::PROT_READ),
             std::fs::File::open(file).err(),
             TcpListener::bind("127.0.0.1:0").err(),
             rustix::process::test_kill_process(own)
@@ -161,8 +206,13 @@ mod tests {
         let refused =
             refused.map(|error| error.and_then(|error| error.raw_os_error()) == Some(libc::EPERM));
         let mut byte = [0];
-        let read = rustix::io::read(&given, &mut byte) == Ok(1);
-        let report = format!("read: {read}, refused: {refused:?}");
+        let allowed = [
+            rustix::io::read(&given, &mut byte) == Ok(1),
+            close(given.into_raw_fd()).is_none(),
+            protect(writable).is_none(),
+            Vec::<u8>::new().try_reserve(1 << 20).is_ok(),
+        ];
+        let report = format!("allowed: {allowed:?}, refused: {refused:?}");
         rustix::io::write(io::stdout(), report.as_bytes()).unwrap();
         std::process::exit(0);
     }

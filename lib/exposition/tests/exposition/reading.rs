@@ -211,10 +211,29 @@ fn an_endless_line_is_refused_for_good() {
 #[test]
 fn the_work_of_regular_expressions_is_bounded() {
     let costly = filter(vec![vec![matcher("a", MatchOp::Matches, "[b]{400}")]], &[]);
-    let line = format!("x{{a=\"{}\"}} 1\n", "a".repeat(60_000));
-    let fault = Fault::TooMuchWork;
-    assert_eq!(
-        read(&costly, line.repeat(2)),
-        Err(TextError { line: 2, fault })
+    let line = |length| format!("x{{a=\"{}\"}} 1\n", "a".repeat(length));
+    let refused = |line| {
+        Err(TextError {
+            line,
+            fault: Fault::TooMuchWork,
+        })
+    };
+    assert_eq!(read(&costly, line(60_000)), refused(1));
+    assert_eq!(read(&costly, line(900).repeat(200)), refused(109));
+}
+
+#[test]
+fn many_ordinary_expressions_fit_the_work_of_a_line() {
+    let path = matcher("path", MatchOp::Matches, "/api/v[12]/(orders|users)/.*");
+    let mut selector = selector("x", &[]);
+    selector.extend([path, matcher("code", MatchOp::NotMatches, "5..")]);
+    let mut reader = Reader::new(vec![(filter(vec![selector; 2], &[]), 2); 16]);
+    let line = format!(
+        "x{{code=\"200\",path=\"/api/v1/users/{}\"}} 1\n",
+        "a".repeat(100)
     );
+    reader.feed(line.as_bytes()).unwrap();
+    for selected in reader.finish().unwrap() {
+        assert_eq!(selected.unwrap().values, [1.0; 2]);
+    }
 }
