@@ -12,6 +12,7 @@ use crate::inputs::Input;
 use crate::load::{Load, Series};
 use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject, reading_interval};
 use crate::period::Period;
+use crate::query_words;
 use crate::replay::{self, Replay};
 use crate::workload::PodModel;
 
@@ -153,7 +154,7 @@ pub(crate) fn check_columns(
     let has_queue = inputs.any(|input| matches!(input, Input::Queue(_)));
     // An export may have the recorded backlog beside the arrivals.
     let is_spare = |name: &str| {
-        name == EXTERNAL_REPLICAS_COLUMN || has_queue && replay::looks_like_a_backlog(name)
+        name == EXTERNAL_REPLICAS_COLUMN || has_queue && query_words::looks_like_a_backlog(name)
     };
     let mut columns = load.columns.iter().enumerate();
     let unused = columns.find(|(at, one)| !is_used(*at) && !is_spare(&one.name));

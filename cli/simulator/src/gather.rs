@@ -7,7 +7,7 @@ use neap_units::Timestamp;
 use super::args::{PaceArg, ScenarioArgs};
 use super::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject};
 use super::period::Period;
-use super::replay;
+use super::{query_words, replay};
 use crate::clock::CommandClock;
 use crate::duration;
 use crate::error::CliError;
@@ -133,7 +133,7 @@ fn query_prometheus(
         for at in (0..object.spec.triggers.len()).filter(|at| object.reads_load(*at)) {
             let mut names = object.names(at);
             if queue == Some(at) {
-                names = vec![replay::ARRIVALS.to_owned()];
+                names = vec![query_words::ARRIVALS.to_owned()];
             }
             let own = object.queries[at].as_ref();
             let given = given_query(&args.query, &names);
@@ -218,13 +218,13 @@ fn name_in(given: &str) -> Option<&str> {
 }
 
 fn check_queries(args: &ScenarioArgs, objects: &[SimulatedObject]) -> Result<(), CliError> {
-    if replay::arrivals_query(args).is_some_and(replay::counts_per_window) {
+    if replay::arrivals_query(args).is_some_and(query_words::counts_per_window) {
         return Err(CliError::client(
             "--query: arrivals must be messages per second: use rate() in place of increase()",
         ));
     }
     // With a misspelt name, the trigger's own query would be used.
-    let mut names = vec![replay::ARRIVALS.to_owned()];
+    let mut names = vec![query_words::ARRIVALS.to_owned()];
     for object in objects {
         let with_load = (0..object.spec.triggers.len()).filter(|at| object.reads_load(*at));
         names.extend(with_load.flat_map(|at| object.names(at)));

@@ -24,6 +24,7 @@ mod parallel;
 mod period;
 mod placeholder;
 mod print;
+mod query_words;
 pub mod queue;
 mod replay;
 mod run;

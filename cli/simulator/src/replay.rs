@@ -9,10 +9,8 @@ use crate::args::ScenarioArgs;
 use crate::error::CliError;
 use crate::load::{Load, LoadSource};
 use crate::object::SimulatedObject;
+use crate::query_words::{ARRIVALS, counts_per_window, is_rate, looks_like_a_backlog};
 use crate::queue::{Measure, QueueInput, QueueModel, QueueSource};
-
-/// Default name of the column with the messages per second.
-pub(crate) const ARRIVALS: &str = "arrivals";
 
 const HOW_TO_GIVE_ARRIVALS: &str = "Give the messages per second in a column named arrivals, name their column with \
 --queue arrivals=COLUMN, or query them, as in --load prometheus:http://prometheus:9090 \
@@ -284,64 +282,6 @@ fn is_backlog(object: &SimulatedObject, at: usize) -> bool {
         (None, Some(own)) => looks_like_a_backlog(&own.query),
         (None, None) => {
             object.compiled.is_none() && looks_like_a_backlog(&object.spec.triggers[at].metric_name)
-        }
-    }
-}
-
-/// Guesses from the name of a column or metric, or from a query.
-pub(crate) fn looks_like_a_backlog(text: &str) -> bool {
-    const PARTS: [&str; 8] = [
-        "backlog",
-        "messagesvisible",
-        "messages_ready",
-        "pending",
-        "queue",
-        "unacked",
-        "undelivered",
-        "unprocessed",
-    ];
-    let text = text.to_ascii_lowercase();
-    let has_part = PARTS.iter().any(|part| text.contains(part));
-    (has_part || has_word(&text, &["lag", "depth", "waiting"])) && !is_rate(&text)
-}
-
-pub(crate) fn is_rate(text: &str) -> bool {
-    // Published minus finished messages are a backlog.
-    has_word(text, &["rate", "irate", "increase"])
-        || has_word(text, &[ARRIVALS, "published", "sent"]) && !text.contains("_total")
-}
-
-/// Returns whether a query has `increase()`, and does not divide it by its window.
-pub(crate) fn counts_per_window(query: &str) -> bool {
-    query.contains("increase(") && !query.contains('/')
-}
-
-fn has_word(text: &str, words: &[&str]) -> bool {
-    let mut own = text.split(|c: char| !c.is_ascii_alphabetic());
-    own.any(|word| words.contains(&word))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backlogs_are_told_from_rates() {
-        for backlog in [
-            "sum(kafka_consumergroup_lag{topic=\"orders\"})",
-            "ApproximateNumberOfMessagesVisible",
-            "Queue length",
-            "sum(queue_published_total) - sum(queue_acked_total)",
-        ] {
-            assert!(looks_like_a_backlog(backlog), "{backlog}");
-        }
-        for other in [
-            "sum(rate(rabbitmq_queue_messages_published_total[1m]))",
-            "queue arrivals",
-            "feature_flags",
-            "cpu",
-        ] {
-            assert!(!looks_like_a_backlog(other), "{other}");
         }
     }
 }

@@ -18,6 +18,8 @@ use crate::output::{self, Structured};
 use crate::table::Table;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Scrapes that are so many milliseconds apart have missed one.
+const GAP_MS: i64 = 1_900;
 /// Maximum of a pod's series times the seconds of the window, as for a trigger.
 const MAX_VALUES: usize = 60_000;
 /// The work that one evaluation may do. It takes about a second.
@@ -70,6 +72,9 @@ pub(super) async fn run(
         let mut result = Vec::new();
         match history {
             Ok(scrapes) => {
+                if let Some(doubt) = doubt(query, scrapes) {
+                    eprintln!("Warning: {name} {doubt}");
+                }
                 let pod = PodScrapes {
                     name,
                     namespace,
@@ -111,6 +116,18 @@ pub(super) async fn run(
         Ok(())
     } else {
         Err(CliError::Several(faults))
+    }
+}
+
+/// Returns why a trigger would not take these scrapes as they are.
+fn doubt(query: &Query, scrapes: &[Scrape]) -> Option<&'static str> {
+    let is_gap = |pair: &[Scrape]| pair[1].at_ms - pair[0].at_ms >= GAP_MS;
+    if scrapes.last()?.series.is_empty() && !query.has_default() {
+        Some("has none of the query's series, so a trigger would count it as unread")
+    } else if scrapes.windows(2).any(is_gap) {
+        Some("did not answer every second, so a trigger may get other rates")
+    } else {
+        None
     }
 }
 

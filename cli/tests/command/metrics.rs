@@ -174,6 +174,7 @@ input   2       {le="1.0"}
         missing.output(),
         "POD     VALUE\ninput   <none>\n(all)   <none>\n"
     );
+    missing.assert_says("a trigger would count it as unread");
     let not_a_number = of_file(TEXT, &["--query", "sum(wait_bucket)", "-o", "json"]);
     assert_eq!(not_a_number.json()["result"][0]["value"], "NaN");
 }

@@ -15,7 +15,7 @@ mod tree;
 mod vector;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use neap_exposition::{Scrape, Selection};
@@ -46,6 +46,7 @@ struct Compiled {
     text: String,
     root: Node,
     needs: Needs,
+    has_default: OnceLock<bool>,
 }
 
 impl PartialEq for Query {
@@ -134,6 +135,7 @@ impl Query {
             text: text.to_owned(),
             root,
             needs,
+            has_default: OnceLock::new(),
         })))
     }
 
@@ -159,9 +161,11 @@ impl Query {
 
     /// Returns whether the query has a value without any series, as with `or vector(0)`.
     pub fn has_default(&self) -> bool {
-        let mut steps = u64::MAX;
-        self.evaluate(&[], &mut steps)
-            .is_ok_and(|result| !result.is_empty())
+        *self.0.has_default.get_or_init(|| {
+            let mut steps = u64::MAX;
+            self.evaluate(&[], &mut steps)
+                .is_ok_and(|result| !result.is_empty())
+        })
     }
 
     /// Returns whether the result has at most one series, however many pods there are.

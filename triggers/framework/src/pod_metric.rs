@@ -27,7 +27,8 @@ impl PodMetric {
     /// Returns all queries, that of the trigger's value first.
     pub fn queries(&self) -> impl Iterator<Item = &Query> {
         let queue = self.queue.iter();
-        std::iter::once(&self.query).chain(queue.flat_map(|queue| [&queue.waiting, &queue.completed]))
+        std::iter::once(&self.query)
+            .chain(queue.flat_map(|queue| [&queue.waiting, &queue.completed]))
     }
 }
 

@@ -5,7 +5,7 @@ use neap_engine::{MetricSpec, TriggerSpec, ValueTarget};
 use neap_triggers::metadata::{Settings, Value};
 use neap_triggers::pod_metric_preset;
 
-use crate::replay::is_rate;
+use crate::query_words::is_rate;
 
 /// What a trigger learns from its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,6 +21,7 @@ use crate::gather::gather;
 use crate::load::Load;
 use crate::object::SimulatedObject;
 use crate::period::Period;
+use crate::query_words;
 use crate::replay::{self, Replay};
 
 const MIN_LENGTH: Duration = Duration::from_secs(600);
@@ -163,7 +164,7 @@ fn find_replay(
     load: &Load,
 ) -> Result<Option<Replay>, CliError> {
     let (scenario, objects) = (&args.scenario, slice::from_ref(object));
-    let is_backlog = |text: &str| !args.not_a_backlog && replay::looks_like_a_backlog(text);
+    let is_backlog = |text: &str| !args.not_a_backlog && query_words::looks_like_a_backlog(text);
     let is_queue = !args.not_a_backlog
         && (replay::reads_a_backlog(object) || object.spec.wait_goal.is_some())
         || load.columns.iter().any(|column| is_backlog(&column.name));

@@ -12,6 +12,10 @@ use neap_units::clock::BootTime;
 pub(super) const DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time by which a scrape may be late before it is missing.
 const MAX_DELAY: Duration = Duration::from_millis(2_500);
+/// Maximum number of scrapes that are inserted between two. They span the longest interval with the shortest window.
+const MAX_INTERPOLATED: i64 = 16;
+/// Steps for finding a series in another scrape.
+const STEPS_PER_SERIES: u64 = 8;
 /// Bytes that an allocation takes besides its content.
 const OVERHEAD: usize = 32;
 
@@ -48,11 +52,6 @@ impl History {
             .is_some_and(|(at, interval)| now.since(at) > interval + MAX_DELAY)
     }
 
-    /// Whether the last scrape is at most `age` old.
-    pub(super) fn was_read_within(&self, age: Duration, now: BootTime) -> bool {
-        self.last.is_some_and(|(at, _)| now.since(at) <= age)
-    }
-
     /// Whether no scrape is missing within the windows of `query`. Otherwise a rate is too low.
     pub(super) fn covers(&self, query: &Query) -> bool {
         let since = if query.has_default() {
@@ -61,8 +60,10 @@ impl History {
             self.with_series_since_ms
         };
         self.scrapes.last().is_some_and(|last| {
+            let unbroken = last.at_ms - since;
             // The scrape at the start of a window is not part of it.
-            last.at_ms - since + millis(self.interval()) >= millis(query.longest_window())
+            unbroken + millis(self.interval()) >= millis(query.longest_window())
+                && (unbroken > 0 || query.shortest_rate_window().is_none())
         })
     }
 
@@ -71,36 +72,42 @@ impl History {
         matches!(self.scrapes(), [.., before, last] if last.at_ms - before.at_ms < millis(window))
     }
 
-    /// If the last two scrapes are further apart than `window`, inserts one at its start, on the line between them. So a
-    /// pod that is read less often, as an overloaded one is, keeps its rates.
-    pub(super) fn interpolate_for(&mut self, window: Duration) {
+    /// If the last two scrapes are further apart than `window`, inserts scrapes on the line between them. So a pod that is
+    /// read less often, as an overloaded one is, keeps its rates. Does nothing once the `steps` are used up.
+    pub(super) fn interpolate_for(&mut self, window: Duration, steps: &mut u64) {
         let [.., before, last] = self.scrapes() else {
             return;
         };
         if self.has_two_within(window) {
             return;
         }
-        let at_ms = last.at_ms - millis(window) + 1;
-        let share = (at_ms - before.at_ms) as f64 / (last.at_ms - before.at_ms) as f64;
+        let (gap, spacing) = (last.at_ms - before.at_ms, millis(window) - 1);
+        let count = ((gap - 1) / spacing).clamp(1, MAX_INTERPOLATED);
+        let series = (before.series.len() + last.series.len()) as u64;
+        *steps = steps.saturating_sub(series * (STEPS_PER_SERIES + count.unsigned_abs()));
+        if *steps == 0 {
+            return;
+        }
         let former: HashMap<_, _> = before.series.iter().zip(&*before.values).collect();
-        let values = last
-            .series
-            .iter()
-            .zip(&*last.values)
-            .map(|(series, &value)| {
-                match former.get(series) {
-                    Some(&&former) if former <= value => former + (value - former) * share,
-                    // It is new, or it has fallen. A counter has then been reset, and nothing says when.
-                    _ => value,
-                }
-            });
-        let scrape = Scrape {
-            at_ms,
-            series: last.series.clone(),
-            values: values.collect(),
+        // A counter that is new or has fallen began at 0.
+        let start = |(series, value): (&Series, &f64)| match former.get(series) {
+            Some(former) if *former <= value => **former,
+            _ => 0.0,
         };
-        let scrapes = Arc::make_mut(&mut self.scrapes);
-        scrapes.insert(scrapes.len() - 1, scrape);
+        let starts: Vec<f64> = last.series.iter().zip(&*last.values).map(start).collect();
+        let inserted = (1..=count).rev().map(|number| {
+            let share = 1.0 - (number * spacing) as f64 / gap as f64;
+            let values = starts.iter().zip(&*last.values);
+            Scrape {
+                at_ms: last.at_ms - number * spacing,
+                series: last.series.clone(),
+                values: values
+                    .map(|(start, end)| start + (end - start) * share)
+                    .collect(),
+            }
+        });
+        let (inserted, at): (Vec<_>, _) = (inserted.collect(), self.scrapes.len() - 1);
+        Arc::make_mut(&mut self.scrapes).splice(at..at, inserted);
     }
 
     /// Appends a scrape that is later than the last one, and removes those before `window`. `at` is its local time.

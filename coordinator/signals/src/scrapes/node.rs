@@ -7,19 +7,16 @@ use std::time::Duration;
 use neap_proto::node::ScrapeDirective;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
-use prost::Message;
 use tokio::sync::watch;
 
 use super::history::History;
-use super::request::Request;
+use super::request::{MIN_WEIGHT, Request};
 use super::shares::Shares;
 
 /// Maximum number of directives for one agent.
 pub(super) const MAX_DIRECTIVES: usize = 1_024;
-/// Their maximum size, bytes. Agents accept messages of 4 MiB.
-const MAX_DIRECTIVE_BYTES: usize = 2 << 20;
-/// Their maximum number of matchers, which take much more memory in the agent than in a message.
-const MAX_MATCHERS: usize = 16_384;
+/// Maximum sum of their [weights](super::request::Need::weight).
+const MAX_WEIGHT: usize = MAX_DIRECTIVES * MIN_WEIGHT;
 /// Time for which scrapes are kept without a request. A new leader gets them before it has started its ScaledJobs.
 const UNREQUESTED_TIME: Duration = Duration::from_secs(30);
 
@@ -54,6 +51,8 @@ pub(super) struct Slot {
     /// Who pays for the history. Empty for scrapes that were never requested.
     pub(super) namespace: Arc<str>,
     pub(super) history: History,
+    /// Time of the last successful scrape. It outlasts the history.
+    pub(super) read_at: Option<BootTime>,
     /// Why the last scrape failed.
     pub(super) problem: Option<Arc<str>>,
     unrequested_since: Option<BootTime>,
@@ -111,42 +110,28 @@ impl Node {
         }
     }
 
-    /// Returns the first directive of each namespace, then the second one of each, and so on, as far as they fit.
+    /// Returns the directives that fit. Each namespace gets an equal weight, and what one leaves goes to the others.
     pub(super) fn directives(&mut self) -> Vec<ScrapeDirective> {
-        let mut counts: HashMap<Arc<str>, usize> = HashMap::new();
-        let requested = self.slots.iter_mut();
-        let requested = requested.filter(|(_, slot)| slot.request.is_some());
-        let mut ranked: Vec<_> = requested
-            .map(|((pod, _), slot)| {
-                let count = counts.entry(slot.namespace.clone()).or_default();
-                *count += 1;
-                (*count, pod, slot)
-            })
-            .collect();
+        let mut weights: HashMap<Arc<str>, usize> = HashMap::new();
+        let ranked = self.slots.iter_mut().filter_map(|((pod, _), slot)| {
+            let request = slot.request.clone()?;
+            let so_far = weights.entry(slot.namespace.clone()).or_default();
+            *so_far += request.need.weight;
+            Some((*so_far, pod, request, slot))
+        });
+        let mut ranked: Vec<_> = ranked.collect();
         ranked.sort_by_key(|(rank, ..)| *rank);
-        let (mut directives, mut bytes, mut matchers) = (Vec::new(), 0, 0);
+        let (mut directives, mut weight) = (Vec::new(), 0);
         let too_many: Arc<str> = format!(
-            "its node has too many queries: at most {MAX_DIRECTIVES} are read, in equal shares for the namespaces"
+            "its node has too many queries: {MAX_DIRECTIVES} small ones are read, in equal shares for the namespaces"
         )
         .into();
-        for (_, pod, slot) in ranked {
-            let fits = directives.len() < MAX_DIRECTIVES
-                && bytes < MAX_DIRECTIVE_BYTES
-                && matchers < MAX_MATCHERS;
-            match slot.request.as_ref().filter(|_| fits) {
-                Some(request) => {
-                    let directive = request.directive(pod, &slot.namespace);
-                    bytes += directive.encoded_len();
-                    matchers += request
-                        .need
-                        .selection
-                        .selectors
-                        .iter()
-                        .map(Vec::len)
-                        .sum::<usize>();
-                    directives.push(directive);
-                }
-                None => slot.problem = Some(too_many.clone()),
+        for (_, pod, request, slot) in ranked {
+            weight += request.need.weight;
+            if weight <= MAX_WEIGHT {
+                directives.push(request.directive(pod, &slot.namespace));
+            } else {
+                slot.problem = Some(too_many.clone());
             }
         }
         directives

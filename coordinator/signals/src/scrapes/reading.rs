@@ -108,8 +108,15 @@ impl PodInput<'_> {
         }
     }
 
+    fn interpolate(&mut self, query: &Query, steps: &mut u64) {
+        if let (Ok(history), Some(window)) = (&mut self.history, query.shortest_rate_window()) {
+            history.interpolate_for(window, steps);
+        }
+    }
+
     /// Evaluates `query` on this pod alone.
-    pub(super) fn value(&self, query: &Query, steps: &mut u64, now: BootTime) -> PodValue {
+    pub(super) fn value(mut self, query: &Query, steps: &mut u64, now: BootTime) -> PodValue {
+        self.interpolate(query, steps);
         let history = self.usable(query, now);
         let value = history.and_then(|history| {
             if !history.covers(query) {
@@ -148,7 +155,18 @@ impl Total {
 }
 
 /// Evaluates `query` on the pods that can be read, whether they are ready or not.
-pub(super) fn total(query: &Query, pods: &[PodInput<'_>], steps: &mut u64, now: BootTime) -> Total {
+pub(super) fn total(
+    query: &Query,
+    pods: &mut [PodInput<'_>],
+    steps: &mut u64,
+    now: BootTime,
+) -> Total {
+    pods.iter_mut()
+        .for_each(|pod| pod.interpolate(query, steps));
+    if *steps == 0 {
+        return Total::failed(NO_STEPS);
+    }
+    let pods = &*pods;
     let (mut read, mut unread, mut uncovered) = (Vec::new(), Vec::new(), None);
     for input in pods {
         match input.usable(query, now) {

@@ -16,19 +16,29 @@ use neap_units::PodUid;
 /// Maximum number of values that one query keeps of one pod: its series times the seconds of its window.
 const MAX_VALUES: u64 = 60_000;
 
+/// The weight of a small query.
+pub(super) const MIN_WEIGHT: usize = 16;
+/// Bytes of text that weigh as much as one matcher. With them, the directives of a node stay below the 4 MiB of a message.
+const BYTES_PER_WEIGHT: usize = 128;
+
 /// What one query needs of each pod.
 #[derive(Debug, PartialEq)]
 pub(super) struct Need {
     /// The same for equal needs, also on another replica. A release may compute another one, which costs one replay.
     pub(super) id: u64,
     pub(super) window: Duration,
-    pub(super) selection: Selection,
+    /// What its directive costs an agent in memory, as a number of matchers.
+    pub(super) weight: usize,
+    selection: Selection,
     path: Arc<str>,
 }
 
 impl Need {
     pub(super) fn new(metric: &PodMetric, query: &Query) -> Self {
+        let matchers = query.selection().selectors.iter().map(Vec::len).sum();
+        let bytes = query.text().len() + metric.path.len();
         Self {
+            weight: MIN_WEIGHT.max(matchers).max(bytes / BYTES_PER_WEIGHT),
             id: Self::id_of(metric, query),
             window: query.longest_window(),
             selection: query.selection().clone(),

@@ -146,8 +146,8 @@ impl ScrapeStore {
                 if *steps == 0 {
                     return Total::failed(NO_STEPS);
                 }
-                let inputs = self.inputs(&metric, query, active(&pods), now);
-                total(query, &inputs, steps, now)
+                let mut inputs = self.inputs(&metric, query, active(&pods), now);
+                total(query, &mut inputs, steps, now)
             };
             metric.queries().map(total).collect::<Vec<_>>()
         });
@@ -201,7 +201,9 @@ impl ScrapeStore {
                       }| {
             let query = &metric.query;
             let inputs = self.inputs(&metric, query, active(&pods), now);
-            let values = inputs.iter().map(|pod| pod.value(query, &mut steps, now));
+            let values = inputs
+                .into_iter()
+                .map(|pod| pod.value(query, &mut steps, now));
             (trigger, values.collect())
         };
         subscriptions.into_iter().map(values).collect()
@@ -265,18 +267,9 @@ impl ScrapeStore {
     ) -> Vec<PodInput<'a>> {
         let id = Need::id_of(metric, query);
         let pods: Vec<_> = pods.collect();
-        let mut inputs: Vec<_> = {
-            let state = self.state.lock();
-            let input = |pod| state.input(metric, pod, id, now);
-            pods.into_iter().map(input).collect()
-        };
-        if let Some(window) = query.shortest_rate_window() {
-            let histories = inputs
-                .iter_mut()
-                .filter_map(|pod| pod.history.as_mut().ok());
-            histories.for_each(|history| history.interpolate_for(window));
-        }
-        inputs
+        let state = self.state.lock();
+        let input = |pod| state.input(metric, pod, id, now);
+        pods.into_iter().map(input).collect()
     }
 }
 
@@ -345,7 +338,10 @@ impl State {
                 Ok(_) => Unreadable::new(NOT_READ_YET, false),
             }),
         };
-        let was_read = slot.is_some_and(|slot| slot.history.was_read_within(MISSED_FOR, now));
+        // A new leader does not know when a failing pod was last read.
+        let assumed = self.leader_since.filter(|_| has_been_ready(pod));
+        let read_at = slot.and_then(|slot| slot.read_at).max(assumed);
+        let was_read = read_at.is_some_and(|at| now.since(at) <= MISSED_FOR);
         PodInput {
             pod,
             history,
@@ -376,6 +372,12 @@ impl State {
         };
         Err(Unreadable::new(problem, true))
     }
+}
+
+/// The condition Ready of a pod that has never been ready is as old as the pod.
+fn has_been_ready(pod: &PodInfo) -> bool {
+    let times = pod.ready_changed.zip(pod.started);
+    times.is_some_and(|(changed, started)| changed.as_second() > started.as_second() + 1)
 }
 
 fn active(pods: &[Arc<PodInfo>]) -> impl Iterator<Item = &PodInfo> {

@@ -241,6 +241,45 @@ fn a_pod_that_is_read_less_often_than_the_window_keeps_its_rate() {
 }
 
 #[test]
+fn a_slow_pod_has_the_right_rate_in_each_window_and_after_a_reset() {
+    let mut test = Test::with("sum(rate(x[2s])) + sum(rate(x[10s]))", &["a"]);
+    let [directive] = test.agent.directives().try_into().unwrap();
+    let mut after = |seconds: i64, total| {
+        test.second += seconds - 1;
+        test.send(vec![Scrape {
+            interval_ms: 15_000,
+            ..scrape(&directive, &[total])
+        }]);
+        let reading = test.read();
+        (
+            reading.value.ok().map(f64::round),
+            reading.incomplete.is_none(),
+        )
+    };
+    after(15, 1_000.0);
+    assert_eq!(after(15, 1_150.0), (Some(20.0), true));
+    assert_eq!(after(15, 150.0), (Some(20.0), true));
+    assert!(!after(100, 150.0).1, "scrapes are missing");
+}
+
+#[test]
+fn a_new_leader_misses_a_pod_that_has_been_ready() {
+    let mut test = Test::new();
+    let failed =
+        server("ns", "b").ready(Readiness::False, jiff::Timestamp::from_second(600).unwrap());
+    test.subscribe(
+        "ns",
+        metric("sum(waiting)"),
+        vec![server("ns", "a").done(), failed.done()],
+    );
+    test.answer(&[1.0]);
+    test.assert_incomplete(1.0, "pod b is unread");
+    test.second += 120;
+    test.answer(&[1.0]);
+    test.assert_complete(1.0);
+}
+
+#[test]
 fn answers_without_series_do_not_cover_a_window() {
     let mut test = Test::with("sum(rate(requests_total[10s]))", &["a"]);
     let [directive] = test.agent.directives().try_into().unwrap();

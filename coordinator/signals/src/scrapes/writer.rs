@@ -147,6 +147,7 @@ fn append(
         slot.clear(shares);
         return Err(NO_MEMORY.to_owned());
     }
+    slot.read_at = Some(at);
     Ok(has_changed)
 }
 

@@ -200,7 +200,7 @@ fn egress_rules_allow_dns_and_the_coordinators() {
         let all_pods = json!({"to": [{"namespaceSelector": {}}]});
         for (name, port, further) in [
             ("neap-coordinator", 2, json!({})),
-            ("neap-agent", 1, Value::Null),
+            ("neap-agent", 1, all_pods.clone()),
             ("neap-interceptor", 1, all_pods),
         ] {
             let policy = policy(&objects, name);

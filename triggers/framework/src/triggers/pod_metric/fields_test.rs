@@ -98,7 +98,7 @@ fn the_queue_is_read_only_for_a_goal() {
     assert_eq!(waiting(&[("preset", "nginx")], true), None);
     assert_eq!(
         waiting(&[vllm], true).as_deref(),
-        Some("sum(vllm:num_requests_waiting)")
+        Some("sum(vllm:num_requests_waiting) or 0 * sum(vllm:request_success_total)")
     );
     assert_eq!(
         waiting(&[vllm, own[0], own[1]], true).as_deref(),
