@@ -13,7 +13,7 @@ use crate::messages::{self, MetricError};
 use crate::pause::effective_behavior;
 use crate::replica_calculator::Tolerances;
 use crate::scaling_modifiers::CompositeMetric;
-use crate::spec::{MetricSpec, ScalingSpec, TriggerSpec};
+use crate::spec::{MetricSpec, ModifierMetricType, ScalingSpec, TriggerSpec, ValueTarget};
 use crate::trigger_input::TriggerInput;
 pub(crate) use outcome::{not_computed, single_value};
 use outcome::{outcome_with_proposal, outcome_without_proposal};
@@ -34,7 +34,7 @@ pub(crate) struct CombinedProposal {
     pub(crate) replicas: i32,
     /// The metric that proposed them, as named in the HPA's messages.
     pub(crate) metric: String,
-    /// Ratio of value to target of that metric. `None` for a fallback or a capacity floor.
+    /// Ratio of value to target of that metric, for `spec.replicas`. `None` for a fallback or a capacity floor.
     pub(crate) ratio: Option<f64>,
     /// Highest ratio of value to target of all metrics.
     pub(crate) highest_ratio: Option<f64>,
@@ -143,7 +143,7 @@ pub(crate) fn combine(
         composite_ratio = ratio.filter(|ratio| ratio.is_finite() && !composite.is_fallback);
         results.add(result.map(|calculation| calculation.replicas), None);
     }
-    select(builder, results, composite_ratio, replicas.spec)
+    select(builder, results, composite_ratio, replicas)
 }
 
 /// Returns whether the trigger proposes replicas. With a formula, external triggers are only its inputs, and
@@ -161,7 +161,7 @@ fn select(
     builder: &mut EvaluationBuilder<'_>,
     results: Results,
     composite_ratio: Option<f64>,
-    current: i32,
+    scale: Replicas,
 ) -> Result<CombinedProposal, MetricError> {
     let spec = builder.spec;
     let (failed, total) = (results.failed, results.total);
@@ -171,7 +171,7 @@ fn select(
     });
     let (replicas, trigger) = results.largest.unwrap_or((0, None));
     let all_failed = failed >= total;
-    if all_failed || (failed > 0 && replicas < current) {
+    if all_failed || (failed > 0 && replicas < scale.spec) {
         builder.steps.push(Step::Blocked {
             failed,
             of: total,
@@ -185,6 +185,12 @@ fn select(
         Some(index) => builder.triggers.get(index).and_then(ratio_of),
         None => composite_ratio,
     };
+    // Otherwise the load would seem to rise and fall whenever `status.replicas` follows a write, which looks like noise.
+    let per_spec_replica = if is_divided_by_status(spec, trigger) && scale.status > 0 {
+        f64::from(scale.status) / f64::from(scale.spec.max(1))
+    } else {
+        1.0
+    };
     let ratios = builder.triggers.iter().filter_map(ratio_of);
     Ok(CombinedProposal {
         replicas,
@@ -192,10 +198,22 @@ fn select(
             Some(trigger) => messages::metric_title(trigger),
             None => messages::composite_title(),
         },
-        ratio,
+        ratio: ratio.map(|ratio| ratio * per_spec_replica),
         highest_ratio: ratios.chain(composite_ratio).reduce(f64::max),
         scheduled: results.scheduled,
     })
+}
+
+/// Whether the value of a trigger, or else of the formula, is averaged over `status.replicas`.
+fn is_divided_by_status(spec: &ScalingSpec, trigger: Option<usize>) -> bool {
+    match trigger.map(|index| &spec.triggers[index].metric) {
+        Some(MetricSpec::External { target, .. } | MetricSpec::Object { target, .. }) => {
+            matches!(target, ValueTarget::AverageValue(_))
+        }
+        Some(MetricSpec::Resource { .. } | MetricSpec::Pods { .. }) => false,
+        None => (spec.scaling_modifiers.as_ref())
+            .is_some_and(|formula| formula.metric_type == ModifierMetricType::AverageValue),
+    }
 }
 
 /// Returns the ratio of value to target. `None` if the proposal comes from a fallback or a capacity floor.

@@ -139,3 +139,28 @@ fn without_a_hold_every_evaluation_can_reverse_the_last_change() {
         assert_eq!(target.replicas, replicas, "second {second}");
     }
 }
+
+#[test]
+fn a_status_that_follows_a_write_is_not_noise() {
+    let mut target = Target::new(spec(vec![external("queue", 1)]), 5);
+    target.spec.behavior = Some(neap_engine::Behavior::default());
+    for (second, load) in [(0, 6), (3, 7), (6, 8)] {
+        assert_eq!(
+            target.step_values(&[load], at(second)).write,
+            Some(load as i32)
+        );
+        let values = [crate::support::units(load)];
+        let lagging = neap_engine::Observation {
+            spec_replicas: target.replicas,
+            status_replicas: target.replicas - 1,
+            ready_replicas: None,
+            pods: &[],
+            selector_error: None,
+            readings: &[crate::support::value(&values, at(second))],
+            queues: &[],
+        };
+        target.state =
+            neap_engine::evaluate(&target.spec, &target.state, &lagging, at(second + 1)).state;
+        assert_eq!(target.step_values(&[load], at(second + 2)).write, None);
+    }
+}
