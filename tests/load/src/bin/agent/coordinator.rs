@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use neap_load::install_tls_provider;
 use neap_proto::node::agent_message::Message;
 use neap_proto::node::coordinator_message::Message as Down;
 use neap_proto::node::node_service_server::{NodeService, NodeServiceServer};
@@ -105,7 +104,6 @@ impl Coordinator {
     /// Starts a coordinator that requests all pods in `all` at 1 s, and the accept queue at `port` of the pods in
     /// `queues` at 10 Hz.
     pub(crate) async fn start(all: &[String], queues: &[String], port: u16) -> Result<Self> {
-        install_tls_provider()?;
         let ca_key = rcgen::KeyPair::generate()?;
         let mut params = rcgen::CertificateParams::new(Vec::new())?;
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);

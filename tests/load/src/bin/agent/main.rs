@@ -61,6 +61,7 @@ async fn measure(agent: PathBuf, phase: Duration) -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         bail!("only root can create cgroups and network namespaces");
     }
+    neap_load::install_tls_provider()?;
     let mut stop = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     tokio::select! {
         result = async {
