@@ -208,8 +208,8 @@ impl Parser {
             drop(packet);
             answer.await.map_err(|_| self.problem())
         };
-        let patience = deadline.since(SystemClock.boottime()) + GRACE;
-        match tokio::time::timeout(patience, self.ended.run_until_cancelled(ask)).await {
+        let max_wait = deadline.since(SystemClock.boottime()) + GRACE;
+        match tokio::time::timeout(max_wait, self.ended.run_until_cancelled(ask)).await {
             Ok(Some(answer)) => return answer,
             Ok(None) => {}
             Err(_) => self.fail("it did not answer".into()),

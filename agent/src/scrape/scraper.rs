@@ -40,7 +40,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The state of one endpoint.
 #[derive(Debug)]
-struct Target {
+struct EndpointState {
     /// Empty if the endpoint was withdrawn during a scrape.
     wanted: Arc<[Wanted]>,
     /// `None` during a scrape.
@@ -65,7 +65,7 @@ pub(super) struct Scraper {
     network: Arc<Network>,
     metrics: Arc<Metrics>,
     supervisor: Supervisor,
-    targets: HashMap<Arc<Endpoint>, Target>,
+    endpoint_states: HashMap<Arc<Endpoint>, EndpointState>,
     refused: Arc<[(DirectiveKey, Problem)]>,
     turns: Turns<Arc<Endpoint>>,
     scrapes: JoinSet<Finished>,
@@ -90,7 +90,7 @@ impl Scraper {
             network: Arc::new(network),
             metrics,
             supervisor: Supervisor::default(),
-            targets: HashMap::new(),
+            endpoint_states: HashMap::new(),
             refused: Arc::default(),
             turns: Turns::new(),
             scrapes: JoinSet::new(),
@@ -155,22 +155,22 @@ impl Scraper {
             .scrapes
             .endpoints
             .set(plan.endpoints.len() as i64);
-        self.targets.retain(|endpoint, target| {
-            target.wanted = plan
+        self.endpoint_states.retain(|endpoint, state| {
+            state.wanted = plan
                 .endpoints
                 .remove(&**endpoint)
                 .unwrap_or_default()
                 .into();
-            !target.wanted.is_empty() || target.link.is_none()
+            !state.wanted.is_empty() || state.link.is_none()
         });
         for (endpoint, wanted) in plan.endpoints {
-            let target = Target {
+            let state = EndpointState {
                 wanted: wanted.into(),
                 link: Some(Link::default()),
                 pace: Pace::default(),
                 due: BootTime::default(),
             };
-            self.targets.insert(Arc::new(endpoint), target);
+            self.endpoint_states.insert(Arc::new(endpoint), state);
         }
         self.refused = plan.refused.into();
         self.histories.set_directives(plan.retentions, now);
@@ -185,7 +185,7 @@ impl Scraper {
             .scrapes
             .history_bytes
             .set(self.histories.bytes() as i64);
-        if self.histories.is_empty() && self.targets.is_empty() {
+        if self.histories.is_empty() && self.endpoint_states.is_empty() {
             self.supervisor.stop();
             self.next_tick = None;
             return;
@@ -194,19 +194,22 @@ impl Scraper {
         let tick = tick_after(now) - TICK;
         self.cpu_shares = self.shares(Pace::cpu_us, CPU_PER_ENDPOINT, CPU_OF_ALL);
         self.sent_shares = self.shares(Pace::sent, SENT_PER_ENDPOINT, SENT_OF_ALL);
-        let slowed = self.targets.values().filter(|target| target.due > tick);
+        let slowed = self
+            .endpoint_states
+            .values()
+            .filter(|state| state.due > tick);
         self.metrics.scrapes.slowed.set(slowed.count() as i64);
 
         // Those that found no socket on earlier ticks come first.
-        let mut targets: Vec<_> = self.targets.iter().collect();
-        targets.sort_unstable_by_key(|(_, target)| target.due);
+        let mut endpoint_states: Vec<_> = self.endpoint_states.iter().collect();
+        endpoint_states.sort_unstable_by_key(|(_, state)| state.due);
         self.turns
-            .line_up(targets.into_iter().map(|(endpoint, target)| {
-                let is_due = target.link.is_some() && target.due <= tick;
+            .line_up(endpoint_states.into_iter().map(|(endpoint, state)| {
+                let is_due = state.link.is_some() && state.due <= tick;
                 (&endpoint.namespace, is_due.then(|| endpoint.clone()))
             }));
-        for (endpoint, target) in &mut self.targets {
-            if let Some(link) = &mut target.link
+        for (endpoint, state) in &mut self.endpoint_states {
+            if let Some(link) = &mut state.link
                 && !self.turns.may_keep(&endpoint.namespace)
             {
                 link.close();
@@ -219,9 +222,9 @@ impl Scraper {
     }
 
     fn shares(&self, cost: fn(&Pace) -> u64, of_one: u64, of_all: u64) -> HashMap<Arc<str>, u64> {
-        let targets = self.targets.iter();
-        let demands =
-            targets.map(|(endpoint, target)| (&endpoint.namespace, cost(&target.pace).min(of_one)));
+        let endpoint_states = self.endpoint_states.iter();
+        let demands = endpoint_states
+            .map(|(endpoint, state)| (&endpoint.namespace, cost(&state.pace).min(of_one)));
         fair::limits(demands, of_all)
     }
 
@@ -242,10 +245,10 @@ impl Scraper {
     /// Returns whether a scrape has started.
     fn start(&mut self, endpoint: &Arc<Endpoint>, now: BootTime) -> bool {
         // It may have been withdrawn while it waited.
-        let Some(target) = self.targets.get_mut(endpoint) else {
+        let Some(state) = self.endpoint_states.get_mut(endpoint) else {
             return false;
         };
-        let Some(mut link) = target.link.take() else {
+        let Some(mut link) = state.link.take() else {
             return false;
         };
         let tick = tick_after(now) - TICK;
@@ -259,7 +262,7 @@ impl Scraper {
                 Ok(Order {
                     endpoint: endpoint.clone(),
                     port,
-                    wanted: target.wanted.clone(),
+                    wanted: state.wanted.clone(),
                     parser: self.supervisor.parser(tick, &self.metrics)?,
                     may_keep: self.turns.may_keep(&endpoint.namespace),
                 })
@@ -284,9 +287,9 @@ impl Scraper {
             }
             Err(problem) => {
                 link.close();
-                target.link = Some(link);
-                target.due = tick + TICK;
-                for wanted in &*target.wanted.clone() {
+                state.link = Some(link);
+                state.due = tick + TICK;
+                for wanted in &*state.wanted.clone() {
                     self.record(&wanted.key, now, TICK, Err(problem.clone()));
                 }
                 self.send_by(now + BATCH_TIME);
@@ -307,11 +310,11 @@ impl Scraper {
         let (now, cpu_before) = (SystemClock.boottime(), cpu_time());
         let namespace = &order.endpoint.namespace;
         self.turns.end(namespace);
-        let Some(target) = self.targets.get_mut(&order.endpoint) else {
+        let Some(state) = self.endpoint_states.get_mut(&order.endpoint) else {
             return;
         };
-        if target.wanted.is_empty() {
-            self.targets.remove(&order.endpoint);
+        if state.wanted.is_empty() {
+            self.endpoint_states.remove(&order.endpoint);
             return;
         }
         // Without an answer, the pod has had no work.
@@ -338,22 +341,22 @@ impl Scraper {
             outcomes.push(outcome);
         }
         let cpu = cpu + cpu_time().saturating_sub(cpu_before);
-        target.pace.record(Cost {
+        state.pace.record(Cost {
             bytes: answer.bytes,
             cpu_us: answer.cpu_us.saturating_add(micros(cpu)),
             answer_us: micros(answer_time),
             sent: sent as u64,
         });
-        let interval = target.pace.interval(Share {
+        let interval = state.pace.interval(Share {
             cpu_us: *self.cpu_shares.get(namespace).unwrap_or(&u64::MAX),
             sent: *self.sent_shares.get(namespace).unwrap_or(&u64::MAX),
         });
-        target.due = tick + interval;
+        state.due = tick + interval;
         // During a longer interval, an open socket would keep the network namespace of an ended pod alive.
         if interval > TICK || !self.turns.may_keep(namespace) {
             link.close();
         }
-        target.link = Some(link);
+        state.link = Some(link);
         self.metrics.scrapes.requests.inc();
         self.metrics.scrapes.received_bytes.inc_by(answer.bytes);
 

@@ -71,7 +71,7 @@ impl Job {
     }
 
     /// Time for which the job can wait for its socket.
-    pub(super) fn patience(&self, now: BootTime) -> Duration {
+    pub(super) fn max_wait(&self, now: BootTime) -> Duration {
         if self.is_ready {
             Duration::ZERO
         } else {

@@ -90,7 +90,7 @@ impl Parser {
     /// Sleeps until there is work, and marks the jobs that have some. Returns whether there are requests.
     fn wait(&mut self) -> io::Result<bool> {
         let now = SystemClock.boottime();
-        let pauses = self.jobs.iter().map(|job| job.patience(now));
+        let pauses = self.jobs.iter().map(|job| job.max_wait(now));
         let timeout = pauses
             .min()
             .and_then(|pause| Timespec::try_from(pause).ok());

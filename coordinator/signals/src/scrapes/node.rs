@@ -29,7 +29,7 @@ pub(super) struct Node {
     pub(super) slots: BTreeMap<SlotKey, Slot>,
     /// The open stream of its agent.
     pub(super) stream: Option<Stream>,
-    /// When it was first noticed that there is none.
+    /// When the node was first observed without a stream.
     pub(super) without_stream_since: Option<BootTime>,
     /// Notified when a request changes.
     pub(super) requests_changed: watch::Sender<()>,
@@ -48,7 +48,7 @@ pub(super) struct Slot {
     pub(super) request: Option<Request>,
     /// An object is listed once for each of its queries with this need.
     pub(super) readers: Vec<ObjectKey>,
-    /// Who pays for the history. Empty for scrapes that were never requested.
+    /// The namespace whose share the history counts against. Empty for scrapes that were never requested.
     pub(super) namespace: Arc<str>,
     pub(super) history: History,
     /// Time of the last successful scrape. It outlasts the history.

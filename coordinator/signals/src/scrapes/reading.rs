@@ -8,7 +8,7 @@ use neap_units::clock::BootTime;
 
 use super::history::History;
 
-/// Steps for looking at one pod, besides its samples.
+/// Steps that one pod costs, besides its samples.
 pub(super) const STEPS_PER_POD: u64 = 50;
 
 /// The value of a `pod-metric` trigger.

@@ -27,7 +27,7 @@ const IDLE_RECHECK: Duration = Duration::from_secs(5);
 /// Time for which a reading is reused, for each step that it took. So the cost of a trigger does not grow with the
 /// number of nodes that report changes.
 const REUSE_PER_STEP: Duration = Duration::from_micros(1);
-/// Time for which a pod that is no longer ready is still missed. An overloaded one fails its probes too.
+/// For this time after its last scrape, an unready pod makes the result incomplete: an overloaded one fails its probes too.
 const MISSED_FOR: Duration = Duration::from_secs(120);
 /// Time in which an agent connects again, or to a new leader.
 const CONNECTING_TIME: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ pub struct ScrapeSubscription {
 struct Subscribed {
     /// Without pods if it is refused.
     subscription: ScrapeSubscription,
-    /// What counts against the limit of the namespace. Pods that cannot be read count too: looking at them takes time.
+    /// What counts against the limit of the namespace. Pods that cannot be read count too: checking them takes time.
     requests: usize,
     /// `None` if it is refused, because of that limit.
     slots: Option<Vec<(NodeName, SlotKey)>>,
@@ -115,7 +115,7 @@ impl ScrapeStore {
         }
     }
 
-    /// Returns the value of a trigger; `None` if `object` has to subscribe with it, perhaps again.
+    /// Returns the value of a trigger; `None` if it is not subscribed, or was refused and would fit now.
     pub fn read(
         &self,
         object: &ObjectKey,
@@ -215,7 +215,7 @@ impl ScrapeStore {
         let input = self.inputs(metric, query, [pod].into_iter(), now).pop()?;
         let value = |steps: &mut u64| input.value(query, steps, now).value.ok();
         let (value, _) = self.with_steps(&pod.namespace, now, value);
-        // Its default says nothing about a pod that the query leaves out.
+        // For a pod that the query excludes, the value would only be its default.
         value.filter(|_| query.selects_pod(&pod.name, &pod.namespace))
     }
 
@@ -266,10 +266,8 @@ impl ScrapeStore {
         now: BootTime,
     ) -> Vec<PodInput<'a>> {
         let id = Need::id_of(metric, query);
-        let pods: Vec<_> = pods.collect();
         let state = self.state.lock();
-        let input = |pod| state.input(metric, pod, id, now);
-        pods.into_iter().map(input).collect()
+        pods.map(|pod| state.input(metric, pod, id, now)).collect()
     }
 }
 

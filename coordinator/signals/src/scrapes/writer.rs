@@ -22,7 +22,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum length of a problem, bytes.
 const MAX_PROBLEM: usize = 256;
 
-/// The end of one stream. A newer stream of the same node makes it ineffective.
+/// Writes the scrapes of one stream, until a newer stream of the same node replaces it.
 #[derive(Debug)]
 pub struct ScrapeWriter {
     store: Arc<ScrapeStore>,
@@ -115,7 +115,7 @@ fn append(
     }
     let last = slot.history.scrapes().last();
     let series = if scrape.same_series {
-        // They were dropped, and the agent repeats them within a minute. The reason still holds.
+        // If the history was cleared, its problem stays until the agent lists the series again, within a minute.
         let unknown = || slot.problem.as_deref().unwrap_or(NO_SERIES).to_owned();
         Some(last.ok_or_else(unknown)?.series.clone())
     } else {
