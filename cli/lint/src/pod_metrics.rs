@@ -1,7 +1,7 @@
-//! Compares `pod-metric` triggers with what the pods of their target allow.
+//! Compares `pod-metric` triggers with what the pods of their target allow, and with what scaling in needs.
 
 use k8s_openapi::api::core::v1::{ContainerPort, PodSpec, PodTemplateSpec};
-use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS};
+use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS, SCALE_IN};
 use neap_cluster::MetricsConsent;
 use neap_triggers::{BuiltTrigger, PodPort, Source, pod_metric_preset};
 
@@ -10,6 +10,31 @@ use crate::finding::Severity::Warning;
 
 /// The name of the port of Istio's sidecar, whose number the preset has.
 const ISTIO_PORT_NAME: &str = "http-envoy-prom";
+
+/// Has a value above 0 only on the pods that run a job. yabeda-sidekiq has no series with their number.
+const SIDEKIQ_OWN_WORK: &str = "count(sidekiq_running_job_runtime_seconds > 0) or vector(0)";
+
+/// Reports if the query by which scaling in chooses pods has the same value on all of them.
+pub(crate) fn check_ranking(triggers: &[BuiltTrigger], findings: &mut Findings<'_>) {
+    let first = triggers.iter().find_map(|trigger| match &trigger.source {
+        Source::PodMetric(metric) if metric.selector.is_none() => Some((trigger.index, metric)),
+        _ => None,
+    });
+    if let Some(((index, metric), sidekiq)) = first.zip(pod_metric_preset("sidekiq"))
+        && metric.query.text() == sidekiq.query
+    {
+        findings.add(
+            Warning,
+            "same-work-on-all-pods",
+            &format!("spec.triggers[{index}].metadata.preset"),
+            format!("{SCALE_IN} cannot tell busy pods from idle ones: each reports the jobs of all"),
+            format!(
+                "put a pod-metric trigger before it, with port {}, the same threshold and the query {SIDEKIQ_OWN_WORK}",
+                metric.port
+            ),
+        );
+    }
+}
 
 /// Reports why the pods of `template` would not be read. These are warnings, because a patch or a webhook may add
 /// what is missing.

@@ -3,6 +3,7 @@
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::PodSpec;
 use neap_api::http::HttpScaledObject;
+use neap_api::keys::ScaleIn;
 use neap_api::validate::{self, Request, Surroundings, Workload};
 use neap_api::{AuthenticationRef, ScaleTrigger, ScaledJob, ScaledObject};
 use neap_engine::Settings;
@@ -39,7 +40,11 @@ pub(crate) fn check_object(
     report_triggers(&object.spec.triggers, &triggers, neighbours, findings);
     add_warnings(lint::pod_metric_hints(&object), findings);
     let template = neighbours.template(document, &object.spec.scale_target_ref);
+    let ranks_pods = ScaleIn::of(&object).is_some();
     let built = check_compilation(object, triggers, findings);
+    if ranks_pods {
+        pod_metrics::check_ranking(&built, findings);
+    }
     if let Some(template) = template {
         pod_metrics::check(&built, &template, findings);
     }

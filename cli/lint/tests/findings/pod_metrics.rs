@@ -98,6 +98,37 @@ fn the_pods_of_the_target_must_allow_the_port_and_the_path() {
 }
 
 #[test]
+fn scaling_in_cannot_rank_pods_by_the_preset_for_sidekiq() {
+    const OWN_WORK: &str = "count(sidekiq_running_job_runtime_seconds > 0) or vector(0)";
+    let ranked = |triggers: &[&str]| {
+        let trigger =
+            |fields| format!("{{type: pod-metric, metadata: {{threshold: '8', {fields}}}}},");
+        let triggers: String = triggers.iter().map(trigger).collect();
+        let spec = format!(
+            "{{scaleTargetRef: {{name: web}}, minReplicaCount: 1, triggers: [{triggers}]}}"
+        );
+        object("keda.sh/v1alpha1", "ScaledObject", "web", &spec).replace(
+            "metadata: {name: web}",
+            "metadata: {name: web, annotations: {neap.dev/scale-in: idle-only}}",
+        )
+    };
+    let (sidekiq, others) = ("preset: sidekiq", "preset: puma, podSelector: app=api");
+    for triggers in [&[sidekiq][..], &[others, sidekiq]] {
+        assert_finds(
+            &ranked(triggers),
+            "Warning same-work-on-all-pods 4",
+            OWN_WORK,
+        );
+    }
+    assert_clean(&ranked(&[
+        &format!("port: '9394', query: '{OWN_WORK}'"),
+        sidekiq,
+    ]));
+    assert_clean(&ranked(&[&format!("{sidekiq}, query: '{OWN_WORK}'")]));
+    assert_clean(&ranked(&["preset: sidekiq, podSelector: app=exporter"]));
+}
+
+#[test]
 fn a_query_of_the_targets_own_pods_gets_a_hint() {
     let prometheus = |minimum, query: &str| {
         scaled_object(
