@@ -11,6 +11,7 @@ mod hosts;
 mod metrics_api_http;
 mod pod_metric_nginx;
 mod pod_metric_presets;
+mod pod_metric_servers;
 mod prometheus_http;
 mod rabbitmq_http;
 mod tls;

@@ -10,15 +10,16 @@ use neap_triggers::pod_metric_preset;
 
 use crate::pod_metric_presets::value;
 
-struct Process(Child);
+pub(crate) struct Process(pub(crate) Child);
 
 impl Process {
-    fn start(program: &str, arguments: &[&str]) -> Self {
+    pub(crate) fn start(program: &str, arguments: &[&str]) -> Self {
         let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
         let mut command = Command::new(program);
         let command = command
             .env("PATH", path)
             .args(arguments)
+            .stdout(Stdio::null())
             .stderr(Stdio::null());
         Self(command.spawn().expect(program))
     }
@@ -31,7 +32,7 @@ impl Drop for Process {
     }
 }
 
-fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let found = (0..600).find_map(|_| {
         attempt().or_else(|| {
             std::thread::sleep(Duration::from_millis(50));
@@ -41,7 +42,7 @@ fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     found.expect(what)
 }
 
-fn send(socket: &Path, request: &str) -> UnixStream {
+pub(crate) fn send(socket: &Path, request: &str) -> UnixStream {
     let mut stream = wait_for("the server listens", || UnixStream::connect(socket).ok());
     stream
         .set_read_timeout(Some(Duration::from_secs(30)))

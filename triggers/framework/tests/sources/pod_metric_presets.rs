@@ -131,6 +131,25 @@ fn triton_gets_the_running_requests_from_their_time() {
 }
 
 #[test]
+fn triton_counts_a_request_of_a_marked_ensemble_once() {
+    let model = |labels: &str, pending, [request, queue]: [u32; 2]| {
+        format!(
+            "nv_inference_pending_request_count{{{labels}}} {pending}
+            nv_inference_request_duration_us{{{labels}}} {request}000000/s
+            nv_inference_queue_duration_us{{{labels}}} {queue}000000/s
+            nv_inference_request_success{{{labels}}} 40/s\n"
+        )
+    };
+    let plain = model(r#"model="first""#, 0, [1, 0]);
+    let steps = plain.clone() + &model(r#"model="second""#, 6, [8, 6]);
+    let marked = steps.clone() + &model(r#"_kind="ensemble",model="both""#, 0, [9, 0]);
+    assert_eq!(load("triton", &[&marked]), Some(9.0));
+    assert_eq!(queue("triton", &[&marked, &plain]), [6.0, 80.0]);
+    let unmarked = steps + &model(r#"model="both""#, 0, [9, 0]);
+    assert_eq!(load("triton", &[&unmarked]), Some(18.0));
+}
+
+#[test]
 fn envoy_leaves_out_its_admin_listener() {
     let pod = r#"envoy_http_downstream_rq_active{envoy_http_conn_manager_prefix="admin"} 1
         envoy_http_downstream_rq_active{envoy_http_conn_manager_prefix="ingress"} 7
@@ -187,14 +206,33 @@ fn the_scrape_is_not_counted_as_work() {
         phpfpm_listen_queue{pool="www"} 2
         phpfpm_listen_queue{pool="admin"} 0"#;
     assert_eq!(load("php-fpm", &[pools, pools]), Some(12.0));
+}
 
+#[test]
+fn spring_boot_leaves_out_the_scrape_only_on_the_main_port() {
+    let scraped =
+        r#"http_server_requests_seconds_count{outcome="SUCCESS",uri="/actuator/prometheus"} 9"#;
     for suffix in ["count", "gcount", "active_count"] {
         let active = |method, count| {
             format!(
                 "http_server_requests_active_seconds_{suffix}{{method=\"{method}\",uri=\"UNKNOWN\",}} {count}\n"
             )
         };
-        let (idle, busy) = (active("GET", 1), active("GET", 3) + &active("POST", 4));
+        let management = active("GET", 3) + &active("POST", 4);
+        let (idle, busy) = (active("GET", 1) + scraped, management.clone() + scraped);
         assert_eq!(load("spring-boot", &[&idle, &busy]), Some(6.0), "{suffix}");
+        assert_eq!(load("spring-boot", &[&management, &busy]), Some(13.0));
     }
+}
+
+#[test]
+fn spring_boot_is_idle_before_its_first_request_but_unread_if_it_does_not_count_them() {
+    let unused = "jvm_compilation_time_ms_total{compiler=\"HotSpot\"} 900\n";
+    assert_eq!(load("spring-boot", &[unused]), Some(0.0));
+    let finished = r#"http_server_requests_seconds_count{outcome="SUCCESS",uri="/cart"} 9"#;
+    for pod in [finished, &format!("{unused}{finished}")] {
+        assert!(load("spring-boot", &[pod]).is_some_and(f64::is_nan));
+    }
+    let other = "jvm_info{version=\"17\"} 1\njvm_threads_live_threads 20";
+    assert_eq!(load("spring-boot", &[other]), None);
 }

@@ -71,17 +71,23 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
         ]),
     },
     // No gauge has the running requests. Their mean number is the time that they took per second (Little's law).
+    // An ensemble has the same series and labels as a model, and its time includes that of its steps. Only a tag in its
+    // configuration can mark it. A request then waits and runs in the steps, and is finished in the ensemble.
     Preset {
         name: "triton",
         port: 8002,
         path: DEFAULT_PATH,
         query: concat!(
-            "sum(nv_inference_pending_request_count) + (sum(rate(nv_inference_request_duration_us[10s]))",
-            " - sum(rate(nv_inference_queue_duration_us[10s]))) / 1e6",
+            "sum(nv_inference_pending_request_count)",
+            r#" + (sum(rate(nv_inference_request_duration_us{_kind!="ensemble"}[10s]))"#,
+            r#" - sum(rate(nv_inference_queue_duration_us{_kind!="ensemble"}[10s]))) / 1e6"#,
         ),
         queue: Some([
             "sum(nv_inference_pending_request_count)",
-            "sum(rate(nv_inference_request_success[5s]))",
+            concat!(
+                r#"sum(sum by (pod) (rate(nv_inference_request_success{_kind="ensemble"}[5s])) > 0"#,
+                " or sum by (pod) (rate(nv_inference_request_success[5s])))",
+            ),
         ]),
     },
     // The scrape is a request of the admin listener. `usedonly` would hide the gauge until the first request, and an
@@ -138,14 +144,22 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
         query: "sum(clamp_min(phpfpm_active_processes - 1, 0)) + sum(phpfpm_listen_queue)",
         queue: None,
     },
-    // The suffix depends on Micrometer's version and on histograms. The scrape is active too, and no label marks it.
+    // The suffix depends on Micrometer's version and on histograms. Each pod takes the first case that has a value.
     Preset {
         name: "spring-boot",
         port: 8080,
         path: "/actuator/prometheus",
         query: concat!(
-            "sum(clamp_min(sum by (pod) ",
-            r#"({__name__=~"http_server_requests_active_seconds_(count|gcount|active_count)"}) - 1, 0))"#,
+            // On the main port the scrape is active too. Only finished requests have their URI.
+            r#"sum(clamp_min(sum by (pod) ({__name__=~"http_server_requests_active_seconds_(count|gcount|active_count)"})"#,
+            r#" - group by (pod) (http_server_requests_seconds_count{outcome="SUCCESS",uri=~".*/(prometheus|metrics)"}), 0)"#,
+            // On a management port it is not.
+            r#" or sum by (pod) ({__name__=~"http_server_requests_active_seconds_(count|gcount|active_count)"})"#,
+            // The pod serves requests without counting the active ones, as Boot 2 does, and 4.2 by default.
+            // NaN makes it unread.
+            r#" or NaN * group by (pod) (http_server_requests_seconds_count{outcome="SUCCESS"})"#,
+            // It has had no request yet. Boot has this series from version 3 on.
+            " or 0 * group by (pod) (jvm_compilation_time_ms_total))",
         ),
         queue: None,
     },
@@ -158,7 +172,8 @@ pub fn pod_metric_preset(name: &str) -> Option<&'static Preset> {
 }
 
 /// Returns whether a pod's `path` may be read without its annotation.
-pub(super) fn is_usual_path(path: &str) -> bool {
+#[must_use]
+pub fn is_usual_path(path: &str) -> bool {
     let mut presets = POD_METRIC_PRESETS.iter();
     path == DEFAULT_PATH
         || presets.any(|preset| [preset.path, preset.unfiltered_path()].contains(&path))
