@@ -1,7 +1,8 @@
 //! Reads the Prometheus and OpenMetrics text that pods expose, and keeps only the selected series.
 //!
-//! Labels are those that Prometheus 3 would store. An empty one is absent, `pod` and `namespace` get the prefix
-//! `exported_`, and numbers in `le` and `quantile` have one spelling. Timestamps and exemplars are ignored.
+//! As in Prometheus, an empty label is absent, and `pod` and `namespace` get the prefix `exported_`. Numbers in `le` and
+//! `quantile` have one spelling, whatever the metric's type. Timestamps and exemplars are ignored, and of two samples of
+//! one series the first counts.
 
 mod bound;
 mod digest;

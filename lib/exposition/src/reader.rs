@@ -26,7 +26,7 @@ pub struct Selected {
 /// Reads one answer for several filters. It holds one line and the selected series.
 ///
 /// For speed, a line whose metric no filter selects is not read beyond its `{`. The first sample is always read in
-/// full, so another format is an error. As in Prometheus' text format, the last line needs no line feed and `# EOF`
+/// full, so another format is an error. As in Prometheus, the last line needs no line feed, and `# EOF`
 /// is a comment. So the caller has to notice an answer that was cut off.
 #[derive(Debug)]
 pub struct Reader {

@@ -36,6 +36,8 @@ pub(super) struct Response {
     keeps_alive: bool,
     bytes: u64,
     body_bytes: u64,
+    /// Whether the body so far ends with a line feed.
+    ends_line: bool,
 }
 
 impl Response {
@@ -68,6 +70,7 @@ impl Response {
                 return Err(too_large());
             }
             body(part)?;
+            self.ends_line = part.ends_with(b"\n");
             bytes = rest;
             self.state = match (self.state, left - part.len() as u64) {
                 (State::Sized(_), 0) => State::Complete,
@@ -172,6 +175,12 @@ impl Response {
             return Err(Reason::Connection
                 .because("the connection was closed before the answer was complete"));
         }
+        // A server that dies within `queue 1234` must not report 12.
+        if !self.ends_line {
+            return Err(Reason::Connection.because(
+                "the answer may be cut off: it has no Content-Length and does not end with a line feed",
+            ));
+        }
         self.state = State::Complete;
         Ok(())
     }
@@ -221,6 +230,15 @@ mod tests {
     }
 
     const CHUNKED: &str = "HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\n\r\n1;x=y\r\na\r\n3\r\n 1\n\r\n0\r\nT: v\r\n\r\n";
+
+    #[test]
+    fn an_answer_without_a_length_must_end_with_a_whole_line() {
+        for body in ["", "queue 12"] {
+            let text = format!("HTTP/1.0 200 OK\r\n\r\n{body}");
+            let error = read(text.as_bytes(), 7).unwrap_err();
+            assert!(error.contains("may be cut off"), "{error}");
+        }
+    }
 
     #[test]
     fn each_framing_gives_the_body_however_it_is_cut() {

@@ -123,6 +123,13 @@ fn filter() -> Result<BpfProgram, BackendError> {
         (libc::SYS_write, 0, SeccompCmpOp::Eq, 1),
         // The next socket that it receives would otherwise become descriptor 1.
         (libc::SYS_close, 0, SeccompCmpOp::Gt, 2),
+        // The unwinder needs it at the first panic, which would otherwise end the process.
+        (
+            libc::SYS_futex,
+            1,
+            SeccompCmpOp::Eq,
+            libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG,
+        ),
         // Memory that is shared, grows down or has become read-only does not count as data.
         (libc::SYS_mmap, 3, other_flags, 0),
         (
@@ -164,7 +171,7 @@ mod tests {
             assert!(
                 text.ends_with(&format!(
                     "allowed: {:?}, refused: {:?}",
-                    [true; 4], [true; 9]
+                    [true; 5], [true; 9]
                 )),
                 "{text}"
             );
@@ -211,6 +218,7 @@ mod tests {
             close(given.into_raw_fd()).is_none(),
             protect(writable).is_none(),
             Vec::<u8>::new().try_reserve(1 << 20).is_ok(),
+            std::panic::catch_unwind(|| panic!("a bug")).is_err(),
         ];
         let report = format!("allowed: {allowed:?}, refused: {refused:?}");
         rustix::io::write(io::stdout(), report.as_bytes()).unwrap();
