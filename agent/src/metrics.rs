@@ -249,25 +249,48 @@ impl Metrics {
 
     fn register_scrapes(&mut self) {
         let (registry, scrapes) = (&mut self.registry, &self.scrapes);
-        let help = "Ports and paths of pods whose metrics are read";
-        registry.register("scrape_endpoints", help, scrapes.endpoints.clone());
-        let help = "Endpoints that were left out in the last second, because they are costly";
-        registry.register("scrape_endpoints_slowed", help, scrapes.slowed.clone());
-        let help = "Attempts to read an endpoint";
-        registry.register("scrapes", help, scrapes.requests.clone());
-        let help = "Results of queries that are problems, by reason: directive, connection, timeout, answer, limit or parser";
-        registry.register("scrape_failures", help, scrapes.failures.clone());
-        let (help, received) = ("Answers of pods", scrapes.received_bytes.clone());
-        registry.register_with_unit("scrape_received", help, Unit::Bytes, received);
-        let (help, history) = (
+        registry.register(
+            "scrape_endpoints",
+            "Ports and paths of pods whose metrics are read",
+            scrapes.endpoints.clone(),
+        );
+        registry.register(
+            "scrape_endpoints_slowed",
+            "Costly endpoints whose scrape was skipped in the last second",
+            scrapes.slowed.clone(),
+        );
+        registry.register(
+            "scrapes",
+            "Attempts to read an endpoint",
+            scrapes.requests.clone(),
+        );
+        registry.register(
+            "scrape_failures",
+            "Failed readings of a pod for a query, by reason",
+            scrapes.failures.clone(),
+        );
+        registry.register_with_unit(
+            "scrape_received",
+            "Answers of pods",
+            Unit::Bytes,
+            scrapes.received_bytes.clone(),
+        );
+        registry.register_with_unit(
+            "scrape_history",
             "Results that are kept for the next leader",
+            Unit::Bytes,
             scrapes.history_bytes.clone(),
         );
-        registry.register_with_unit("scrape_history", help, Unit::Bytes, history);
-        let help = "Results that were dropped early, because the history was full";
-        registry.register("scrape_results_evicted", help, scrapes.evicted.clone());
-        let help = "Starts of the process that parses the answers of pods";
-        registry.register("scrape_parser_starts", help, scrapes.parser_starts.clone());
+        registry.register(
+            "scrape_results_evicted",
+            "Results that were dropped early, because the history was full",
+            scrapes.evicted.clone(),
+        );
+        registry.register(
+            "scrape_parser_starts",
+            "Starts of the process that parses the answers of pods",
+            scrapes.parser_starts.clone(),
+        );
     }
 
     fn register_machine(&mut self) {
