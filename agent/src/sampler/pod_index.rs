@@ -1,4 +1,4 @@
-//! What the sampler and the scraper tell each other about pods: which exist, and which connections are the agent's.
+//! What the sampler and the scraper share: which pods exist, and which connections are the agent's.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

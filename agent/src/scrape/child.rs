@@ -156,13 +156,13 @@ impl Parser {
             if answer.token == 0 {
                 return Err(io::Error::other(answer.problem.unwrap_or_default().text));
             }
-            let asker = self
+            let reply = self
                 .waiting
                 .lock()
                 .remove(&answer.token)
                 .ok_or_else(invalid)?;
             // Fails if the parser has just been given up.
-            let _ = asker.send(answer);
+            let _ = reply.send(answer);
         }
     }
 
@@ -195,8 +195,8 @@ impl Parser {
                 .collect(),
         }
         .encode_to_vec();
-        let (asker, answer) = oneshot::channel();
-        self.waiting.lock().insert(token, asker);
+        let (reply, answer) = oneshot::channel();
+        self.waiting.lock().insert(token, reply);
         let ask = async {
             let send = || send(&self.requests, &packet, socket);
             if let Err(error) = self.requests.async_io(Interest::WRITABLE, send).await {

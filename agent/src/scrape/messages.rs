@@ -34,7 +34,7 @@ pub(super) struct Request {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Answer {
-    /// 0 if the parser cannot work at all. `problem` says why.
+    /// 0 if the parser cannot work at all. `problem` has the reason.
     #[prost(uint64, tag = "1")]
     pub(super) token: u64,
     /// CLOCK_BOOTTIME of the first byte; 0 if there was none.

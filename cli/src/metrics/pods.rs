@@ -1,4 +1,4 @@
-//! Finds the pods to read, and says what would keep the agent from reading them.
+//! Finds the pods to read, and reports what would keep the agent from reading them.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use neap_api::Selector;
 use neap_cluster::{METRICS_LOOPBACK_PORTS, METRICS_PATHS, MetricsConsent};
-use neap_triggers::{POD_METRIC_PRESETS, PodPort};
+use neap_triggers::{PodPort, is_usual_metrics_path};
 use serde_json::Value;
 
 use super::source::{Found, Place, Source};
@@ -188,17 +188,13 @@ fn obstacles(pod: &Pod, port: u16, path: &str) -> Vec<String> {
     let is_read_inside = consent.loopback_ports.contains(&port) && !has_host_network;
     let is_declared =
         declared_ports(pod).any(|declared| declared.container_port == i32::from(port));
-    let is_usual = path == DEFAULT_PATH
-        || POD_METRIC_PRESETS
-            .iter()
-            .any(|preset| path == preset.path || path == preset.unfiltered_path());
     let mut obstacles = Vec::new();
     if !is_declared && !is_read_inside {
         obstacles.push(format!(
             "it does not declare TCP port {port}; add a containerPort or, without hostNetwork, the annotation {METRICS_LOOPBACK_PORTS}"
         ));
     }
-    if !is_usual && !consent.paths.iter().any(|allowed| **allowed == *path) {
+    if !is_usual_metrics_path(path) && !consent.paths.iter().any(|allowed| **allowed == *path) {
         obstacles.push(format!(
             "it does not allow the path {path}; add it to the annotation {METRICS_PATHS}"
         ));

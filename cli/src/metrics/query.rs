@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use neap_exposition::{Filter, Reader, Scrape, Selected, Selection};
 use neap_promql::{PodScrapes, Query};
+use neap_triggers::PodMetric;
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -20,8 +21,6 @@ use crate::table::Table;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Scrapes that are so many milliseconds apart have missed one.
 const GAP_MS: i64 = 1_900;
-/// Maximum of a pod's series times the seconds of the window, as for a trigger.
-const MAX_VALUES: usize = 60_000;
 /// The work that one evaluation may do. It takes about a second.
 const MAX_STEPS: u64 = 100_000_000;
 
@@ -56,7 +55,7 @@ pub(super) async fn run(
     let seconds = usize::try_from(query.longest_window().as_secs()).unwrap_or(usize::MAX);
     let scraper = Scraper {
         filter: Arc::new(filter.map_err(|error| CliError::client(format!("--query: {error}")))?),
-        max_series: Selection::MAX_SERIES.min(MAX_VALUES / seconds.max(1)),
+        max_series: Selection::MAX_SERIES.min(PodMetric::MAX_VALUES as usize / seconds.max(1)),
         length: reading_time(query, found, max_time)?,
     };
     if !query.is_single() {

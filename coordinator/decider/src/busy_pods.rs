@@ -16,7 +16,7 @@ use super::context::Context;
 use super::mass_scale_down::may_be_held;
 use super::pod_work::WorkSource;
 use super::queue_meters::revision;
-use super::scale_client::Marking;
+use super::scale_client::CostWrite;
 use super::target::Target;
 
 /// A target whose busy pods stay is evaluated again after this time. Agents measure their work as often.
@@ -164,9 +164,7 @@ impl ReadyPods {
         let staying = busy + unknown;
         let pods = match unknown {
             0 => format!("{busy} of {ready} ready pods have work"),
-            _ => {
-                format!("{busy} of {ready} ready pods have work, and that of {unknown} is unknown")
-            }
+            _ => format!("{busy} of {ready} ready pods have work, and {unknown} cannot be read"),
         };
         let can_choose = self.has_replica_sets && !self.is_rolling_out;
         let beyond_costs = ready.saturating_sub(DeletionCosts::MAX_PODS);
@@ -235,11 +233,11 @@ fn has_replica_sets(target: &Target) -> bool {
 }
 
 /// Returns the costs that precede a write which is about to be sent.
-pub(super) fn marking(
+pub(super) fn cost_write(
     target: &mut Target,
     removal: &Removal,
     context: &Context,
-) -> Option<Marking> {
+) -> Option<CostWrite> {
     let (pods, is_required) = match removal {
         Removal::Chosen { pods, is_required } => (pods.clone(), *is_required),
         Removal::Unguided(reason) => {
@@ -251,7 +249,7 @@ pub(super) fn marking(
     let writer = context.parts.deletion_costs.clone()?;
     let costs = DeletionCosts::new(pods, context.parts.clock.wall(), target.removals.last_cost);
     target.removals.last_cost = Some(costs.cost());
-    Some(Marking {
+    Some(CostWrite {
         writer,
         costs,
         is_required,
@@ -260,7 +258,11 @@ pub(super) fn marking(
 }
 
 /// Processes the result of the costs that preceded a write.
-pub(super) fn on_marked(target: &mut Target, result: &Result<(), StatusError>, context: &Context) {
+pub(super) fn on_costs_written(
+    target: &mut Target,
+    result: &Result<(), StatusError>,
+    context: &Context,
+) {
     let failures = &mut target.removals.failures;
     *failures = result.as_ref().map_or(failures.saturating_add(1), |()| 0);
     match result {

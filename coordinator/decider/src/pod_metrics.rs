@@ -1,8 +1,6 @@
 //! What `pod-metric` triggers need of the agents, and their queues.
 
-use std::sync::Arc;
-
-use neap_cluster::{ClusterCache, PodInfo};
+use neap_cluster::ClusterCache;
 use neap_signals::scrapes::{PodMetricReading, QueueReading, ScrapeSubscription};
 use neap_triggers::Source;
 use neap_units::QueueCounters;
@@ -24,16 +22,11 @@ pub(super) fn subscriptions(target: &Target, cache: &ClusterCache) -> Vec<Scrape
         let Source::PodMetric(metric) = &built.source else {
             return None;
         };
-        let mut pods: Vec<Arc<PodInfo>> = match &metric.selector {
+        let pods = match &metric.selector {
             Some(selector) => cache.pods_matching(&target.key.namespace, selector),
             None => target.pods.iter().map(|pod| pod.info.clone()).collect(),
         };
-        pods.retain(|pod| pod.is_active());
-        Some(ScrapeSubscription {
-            trigger,
-            metric: metric.clone(),
-            pods: pods.into(),
-        })
+        Some(ScrapeSubscription::new(trigger, metric, pods))
     };
     triggers.filter_map(subscription).collect()
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neap_api::POD_METRIC;
 use neap_api::keys::ScaleIn;
 use neap_cluster::PodInfo;
 use neap_signals::{PodNetwork, SamplingKind, SamplingRequest, SeriesKey, Signal, SignalStore};
@@ -33,7 +34,7 @@ impl<'a> WorkSource<'a> {
                     return Some(Self::Metric(metric));
                 }
                 // Connections are no substitute: a worker may be busy without any.
-                Source::Invalid(_) if spec.type_ == "pod-metric" => return None,
+                Source::Invalid(_) if spec.type_ == POD_METRIC => return None,
                 _ => {}
             }
         }

@@ -8,7 +8,7 @@ use neap_engine::{
 };
 use neap_poller::count_pods;
 use neap_signals::scrapes::PodMetricReading;
-use neap_triggers::{Activation, BuiltTrigger, Source};
+use neap_triggers::{BuiltTrigger, Source};
 use neap_units::{MilliValue, PodUid, Timestamp};
 
 use super::api_usage::{ApiUsage, NOT_READ_YET};
@@ -126,7 +126,7 @@ impl CollectedReadings {
         }
         OwnedReading::Value {
             values: [MilliValue::from_metric_f64(value)],
-            active: Some(is_above_activation(trigger, value)),
+            active: Some(trigger.activation.is_exceeded_by(value)),
             at: now,
         }
     }
@@ -450,13 +450,6 @@ fn workload_reading(trigger: &BuiltTrigger, count: Option<usize>, now: Timestamp
     let Some(count) = count else {
         return Failure::not_read_yet(now).into();
     };
-    let active = is_above_activation(trigger, count as f64);
+    let active = trigger.activation.is_exceeded_by(count as f64);
     OwnedReading::count(count as u64, Some(active), now)
-}
-
-fn is_above_activation(trigger: &BuiltTrigger, value: f64) -> bool {
-    match trigger.activation {
-        Activation::Above(threshold) => value > threshold,
-        Activation::Reported | Activation::Never => false,
-    }
 }

@@ -58,7 +58,7 @@ impl ScaleWrite {
 }
 
 /// Deletion costs that are written just before the replicas.
-pub(super) struct Marking {
+pub(super) struct CostWrite {
     pub(super) writer: Arc<dyn DeletionCostWriter>,
     pub(super) costs: DeletionCosts,
     /// Whether the replicas stay as they are unless all costs have been written.
@@ -105,19 +105,19 @@ impl ScaleClient {
     /// The write may have to wait for others. It is cancelled when the leader loses its lease, and not sent if the
     /// API server has asked to wait ([`ScaleError::Throttled`]).
     pub(super) async fn write(&self, write: &ScaleWrite) -> Result<UpdatedScale, ScaleError> {
-        self.write_marked(None, write).await
+        self.write_with_costs(None, write).await
     }
 
-    async fn write_marked(
+    async fn write_with_costs(
         &self,
-        marking: Option<&mut Marking>,
+        cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
     ) -> Result<UpdatedScale, ScaleError> {
         let result = tokio::select! {
             // The lease is checked first, also before the write is sent.
             biased;
             () = self.consensus.lease_ended(write.leader) => Err(ScaleError::Cancelled),
-            result = self.write_in_slot(marking, write) => result,
+            result = self.write_in_slot(cost_write, write) => result,
         };
         if let Err(ScaleError::Throttled { retry_after }) = &result {
             let retry_at = self.clock.boottime() + *retry_after;
@@ -128,15 +128,15 @@ impl ScaleClient {
     }
 
     /// Like [`write`](Self::write). With a `drain`, the write is sent only if no interceptor has had a request since the
-    /// decision. Otherwise, the costs of a `marking` are written first.
+    /// decision. Otherwise, `cost_write` comes first.
     pub(super) async fn write_after(
         &self,
         drain: Option<&mut Drain>,
-        marking: Option<&mut Marking>,
+        cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
     ) -> Result<UpdatedScale, ScaleError> {
         let Some(drain) = drain else {
-            return self.write_marked(marking, write).await;
+            return self.write_with_costs(cost_write, write).await;
         };
         let is_idle = tokio::select! {
             biased;
@@ -174,7 +174,7 @@ impl ScaleClient {
 
     async fn write_in_slot(
         &self,
-        marking: Option<&mut Marking>,
+        cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
     ) -> Result<UpdatedScale, ScaleError> {
         let decided_at = self.clock.boottime();
@@ -191,8 +191,8 @@ impl ScaleClient {
             return Err(ScaleError::Throttled { retry_after });
         }
         let sending = async {
-            if let Some(marking) = marking {
-                self.mark(marking, write, decided_at).await?;
+            if let Some(cost_write) = cost_write {
+                self.write_costs(cost_write, write, decided_at).await?;
             }
             self.send(write).await
         };
@@ -206,23 +206,26 @@ impl ScaleClient {
 
     /// Writes deletion costs. The API server has stored them before it gets the replicas, so the ReplicaSet controller
     /// knows them unless its watch of pods lags behind its other watches.
-    async fn mark(
+    async fn write_costs(
         &self,
-        marking: &mut Marking,
+        cost_write: &mut CostWrite,
         write: &ScaleWrite,
         decided_at: BootTime,
     ) -> Result<(), ScaleError> {
         self.check_lease(write.leader)?;
-        let deadline = if marking.is_required {
+        let deadline = if cost_write.is_required {
             // Later, the pods may no longer be idle.
             decided_at + write.max_time()
         } else {
             self.clock.boottime() + DeletionCosts::MAX_DELAY
         };
         let timeout = self.clock.sleep_until(deadline);
-        let result = marking.costs.write(marking.writer.as_ref(), timeout).await;
-        let has_failed = marking.result.insert(result).is_err();
-        if has_failed && marking.is_required {
+        let result = cost_write
+            .costs
+            .write(cost_write.writer.as_ref(), timeout)
+            .await;
+        let has_failed = cost_write.result.insert(result).is_err();
+        if has_failed && cost_write.is_required {
             return Err(ScaleError::NotSent);
         }
         Ok(())

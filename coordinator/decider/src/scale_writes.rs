@@ -87,7 +87,8 @@ impl ScaleWriter {
             .filter(|_| write.to == 0 && !is_paused);
         let mut drain = idle_at.and_then(|at| Drain::start(requests, &write.key, at));
         let removal = write.removal.as_ref();
-        let mut marking = removal.and_then(|removal| busy_pods::marking(target, removal, context));
+        let mut cost_write =
+            removal.and_then(|removal| busy_pods::cost_write(target, removal, context));
 
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = context.parts.clock.clone();
@@ -97,7 +98,7 @@ impl ScaleWriter {
             .spawn_with_sender(TASK, move |results| async move {
                 let sent_at = clock.boottime();
                 // Without a result, the target would wait for this write for ever.
-                let writing = client.write_after(drain.as_mut(), marking.as_mut(), &scale_write);
+                let writing = client.write_after(drain.as_mut(), cost_write.as_mut(), &scale_write);
                 let writing = isolate_future(TASK, writing);
                 let result = match cancelled.run_until_cancelled(writing).await {
                     Some(Ok(result)) => result,
@@ -120,7 +121,7 @@ impl ScaleWriter {
                     sent: scale_write.clone(),
                     evaluation,
                     result,
-                    marked: marking.and_then(|marking| marking.result),
+                    costs_result: cost_write.and_then(|cost_write| cost_write.result),
                     scale_after,
                     sent_at,
                     duration,
@@ -163,8 +164,8 @@ pub(super) fn on_write_finished(
         return;
     };
     target.conflicts.on_write_answered();
-    if let Some(result) = &write.marked {
-        busy_pods::on_marked(target, result, context);
+    if let Some(result) = &write.costs_result {
+        busy_pods::on_costs_written(target, result, context);
     }
     match write.confirmed_result() {
         Ok(written) => on_write_succeeded(target, &write, &written, &term, committer, context),
@@ -234,7 +235,7 @@ fn on_write_failed(
     );
     let retry_at = match error {
         // The costs were required, and their error has been reported.
-        ScaleError::NotSent if let Some(Err(error)) = &write.marked => {
+        ScaleError::NotSent if let Some(Err(error)) = &write.costs_result => {
             let retry_after = match error {
                 StatusError::Throttled { retry_after } => *retry_after,
                 _ => target.removals.backoff(),

@@ -137,7 +137,7 @@ pub(super) struct FinishedWrite {
     pub(super) evaluation: Arc<Evaluation>,
     pub(super) result: Result<UpdatedScale, ScaleError>,
     /// The result of the deletion costs that preceded it, if any.
-    pub(super) marked: Option<Result<(), StatusError>>,
+    pub(super) costs_result: Option<Result<(), StatusError>>,
     /// The scale as read after a conflict or an unknown outcome.
     pub(super) scale_after: Option<Scale>,
     pub(super) sent_at: BootTime,

@@ -29,13 +29,8 @@ impl PodMetrics {
     pub(crate) fn update<'a>(&self, triggers: impl Iterator<Item = (usize, &'a Arc<PodMetric>)>) {
         let cache = &self.context.auth.cache;
         let subscriptions = triggers.filter_map(|(trigger, metric)| {
-            let mut pods = cache.pods_matching(&self.key.namespace, metric.selector.as_ref()?);
-            pods.retain(|pod| pod.is_active());
-            Some(ScrapeSubscription {
-                trigger,
-                metric: metric.clone(),
-                pods: pods.into(),
-            })
+            let pods = cache.pods_matching(&self.key.namespace, metric.selector.as_ref()?);
+            Some(ScrapeSubscription::new(trigger, metric, pods))
         });
         let scrapes = self.context.signals.scrapes();
         scrapes.subscribe(&self.key, subscriptions.collect());

@@ -11,9 +11,7 @@ use neap_cluster::partial::pod_template;
 use neap_connect::traffic::{self, Traffic};
 use neap_engine::jobs::JobTrigger;
 use neap_poller::{ConfigDigests, TriggerId, common_trigger_config, count_pods, resolve};
-use neap_triggers::{
-    Activation, BuiltTrigger, PollCall, PolledTrigger, Source, Target, TriggerLabels,
-};
+use neap_triggers::{BuiltTrigger, PollCall, PolledTrigger, Source, Target, TriggerLabels};
 use serde_json::json;
 
 use crate::context::{JobContext, NamespaceSlots};
@@ -180,7 +178,6 @@ async fn read(
         is_outdated,
     } = trigger;
     let wall = context.clock.wall();
-    let activates = |value: f64| matches!(trigger.activation, Activation::Above(threshold) if value > threshold);
     let (queue_length, active) = match &trigger.source {
         Source::Polled(source) => {
             let reading = source
@@ -213,11 +210,11 @@ async fn read(
                 &pods.selector,
                 pods.group_by_node,
             ) as f64;
-            (count, activates(count))
+            (count, trigger.activation.is_exceeded_by(count))
         }
         Source::PodMetric(_) => {
             let value = pod_metrics.read(trigger.index as usize).await?;
-            (value, activates(value))
+            (value, trigger.activation.is_exceeded_by(value))
         }
         _ => {
             return Err(format!(

@@ -3,7 +3,7 @@
 use crate::line::{ParsedSample, content, take_line, unquote};
 use crate::{Fault, TextError};
 
-/// A line that says something about a metric.
+/// A line with a type or a sample.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Entry {
     /// A `# TYPE` line.

@@ -137,7 +137,7 @@ impl Pattern {
         // It must be valid by itself: `a)|(b` would close the group that holds it between the anchors.
         build(text, MAX_STATES)?;
         let anchored = format!(r"\A(?:{text})\z");
-        // The library does not tell the size, so it is the lowest limit that suffices.
+        // The library does not report the size, so it is the lowest limit that suffices.
         let mut states = 16;
         let regex = loop {
             match build(&anchored, states) {

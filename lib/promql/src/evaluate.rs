@@ -163,7 +163,7 @@ impl<'a> Evaluation<'a, '_> {
         right: &[Sample<'a>],
     ) -> Outcome<'a> {
         let mut output = Vec::new();
-        // Prometheus does not look for duplicates either if nothing can match.
+        // Prometheus does not check for duplicates either if nothing can match.
         if left.is_empty() || right.is_empty() {
             return Ok(output);
         }

@@ -1,4 +1,4 @@
-//! A query after it was checked. All scalars are constants, so they are computed once and are no nodes.
+//! The tree of a valid query. Scalars are constants, so they are computed once and need no nodes.
 
 use std::time::Duration;
 

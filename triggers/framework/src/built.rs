@@ -176,6 +176,14 @@ pub enum Activation {
     Never,
 }
 
+impl Activation {
+    /// Returns whether `value` is above the threshold, if there is one.
+    #[must_use]
+    pub fn is_exceeded_by(self, value: f64) -> bool {
+        matches!(self, Self::Above(threshold) if value > threshold)
+    }
+}
+
 /// Source of a trigger's metric values.
 #[derive(Clone, Debug)]
 pub enum Source {

@@ -61,7 +61,9 @@ pub use neap_connect::identity::PodIdentity;
 pub use neap_connect::{AllowedHosts, FieldError, PollError, Step};
 pub use pod_metric::{PodMetric, PodPort, QueueQueries};
 pub use registry::{KEDA_TYPES, build, fields};
-pub use triggers::pod_metric::{POD_METRIC_PRESETS, Preset, pod_metric_preset};
+pub use triggers::pod_metric::{
+    POD_METRIC_PRESETS, Preset, is_usual_path as is_usual_metrics_path, pod_metric_preset,
+};
 pub use triggers::resource::RESOURCE_WINDOW;
 
 #[cfg(doctest)]

@@ -24,6 +24,9 @@ pub struct PodMetric {
 }
 
 impl PodMetric {
+    /// Maximum number of values that one query keeps of one pod: its series times the seconds of its window.
+    pub const MAX_VALUES: u32 = 60_000;
+
     /// Returns all queries, that of the trigger's value first.
     pub fn queries(&self) -> impl Iterator<Item = &Query> {
         let queue = self.queue.iter();

@@ -19,7 +19,7 @@ use crate::scrape::messages::{
 
 /// Maximum number of bytes per read.
 const READ: usize = 32 * 1024;
-/// Bytes that are parsed between two looks at the clock. With large filters, a slice ends with its first line,
+/// Bytes that are parsed between two readings of the clock. With large filters, a slice ends with its first line,
 /// because even a short one can take long.
 const SLICE: usize = 4 * 1024;
 /// Memory above which the filters of a job are large, bytes.

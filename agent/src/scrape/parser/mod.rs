@@ -29,7 +29,7 @@ use super::pace::cpu_time;
 /// The only argument of the parser's process.
 pub(super) const ARGUMENT: &str = "--parse-pod-metrics";
 
-/// Time after which the parser looks for more urgent work.
+/// Time after which the parser checks for more urgent work.
 const TURN: Duration = Duration::from_millis(2);
 /// Memory of all scrapes in progress and of all filters, bytes. The limit of the process leaves room above it.
 const MAX_MEMORY: usize = 12 * 1024 * 1024;

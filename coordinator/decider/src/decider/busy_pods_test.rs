@@ -334,7 +334,7 @@ async fn a_new_leader_counts_only_the_removed_pods_and_waits_for_the_agents() {
     let mut leader = Leader::lead(test, "idle-only", &spec, &[0; 5]);
     let connections = std::mem::take(&mut leader.connections);
     assert_eq!(leader.step().await, NOTHING);
-    leader.assert_explains("that of 5 is unknown");
+    leader.assert_explains("5 cannot be read");
     leader.connections = connections;
     // Of the policy's three pods, the former leader has removed one.
     assert_eq!(leader.step().await, ["web-0", "web-1", "to 3"]);

@@ -476,7 +476,7 @@ async fn the_result_of_an_earlier_write_does_not_end_the_current_one() {
         },
         evaluation: write.evaluation,
         result: Ok(written),
-        marked: None,
+        costs_result: None,
         scale_after: None,
         sent_at: now,
         duration: Duration::ZERO,

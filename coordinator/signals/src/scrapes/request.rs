@@ -13,9 +13,6 @@ use neap_proto::node::{LabelMatcher, ScrapeDirective, SeriesSelector};
 use neap_triggers::{PodMetric, PodPort};
 use neap_units::PodUid;
 
-/// Maximum number of values that one query keeps of one pod: its series times the seconds of its window.
-const MAX_VALUES: u64 = 60_000;
-
 /// The weight of a small query.
 pub(super) const MIN_WEIGHT: usize = 16;
 /// Bytes of text that weigh as much as one matcher. With them, the directives of a node stay below the 4 MiB of a message.
@@ -54,7 +51,7 @@ impl Need {
     }
 
     pub(super) fn max_series(&self) -> usize {
-        let fitting = MAX_VALUES / self.window.as_secs().max(1);
+        let fitting = u64::from(PodMetric::MAX_VALUES) / self.window.as_secs().max(1);
         Selection::MAX_SERIES.min(usize::try_from(fitting).unwrap_or(usize::MAX))
     }
 }

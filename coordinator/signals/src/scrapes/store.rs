@@ -43,6 +43,19 @@ pub struct ScrapeSubscription {
     pub pods: Arc<[Arc<PodInfo>]>,
 }
 
+impl ScrapeSubscription {
+    /// Leaves out the pods that have ended or are being deleted.
+    #[must_use]
+    pub fn new(trigger: usize, metric: &Arc<PodMetric>, mut pods: Vec<Arc<PodInfo>>) -> Self {
+        pods.retain(|pod| pod.is_active());
+        Self {
+            trigger,
+            metric: metric.clone(),
+            pods: pods.into(),
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Subscribed {
     /// Without pods if it is refused.

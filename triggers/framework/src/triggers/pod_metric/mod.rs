@@ -18,7 +18,7 @@ use crate::metadata::Field;
 use crate::pod_metric::{PodMetric, PodPort, QueueQueries};
 use crate::registry::BuildResult;
 
-pub use presets::{POD_METRIC_PRESETS, Preset, pod_metric_preset};
+pub use presets::{POD_METRIC_PRESETS, Preset, is_usual_path, pod_metric_preset};
 
 const FIELDS: &[Field] = &[
     Field::text("preset"),
@@ -62,7 +62,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let source = PodMetric {
         selector,
         port,
-        is_usual_path: presets::is_usual_path(&path),
+        is_usual_path: is_usual_path(&path),
         path,
         query,
         queue: queue.map(|(waiting, completed)| QueueQueries { waiting, completed }),
