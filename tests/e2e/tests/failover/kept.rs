@@ -2,6 +2,7 @@
 //! cooldown, and the history of decisions. Window and cooldown last an hour, so their ends are compared, not awaited.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, ensure};
 use jiff::{SignedDuration, Timestamp};
@@ -42,18 +43,36 @@ pub(crate) struct Kept {
     cooldown: End,
     /// The changes of each target by their time.
     history: BTreeMap<&'static str, BTreeMap<Timestamp, Value>>,
+    /// The periods in which the replica may have missed changes.
+    gaps: Vec<RangeInclusive<Timestamp>>,
 }
 
 impl Kept {
     /// Reads the state from the leader, and waits until all replicas show it.
     pub(crate) async fn read(targets: &Targets) -> Result<Self> {
         let all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;
-        let kept = until("a window, a cooldown and a history", MINUTE, || async {
+        let mut kept = until("a window, a cooldown and a history", MINUTE, || async {
             Ok(Probe::Ready(Self::of(targets, &all[0]).await?))
         })
         .await?;
+        for coordinator in &all {
+            let other = until("the state of each replica", MINUTE, || async {
+                Ok(Probe::Ready(Self::of(targets, coordinator).await?))
+            });
+            kept.forget_changes_missed_by(&other.await?);
+        }
         kept.check(targets, Replicas::All).await?;
         Ok(kept)
+    }
+
+    /// A leader that is replaced may not report its last second. The other replicas then have to show a gap.
+    fn forget_changes_missed_by(&mut self, other: &Self) {
+        for (name, changes) in &mut self.history {
+            changes.retain(|at, _| {
+                other.history[name].contains_key(at)
+                    || !other.gaps.iter().any(|gap| gap.contains(at))
+            });
+        }
     }
 
     /// Checks that `replicas` still show this state.
@@ -97,7 +116,13 @@ impl Kept {
             ensure!(!changes.is_empty(), "{name} has no history: {answer}");
             history.insert(*name, changes);
         }
+        let gaps = answers
+            .values()
+            .flat_map(|answer| answer["gaps"].as_array().into_iter().flatten());
+        let time = |value: &Value| serde_json::from_value::<Timestamp>(value.clone());
+        let gaps = gaps.map(|gap| Ok(time(&gap["from"])?..=time(&gap["to"])?));
         Ok(Self {
+            gaps: gaps.collect::<Result<_>>()?,
             window,
             cooldown,
             history,
