@@ -18,6 +18,8 @@ const MAX_CHANGES: usize = 50;
 /// The decision clock of a replica that has just joined may lag by the time between two log entries, 10 s. Three of
 /// them may lead one after the other.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
+/// A leader reports each second, so one that is replaced can take the changes of so long with it.
+const UNREPORTED: SignedDuration = SignedDuration::from_secs(2);
 
 /// The replicas that are checked.
 #[derive(Debug, Clone, Copy)]
@@ -43,8 +45,10 @@ pub(crate) struct Kept {
     cooldown: End,
     /// The changes of each target by their time.
     history: BTreeMap<&'static str, BTreeMap<Timestamp, Value>>,
-    /// The periods in which the replica may have missed changes.
+    /// The first moments of the periods in which the replica had no reports.
     gaps: Vec<RangeInclusive<Timestamp>>,
+    /// Changes that some replicas never received. One replica must still have each.
+    unreported: Vec<(&'static str, Timestamp, Value)>,
 }
 
 impl Kept {
@@ -59,19 +63,23 @@ impl Kept {
             let other = until("the state of each replica", MINUTE, || async {
                 Ok(Probe::Ready(Self::of(targets, coordinator).await?))
             });
-            kept.forget_changes_missed_by(&other.await?);
+            kept.set_aside_changes_missed_by(&other.await?);
         }
         kept.check(targets, Replicas::All).await?;
         Ok(kept)
     }
 
     /// A leader that is replaced may not report its last second. The other replicas then have to show a gap.
-    fn forget_changes_missed_by(&mut self, other: &Self) {
+    fn set_aside_changes_missed_by(&mut self, other: &Self) {
         for (name, changes) in &mut self.history {
-            changes.retain(|at, _| {
-                other.history[name].contains_key(at)
-                    || !other.gaps.iter().any(|gap| gap.contains(at))
+            let missed = changes.extract_if(.., |at, _| {
+                !other.history[name].contains_key(at)
+                    && other.gaps.iter().any(|gap| gap.contains(at))
             });
+            for (at, change) in missed {
+                println!("observed: a replica shows a gap for the change of {name} at {at}");
+                self.unreported.push((name, at, change));
+            }
         }
     }
 
@@ -81,13 +89,21 @@ impl Kept {
         if matches!(replicas, Replicas::AllButLastReplaced) {
             all.retain(|coordinator| !coordinator.name().ends_with("-0"));
         }
+        let mut states = Vec::new();
         for coordinator in &all {
             let what = format!("the same state on {}", coordinator.name());
-            until(&what, 30 * SECOND, || async {
-                self.compare(&Self::of(targets, coordinator).await?)?;
-                Ok(Probe::Ready(()))
-            })
-            .await?;
+            let state = until(&what, 30 * SECOND, || async {
+                let state = Self::of(targets, coordinator).await?;
+                self.compare(&state)?;
+                Ok(Probe::Ready(state))
+            });
+            states.push(state.await?);
+        }
+        for (name, at, change) in &self.unreported {
+            ensure!(
+                states.iter().any(|state| state.has_kept(name, at, change)),
+                "no replica has the change of {name} at {at}: {change}"
+            );
         }
         let changes: usize = self.history.values().map(BTreeMap::len).sum();
         let names: Vec<String> = all.iter().map(Coordinator::name).collect();
@@ -120,9 +136,13 @@ impl Kept {
             .values()
             .flat_map(|answer| answer["gaps"].as_array().into_iter().flatten());
         let time = |value: &Value| serde_json::from_value::<Timestamp>(value.clone());
-        let gaps = gaps.map(|gap| Ok(time(&gap["from"])?..=time(&gap["to"])?));
+        let gaps = gaps.map(|gap| {
+            let from = time(&gap["from"])?;
+            Ok(from..=time(&gap["to"])?.min(from + UNREPORTED))
+        });
         Ok(Self {
             gaps: gaps.collect::<Result<_>>()?,
+            unreported: Vec::new(),
             window,
             cooldown,
             history,
@@ -141,19 +161,23 @@ impl Kept {
             );
         }
         for (name, expected) in &self.history {
-            let found = &found.history[name];
-            // Later changes displace the oldest ones.
-            let oldest = found.keys().next().filter(|_| found.len() >= MAX_CHANGES);
-            for (at, change) in expected.range(*oldest.unwrap_or(&Timestamp::MIN)..) {
+            for (at, change) in expected {
                 ensure!(
-                    found.get(at) == Some(change),
+                    found.has_kept(name, at, change),
                     "the history of {name} at {at}: expected {change}, found {:?}; it has changes at {:?}",
-                    found.get(at),
-                    found.keys()
+                    found.history[name].get(at),
+                    found.history[name].keys()
                 );
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the history has this change, or is full of later ones.
+    fn has_kept(&self, name: &str, at: &Timestamp, change: &Value) -> bool {
+        let changes = &self.history[name];
+        let is_displaced = changes.len() >= MAX_CHANGES && changes.keys().all(|later| later > at);
+        is_displaced || changes.get(at) == Some(change)
     }
 }
 
