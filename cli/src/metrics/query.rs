@@ -121,8 +121,8 @@ pub(super) async fn run(
 /// Returns why a trigger would not take these scrapes as they are.
 fn doubt(query: &Query, scrapes: &[Scrape]) -> Option<&'static str> {
     let is_gap = |pair: &[Scrape]| pair[1].at_ms - pair[0].at_ms >= GAP_MS;
-    if scrapes.last()?.series.is_empty() && !query.has_default() {
-        Some("has none of the query's series, so a trigger would count it as unread")
+    if query.lacks_series(scrapes.last()?) {
+        Some("lacks the query's series, so a trigger would count it as unread")
     } else if scrapes.windows(2).any(is_gap) {
         Some("did not answer every second, so a trigger may get other rates")
     } else {

@@ -8,6 +8,7 @@ mod evaluate;
 mod guard;
 mod histogram;
 mod operator;
+mod presence;
 mod range;
 mod selector;
 mod statistic;
@@ -23,6 +24,7 @@ use promql_parser::util::display_duration;
 
 use crate::compile::Needs;
 use crate::evaluate::Evaluation;
+pub use crate::presence::Presence;
 use crate::tree::Node;
 use crate::vector::Steps;
 
@@ -166,6 +168,21 @@ impl Query {
             self.evaluate(&[], &mut steps)
                 .is_ok_and(|result| !result.is_empty())
         })
+    }
+
+    /// Returns since when a pod has had the series that the query needs, or `None` if it lacks them. A query with a
+    /// default needs none.
+    pub fn has_series_since(&self, presence: &Presence) -> Option<i64> {
+        if self.has_default() {
+            return Some(i64::MIN);
+        }
+        presence.since(&self.0.root)
+    }
+
+    /// Returns whether this scrape lacks the series that the query needs.
+    pub fn lacks_series(&self, scrape: &Scrape) -> bool {
+        self.has_series_since(&Presence::default().after(scrape))
+            .is_none()
     }
 
     /// Returns whether the result has at most one series, however many pods there are.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_exposition::{Scrape, Series};
-use neap_promql::Query;
+use neap_promql::{Presence, Query};
 use neap_units::clock::BootTime;
 
 /// Interval between scrapes, unless the agent names a longer one.
@@ -29,8 +29,7 @@ pub(super) struct History {
     last: Option<(BootTime, Duration)>,
     /// Node time from which no scrape has been missing, milliseconds.
     unbroken_since_ms: i64,
-    /// The same, if an answer without series counts as missing too.
-    with_series_since_ms: i64,
+    presence: Presence,
 }
 
 impl History {
@@ -52,15 +51,18 @@ impl History {
             .is_some_and(|(at, interval)| now.since(at) > interval + MAX_DELAY)
     }
 
+    /// Whether the last scrape has the series that `query` needs.
+    pub(super) fn has_series(&self, query: &Query) -> bool {
+        query.has_series_since(&self.presence).is_some()
+    }
+
     /// Whether no scrape is missing within the windows of `query`. Otherwise a rate is too low.
     pub(super) fn covers(&self, query: &Query) -> bool {
-        let since = if query.has_default() {
-            self.unbroken_since_ms
-        } else {
-            self.with_series_since_ms
+        let Some(since) = query.has_series_since(&self.presence) else {
+            return false;
         };
         self.scrapes.last().is_some_and(|last| {
-            let unbroken = last.at_ms - since;
+            let unbroken = last.at_ms - since.max(self.unbroken_since_ms);
             // The scrape at the start of a window is not part of it.
             unbroken + millis(self.interval()) >= millis(query.longest_window())
                 && (unbroken > 0 || query.shortest_rate_window().is_none())
@@ -89,10 +91,11 @@ impl History {
             return;
         }
         let former: HashMap<_, _> = before.series.iter().zip(&*before.values).collect();
-        // A counter that is new or has fallen began at 0.
+        // A counter that has fallen began at 0. One that was absent may have counted for days.
         let start = |(series, value): (&Series, &f64)| match former.get(series) {
             Some(former) if *former <= value => **former,
-            _ => 0.0,
+            Some(_) => 0.0,
+            None => *value,
         };
         let starts: Vec<f64> = last.series.iter().zip(&*last.values).map(start).collect();
         let inserted = (1..=count).rev().map(|number| {
@@ -125,10 +128,7 @@ impl History {
         if last.is_none_or(|last| scrape.at_ms - last.at_ms > max_gap) {
             self.unbroken_since_ms = scrape.at_ms;
         }
-        if last.is_none_or(|last| last.series.is_empty()) || self.unbroken_since_ms == scrape.at_ms
-        {
-            self.with_series_since_ms = scrape.at_ms;
-        }
+        self.presence = self.presence.after(&scrape);
         let mut has_changed = true;
         if let Some(last) = last
             && (Arc::ptr_eq(&last.series, &scrape.series) || last.series == scrape.series)

@@ -88,9 +88,15 @@ impl PodInput<'_> {
             return Err(Unreadable::new(message, true));
         }
         // Exporters drop their series when the server behind them fails.
-        if last.series.is_empty() && !query.has_default() {
-            let message = "its answer has none of the query's series";
+        if !history.has_series(query) {
+            let message = "its answer lacks the query's series";
             return Err(Unreadable::new(message, true));
+        }
+        // `max` and comparisons would drop such a pod unnoticed.
+        if !query.has_default() && last.values.iter().all(|value| value.is_nan()) {
+            let message =
+                "its value is not a number; if that means 0, write `(QUERY) < Inf or vector(0)`";
+            return Err(Unreadable::new(message, false));
         }
         match query.shortest_rate_window() {
             Some(window) if !history.has_two_within(window) => {

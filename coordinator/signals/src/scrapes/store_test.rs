@@ -292,6 +292,37 @@ fn answers_without_series_do_not_cover_a_window() {
 }
 
 #[test]
+fn answers_with_one_side_of_an_operator_do_not_cover_a_window() {
+    let mut test = Test::with("sum(rate(a[10s]) + rate(b[10s]))", &["a"]);
+    let [directive] = test.agent.directives().try_into().unwrap();
+    for _ in 0..10 {
+        test.answer(&[5.0]);
+    }
+    let mut both = scrape(&directive, &[5.0, 5.0]);
+    (both.series[1].selector, both.series[1].other_labels) = (1, 0);
+    test.send(vec![both.clone()]);
+    test.send(vec![both]);
+    test.assert_incomplete(0.0, "do not cover the window");
+}
+
+#[test]
+fn a_counter_that_returns_after_a_gap_has_not_grown_from_zero() {
+    let mut test = Test::with("sum(rate(requests_total[5s]))", &["a"]);
+    let [directive] = test.agent.directives().try_into().unwrap();
+    test.send(vec![scrape(&directive, &[])]);
+    test.second += 10;
+    test.answer(&[1e7]);
+    test.assert_incomplete(0.0, "do not cover the window");
+}
+
+#[test]
+fn a_pod_without_a_number_is_missed_even_if_the_query_drops_it() {
+    let mut test = Test::with("max(waiting)", &["a", "b"]);
+    test.answer(&[f64::NAN, 7.0]);
+    test.assert_incomplete(7.0, "pod a is unread: its value is not a number");
+}
+
+#[test]
 fn a_second_replay_replaces_the_scrapes() {
     let mut test = Test::with("sum(max_over_time(waiting[3s]))", &["a"]);
     let [directive] = test.agent.directives().try_into().unwrap();
@@ -316,9 +347,24 @@ fn an_answer_without_the_series_is_missing_unless_the_query_has_a_default() {
         if has_default {
             test.assert_complete(4.0);
         } else {
-            test.assert_incomplete(4.0, "has none of the query's series");
+            test.assert_incomplete(4.0, "lacks the query's series");
         }
     }
+}
+
+#[test]
+fn a_pod_is_missing_if_it_lacks_one_side_of_an_operator_on_its_own_series() {
+    let read = |query| {
+        let mut test = Test::with(query, &["a", "b"]);
+        let [a, b] = test.agent.directives().try_into().unwrap();
+        let mut both = scrape(&a, &[4.0, 1.0]);
+        both.series[1].selector = 1;
+        test.send(vec![both, scrape(&b, &[9.0])]);
+        test
+    };
+    read("sum(sum by (pod) (running) + sum by (pod) (waiting))")
+        .assert_incomplete(5.0, "pod b is unread: its answer lacks the query's series");
+    read("sum(running) + sum(waiting)").assert_complete(14.0);
 }
 
 #[test]
@@ -326,7 +372,7 @@ fn one_pod_whose_value_is_not_a_number_does_not_hide_the_others() {
     let mut test = Test::with("sum(waiting)", &["a", "b"]);
     test.answer(&[f64::NAN, 7.0]);
     test.assert_incomplete(7.0, "pod a is unread: its value is not a number");
-    test.answer(&[f64::NAN, f64::INFINITY]);
+    test.answer(&[f64::NEG_INFINITY, f64::INFINITY]);
     test.assert_unreadable("the query gives NaN", false);
     test.answer(&[-3.0, 1.0]);
     test.assert_complete(0.0);
