@@ -29,7 +29,7 @@ pub(crate) fn check_ranking(triggers: &[BuiltTrigger], findings: &mut Findings<'
             &format!("spec.triggers[{index}].metadata.preset"),
             format!("{SCALE_IN} cannot tell busy pods from idle ones: each reports the jobs of all"),
             format!(
-                "put a pod-metric trigger before it, with port {}, the same threshold and the query {SIDEKIQ_OWN_WORK}",
+                "use idle-only, and put a pod-metric trigger before this one, with port {}, the same threshold and the query {SIDEKIQ_OWN_WORK}",
                 metric.port
             ),
         );

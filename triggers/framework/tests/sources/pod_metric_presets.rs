@@ -14,6 +14,7 @@ fn preset(name: &str) -> &'static Preset {
 }
 
 /// Evaluates `query` on one answer for each pod. A value `N/s` is a counter that grows by N per second.
+/// Returns `None` if a pod would be unread.
 pub(crate) fn value(query: &str, answers: &[&str]) -> Option<f64> {
     let query = Query::parse(query).expect(query);
     let filter = Arc::new(Filter::new(query.selection()).expect("a valid selection"));
@@ -45,6 +46,9 @@ pub(crate) fn value(query: &str, answers: &[&str]) -> Option<f64> {
     };
     let history = |answer| (0..SECONDS).map(|second| scrape(answer, second)).collect();
     let histories: Vec<Vec<Scrape>> = answers.iter().copied().map(history).collect();
+    if histories.iter().any(|pod| query.lacks_series(&pod[0])) {
+        return None;
+    }
     let pods = ["a", "b"].into_iter().zip(&histories);
     let pods: Vec<_> = pods
         .map(|(name, scrapes)| PodScrapes {
@@ -226,13 +230,14 @@ fn spring_boot_leaves_out_the_scrape_only_on_the_main_port() {
 }
 
 #[test]
-fn spring_boot_is_idle_before_its_first_request_but_unread_if_it_does_not_count_them() {
-    let unused = "jvm_compilation_time_ms_total{compiler=\"HotSpot\"} 900\n";
-    assert_eq!(load("spring-boot", &[unused]), Some(0.0));
-    let finished = r#"http_server_requests_seconds_count{outcome="SUCCESS",uri="/cart"} 9"#;
-    for pod in [finished, &format!("{unused}{finished}")] {
-        assert!(load("spring-boot", &[pod]).is_some_and(f64::is_nan));
+fn spring_boot_is_unread_if_it_does_not_count_active_requests() {
+    let counting = "http_server_requests_active_seconds_count 1\n";
+    let finished =
+        |uri| format!(r#"http_server_requests_seconds_count{{outcome="SUCCESS",uri="{uri}"}} 9"#);
+    let unused = "jvm_compilation_time_ms_total 900".to_owned();
+    for pod in [unused, finished("/cart"), finished("/actuator/prometheus")] {
+        assert_eq!(load("spring-boot", &[counting, &pod]), None, "{pod}");
     }
-    let other = "jvm_info{version=\"17\"} 1\njvm_threads_live_threads 20";
-    assert_eq!(load("spring-boot", &[other]), None);
+    let with_own_route = counting.to_owned() + &finished("/shop/metrics");
+    assert_eq!(load("spring-boot", &[&with_own_route]), Some(1.0));
 }

@@ -152,6 +152,11 @@ fn real_spring_boot_is_counted_on_its_main_port_and_on_a_management_port() {
     for (version, has_management_port) in [(3, false), (3, true), (4, false), (4, true)] {
         println!("Boot {version}, management port: {has_management_port}");
         let server = SpringBoot::start(version, has_management_port, COUNT_ACTIVE);
+        if has_management_port {
+            assert_eq!(server.load(), None);
+            // Any request creates the series, as a probe on the main port would.
+            body(get(server.main_port, "/readyz"));
+        }
         let hold = || [(); 3].map(|()| get(server.main_port, "/hold"));
         server.folder.assert_counts(3.0, || server.load(), hold);
     }
@@ -160,14 +165,13 @@ fn real_spring_boot_is_counted_on_its_main_port_and_on_a_management_port() {
 #[test]
 #[ignore = "needs java, NEAP_SPRING_BOOT_2, NEAP_SPRING_BOOT_4: tests/run presets"]
 fn real_spring_boot_is_unread_if_it_serves_requests_without_counting_them() {
-    for (version, before) in [(2, None), (4, Some(0.0))] {
-        let server = SpringBoot::start(version, true, "");
-        assert_eq!(server.load(), before, "Boot {version}");
+    for (version, has_management_port) in [(2, true), (4, false), (4, true)] {
+        let server = SpringBoot::start(version, has_management_port, "");
+        let held = get(server.main_port, "/hold");
+        assert_eq!(server.load(), None, "Boot {version}");
         server.folder.write("release", "");
-        assert_eq!(body(get(server.main_port, "/hold")), "done");
-        wait_for("the query gives NaN", || {
-            server.load().filter(|load| load.is_nan())
-        });
+        assert_eq!(body(held), "done");
+        assert_eq!(server.load(), None, "Boot {version}");
     }
 }
 

@@ -144,7 +144,8 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
         query: "sum(clamp_min(phpfpm_active_processes - 1, 0)) + sum(phpfpm_listen_queue)",
         queue: None,
     },
-    // The suffix depends on Micrometer's version and on histograms. Each pod takes the first case that has a value.
+    // The suffix depends on Micrometer's version and on histograms. There is no default: a pod that has had no request
+    // yet looks like a busy one that does not count them.
     Preset {
         name: "spring-boot",
         port: 8080,
@@ -152,14 +153,9 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
         query: concat!(
             // On the main port the scrape is active too. Only finished requests have their URI.
             r#"sum(clamp_min(sum by (pod) ({__name__=~"http_server_requests_active_seconds_(count|gcount|active_count)"})"#,
-            r#" - group by (pod) (http_server_requests_seconds_count{outcome="SUCCESS",uri=~".*/(prometheus|metrics)"}), 0)"#,
+            r#" - group by (pod) (http_server_requests_seconds_count{outcome="SUCCESS",uri=~".*/actuator/prometheus"}), 0)"#,
             // On a management port it is not.
-            r#" or sum by (pod) ({__name__=~"http_server_requests_active_seconds_(count|gcount|active_count)"})"#,
-            // The pod serves requests without counting the active ones, as Boot 2 does, and 4.2 by default.
-            // NaN makes it unread.
-            r#" or NaN * group by (pod) (http_server_requests_seconds_count{outcome="SUCCESS"})"#,
-            // It has had no request yet. Boot has this series from version 3 on.
-            " or 0 * group by (pod) (jvm_compilation_time_ms_total))",
+            r#" or sum by (pod) ({__name__=~"http_server_requests_active_seconds_(count|gcount|active_count)"}))"#,
         ),
         queue: None,
     },
