@@ -3,12 +3,15 @@
 //! Whoever may write a ScaledObject chooses the server, which may be hostile. So these connections reserve no memory
 //! that a server asks for before they have compared it with a limit.
 
+mod counted;
 mod decoder;
+mod dial;
 mod idle_queues;
 mod pool;
 mod server;
 mod stream;
 
+pub use counted::{CountedStream, Meter};
 pub use decoder::Decoder;
 pub use idle_queues::{IdleQueue, IdleQueues};
 pub use pool::{ConnectionPool, Connector};

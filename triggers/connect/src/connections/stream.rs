@@ -5,9 +5,10 @@ use std::io;
 
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use super::counted::{CountedStream, Meter, ResponseSize};
+use super::dial::dial;
 use crate::addresses::{AddressError, without_brackets};
 use crate::failure::connection_error;
 use crate::peer::Peer;
@@ -33,9 +34,7 @@ pub struct ServerStream {
     peer: Peer,
     min_tls_version: TlsVersion,
     channel_binding: Option<Box<[u8]>>,
-    max_response: usize,
-    /// Number of bytes of the response that were read.
-    received: usize,
+    response: ResponseSize,
     /// Whether a response is expected that was not read to its end.
     is_busy: bool,
 }
@@ -60,7 +59,8 @@ impl ServerStream {
             #[cfg(unix)]
             let socket = tokio::net::UnixStream::connect(host).await;
             #[cfg(not(unix))]
-            let socket = Err::<TcpStream, _>(io::Error::from(io::ErrorKind::Unsupported));
+            let socket =
+                Err::<tokio::net::TcpStream, _>(io::Error::from(io::ErrorKind::Unsupported));
             let socket = socket.map_err(|error| failed(&error))?;
             (Peer::LOCAL_SOCKET, Box::new(socket))
         } else {
@@ -68,9 +68,7 @@ impl ServerStream {
             let addresses = network.addresses.resolve(host, port).await;
             let addresses = addresses.map_err(|error| failed(&error))?;
             Step::Connect.begin();
-            let socket = TcpStream::connect(addresses.as_slice()).await;
-            let socket = socket.map_err(|error| failed(&error))?;
-            socket.set_nodelay(true).map_err(|error| failed(&error))?;
+            let socket = dial(&addresses).await.map_err(|error| failed(&error))?;
             (Peer::new(host, socket.peer_addr().ok()), Box::new(socket))
         };
         Step::Login.begin();
@@ -79,9 +77,12 @@ impl ServerStream {
             peer,
             min_tls_version: network.min_tls_version,
             channel_binding: None,
-            max_response: MAX_RESPONSE,
             io: BufReader::with_capacity(BUFFER, io),
-            received: 0,
+            response: ResponseSize {
+                source_name,
+                received: 0,
+                limit: MAX_RESPONSE,
+            },
             is_busy: true,
         })
     }
@@ -122,6 +123,12 @@ impl ServerStream {
             self = self.shake_hands(host, tls, handshake).await?;
         }
         Ok(self.io.into_inner())
+    }
+
+    /// Hands the connection over to a library, with the same limit on responses.
+    #[must_use]
+    pub fn into_counted(self) -> (CountedStream, Meter) {
+        CountedStream::new(Box::new(self.io), self.response)
     }
 
     async fn shake_hands(
@@ -175,12 +182,12 @@ impl ServerStream {
 
     /// Replaces the limit [`MAX_RESPONSE`].
     pub fn set_max_response(&mut self, bytes: usize) {
-        self.max_response = bytes;
+        self.response.limit = bytes;
     }
 
     /// Marks the beginning of a request, whose response may have [`MAX_RESPONSE`] bytes.
     pub fn begin_response(&mut self) {
-        self.received = 0;
+        self.response.received = 0;
         self.is_busy = true;
     }
 
@@ -224,7 +231,7 @@ impl ServerStream {
     /// # Errors
     /// If the response becomes longer than [`MAX_RESPONSE`] or the connection is closed.
     pub async fn read(&mut self, length: usize) -> Result<Vec<u8>, PollError> {
-        self.count(length)?;
+        self.response.add(length)?;
         let mut bytes = vec![0; length];
         let read = self.io.read_exact(&mut bytes).await;
         read.map_err(|error| connection_error(self.source_name, &error))?;
@@ -236,7 +243,7 @@ impl ServerStream {
     /// # Errors
     /// As [`ServerStream::read`].
     pub async fn read_array<const N: usize>(&mut self) -> Result<[u8; N], PollError> {
-        self.count(N)?;
+        self.response.add(N)?;
         let mut bytes = [0; N];
         let read = self.io.read_exact(&mut bytes).await;
         read.map_err(|error| connection_error(self.source_name, &error))?;
@@ -249,31 +256,18 @@ impl ServerStream {
     /// As [`ServerStream::read`].
     pub async fn read_line(&mut self) -> Result<Vec<u8>, PollError> {
         // One byte more than is allowed, to distinguish a line that is too long from the end of the connection.
-        let allowed = self.max_response.saturating_sub(self.received) + 1;
+        let allowed = self.response.limit.saturating_sub(self.response.received) + 1;
         let mut line = Vec::new();
         let mut limited = (&mut self.io).take(allowed as u64);
         let read = limited.read_until(b'\n', &mut line).await;
         read.map_err(|error| connection_error(self.source_name, &error))?;
-        self.count(line.len())?;
+        self.response.add(line.len())?;
         let Some(length) = line.strip_suffix(b"\r\n").map(<[u8]>::len) else {
             let error = io::Error::from(io::ErrorKind::UnexpectedEof);
             return Err(connection_error(self.source_name, &error));
         };
         line.truncate(length);
         Ok(line)
-    }
-
-    /// Counts bytes of the response before they are read.
-    fn count(&mut self, length: usize) -> Result<(), PollError> {
-        self.received = self.received.saturating_add(length);
-        if self.received > self.max_response {
-            return Err(PollError::TooLarge {
-                source_name: self.source_name,
-                received: self.received,
-                limit: self.max_response,
-            });
-        }
-        Ok(())
     }
 
     /// Creates the error for an unusable response.
