@@ -1,9 +1,9 @@
 # Installs servers of event sources into the cache. Sourced after build.sh.
 # shellcheck shell=bash
 
-servers=$neap_root/tests/triggers/servers
+sources=$neap_root/tests/triggers/sources
 downloads=${NEAP_CACHE:-$HOME/.cache/neap}/triggers
-python=$downloads/python-$(cksum <"$servers/requirements.txt" | cut -d' ' -f1)
+python=$downloads/python-$(cksum <"$neap_root/tests/servers/requirements.txt" | cut -d' ' -f1)
 
 # install_once FOLDER COMMAND...: runs a command that fills the folder, unless it has succeeded before.
 install_once() {
@@ -14,9 +14,10 @@ install_once() {
   mkdir -p "$folder" && timeout "${install_seconds:-150}" "$@" && touch "$folder/installed"
 }
 
-# from_maven NAME: installs the libraries in servers/NAME.pom.xml, and puts their folder into NEAP_NAME.
+# from_maven NAME: installs the libraries in NAME.pom.xml, and puts their folder into NEAP_NAME. The file is in $servers,
+# or else in the folder of the source NAME.
 from_maven() {
-  local pom=$servers/$1.pom.xml folder
+  local pom=${servers:-$sources/$1}/$1.pom.xml folder
   folder=$downloads/$1-$(cksum <"$pom" | cut -d' ' -f1)
   export "NEAP_${1^^}=$folder"
   install_once "$folder" mvn --quiet --batch-mode --file "$pom" -DoutputDirectory="$folder" -DincludeScope=runtime \
@@ -30,6 +31,19 @@ from_conda() {
   install_once "$folder" micromamba create --quiet --yes --prefix "$folder/env" --channel conda-forge "$2"
 }
 
+# from_debian PROGRAM:PACKAGE...: like need_packages, but fails if a program is still missing.
+from_debian() {
+  need_packages "$@"
+  PATH=$PATH:/usr/sbin hash "${@%%:*}" 2>/dev/null
+}
+
+# from_npm PACKAGE VERSION: installs a package, and puts the path of its program into NEAP_PACKAGE.
+from_npm() {
+  local folder=$downloads/$1-$2
+  export "NEAP_${1^^}=$folder/node_modules/.bin/$1"
+  from_debian npm:npm && install_once "$folder" npm install --silent --prefix "$folder" "$1@$2"
+}
+
 # from_pypi FOLDER ARGUMENT...: creates a virtual environment, and calls "pip install" in it.
 from_pypi() {
   python3 -c 'import ensurepip' 2>/dev/null || need_packages ensurepip:python3-venv
@@ -37,4 +51,4 @@ from_pypi() {
 }
 
 # install_python: installs the packages in servers/requirements.txt into $python.
-install_python() { from_pypi "$python" --requirement "$servers/requirements.txt"; }
+install_python() { from_pypi "$python" --requirement "$neap_root/tests/servers/requirements.txt"; }

@@ -1,0 +1,8 @@
+//! Tests of what several sources share.
+
+mod answers;
+mod certificates;
+pub(crate) mod http;
+mod identities;
+pub(crate) mod stores;
+mod subscriptions;

@@ -1,0 +1,37 @@
+//! The real CouchDB, for which CI has no time.
+
+use serde_json::json;
+
+use crate::fakes::SECRET;
+use crate::support::{Row, Scripted, World};
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn real_couchdb() {
+    let world = World::start().await;
+    let server = Scripted::start(&world, "couchdb/couchdb", &[]).await;
+    server.put("/orders").await;
+    for (state, count) in [("new", 7), ("done", 30)] {
+        server
+            .post(
+                "/orders/_bulk_docs",
+                json!({"docs": vec![json!({"state": state}); count]}),
+            )
+            .await;
+    }
+    let trigger = world
+        .example("couchdb")
+        .with(json!({"connectionString": server.url}));
+    trigger
+        .reads(json!({"query": {"selector": {"state": "done"}}}), 25.0)
+        .await;
+    let url = format!("http://neap:{SECRET}@{}", server.address);
+    Row {
+        peer: "real CouchDB",
+        tls: json!({"connectionString": server.tls_url}),
+        ..Row::new(&trigger, &server.relay, "activationQueryValue", "@password")
+    }
+    .login("URL", json!({"connectionString": url, "@password": ""}))
+    .check()
+    .await;
+}

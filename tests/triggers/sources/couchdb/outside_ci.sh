@@ -1,0 +1,2 @@
+# shellcheck shell=bash
+from_conda couchdb couchdb=3.3.1

@@ -1,0 +1,2 @@
+# shellcheck shell=bash
+from_debian graphite-manage:graphite-web
