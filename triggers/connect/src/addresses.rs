@@ -16,6 +16,9 @@ const METADATA_SERVICES: [IpAddr; 4] = [
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
 ];
 
+/// Names that have a local address wherever they are known.
+const LOCAL_NAMES: [&str; 2] = ["localhost", "metadata.google.internal"];
+
 /// Resolves the hosts of event sources, and refuses local addresses unless they are allowed.
 ///
 /// Whoever may write a ScaledObject chooses the hosts. Local addresses lead to this pod, to its node, or to the
@@ -70,6 +73,13 @@ impl AddressFilter {
     pub(crate) fn refuse_literal(self, host: &str) -> Option<AddressError> {
         let address = without_brackets(host).parse().ok()?;
         (!self.allows(address)).then_some(AddressError::Local)
+    }
+
+    /// Returns an error if `host` is a name that is known to be forbidden without a look-up.
+    pub(crate) fn refuse_known_name(self, host: &str) -> Option<AddressError> {
+        let name = host.trim_end_matches('.');
+        let is_local = name.ends_with(".localhost") || LOCAL_NAMES.contains(&name);
+        (is_local && !self.allows_local).then_some(AddressError::Local)
     }
 
     /// Returns the allowed addresses of a host, which is a name or an address. A name waits while its namespace has too

@@ -1,5 +1,6 @@
 //! Credentials that expire.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use neap_units::clock::{Clock, SystemClock};
@@ -7,9 +8,22 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::poll_error::PollError;
+use crate::step::Step;
+use crate::timeout::within;
+use crate::traffic;
 
 /// Longer lifetimes, which a server may claim, count as this one.
 const MAX_LIFETIME: Duration = Duration::from_secs(86_400);
+/// A credential is not used for this last part of its lifetime, or its last tenth. It must still be valid on arrival.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(30);
+/// Time between attempts to renew a credential that is still valid, as in Azure's SDK.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum duration of a renewal in a task of its own.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum time that a poll spends on the renewal of a credential that is still valid.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Name of the server in errors.
+const ISSUER: &str = "the issuer of the credentials";
 
 /// Returns the time for signatures. It is never simulated, because real servers compare it with their own.
 #[must_use]
@@ -28,47 +42,149 @@ pub struct AwsKeys {
     pub session_token: String,
 }
 
-/// Caches a credential for three quarters of its lifetime.
+/// Caches a credential. Renews it after three quarters of its lifetime, and goes on using it while that fails.
 pub struct Expiring<T> {
-    /// The credential, and when to replace it.
-    cached: Mutex<Option<(T, Instant)>>,
-    /// Lets concurrent polls wait for one request.
-    issuing: tokio::sync::Mutex<()>,
+    state: Mutex<State<T>>,
+    /// The result of the latest renewal, for those who have waited for it. Locked during a renewal.
+    outcome: tokio::sync::Mutex<Option<Result<T, PollError>>>,
+}
+
+struct State<T> {
+    cached: Option<Cached<T>>,
+    /// Number of renewals that have ended.
+    renewals: u64,
+}
+
+struct Cached<T> {
+    credential: T,
+    renew_at: Instant,
+    expires_at: Instant,
+}
+
+enum Found<T> {
+    Usable(T),
+    /// The caller has to renew the credential.
+    Due {
+        valid: Option<T>,
+        renewals: u64,
+    },
 }
 
 impl<T> Default for Expiring<T> {
     fn default() -> Self {
         Self {
-            cached: Mutex::default(),
-            issuing: tokio::sync::Mutex::default(),
+            state: Mutex::new(State {
+                cached: None,
+                renewals: 0,
+            }),
+            outcome: tokio::sync::Mutex::default(),
         }
     }
 }
 
 impl<T: Clone> Expiring<T> {
-    /// Returns the cached credential, or awaits `issue` for a new one and its lifetime.
+    /// Returns the cached credential, or awaits `issue` for a new one and its lifetime. If the caller is cancelled, the
+    /// next one starts anew. So prefer [`Expiring::get_detached`], unless `issue` has to borrow.
     ///
     /// # Errors
-    /// That of `issue`.
+    /// That of the renewal, if there is no valid credential.
     pub async fn get(
         &self,
         issue: impl Future<Output = Result<(T, Duration), PollError>>,
     ) -> Result<T, PollError> {
-        let _issuing = self.issuing.lock().await;
-        if let Some((credential, renew_at)) = &*self.cached.lock()
-            && Instant::now() < *renew_at
-        {
-            return Ok(credential.clone());
+        let (valid, renewal) = match self.find() {
+            Found::Usable(credential) => return Ok(credential),
+            Found::Due { valid, renewals } => (valid, Box::pin(self.renew(renewals, issue))),
+        };
+        match valid {
+            Some(valid) => Ok(within(ISSUER, PATIENCE, renewal).await.unwrap_or(valid)),
+            None => renewal.await,
         }
-        let (credential, lifetime) = issue.await.map_err(PollError::at_login)?;
-        let renew_at = Instant::now() + lifetime.min(MAX_LIFETIME) * 3 / 4;
-        *self.cached.lock() = Some((credential.clone(), renew_at));
-        Ok(credential)
+    }
+
+    /// Like [`Expiring::get`], but `issue` runs in a task that outlives the caller. Nobody waits for it while the
+    /// cached credential is valid.
+    ///
+    /// # Errors
+    /// That of the renewal, if there is no valid credential.
+    pub async fn get_detached(
+        self: &Arc<Self>,
+        issue: impl Future<Output = Result<(T, Duration), PollError>> + Send + 'static,
+    ) -> Result<T, PollError>
+    where
+        T: Send + 'static,
+    {
+        let (valid, renewals) = match self.find() {
+            Found::Usable(credential) => return Ok(credential),
+            Found::Due { valid, renewals } => (valid, renewals),
+        };
+        let (cache, issue) = (self.clone(), within(ISSUER, RENEWAL_TIMEOUT, issue));
+        let renewal = traffic::record(async move { cache.renew(renewals, issue).await });
+        let task = neap_tasks::spawn("renewal of credentials", renewal);
+        if let Some(valid) = valid {
+            return Ok(valid);
+        }
+        let ended = Step::Login.during(task).await;
+        let (result, sent) =
+            ended.map_err(|_| PollError::invalid(ISSUER, "the renewal ended without a result"))?;
+        traffic::update(|traffic| traffic.requests.extend(sent.requests));
+        result
     }
 
     /// Forgets a credential that a server has refused.
     pub fn discard(&self) {
-        *self.cached.lock() = None;
+        self.state.lock().cached = None;
+    }
+
+    fn find(&self) -> Found<T> {
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        let valid = match state
+            .cached
+            .as_mut()
+            .filter(|cached| now < cached.expires_at)
+        {
+            Some(cached) if now < cached.renew_at => {
+                return Found::Usable(cached.credential.clone());
+            }
+            Some(cached) => {
+                cached.renew_at = now + RENEWAL_INTERVAL;
+                Some(cached.credential.clone())
+            }
+            None => None,
+        };
+        Found::Due {
+            valid,
+            renewals: state.renewals,
+        }
+    }
+
+    /// Awaits `issue`, unless another renewal has ended since the caller counted `renewals`.
+    async fn renew(
+        &self,
+        renewals: u64,
+        issue: impl Future<Output = Result<(T, Duration), PollError>>,
+    ) -> Result<T, PollError> {
+        let mut outcome = self.outcome.lock().await;
+        if let Some(result) = &*outcome
+            && self.state.lock().renewals != renewals
+        {
+            return result.clone();
+        }
+        let started = Instant::now();
+        let issued = issue.await.map_err(PollError::at_login);
+        let mut state = self.state.lock();
+        state.renewals += 1;
+        if let Ok((credential, lifetime)) = &issued {
+            let lifetime = MAX_LIFETIME.min(*lifetime);
+            state.cached = Some(Cached {
+                credential: credential.clone(),
+                renew_at: started + lifetime * 3 / 4,
+                expires_at: started + lifetime - EXPIRY_MARGIN.min(lifetime / 10),
+            });
+        }
+        outcome
+            .insert(issued.map(|(credential, _)| credential))
+            .clone()
     }
 }
 
@@ -85,5 +201,48 @@ mod tests {
         assert_eq!(get(2).await, Ok(1));
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(get(3).await, Ok(3));
+    }
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    async fn slowly(result: Result<u32, PollError>) -> Result<(u32, Duration), PollError> {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        Ok((result?, HOUR))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_credential_outlasts_renewals_that_fail_or_hang_until_it_expires() {
+        let (cache, error) = (Expiring::default(), PollError::login("issuer", "away"));
+        let failing = || std::future::ready(Err(error.clone()));
+        assert_eq!(cache.get(slowly(Ok(1))).await, Ok(1));
+        tokio::time::advance(HOUR * 3 / 4).await;
+        assert_eq!(cache.get(failing()).await, Ok(1));
+        assert_eq!(cache.get(async { Ok((2, HOUR)) }).await, Ok(1), "too soon");
+        tokio::time::advance(RENEWAL_INTERVAL).await;
+        assert_eq!(cache.get(std::future::pending()).await, Ok(1));
+        tokio::time::advance(HOUR / 4).await;
+        assert_eq!(cache.get(failing()).await, Err(error));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_renewal_serves_all_who_wait_after_its_caller_is_cancelled() {
+        for result in [Ok(1), Err(PollError::login("issuer", "away"))] {
+            let cache = Arc::new(Expiring::default());
+            let get = |result| cache.get_detached(slowly(result));
+            let cancelled = within("source", Duration::from_secs(1), get(result.clone())).await;
+            assert_eq!(cancelled.unwrap_err().step(), Some(Step::Login));
+            let waiting = futures::join!(get(Ok(2)), get(Ok(3)));
+            assert_eq!(waiting, (result.clone(), result.clone()));
+            assert_eq!(get(Ok(4)).await, result.or(Ok(4)));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_renewal_ends_in_the_background() {
+        let cache = Arc::new(Expiring::default());
+        for (next, expected, rest) in [(1, 1, 2_700), (2, 1, 6), (3, 2, 0)] {
+            assert_eq!(cache.get_detached(slowly(Ok(next))).await, Ok(expected));
+            tokio::time::sleep(Duration::from_secs(rest)).await;
+        }
     }
 }

@@ -16,6 +16,8 @@ mod field_error;
 mod http;
 mod lookups;
 mod network;
+#[cfg(test)]
+mod network_test;
 mod peer;
 mod poll_error;
 mod recipients;

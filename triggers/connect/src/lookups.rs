@@ -26,7 +26,7 @@ tokio::task_local! {
 }
 
 /// The namespace for which a look-up counts. By default, that is the coordinator itself.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct NamespaceId(u64);
 
 impl NamespaceId {
@@ -73,6 +73,20 @@ impl Lookups {
             }
             has_ended.await;
         }
+    }
+
+    /// Replaces the name server for `host`. Look-ups get `addresses` once the result is dropped.
+    #[cfg(test)]
+    pub(crate) fn fake(
+        &self,
+        host: &str,
+        addresses: &[SocketAddr],
+    ) -> watch::Sender<Vec<SocketAddr>> {
+        let (sender, answer) = watch::channel(addresses.to_vec());
+        self.running
+            .lock()
+            .insert(host.to_owned(), (NamespaceId::default(), answer));
+        sender
     }
 
     fn join_or_start(&'static self, namespace: NamespaceId, host: &str) -> Option<Answer> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::addresses::AddressFilter;
@@ -11,7 +11,7 @@ use crate::credentials::{AwsKeys, Expiring};
 use crate::digest::Digest;
 use crate::environment::Environment;
 use crate::field_error::FieldError;
-use crate::http::{Http, HttpClient};
+use crate::http::{Http, HttpClient, Pauses};
 use crate::lookups::NamespaceId;
 use crate::recipients::Recipients;
 use crate::settings::NetworkSettings;
@@ -62,6 +62,10 @@ pub struct Network {
 struct Shared {
     config: NetworkConfig,
     clients: SharedTable<HttpClient>,
+    /// Kept, because a new client reads all certificates of the system.
+    metadata_client: OnceLock<Result<Arc<HttpClient>, FieldError>>,
+    pauses: Arc<Pauses>,
+    google_project: Arc<Expiring<String>>,
     tokens: SharedTable<Expiring<String>>,
     aws_keys: SharedTable<Expiring<AwsKeys>>,
 }
@@ -73,6 +77,9 @@ impl Network {
         let shared = Shared {
             config,
             clients: SharedTable::new(MAX_CLIENTS, "HTTP client"),
+            metadata_client: OnceLock::new(),
+            pauses: Arc::default(),
+            google_project: Arc::default(),
             tokens: SharedTable::new(MAX_IDENTITIES, "cloud identity"),
             aws_keys: SharedTable::new(MAX_IDENTITIES, "AWS role"),
         };
@@ -141,6 +148,7 @@ impl Network {
         Ok(Http::new(
             source_name,
             client,
+            self.shared.pauses.clone(),
             self.namespace_id(),
             settings.http_timeout,
         ))
@@ -158,14 +166,23 @@ impl Network {
 
     /// Returns a client without proxy that reaches local addresses. No tenant may have a say in its URLs.
     pub(crate) fn metadata_service(&self, source_name: &'static str) -> Result<Http, FieldError> {
-        let local = NetworkConfig::local();
-        let client = HttpClient::new(&TlsOptions::default(), local.settings, &local.environment)?;
+        let client = self.shared.metadata_client.get_or_init(|| {
+            let local = NetworkConfig::local();
+            HttpClient::new(&TlsOptions::default(), local.settings, &local.environment)
+                .map(Arc::new)
+        });
         Ok(Http::new(
             source_name,
-            Arc::new(client),
+            client.clone()?,
+            self.shared.pauses.clone(),
             self.namespace_id(),
             MIN_ISSUER_TIMEOUT,
         ))
+    }
+
+    /// The cache for the project of Google Cloud in which the coordinator runs.
+    pub(crate) fn google_project(&self) -> &Arc<Expiring<String>> {
+        &self.shared.google_project
     }
 
     /// Returns the namespace's cache for the tokens of `identity`.

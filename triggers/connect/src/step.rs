@@ -31,6 +31,14 @@ impl Step {
         // Fails if the task has no timeout.
         let _ = CURRENT.try_with(|current| current.set(self));
     }
+
+    /// Attributes timeouts to the step while `work` runs, and then to the former step again.
+    pub(crate) async fn during<T>(self, work: impl Future<Output = T>) -> T {
+        let former = CURRENT.try_with(|current| current.replace(self));
+        let result = work.await;
+        former.unwrap_or(self).begin();
+        result
+    }
 }
 
 impl fmt::Display for Step {

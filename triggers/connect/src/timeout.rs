@@ -3,8 +3,22 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::poll_error::PollError;
 use crate::step::{CURRENT, Step};
+
+tokio::task_local! {
+    /// When the first of the task's timeouts ends.
+    static DEADLINE: Instant;
+}
+
+/// Returns the time until [`within`] cancels the caller, or `None` outside of it.
+pub(crate) fn time_left() -> Option<Duration> {
+    DEADLINE
+        .try_with(|deadline| deadline.saturating_duration_since(Instant::now()))
+        .ok()
+}
 
 /// Runs `work` for at most `timeout`.
 ///
@@ -18,6 +32,9 @@ pub fn within<T>(
     // Otherwise each of the blocks below would have room for a copy.
     let work = Box::pin(work);
     let limited = async move {
+        // A tenant's timeout could overflow the clock.
+        let outer = time_left().unwrap_or(Duration::from_secs(86_400));
+        let work = DEADLINE.scope(Instant::now() + timeout.min(outer), work);
         let result = tokio::time::timeout(timeout, work).await;
         result.unwrap_or_else(|_| {
             Err(PollError::Timeout {

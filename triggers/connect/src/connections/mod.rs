@@ -13,6 +13,7 @@ mod stream;
 
 pub use counted::{CountedStream, Meter};
 pub use decoder::Decoder;
+pub(crate) use dial::dial;
 pub use idle_queues::{IdleQueue, IdleQueues};
 pub use pool::{ConnectionPool, Connector};
 pub use server::Server;

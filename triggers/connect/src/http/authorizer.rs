@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use reqwest::Request;
 use reqwest::header::{HeaderName, HeaderValue};
 
+use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::poll_error::PollError;
 use crate::recipients::Recipients;
@@ -20,6 +21,11 @@ pub trait Authorizer: Send + Sync {
 
     /// Returns who may receive the credentials if they are the coordinator's own, and `None` if they are a tenant's.
     fn recipients(&self) -> Option<&Recipients>;
+
+    /// Identifies the secret behind tokens that differ between triggers, so that these obey a rate limit together.
+    fn credential(&self) -> Option<Digest> {
+        None
+    }
 
     /// Discards cached credentials after a server has refused them.
     fn discard(&self) {}

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::{NoProxy, Proxy, redirect};
+use reqwest::{Proxy, Request, Url, redirect};
 use rustls::ClientConfig;
 use tower::ServiceBuilder;
 
+use super::proxies::Proxies;
 use crate::addresses::{AddressError, AddressFilter};
+use crate::connections::dial;
 use crate::environment::Environment;
 use crate::field_error::FieldError;
 use crate::peer::Peer;
@@ -23,11 +25,16 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const USER_AGENT: &str = concat!("neap/", env!("CARGO_PKG_VERSION"));
 
+tokio::task_local! {
+    /// The port that a request connects to. reqwest gives its resolver only the name.
+    static PORT: u16;
+}
+
 /// Connections with the same TLS settings.
 pub(crate) struct HttpClient {
     pub(super) client: reqwest::Client,
     addresses: AddressFilter,
-    has_proxy: bool,
+    proxies: Option<Arc<Proxies>>,
     /// See [`TlsOptions::trusts_only_system`].
     pub(super) trusts_only_system: bool,
 }
@@ -39,72 +46,81 @@ impl HttpClient {
         settings: NetworkSettings,
         environment: &Environment,
     ) -> Result<Self, FieldError> {
-        let proxies = proxies(environment)?;
+        let proxies = Proxies::of(environment)?.map(Arc::new);
         let config = http_config(
             tls,
             settings.min_tls_version,
             environment.get("SSL_CERT_FILE"),
         )?;
         Ok(Self {
-            client: new_client(config, settings, &proxies)?,
+            client: new_client(config, settings, proxies.clone())?,
             addresses: settings.addresses,
-            has_proxy: !proxies.is_empty(),
+            proxies,
             trusts_only_system: tls.trusts_only_system(),
         })
     }
 
-    /// Returns the server that sent `response`. With a proxy, the connection may have ended there. The port tells,
-    /// unless it is one that proxies share with hosted services.
+    fn proxy_for(&self, url: &Url) -> Option<&Url> {
+        self.proxies.as_ref()?.choose(url)
+    }
+
+    /// Returns the server that sent `response`. Behind a proxy, its address is unknown.
     pub(super) fn peer_of(&self, response: &reqwest::Response) -> Peer {
         let url = response.url();
-        let is_direct = |port| url.port() == Some(port) && ![80, 443, 3128, 8080].contains(&port);
-        let address = response.remote_addr();
-        let address = address.filter(|address| !self.has_proxy || is_direct(address.port()));
+        let address = response
+            .remote_addr()
+            .filter(|_| self.proxy_for(url).is_none());
         Peer::new(url.host_str().unwrap_or_default(), address)
     }
 
-    /// Refuses the forbidden hosts that the client's resolver would not see: addresses, and names that a proxy resolves.
-    pub(super) async fn check_host(&self, host: &str) -> Result<(), AddressError> {
-        if self.has_proxy && !self.addresses.allows_local() {
-            return match self.addresses.resolve(host, 0).await {
-                Err(AddressError::Local) => Err(AddressError::Local),
-                // Often only the proxy can resolve public names.
-                Ok(_) | Err(AddressError::Unresolved) => Ok(()),
-            };
-        }
-        self.addresses.refuse_literal(host).map_or(Ok(()), Err)
+    /// Refuses the forbidden hosts that the client's resolver would not see: addresses, and well-known names that a
+    /// proxy resolves. Other names are left to the proxy. Often only it can resolve them, and their owner could give
+    /// it another answer than us.
+    pub(super) fn check_host(&self, url: &Url) -> Result<(), AddressError> {
+        let host = url.host_str().unwrap_or_default();
+        let by_name = || {
+            self.addresses
+                .refuse_known_name(host)
+                .filter(|_| self.proxy_for(url).is_some())
+        };
+        self.addresses
+            .refuse_literal(host)
+            .or_else(by_name)
+            .map_or(Ok(()), Err)
     }
-}
 
-fn proxies(environment: &Environment) -> Result<Vec<Proxy>, FieldError> {
-    // Unlike the usual names, Neap's own do not affect the client of the API server.
-    let variable = |name: &str| {
-        let names = [format!("NEAP_{name}"), name.to_owned(), name.to_lowercase()];
-        names.iter().find_map(|name| environment.get(name))
-    };
-    let exceptions = variable("NO_PROXY").and_then(NoProxy::from_string);
-    let http = variable("HTTP_PROXY").map(Proxy::http);
-    let https = variable("HTTPS_PROXY").map(Proxy::https);
-    http.into_iter()
-        .chain(https)
-        .map(|proxy| Ok(proxy?.no_proxy(exceptions.clone())))
-        .collect::<reqwest::Result<_>>()
-        .map_err(|_| {
-            FieldError::redacted(
-                "HTTP_PROXY or HTTPS_PROXY",
-                "the coordinator's proxy must be a URL",
-            )
-        })
+    /// Sends a request. Repeats it once if a connection broke, as happens when a pod is replaced.
+    pub(super) async fn execute(&self, request: Request) -> reqwest::Result<reqwest::Response> {
+        let next_hop = self.proxy_for(request.url()).unwrap_or(request.url());
+        let port = next_hop.port_or_known_default().unwrap_or_default();
+        let sending = async {
+            match (request.try_clone(), self.client.execute(request).await) {
+                (Some(again), Err(error)) if !error.is_connect() => {
+                    self.client.execute(again).await
+                }
+                (_, result) => result,
+            }
+        };
+        PORT.scope(port, sending).await
+    }
 }
 
 impl Resolve for AddressFilter {
     fn resolve(&self, name: Name) -> Resolving {
         let filter = *self;
+        // The client replaces port 0 with that of the URL.
+        let port = PORT.try_with(|port| *port).unwrap_or_default();
         Box::pin(async move {
             Step::Dns.begin();
-            // The client replaces port 0 with that of the URL.
-            let addresses = AddressFilter::resolve(filter, name.as_str(), 0).await?;
+            let mut addresses = AddressFilter::resolve(filter, name.as_str(), port).await?;
             Step::Connect.begin();
+            // hyper tries the two families side by side, but the addresses of one in turn, each for its share of
+            // CONNECT_TIMEOUT. reqwest takes no socket from us, so a probe finds the address to begin with.
+            let ipv4 = addresses.iter().filter(|address| address.is_ipv4()).count();
+            if port != 0 && ipv4.max(addresses.len() - ipv4) > 1 {
+                let alive = dial(&addresses).await?.peer_addr().ok();
+                addresses.sort_by_key(|address| Some(*address) != alive);
+            }
             Ok(Box::new(addresses.into_iter()) as Addrs)
         })
     }
@@ -113,7 +129,7 @@ impl Resolve for AddressFilter {
 fn new_client(
     tls: ClientConfig,
     settings: NetworkSettings,
-    proxies: &[Proxy],
+    proxies: Option<Arc<Proxies>>,
 ) -> Result<reqwest::Client, FieldError> {
     let steps = ServiceBuilder::new()
         .map_request(beginning(Step::Connect))
@@ -133,8 +149,8 @@ fn new_client(
         .tls_backend_preconfigured(tls)
         // `Http::send` follows redirects, and checks where they lead.
         .redirect(redirect::Policy::none());
-    for proxy in proxies {
-        builder = builder.proxy(proxy.clone());
+    if let Some(proxies) = proxies {
+        builder = builder.proxy(Proxy::custom(move |url| proxies.choose(url).cloned()));
     }
     builder
         .build()

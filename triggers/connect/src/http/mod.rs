@@ -2,11 +2,15 @@
 
 mod authorizer;
 mod clients;
+mod pauses;
+mod proxies;
 mod redirect;
 mod requests;
 mod response;
+mod retries;
 
 pub use authorizer::{Authorizer, header_name, secret_header};
 pub(crate) use clients::HttpClient;
+pub(crate) use pauses::Pauses;
 pub use requests::Http;
 pub use response::Response;

@@ -1,19 +1,27 @@
 //! Sends requests.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::Timestamp;
 use parking_lot::Mutex;
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, IntoHeaderName};
-use reqwest::{IntoUrl, Request, RequestBuilder, StatusCode, Url};
+use reqwest::header::{
+    ACCEPT_ENCODING, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, IntoHeaderName,
+    RANGE,
+};
+use reqwest::{IntoUrl, Method, Request, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::pauses::{PauseKey, Pauses};
 use super::redirect::redirected;
+use super::retries::{backoff, has_time_for, invites_retry, retry_after};
 use super::{Authorizer, HttpClient, Response, secret_header};
 use crate::allowed_hosts::AllowedHosts;
 use crate::credentials::signing_time;
+use crate::digest::Digest;
 use crate::encoding::form;
 use crate::failure::connection_error;
 use crate::field_error::FieldError;
@@ -27,8 +35,8 @@ use crate::traffic::record_request;
 const MAX_REDIRECTS: usize = 10;
 /// Maximum size of a response in bytes, unless [`Http::with_max_body`] sets another.
 const MAX_BODY: usize = 4 << 20;
-/// Maximum time without requests that a server can ask for.
-const MAX_PAUSE: Duration = Duration::from_secs(300);
+
+static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 /// The HTTP client of one query, with its credentials and limits.
 pub struct Http {
@@ -41,13 +49,20 @@ pub struct Http {
     headers: HeaderMap,
     pub(crate) authorizer: Option<Box<dyn Authorizer>>,
     allowed_hosts: Option<AllowedHosts>,
-    paused_until: Mutex<Option<Instant>>,
+    id: u64,
+    pauses: Arc<Pauses>,
+    /// Whom a rate limit in the latest response concerns.
+    limited: Mutex<Option<PauseKey>>,
+    read_rate_limit: fn(&Response, Timestamp) -> Option<Duration>,
+    /// Set while retries do not help. A server in trouble should not get three times the load.
+    is_failing: AtomicBool,
 }
 
 impl Http {
     pub(crate) fn new(
         source_name: &'static str,
         client: Arc<HttpClient>,
+        pauses: Arc<Pauses>,
         namespace: NamespaceId,
         timeout: Duration,
     ) -> Self {
@@ -61,7 +76,11 @@ impl Http {
             headers: HeaderMap::new(),
             authorizer: None,
             allowed_hosts: None,
-            paused_until: Mutex::default(),
+            id: NEXT_ID.fetch_add(1, Relaxed),
+            pauses,
+            limited: Mutex::default(),
+            read_rate_limit: |_, _| None,
+            is_failing: AtomicBool::new(false),
         }
     }
 
@@ -133,6 +152,13 @@ impl Http {
         self
     }
 
+    /// Sets how to find the pause that a response without `Retry-After` asks for. `read` also gets the time.
+    #[must_use]
+    pub fn with_rate_limit(mut self, read: fn(&Response, Timestamp) -> Option<Duration>) -> Self {
+        self.read_rate_limit = read;
+        self
+    }
+
     /// Begins a GET request for [`Http::send`].
     pub fn get(&self, url: impl IntoUrl) -> RequestBuilder {
         self.client.client.get(url)
@@ -170,9 +196,18 @@ impl Http {
             .body(form(pairs).replace("%20", "+"))
     }
 
-    /// Lets requests fail without sending them, because a rate limit is reached. Lasts at most five minutes.
+    /// Holds back the requests with the server and the credential of the latest response, because a rate limit is
+    /// reached. Lasts at most five minutes.
     pub fn pause(&self, duration: Duration) {
-        *self.paused_until.lock() = Some(Instant::now() + duration.min(MAX_PAUSE));
+        if let Some(key) = *self.limited.lock() {
+            self.pauses.begin(key, duration, self.rate_limited());
+        }
+    }
+
+    fn rate_limited(&self) -> PollError {
+        PollError::RateLimited {
+            source_name: self.source_name,
+        }
     }
 
     /// Sends a GET request.
@@ -191,37 +226,138 @@ impl Http {
         self.send(self.post(url).json(body)).await
     }
 
-    /// Adds the credentials to a request, sends it, and follows redirects. Obeys the `Retry-After` of a rate limit.
+    /// Adds the credentials to a request, sends it, and follows redirects. Obeys `Retry-After`.
+    ///
+    /// While the poll has time, the request is repeated up to twice after 429, 502 and 503. Unless it is a POST, it is
+    /// also repeated after 408, 500 and 504.
     ///
     /// # Errors
     /// If the host must not receive the credentials, a rate limit is reached, or no complete response arrives in time.
     pub async fn send(&self, request: RequestBuilder) -> Result<Response, PollError> {
-        let source_name = self.source_name;
-        if *self.paused_until.lock() > Some(Instant::now()) {
-            return Err(PollError::RateLimited { source_name });
+        // Boxed, because the future of each driver would have room for it.
+        Box::pin(self.send_with_retries(request, |_| false, false)).await
+    }
+
+    /// Like [`Http::send`], for a POST that leaves nothing behind. It is repeated like a GET, and also if `is_transient`
+    /// finds a passing fault that the status does not show.
+    ///
+    /// # Errors
+    /// As [`Http::send`].
+    pub async fn send_repeatable(
+        &self,
+        request: RequestBuilder,
+        is_transient: fn(&Response) -> bool,
+    ) -> Result<Response, PollError> {
+        Box::pin(self.send_with_retries(request, is_transient, true)).await
+    }
+
+    async fn send_with_retries(
+        &self,
+        request: RequestBuilder,
+        is_transient: fn(&Response) -> bool,
+        repeats_post: bool,
+    ) -> Result<Response, PollError> {
+        let mut request = self.authorize(request).await?;
+        let is_repeatable = repeats_post || request.method().is_idempotent();
+        let keys = self.pause_keys(&request);
+        let mut delays = backoff();
+        loop {
+            self.wait_for_pauses(&keys).await?;
+            let (again, started) = (request.try_clone(), Instant::now());
+            let (response, pause) = self.attempt(request, keys).await?;
+            let is_limited = pause.is_some() && response.status().is_client_error();
+            if !(is_limited || invites_retry(&response, is_repeatable) || is_transient(&response)) {
+                self.is_failing.store(false, Relaxed);
+                return Ok(response);
+            }
+            let delay = delays
+                .next()
+                .map(|delay| delay.max(pause.unwrap_or_default()));
+            let delay = delay.filter(|delay| {
+                !self.is_failing.load(Relaxed) && has_time_for(*delay, started.elapsed())
+            });
+            let Some((again, delay)) = again.zip(delay) else {
+                self.is_failing.store(true, Relaxed);
+                return if is_limited {
+                    Err(self.rate_limited())
+                } else {
+                    Ok(response)
+                };
+            };
+            drop(response);
+            tokio::time::sleep(delay).await;
+            request = again;
         }
-        let request = self.authorize(request).await?;
+    }
+
+    /// Returns the keys for the pauses of this query and of its credential, at the server of `request`.
+    ///
+    /// They are equal without a credential of the tenant. Any namespace can copy such a query, and then shares its
+    /// polls. It must not be able to pause them with another query.
+    fn pause_keys(&self, request: &Request) -> [PauseKey; 2] {
+        let in_headers = || {
+            let mut secrets = request
+                .headers()
+                .values()
+                .filter(|value| value.is_sensitive())
+                .peekable();
+            secrets.peek().is_some().then(|| Digest::of(secrets))
+        };
+        let credential = match &self.authorizer {
+            Some(authorizer) if authorizer.recipients().is_some() => None,
+            Some(authorizer) => authorizer.credential(),
+            None => in_headers(),
+        };
+        let server = request.url().origin().ascii_serialization();
+        let key = |who: &[u8]| (self.namespace, Digest::of([server.as_bytes(), who]));
+        let own = key(&self.id.to_be_bytes());
+        [
+            own,
+            credential.map_or(own, |digest| key(&digest.0.to_be_bytes())),
+        ]
+    }
+
+    async fn wait_for_pauses(&self, keys: &[PauseKey]) -> Result<(), PollError> {
+        while let Some((rest, error)) = self.pauses.remaining(keys) {
+            if !has_time_for(rest, Duration::ZERO) {
+                return Err(error);
+            }
+            tokio::time::sleep(rest).await;
+        }
+        Ok(())
+    }
+
+    /// Sends a request once. Begins the pause that the response asks for, and returns both.
+    async fn attempt(
+        &self,
+        request: Request,
+        [own, shared]: [PauseKey; 2],
+    ) -> Result<(Response, Option<Duration>), PollError> {
         let started = Instant::now();
-        let response = within(source_name, self.timeout, self.exchange(request));
-        let response = SENDER.scope(self.namespace, response).await;
+        let result = within(self.source_name, self.timeout, self.exchange(request));
+        let result = SENDER.scope(self.namespace, result).await;
         record_request(
-            response.as_ref().ok().map(Response::status),
+            result.as_ref().ok().map(|(response, _)| response.status()),
             started.elapsed(),
         );
-        let response = response?;
-        match (
-            response.status().as_u16(),
-            response.header("retry-after"),
-            &self.authorizer,
-        ) {
-            (403 | 429, Some(seconds), _) => {
-                self.pause(Duration::from_secs(seconds));
-                return Err(PollError::RateLimited { source_name });
-            }
-            (401, _, Some(authorizer)) => authorizer.discard(),
-            _ => {}
+        let (response, has_left_server) = result?;
+        if let (StatusCode::UNAUTHORIZED, Some(authorizer)) = (response.status(), &self.authorizer)
+        {
+            authorizer.discard();
         }
-        Ok(response)
+        // Neither an outage, which may concern one path of a gateway, nor another server limits the credential.
+        let (key, error) = match response.success() {
+            Err(outage) if response.status().is_server_error() => (own, outage),
+            _ if has_left_server => (own, self.rate_limited()),
+            _ => (shared, self.rate_limited()),
+        };
+        *self.limited.lock() = Some(key);
+        let now = signing_time();
+        let pause = retry_after(&response, now).or_else(|| (self.read_rate_limit)(&response, now));
+        if let Some(pause) = pause {
+            self.pauses.begin(key, pause, error);
+        }
+        Ok((response, pause))
     }
 
     async fn authorize(&self, request: RequestBuilder) -> Result<Request, PollError> {
@@ -257,28 +393,30 @@ impl Http {
             && authorizer.is_none_or(|authorizer| authorizer.recipients().is_none())
     }
 
-    async fn exchange(&self, mut request: Request) -> Result<Response, PollError> {
+    /// Returns the response after all redirects, and whether they have led to another server.
+    async fn exchange(&self, mut request: Request) -> Result<(Response, bool), PollError> {
         let source_name = self.source_name;
+        let server = request.url().origin();
         for _ in 0..=MAX_REDIRECTS {
-            Step::Dns.begin();
-            let host = request.url().host_str().unwrap_or_default();
-            let checked = self.client.check_host(host).await;
+            self.offer_gzip(&mut request);
+            let checked = self.client.check_host(request.url());
             checked.map_err(|error| connection_error(source_name, &error))?;
             Step::Query.begin();
             let sent = request.try_clone();
-            let response = self.execute(request).await;
+            let response = self.client.execute(request).await;
             let response = response.map_err(|error| connection_error(source_name, &error))?;
             match sent.and_then(|sent| redirected(sent, &response, |url| self.may_log_in_at(url))) {
                 Some(next) => request = next,
                 None => {
-                    return Response::read(
+                    let has_left_server = response.url().origin() != server;
+                    let reading = Response::read(
                         source_name,
                         self.client.peer_of(&response),
                         response,
                         self.max_body,
                         self.listening_time,
-                    )
-                    .await;
+                    );
+                    return Ok((reading.await?, has_left_server));
                 }
             }
         }
@@ -288,18 +426,16 @@ impl Http {
         ))
     }
 
-    /// Repeats a request once if a connection broke, here or behind a gateway, as happens when a pod is replaced. Other
-    /// failures wait for the next poll: a server in trouble should not get twice the load.
-    async fn execute(&self, request: Request) -> reqwest::Result<reqwest::Response> {
-        let again = request.try_clone();
-        let result = self.client.client.execute(request).await;
-        let has_broken = match &result {
-            Ok(response) => response.status() == StatusCode::BAD_GATEWAY,
-            Err(error) => !error.is_connect(),
-        };
-        match again.filter(|_| has_broken) {
-            Some(again) => self.client.client.execute(again).await,
-            None => result,
+    /// Only a whole body can be unpacked. Signatures must not cover the header, because proxies change it.
+    fn offer_gzip(&self, request: &mut Request) {
+        if self.listening_time.is_none()
+            && request.method() != Method::HEAD
+            && !request.headers().contains_key(RANGE)
+        {
+            request
+                .headers_mut()
+                .entry(ACCEPT_ENCODING)
+                .or_insert(HeaderValue::from_static("gzip"));
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Complete responses.
 
+use std::io::Write;
 use std::str::FromStr;
 use std::time::Duration;
 
+use flate2::write::MultiGzDecoder;
 use reqwest::StatusCode;
-use reqwest::header::{HeaderMap, SET_COOKIE};
+use reqwest::header::{CONTENT_ENCODING, HeaderMap, SET_COOKIE};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -13,6 +15,9 @@ use crate::json::{number, parse_json};
 use crate::peer::Peer;
 use crate::poll_error::PollError;
 use crate::xml::{self, Element};
+
+/// Number of compressed bytes that are unpacked at a time. They give at most a thousand times as many.
+const GZIP_PIECE: usize = 512;
 
 /// A response with any status.
 pub struct Response {
@@ -24,7 +29,8 @@ pub struct Response {
 }
 
 impl Response {
-    /// Reads a body of at most `limit` bytes, or the part of it that arrives within `listening_time`.
+    /// Reads a body of at most `limit` bytes, or the part of it that arrives within `listening_time`. The limit holds
+    /// both before and after unpacking.
     pub(super) async fn read(
         source_name: &'static str,
         peer: Peer,
@@ -53,6 +59,17 @@ impl Response {
                 .await
                 .unwrap_or(Ok(()))?,
             None => reading.await?,
+        }
+        let is_gzip = response
+            .headers()
+            .get(CONTENT_ENCODING)
+            .is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"gzip"));
+        // The answers to HEAD and to conditional requests name the encoding of a body that they leave out.
+        if is_gzip && !body.is_empty() {
+            let unpacked = unpack(&body, limit).await;
+            body = unpacked
+                .map_err(|_| PollError::invalid(source_name, "it is not valid gzip"))?
+                .ok_or_else(too_large)?;
         }
         Ok(Self {
             source_name,
@@ -140,7 +157,13 @@ impl Response {
     /// with which the service says that a thing does not exist.
     #[must_use]
     pub fn is_not_found(&self, code: &str) -> bool {
-        self.status == StatusCode::NOT_FOUND && String::from_utf8_lossy(&self.body).contains(code)
+        self.status == StatusCode::NOT_FOUND && self.contains(code)
+    }
+
+    /// Whether the body has `text`, whatever the status.
+    #[must_use]
+    pub fn contains(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&self.body).contains(text)
     }
 
     /// Parses the body as XML. The first element is the root.
@@ -156,4 +179,19 @@ impl Response {
     pub fn invalid(&self, reason: impl Into<String>) -> PollError {
         PollError::invalid(self.source_name, reason)
     }
+}
+
+/// Returns `None` if the result is longer than `limit`.
+async fn unpack(gzip: &[u8], limit: usize) -> std::io::Result<Option<Vec<u8>>> {
+    let mut decoder = MultiGzDecoder::new(Vec::new());
+    for piece in gzip.chunks(GZIP_PIECE) {
+        decoder.write_all(piece)?;
+        if decoder.get_ref().len() > limit {
+            return Ok(None);
+        }
+        // A server can make this slow. Other polls and the timeout must get their turn.
+        tokio::task::yield_now().await;
+    }
+    let body = decoder.finish()?;
+    Ok((body.len() <= limit).then_some(body))
 }

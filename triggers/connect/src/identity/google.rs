@@ -10,6 +10,7 @@ use serde_json::json;
 use super::google_federation::ExternalAccount;
 use super::oauth::access_token;
 use super::{Issued, JwtSigner, TokenIssuer, Tokens};
+use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::field_error::FieldError;
 use crate::http::{Http, Response};
@@ -100,7 +101,7 @@ impl GoogleIdentity {
             (Self::Coordinator(file), None) => match CredentialFile::read(file, network).await? {
                 Some(CredentialFile::ServiceAccount(key)) => Ok(key.project_id),
                 Some(CredentialFile::ExternalAccount(_)) => Err(FieldError::missing("CLOUDSDK_CORE_PROJECT", "with federation, the coordinator needs this variable unless the trigger names a project").into()),
-                None => read_metadata_text(network, "project/project-id").await,
+                None => own_project(network).await,
             },
         }
     }
@@ -199,10 +200,14 @@ impl TokenIssuer for KeyLogin {
             access_token(
                 &self
                     .http
-                    .send(self.http.post_form(&self.url, &form))
+                    .send_repeatable(self.http.post_form(&self.url, &form), |_| false)
                     .await?,
             )
         })
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        Some(Digest::of([&self.url, &self.email, &self.signer.key]))
     }
 }
 
@@ -259,8 +264,21 @@ fn token_client(network: &Network) -> Result<Http, FieldError> {
     network.issuer("Google's token endpoint", &TlsOptions::default())
 }
 
+async fn own_project(network: &Network) -> Result<String, PollError> {
+    let (cache, network) = (network.google_project(), network.clone());
+    let reading = async move {
+        let project = read_metadata_text(&network, "project/project-id").await?;
+        Ok((project, Duration::MAX))
+    };
+    cache.get_detached(reading).await
+}
+
 async fn read_metadata_text(network: &Network, path: &str) -> Result<String, PollError> {
-    Ok(String::from_utf8_lossy(read_metadata(network, path).await?.success()?).into_owned())
+    let response = read_metadata(network, path).await?;
+    match response.success()? {
+        [] => Err(response.invalid("it is empty")),
+        text => Ok(String::from_utf8_lossy(text).into_owned()),
+    }
 }
 
 async fn read_metadata(network: &Network, path: &str) -> Result<Response, PollError> {

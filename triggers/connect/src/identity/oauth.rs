@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use reqwest::StatusCode;
 use serde_json::Value;
 
 use super::{Issued, TokenIssuer};
+use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::http::{Http, Response};
 
@@ -50,12 +52,13 @@ impl ClientCredentials {
         // Some servers accept the client's credentials only in the form. As in Go, the header is tried first.
         let request = self.http.post_form(&self.url, &form);
         let request = request.basic_auth(escape(&self.id), Some(escape(&self.secret)));
-        let mut response = self.http.send(request).await?;
-        if response.status().is_client_error() {
+        let mut response = self.http.send_repeatable(request, |_| false).await?;
+        if response.status().is_client_error() && response.status() != StatusCode::TOO_MANY_REQUESTS
+        {
             form.extend([("client_id", &*self.id), ("client_secret", &*self.secret)]);
             response = self
                 .http
-                .send(self.http.post_form(&self.url, &form))
+                .send_repeatable(self.http.post_form(&self.url, &form), |_| false)
                 .await?;
         }
         access_token(&response)
@@ -65,6 +68,10 @@ impl ClientCredentials {
 impl TokenIssuer for ClientCredentials {
     fn issue(&self, _: Timestamp) -> BoxFuture<'_, Issued> {
         Box::pin(self.request_token())
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        Some(Digest::of([&self.url, &self.id, &self.secret]))
     }
 }
 

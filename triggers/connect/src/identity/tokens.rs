@@ -9,6 +9,7 @@ use reqwest::Request;
 use reqwest::header::{AUTHORIZATION, HeaderName};
 
 use crate::credentials::{Expiring, signing_time};
+use crate::digest::Digest;
 use crate::http::{Authorizer, secret_header};
 use crate::poll_error::PollError;
 use crate::recipients::Recipients;
@@ -20,11 +21,16 @@ pub type Issued = Result<(String, Duration), PollError>;
 pub trait TokenIssuer: Send + Sync {
     /// Requests a new token.
     fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued>;
+
+    /// See [`Authorizer::credential`].
+    fn credential(&self) -> Option<Digest> {
+        None
+    }
 }
 
 /// The tokens of one identity. Each is cached, and replaced before it expires.
 pub struct Tokens {
-    issuer: Box<dyn TokenIssuer>,
+    issuer: Arc<dyn TokenIssuer>,
     cache: Arc<Expiring<String>>,
     /// Set if the identity is the coordinator's.
     recipients: Option<Recipients>,
@@ -36,7 +42,7 @@ impl Tokens {
     /// Creates the tokens for credentials of a tenant.
     pub fn new(issuer: impl TokenIssuer + 'static) -> Self {
         Self {
-            issuer: Box::new(issuer),
+            issuer: Arc::new(issuer),
             cache: Arc::default(),
             recipients: None,
             header: AUTHORIZATION,
@@ -80,7 +86,14 @@ impl Tokens {
         if let Some(recipients) = &self.recipients {
             recipients.check(host, port, is_verified)?;
         }
-        self.cache.get(self.issuer.issue(signing_time())).await
+        self.token(signing_time()).await
+    }
+
+    async fn token(&self, now: Timestamp) -> Result<String, PollError> {
+        let issuer = self.issuer.clone();
+        self.cache
+            .get_detached(async move { issuer.issue(now).await })
+            .await
     }
 }
 
@@ -91,7 +104,7 @@ impl Authorizer for Tokens {
         now: Timestamp,
     ) -> BoxFuture<'a, Result<(), PollError>> {
         Box::pin(async move {
-            let token = self.cache.get(self.issuer.issue(now)).await?;
+            let token = self.token(now).await?;
             let value = secret_header("access token", &(self.header_value)(&token))?;
             request.headers_mut().insert(&self.header, value);
             Ok(())
@@ -100,6 +113,10 @@ impl Authorizer for Tokens {
 
     fn recipients(&self) -> Option<&Recipients> {
         self.recipients.as_ref()
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        self.issuer.credential()
     }
 
     fn discard(&self) {
