@@ -2,8 +2,8 @@
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
-use neap_connect::Http;
 use neap_connect::identity::{Issued, JwtSigner, TokenIssuer};
+use neap_connect::{Digest, Http};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -43,5 +43,9 @@ impl TokenIssuer for Installation {
                     .unwrap_or_default(),
             ))
         })
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        Some(Digest::of([&self.url, &self.signer.key]))
     }
 }

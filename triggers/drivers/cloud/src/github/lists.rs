@@ -20,6 +20,8 @@ const MAX_PAGES: usize = 20;
 const MAX_NAME: usize = 100;
 /// Maximum number of bytes that one poll adds to the cache. Further pages are requested without an ETag.
 const MAX_CACHED: usize = 256 << 10;
+/// The pause that GitHub demands after a rate limit whose end it does not name.
+const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
 
 /// The name or ID of each entry of a page, or `None` for an entry that is of no interest.
 pub(super) type Page = Vec<Option<String>>;
@@ -50,13 +52,12 @@ impl Lists {
     pub(super) async fn read<T: DeserializeOwned>(
         &self,
         url: &str,
-        now: Timestamp,
         select: impl Fn(T) -> Page,
     ) -> Result<Option<Vec<String>>, PollError> {
         let mut selected = Vec::new();
         for number in 1..=MAX_PAGES {
             let url = format!("{url}per_page={PAGE_SIZE}&page={number}");
-            let Some(page) = self.page(&url, now, &select).await? else {
+            let Some(page) = self.page(&url, &select).await? else {
                 return Ok(None);
             };
             let is_last = page.len() < PAGE_SIZE;
@@ -81,7 +82,6 @@ impl Lists {
     async fn page<T: DeserializeOwned>(
         &self,
         url: &str,
-        now: Timestamp,
         select: impl Fn(T) -> Page,
     ) -> Result<Option<Page>, PollError> {
         let key = Digest::of([url]);
@@ -91,7 +91,6 @@ impl Lists {
             request = request.header(IF_NONE_MATCH, etag);
         }
         let response = self.http.send(request).await?;
-        self.obey_rate_limit(&response, now)?;
         let (etag, page) = match (response.status(), cached) {
             (StatusCode::NOT_FOUND, _) => return Ok(None),
             (StatusCode::NOT_MODIFIED, Some((etag, page))) => (Some(etag), page),
@@ -105,21 +104,26 @@ impl Lists {
         }
         Ok(Some(page))
     }
+}
 
-    fn obey_rate_limit(&self, response: &Response, now: Timestamp) -> Result<(), PollError> {
-        if !response.status().is_client_error()
-            || response.header("x-ratelimit-remaining") != Some(0)
-        {
-            return Ok(());
-        }
-        let reset: u64 = response.header("x-ratelimit-reset").unwrap_or_default();
-        self.http.pause(Duration::from_secs(
-            reset.saturating_sub_signed(now.as_second()),
-        ));
-        Err(PollError::RateLimited {
-            source_name: SOURCE_NAME,
-        })
+/// Returns the pause after a response without `Retry-After`. GitHub may ban a client that goes on.
+pub(super) fn rate_limit(response: &Response, now: Timestamp) -> Option<Duration> {
+    let status = response.status();
+    if status.is_client_error() && response.header("x-ratelimit-remaining") == Some(0) {
+        let reset = response.header::<u64>("x-ratelimit-reset");
+        return Some(reset.map_or(DEFAULT_PAUSE, |reset| {
+            Duration::from_secs(reset.saturating_sub_signed(now.as_second()))
+        }));
     }
+    // Only the message or its link distinguishes the secondary limit from missing rights.
+    let signs = [
+        "secondary rate limit",
+        "secondary-rate-limits",
+        "abuse-rate-limits",
+    ];
+    let is_secondary =
+        status == StatusCode::FORBIDDEN && signs.iter().any(|sign| response.contains(sign));
+    (is_secondary || status == StatusCode::TOO_MANY_REQUESTS).then_some(DEFAULT_PAUSE)
 }
 
 impl Cache {

@@ -14,7 +14,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderValue};
 use serde::Deserialize;
 
 use super::app::Installation;
-use super::lists::{Lists, Page};
+use super::lists::{Lists, Page, rate_limit};
 
 pub(crate) const NAME: &str = "github-runner";
 
@@ -70,7 +70,11 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
 }
 
 fn client(config: &TriggerConfig, settings: &Settings, api: &str) -> Result<Http, FieldError> {
-    let anonymous = || config.http_for_slow_queries(NAME, &TlsOptions::default());
+    let anonymous = || {
+        config
+            .http_for_slow_queries(NAME, &TlsOptions::default())
+            .map(|http| http.with_rate_limit(rate_limit))
+    };
     let http = anonymous()?
         .with_header(
             ACCEPT,
@@ -100,7 +104,7 @@ fn client(config: &TriggerConfig, settings: &Settings, api: &str) -> Result<Http
 
 struct JobQueue {
     lists: Lists,
-    /// Number of requests at the same time.
+    /// Number of requests at the same time. GitHub prefers one, but a poll of a large organisation would then time out.
     concurrency: usize,
     /// URL of the list of the owner's repositories.
     list_url: String,
@@ -176,7 +180,7 @@ impl JobQueue {
         })
     }
 
-    async fn repositories(&self, now: Timestamp) -> Result<Vec<String>, PollError> {
+    async fn repositories(&self) -> Result<Vec<String>, PollError> {
         if !self.repositories.is_empty() {
             return Ok(self.repositories.clone());
         }
@@ -185,16 +189,12 @@ impl JobQueue {
                 .map(|repository| Some(repository.name))
                 .collect()
         };
-        let all = self.lists.read(&self.list_url, now, names).await?;
+        let all = self.lists.read(&self.list_url, names).await?;
         all.ok_or_else(|| PollError::refused(NAME, "there is no such owner in this runnerScope"))
     }
 
     /// Returns the paths of a repository's unfinished runs, or `None` if it does not exist or is hidden from the token.
-    async fn runs(
-        &self,
-        repository: String,
-        now: Timestamp,
-    ) -> Result<Option<Vec<String>>, PollError> {
+    async fn runs(&self, repository: String) -> Result<Option<Vec<String>>, PollError> {
         let path = format!("{}/actions/runs", escape(&repository));
         let ids = |page: Runs| {
             page.workflow_runs
@@ -205,7 +205,7 @@ impl JobQueue {
         let mut runs = Vec::new();
         for status in UNFINISHED {
             let url = format!("{}/{path}?status={status}&", self.repository_url);
-            let Some(found) = self.lists.read(&url, now, ids).await? else {
+            let Some(found) = self.lists.read(&url, ids).await? else {
                 return Ok(None);
             };
             runs.extend(found.iter().map(|id| format!("{path}/{id}")));
@@ -214,7 +214,7 @@ impl JobQueue {
     }
 
     /// Returns `None` if the run has been deleted, or its jobs are hidden.
-    async fn count_jobs(&self, run: String, now: Timestamp) -> Result<Option<usize>, PollError> {
+    async fn count_jobs(&self, run: String) -> Result<Option<usize>, PollError> {
         let url = format!("{}/{run}/jobs?", self.repository_url);
         let ids = |page: Jobs| -> Page {
             page.jobs
@@ -222,11 +222,7 @@ impl JobQueue {
                 .map(|job| self.takes(job).then(|| job.id.to_string()))
                 .collect()
         };
-        Ok(self
-            .lists
-            .read(&url, now, ids)
-            .await?
-            .map(|jobs| jobs.len()))
+        Ok(self.lists.read(&url, ids).await?.map(|jobs| jobs.len()))
     }
 
     fn takes(&self, job: &Job) -> bool {
@@ -242,8 +238,8 @@ impl JobQueue {
 impl Query for JobQueue {
     const USES_TARGET: bool = true;
 
-    async fn read(&self, now: Timestamp) -> Result<Measured, PollError> {
-        let repositories = self.repositories(now).await?;
+    async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
+        let repositories = self.repositories().await?;
         let total = repositories.len();
         if total == 0 {
             return Ok(Measured::empty().active_if(false));
@@ -252,7 +248,7 @@ impl Query for JobQueue {
         let mut runs = BTreeSet::new();
         let (mut hidden, mut is_cut_off) = (0, false);
         let mut by_repository = stream::iter(repositories)
-            .map(|repository| self.runs(repository, now))
+            .map(|repository| self.runs(repository))
             .buffer_unordered(self.concurrency);
         while let Some(found) = by_repository.try_next().await? {
             let Some(found) = found else {
@@ -273,7 +269,7 @@ impl Query for JobQueue {
             return Err(PollError::refused(NAME, reason));
         }
         let counts: Vec<Option<usize>> = stream::iter(runs)
-            .map(|run| self.count_jobs(run, now))
+            .map(|run| self.count_jobs(run))
             .buffer_unordered(self.concurrency)
             .try_collect()
             .await?;

@@ -62,7 +62,10 @@ impl Monitoring {
     ) -> Result<Measured, PollError> {
         let (mut token, mut has_gaps) = (String::new(), false);
         for _ in 0..MAX_PAGES {
-            let response = self.http.send(request(&token)).await?;
+            let response = self
+                .http
+                .send_repeatable(request(&token), |_| false)
+                .await?;
             let page: Value = response.json()?;
             has_gaps |= GAPS.iter().any(|list| !elements(&page[list]).is_empty());
             let measured = match (page.pointer(pointer), page["nextPageToken"].as_str()) {

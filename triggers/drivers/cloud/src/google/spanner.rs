@@ -64,7 +64,7 @@ impl Database {
     async fn execute(&self) -> Result<Response, PollError> {
         let known = self.session.lock().clone();
         if let Some(url) = known {
-            let response = self.http.send_json(&url, &self.statement).await?;
+            let response = self.execute_at(&url).await?;
             // Spanner ends sessions that are idle or old.
             if response.status() != StatusCode::NOT_FOUND {
                 return Ok(response);
@@ -78,7 +78,12 @@ impl Database {
         let id = escape(name.rsplit('/').next().unwrap_or_default());
         let url = format!("{}/{id}:executeSql", self.sessions_url);
         *self.session.lock() = Some(url.clone());
-        self.http.send_json(&url, &self.statement).await
+        self.execute_at(&url).await
+    }
+
+    async fn execute_at(&self, url: &str) -> Result<Response, PollError> {
+        let request = self.http.post(url).json(&self.statement);
+        self.http.send_repeatable(request, |_| false).await
     }
 }
 
