@@ -40,7 +40,8 @@ pub(crate) async fn auth_modes(world: &World, field: &str) -> Value {
 #[tokio::test]
 async fn a_server_in_trouble_gets_no_further_load() {
     let world = World::start().await;
-    for (path, requests) in [("502", 4), ("503", 2), ("limited", 1)] {
+    // Only the first poll repeats its request.
+    for (path, requests) in [("502", 4), ("503", 4), ("501", 2), ("limited", 1)] {
         let trigger = metrics_api(&world, path);
         for _ in 0..2 {
             trigger.poll().await.unwrap_err();

@@ -1,6 +1,7 @@
 //! A fake of Azure Pipelines.
 
 use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use serde_json::json;
 
 use crate::fakes::{Reply, Request, reply};
@@ -19,6 +20,9 @@ pub(crate) fn azure_pipelines(request: &Request) -> Reply {
         Some("") if request.query("poolName") == "just deleted" => json!([{"id": 4}]),
         Some("") if request.query("poolID") == "3" => return reply(json!({"id": 3})),
         Some("") if request.query("poolID").is_empty() => json!([]),
+        Some("/3/jobrequests") if request.query("$top") == "999" => {
+            return Ok(([("retry-after", "300")], r#"{"value":[{}]}"#).into_response());
+        }
         Some("/3/jobrequests") if request.query("$top") == "500" => {
             let agent = json!({"name": "template", "url": "a".repeat(100)});
             json!(vec![json!({"matchedAgents": vec![agent; 100]}); 500])

@@ -6,7 +6,7 @@ use neap_triggers::PollError;
 use serde_json::json;
 
 use crate::fakes::{SECRET, rsa_key};
-use crate::support::{Row, Trigger, World};
+use crate::support::{Answer, Row, Trigger, World};
 
 fn trigger(world: &World) -> Trigger {
     let fields = json!({
@@ -97,4 +97,23 @@ async fn no_request_is_sent_while_the_rate_limit_is_reached() {
         ));
     }
     assert_eq!(world.fakes.count("limited"), 1);
+}
+
+#[tokio::test]
+async fn the_secondary_rate_limit_pauses_all_triggers_of_a_login() {
+    let app = json!({"@personalAccessToken": "", "applicationID": 1, "installationID": 2, "@appKey": rsa_key()});
+    let limit = r#"{"message":"You have exceeded a secondary rate limit."}"#;
+    for (login, status, body, error, requests) in [
+        (json!({}), 403, limit, "rate limit", 1),
+        (app, 429, "", "rate limit", 1),
+        (json!({}), 403, "{}", "refused the login", 2),
+    ] {
+        let world = World::start().await;
+        world.fakes.replace("/repos/", Answer { status, body });
+        let trigger = trigger(&world).with(login);
+        for repository in ["r1", "r2"] {
+            trigger.fails(json!({"repos": repository}), error).await;
+        }
+        assert_eq!(world.fakes.count("/repos/"), requests, "{status} {body}");
+    }
 }

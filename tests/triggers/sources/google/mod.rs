@@ -71,3 +71,13 @@ async fn fields_of_google_shape_the_query() {
         .is_empty(json!({"query": "SELECT NULL"}))
         .await;
 }
+
+#[tokio::test]
+async fn the_metadata_server_is_asked_for_the_project_once() {
+    let world = World::start().await;
+    let trigger = world.example("gcp-pubsub");
+    for _ in 0..2 {
+        trigger.reads(json!({}), 7.0).await;
+    }
+    assert_eq!(world.fakes.count("project-id"), 1);
+}
