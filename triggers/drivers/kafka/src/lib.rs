@@ -8,7 +8,6 @@ mod client;
 mod cluster;
 mod fields;
 mod idle;
-mod kerberos;
 mod lag;
 mod messages;
 mod sasl;

@@ -4,12 +4,13 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use neap_connect::identity::aws::{AwsService, AwsSigner};
 use neap_connect::identity::{ClientCredentials, Tokens};
 use neap_connect::{Authorizer, FieldError, PollError, SaslExchange, Scram, TlsOptions};
+#[cfg(feature = "kerberos")]
+use neap_kerberos::Kerberos;
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 
 use crate::broker::Broker;
 use crate::fields::uses_msk_iam;
-use crate::kerberos::Kerberos;
 use crate::wire::SOURCE_NAME;
 
 const MSK: AwsService = AwsService {
@@ -33,6 +34,7 @@ pub(crate) enum Sasl {
         extensions: Vec<String>,
     },
     MskIam(AwsSigner),
+    #[cfg(feature = "kerberos")]
     Kerberos(Box<Kerberos>),
 }
 
@@ -77,6 +79,12 @@ impl Sasl {
                 }),
                 extensions: list("oauthExtensions"),
             },
+            #[cfg(not(feature = "kerberos"))]
+            "gssapi" if config.trigger_type == "kafka" => {
+                let allowed = "gssapi needs Kerberos, which this program was built without; use another mechanism, or build it with cargo's --features kerberos";
+                return Err(settings.invalid("sasl", allowed));
+            }
+            #[cfg(feature = "kerberos")]
             "gssapi" if config.trigger_type == "kafka" => {
                 Self::Kerberos(Box::new(Kerberos::new(config, settings)?))
             }
@@ -98,7 +106,17 @@ impl Sasl {
         let (host, port) = &broker.address;
         match self {
             Self::None => Ok(()),
-            Self::Kerberos(kerberos) => Box::pin(kerberos.log_in(broker)).await,
+            #[cfg(feature = "kerberos")]
+            Self::Kerberos(kerberos) => {
+                let handshake = Box::pin(kerberos.begin(host)).await?;
+                broker.begin_sasl("GSSAPI").await?;
+                let mut offer = broker.authenticate(handshake.first_message()?).await?;
+                if offer.is_empty() {
+                    offer = broker.authenticate("").await?;
+                }
+                let answer = handshake.answer(SOURCE_NAME, &offer)?;
+                broker.authenticate(answer).await.map(drop)
+            }
             Self::Plain { user, password } => {
                 broker.begin_sasl("PLAIN").await?;
                 broker

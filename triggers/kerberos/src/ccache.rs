@@ -2,14 +2,14 @@
 
 use neap_connect::{Decoder, FieldError, PollError};
 
-use super::cipher::Key;
-use super::der::Der;
-use super::error::SOURCE_NAME;
-use super::ticket::{Principal, Ticket};
+use crate::cipher::Key;
+use crate::der::Der;
+use crate::error::SOURCE_NAME;
+use crate::ticket::{Principal, Ticket};
 
 const VERSION: [u8; 2] = [5, 4];
 
-pub(super) fn granting_ticket(file: &[u8]) -> Result<Ticket, FieldError> {
+pub(crate) fn granting_ticket(file: &[u8]) -> Result<Ticket, FieldError> {
     let ticket = file
         .strip_prefix(&VERSION)
         .and_then(|rest| find(&mut Decoder::new(SOURCE_NAME, rest)).ok());

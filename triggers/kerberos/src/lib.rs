@@ -1,14 +1,18 @@
 //! The SASL mechanism GSSAPI: a login with Kerberos 5 (RFC 4120).
 //!
+//! It is Neap's own, because the libraries in Rust lack the AES types with SHA-2, and those in C have one configuration per
+//! process and open their own connections, whereas each tenant has its own KDCs, whose addresses must be checked.
+//!
 //! The client proves its key to a key distribution centre (KDC), and gets a ticket-granting ticket. With that, it requests
-//! a ticket for each broker. The usual libraries have one configuration per process and open their own connections. Here,
-//! each tenant has its own KDCs, and their addresses are checked.
+//! a ticket for each broker.
 
 mod ccache;
 mod cipher;
 mod config;
 mod der;
 mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod gssapi;
 mod kdc;
 mod keytab;
@@ -20,18 +24,19 @@ use neap_connect::{Expiring, FieldError, PollError, SharedFile};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 
-use self::config::Config;
-use self::kdc::Kdc;
-use self::secret::Secret;
-use self::ticket::{Principal, Ticket};
-use crate::broker::Broker;
+use crate::config::Config;
+pub use crate::gssapi::Handshake;
+use crate::kdc::Kdc;
+use crate::secret::Secret;
+use crate::ticket::{Principal, Ticket};
 
 const MAX_FIELD_BYTES: usize = 32 << 10;
 
 /// The same directory as in KEDA.
 const CCACHE_DIRECTORY: &str = "/tmp/kerberos/ccache";
 
-pub(crate) struct Kerberos {
+/// The credentials of one client, and the way to its KDCs.
+pub struct Kerberos {
     kdc: Kdc,
     client: Principal,
     credentials: Credentials,
@@ -47,7 +52,11 @@ enum Credentials {
 }
 
 impl Kerberos {
-    pub(crate) fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+    /// Reads the fields of a `kafka` trigger. Does not connect yet.
+    ///
+    /// # Errors
+    /// If a field is too long, the keytab has no usable key, or the credential cache is not shared.
+    pub fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
         let mut fields = ["kerberosConfig", "keytab", "username"].into_iter();
         if let Some(field) = fields.find(|field| settings.text(field).len() > MAX_FIELD_BYTES) {
             return Err(FieldError::redacted(
@@ -82,7 +91,11 @@ impl Kerberos {
         })
     }
 
-    pub(crate) async fn log_in(&self, broker: &mut Broker) -> Result<(), PollError> {
+    /// Gets a ticket for the service on `host`.
+    ///
+    /// # Errors
+    /// If no KDC is available, or it refuses.
+    pub async fn begin(&self, host: &str) -> Result<Handshake, PollError> {
         let granting = match &self.credentials {
             Credentials::Ccache(file) => ccache::granting_ticket(&file.read().await?)?,
             Credentials::Secret(secret) => {
@@ -91,12 +104,9 @@ impl Kerberos {
                     .await?
             }
         };
-        let (host, _) = &broker.address;
         let ticket = self.kdc.service_ticket(granting, &self.service, host).await;
-        gssapi::log_in(
-            broker,
-            &ticket.inspect_err(|_| self.granting_ticket.discard())?,
-        )
-        .await
+        ticket
+            .map(Handshake)
+            .inspect_err(|_| self.granting_ticket.discard())
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use neap_connect::{PollError, signing_time};
 
-use super::cipher::{Cipher, Key, Usage, random};
-use super::der::Der;
-use super::error::{SOURCE_NAME, malformed};
-use super::ticket::{Principal, Ticket};
+use crate::cipher::{Cipher, Key, Usage, random};
+use crate::der::Der;
+use crate::error::{SOURCE_NAME, malformed};
+use crate::ticket::{Principal, Ticket};
 
 const VERSION: u8 = 5;
 
@@ -31,31 +31,39 @@ const CANONICALIZE: u32 = 1 << 16;
 const REQUESTED_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// A request for a ticket.
-pub(super) struct Request {
+pub(crate) struct Request {
     server: Principal,
     ciphers: Vec<Cipher>,
     nonce: u32,
 }
 
-pub(super) enum Reply {
+pub(crate) enum Reply {
     Issued(Issued),
     /// The client first has to prove that it has this key.
     NeedsProof(KeyInfo),
 }
 
 /// A ticket whose session key is still encrypted.
-pub(super) struct Issued(Der);
+pub(crate) struct Issued(Der);
+
+/// The part of a reply that only the client can decrypt.
+pub(crate) struct PrivatePart {
+    nonce: i64,
+    server: Principal,
+    session_key: Key,
+    end: jiff::Timestamp,
+}
 
 /// How the client's key derives from its password. `None` is the default.
 #[derive(Clone)]
-pub(super) struct KeyInfo {
-    pub(super) cipher: Cipher,
-    pub(super) salt: Option<Vec<u8>>,
-    pub(super) rounds: Option<u32>,
+pub(crate) struct KeyInfo {
+    pub(crate) cipher: Cipher,
+    pub(crate) salt: Option<Vec<u8>>,
+    pub(crate) rounds: Option<u32>,
 }
 
 impl Request {
-    pub(super) fn new(server: Principal, ciphers: &[Cipher]) -> Result<Self, PollError> {
+    pub(crate) fn new(server: Principal, ciphers: &[Cipher]) -> Result<Self, PollError> {
         // Some servers read it as a signed number.
         Ok(Self {
             server,
@@ -65,7 +73,7 @@ impl Request {
     }
 
     /// Encodes it for a client without a ticket. With `key`, it proves that the client has that.
-    pub(super) fn for_login(
+    pub(crate) fn for_login(
         &self,
         client: &Principal,
         key: Option<&Key>,
@@ -82,7 +90,7 @@ impl Request {
     }
 
     /// Encodes it for a client with a ticket-granting ticket.
-    pub(super) fn with_ticket(&self, granting: &Ticket) -> Result<Der, PollError> {
+    pub(crate) fn with_ticket(&self, granting: &Ticket) -> Result<Der, PollError> {
         let (body, key) = (self.body(CANONICALIZE, None), &granting.session_key);
         let checksum = key.checksum(Usage::TicketRequestBody, &body.0)?;
         let proof = present(
@@ -125,7 +133,7 @@ fn kdc_request(kind: u8, proof: Option<(u8, Der)>, body: Der) -> Der {
 }
 
 /// Returns the message that presents a ticket to its server, and proves that the client has the session key.
-pub(super) fn present(
+pub(crate) fn present(
     ticket: &Ticket,
     usage: Usage,
     checksum_type: u16,
@@ -182,7 +190,7 @@ fn name(principal: &Principal) -> Der {
 }
 
 impl Reply {
-    pub(super) fn parse(message: &Der) -> Result<Self, PollError> {
+    pub(crate) fn parse(message: &Der) -> Result<Self, PollError> {
         let (kind, reply) = message.open_message()?;
         if kind != ERROR {
             return Ok(Self::Issued(Issued(reply)));
@@ -206,7 +214,7 @@ impl Reply {
         Err(PollError::login(SOURCE_NAME, reason))
     }
 
-    pub(super) fn issued(self) -> Result<Issued, PollError> {
+    pub(crate) fn issued(self) -> Result<Issued, PollError> {
         match self {
             Self::Issued(issued) => Ok(issued),
             Self::NeedsProof(_) => Err(PollError::login(
@@ -219,7 +227,7 @@ impl Reply {
 
 impl Issued {
     /// Returns which key opens the reply to a login. `proven` is that of the request.
-    pub(super) fn key_info(&self, proven: Option<KeyInfo>) -> Result<KeyInfo, PollError> {
+    pub(crate) fn key_info(&self, proven: Option<KeyInfo>) -> Result<KeyInfo, PollError> {
         let cipher =
             Cipher::numbered(self.0.field(6)?.field(0)?.to_integer()?).ok_or_else(without_aes)?;
         let named = self
@@ -239,35 +247,48 @@ impl Issued {
     }
 
     /// Returns the ticket and its lifetime.
-    pub(super) fn open(
+    pub(crate) fn open(
         &self,
         request: &Request,
         key: &Key,
         usage: Usage,
     ) -> Result<(Ticket, Duration), PollError> {
-        let encrypted = self.0.field(6)?.field(2)?.to_bytes()?;
-        let (_, private) = Der(key.decrypt(usage, &encrypted)?).open_message()?;
-        let (session_key, nonce, end) = (private.field(0)?, private.field(2)?, private.field(7)?);
-        if nonce.to_integer()? != i64::from(request.nonce) {
+        let (client, sealed, encrypted) = self.parts()?;
+        let private = PrivatePart::parse(&Der(key.decrypt(usage, &encrypted)?))?;
+        if private.nonce != i64::from(request.nonce) {
             return Err(malformed());
         }
         let ticket = Ticket {
-            client: principal(&self.0.field(3)?, &self.0.field(4)?)?,
-            server: principal(&private.field(9)?, &private.field(10)?)?,
-            session_key: Key::new(
-                session_key.field(0)?.to_integer()?,
-                &session_key.field(1)?.to_bytes()?,
-            )
-            .ok_or_else(without_aes)?,
-            sealed: self.0.field(5)?,
+            client,
+            server: private.server,
+            session_key: private.session_key,
+            sealed,
         };
+        let lifetime = private.end.duration_since(signing_time());
+        Ok((ticket, lifetime.try_into().unwrap_or_default()))
+    }
+
+    /// Returns the client, the sealed ticket, and the encrypted [`PrivatePart`].
+    pub(crate) fn parts(&self) -> Result<(Principal, Der, Vec<u8>), PollError> {
         Ok((
-            ticket,
-            end.to_time()?
-                .duration_since(signing_time())
-                .try_into()
-                .unwrap_or_default(),
+            principal(&self.0.field(3)?, &self.0.field(4)?)?,
+            self.0.field(5)?,
+            self.0.field(6)?.field(2)?.to_bytes()?,
         ))
+    }
+}
+
+impl PrivatePart {
+    pub(crate) fn parse(message: &Der) -> Result<Self, PollError> {
+        let (_, part) = message.open_message()?;
+        let key = part.field(0)?;
+        Ok(Self {
+            nonce: part.field(2)?.to_integer()?,
+            server: principal(&part.field(9)?, &part.field(10)?)?,
+            session_key: Key::new(key.field(0)?.to_integer()?, &key.field(1)?.to_bytes()?)
+                .ok_or_else(without_aes)?,
+            end: part.field(7)?.to_time()?,
+        })
     }
 }
 

@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use neap_connect::{Decoder, FieldError, PollError};
 
-use super::cipher::Key;
-use super::error::SOURCE_NAME;
-use super::ticket::Principal;
+use crate::cipher::Key;
+use crate::error::SOURCE_NAME;
+use crate::ticket::Principal;
 
 const VERSION: [u8; 2] = [5, 2];
 
@@ -19,7 +19,7 @@ struct Entry {
 }
 
 /// Returns the keys of `client`, the newest ones first. Binary values of Secrets reach a trigger in Base64.
-pub(super) fn keys_of(client: &Principal, base64: &str) -> Result<Vec<Key>, FieldError> {
+pub(crate) fn keys_of(client: &Principal, base64: &str) -> Result<Vec<Key>, FieldError> {
     let file = BASE64_STANDARD
         .decode(base64.split_whitespace().collect::<String>())
         .unwrap_or_default();

@@ -3,12 +3,10 @@
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use neap_connect::{Decoder, PollError};
 
-use super::cipher::{Key, Usage};
-use super::der::Der;
-use super::messages::present;
-use super::ticket::Ticket;
-use crate::broker::Broker;
-use crate::wire::SOURCE_NAME;
+use crate::cipher::{Key, Usage};
+use crate::der::Der;
+use crate::messages::present;
+use crate::ticket::Ticket;
 
 /// The object identifier of Kerberos, and the type of the first token.
 const PREFIX: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01\x00";
@@ -21,27 +19,34 @@ const WRAP: [u8; 4] = [5, 4, 0, 0xff];
 /// Later messages get no protection from SASL. Kafka uses TLS for that.
 const NO_SECURITY_LAYER: [u8; 4] = [1, 0, 0, 0];
 
-pub(super) async fn log_in(broker: &mut Broker, ticket: &Ticket) -> Result<(), PollError> {
-    // The flags follow an empty channel binding of 16 bytes.
-    let options = [16, 0, 0, 0, 0, INTEGRITY].map(u32::to_le_bytes).concat();
-    let request = present(ticket, Usage::ServiceRequest, OPTIONS, &options)?;
-    broker.begin_sasl("GSSAPI").await?;
-    let mut offer = broker
-        .authenticate(Der([PREFIX, &request.0].concat()).into_message(0).0)
-        .await?;
-    if offer.is_empty() {
-        offer = broker.authenticate("").await?;
+/// The client's two messages in a login to one server.
+pub struct Handshake(pub(crate) Ticket);
+
+impl Handshake {
+    /// Returns the message that presents the ticket.
+    ///
+    /// # Errors
+    /// If the system has no random numbers.
+    pub fn first_message(&self) -> Result<Vec<u8>, PollError> {
+        // The flags follow an empty channel binding of 16 bytes.
+        let options = [16, 0, 0, 0, 0, INTEGRITY].map(u32::to_le_bytes).concat();
+        let request = present(&self.0, Usage::ServiceRequest, OPTIONS, &options)?;
+        Ok(Der([PREFIX, &request.0].concat()).into_message(0).0)
     }
-    verify(&ticket.session_key, &offer)?;
-    broker
-        .authenticate(wrap(&ticket.session_key, &NO_SECURITY_LAYER)?)
-        .await
-        .map(drop)
+
+    /// Returns the answer to the security layers that the server `source_name` offers.
+    ///
+    /// # Errors
+    /// If the offer is not signed with the key in the ticket.
+    pub fn answer(&self, source_name: &'static str, offer: &[u8]) -> Result<Vec<u8>, PollError> {
+        verify(source_name, &self.0.session_key, offer)?;
+        wrap(&self.0.session_key, &NO_SECURITY_LAYER)
+    }
 }
 
 /// Checks a wrap token, with which the broker proves that it could read the ticket.
-fn verify(key: &Key, token: &[u8]) -> Result<(), PollError> {
-    let mut fields = Decoder::new(SOURCE_NAME, token);
+pub(crate) fn verify(source_name: &'static str, key: &Key, token: &[u8]) -> Result<(), PollError> {
+    let mut fields = Decoder::new(source_name, token);
     let (start, _checksum_length) = (fields.bytes(WRAP.len())?, fields.i16()?);
     let (rotation, sequence_number) = (u16::from_be_bytes(fields.array()?), fields.bytes(8)?);
     let length = NO_SECURITY_LAYER.len() + key.cipher.mac_bytes();
@@ -50,7 +55,7 @@ fn verify(key: &Key, token: &[u8]) -> Result<(), PollError> {
     let (message, checksum) = body.split_at(NO_SECURITY_LAYER.len());
     let expected = key.checksum(Usage::ServerToken, &signed(message, start, sequence_number))?;
     verify_slices_are_equal(checksum, &expected)
-        .map_err(|_| PollError::login(SOURCE_NAME, "it does not have the key of its principal"))
+        .map_err(|_| PollError::login(source_name, "it does not have the key of its principal"))
 }
 
 fn wrap(key: &Key, message: &[u8]) -> Result<Vec<u8>, PollError> {

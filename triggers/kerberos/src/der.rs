@@ -6,35 +6,35 @@ use yasna::models::TaggedDerValue;
 use yasna::tags::{TAG_BITSTRING, TAG_GENERALIZEDTIME, TAG_GENERALSTRING, TAG_OCTETSTRING};
 use yasna::{Tag, construct_der, parse_der};
 
-use super::error::malformed;
+use crate::error::malformed;
 
 const TIME_FORMAT: &str = "%Y%m%d%H%M%SZ";
 
 /// An encoded value. Reading it fails if it has another type.
 #[derive(Clone)]
-pub(super) struct Der(pub(super) Vec<u8>);
+pub(crate) struct Der(pub(super) Vec<u8>);
 
 impl Der {
-    pub(super) fn integer(value: impl Into<i64>) -> Self {
+    pub(crate) fn integer(value: impl Into<i64>) -> Self {
         Self(yasna::encode_der(&value.into()))
     }
 
-    pub(super) fn bytes(bytes: &[u8]) -> Self {
+    pub(crate) fn bytes(bytes: &[u8]) -> Self {
         Self::primitive(TAG_OCTETSTRING, bytes)
     }
 
-    pub(super) fn text(text: &str) -> Self {
+    pub(crate) fn text(text: &str) -> Self {
         Self::primitive(TAG_GENERALSTRING, text.as_bytes())
     }
 
-    pub(super) fn time(time: Timestamp) -> Self {
+    pub(crate) fn time(time: Timestamp) -> Self {
         Self::primitive(
             TAG_GENERALIZEDTIME,
             time.strftime(TIME_FORMAT).to_string().as_bytes(),
         )
     }
 
-    pub(super) fn flags(flags: u32) -> Self {
+    pub(crate) fn flags(flags: u32) -> Self {
         let unused_bits = [0];
         Self::primitive(
             TAG_BITSTRING,
@@ -42,7 +42,7 @@ impl Der {
         )
     }
 
-    pub(super) fn list(items: impl IntoIterator<Item = Self>) -> Self {
+    pub(crate) fn list(items: impl IntoIterator<Item = Self>) -> Self {
         Self(construct_der(|der| {
             der.write_sequence(|list| {
                 items
@@ -53,7 +53,7 @@ impl Der {
     }
 
     /// A sequence of numbered fields.
-    pub(super) fn record(fields: impl IntoIterator<Item = (u64, Self)>) -> Self {
+    pub(crate) fn record(fields: impl IntoIterator<Item = (u64, Self)>) -> Self {
         Self::list(
             fields
                 .into_iter()
@@ -62,23 +62,23 @@ impl Der {
     }
 
     /// Wraps the value as a message of this type.
-    pub(super) fn into_message(self, kind: u8) -> Self {
+    pub(crate) fn into_message(self, kind: u8) -> Self {
         self.tagged(Tag::application(kind.into()))
     }
 
     /// Returns the type and the content of a message.
-    pub(super) fn open_message(&self) -> Result<(u64, Self), PollError> {
+    pub(crate) fn open_message(&self) -> Result<(u64, Self), PollError> {
         Ok((self.decode()?.tag().tag_number, self.content()?))
     }
 
-    pub(super) fn items(&self) -> Result<Vec<Self>, PollError> {
+    pub(crate) fn items(&self) -> Result<Vec<Self>, PollError> {
         parse_der(&self.0, |der| {
             der.collect_sequence_of(|item| item.read_der().map(Self))
         })
         .map_err(|_| malformed())
     }
 
-    pub(super) fn field(&self, number: u64) -> Result<Self, PollError> {
+    pub(crate) fn field(&self, number: u64) -> Result<Self, PollError> {
         let is_wanted = |item: &Self| {
             item.decode()
                 .is_ok_and(|item| item.tag() == Tag::context(number))
@@ -91,23 +91,23 @@ impl Der {
     }
 
     /// Returns the value that is encoded in the bytes of this one.
-    pub(super) fn content(&self) -> Result<Self, PollError> {
+    pub(crate) fn content(&self) -> Result<Self, PollError> {
         self.to_bytes().map(Self)
     }
 
-    pub(super) fn to_bytes(&self) -> Result<Vec<u8>, PollError> {
+    pub(crate) fn to_bytes(&self) -> Result<Vec<u8>, PollError> {
         Ok(self.decode()?.value().to_vec())
     }
 
-    pub(super) fn to_integer(&self) -> Result<i64, PollError> {
+    pub(crate) fn to_integer(&self) -> Result<i64, PollError> {
         yasna::decode_der(&self.0).map_err(|_| malformed())
     }
 
-    pub(super) fn to_text(&self) -> Result<String, PollError> {
+    pub(crate) fn to_text(&self) -> Result<String, PollError> {
         String::from_utf8(self.to_bytes()?).map_err(|_| malformed())
     }
 
-    pub(super) fn to_time(&self) -> Result<Timestamp, PollError> {
+    pub(crate) fn to_time(&self) -> Result<Timestamp, PollError> {
         let time = jiff::civil::DateTime::strptime(TIME_FORMAT, self.to_bytes()?);
         time.and_then(|time| jiff::tz::Offset::UTC.to_timestamp(time))
             .map_err(|_| malformed())

@@ -11,7 +11,7 @@ use aws_lc_rs::error::Unspecified;
 use aws_lc_rs::{hmac, pbkdf2};
 use neap_connect::PollError;
 
-use super::error::{SOURCE_NAME, malformed};
+use crate::error::{SOURCE_NAME, malformed};
 
 const BLOCK: usize = 16;
 const ZERO_IV: [u8; BLOCK] = [0; BLOCK];
@@ -23,7 +23,7 @@ const FOR_INTEGRITY: u8 = 0x55;
 
 /// An encryption type with its number.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Cipher {
+pub(crate) enum Cipher {
     Aes128Sha1 = 17,
     Aes256Sha1 = 18,
     Aes128Sha256 = 19,
@@ -32,7 +32,7 @@ pub(super) enum Cipher {
 
 /// What a key protects (RFC 4120, section 7.5.1, and RFC 4121, section 2).
 #[derive(Clone, Copy)]
-pub(super) enum Usage {
+pub(crate) enum Usage {
     Timestamp = 1,
     LoginReply = 3,
     TicketRequestBody = 6,
@@ -45,20 +45,20 @@ pub(super) enum Usage {
 
 impl Cipher {
     /// In the order that MIT Kerberos prefers.
-    pub(super) const ALL: [Self; 4] = [
+    pub(crate) const ALL: [Self; 4] = [
         Self::Aes256Sha1,
         Self::Aes128Sha1,
         Self::Aes256Sha384,
         Self::Aes128Sha256,
     ];
 
-    pub(super) fn numbered(number: i64) -> Option<Self> {
+    pub(crate) fn numbered(number: i64) -> Option<Self> {
         Self::ALL
             .into_iter()
             .find(|cipher| *cipher as i64 == number)
     }
 
-    pub(super) fn checksum_type(self) -> u8 {
+    pub(crate) fn checksum_type(self) -> u8 {
         match self {
             Self::Aes128Sha1 => 15,
             Self::Aes256Sha1 => 16,
@@ -68,11 +68,11 @@ impl Cipher {
     }
 
     /// Rounds of PBKDF2, unless the KDC names others.
-    pub(super) fn default_rounds(self) -> u32 {
+    pub(crate) fn default_rounds(self) -> u32 {
         if self.has_sha1() { 4_096 } else { 32_768 }
     }
 
-    pub(super) fn mac_bytes(self) -> usize {
+    pub(crate) fn mac_bytes(self) -> usize {
         match self {
             Self::Aes128Sha1 | Self::Aes256Sha1 => 12,
             Self::Aes128Sha256 => 16,
@@ -80,7 +80,7 @@ impl Cipher {
         }
     }
 
-    fn key_bytes(self) -> usize {
+    pub(crate) fn key_bytes(self) -> usize {
         match self {
             Self::Aes128Sha1 | Self::Aes128Sha256 => 16,
             Self::Aes256Sha1 | Self::Aes256Sha384 => 32,
@@ -93,14 +93,14 @@ impl Cipher {
 }
 
 #[derive(Clone)]
-pub(super) struct Key {
-    pub(super) cipher: Cipher,
+pub(crate) struct Key {
+    pub(crate) cipher: Cipher,
     bytes: Vec<u8>,
 }
 
 impl Key {
     /// Returns `None` for other encryption types.
-    pub(super) fn new(cipher: i64, bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn new(cipher: i64, bytes: &[u8]) -> Option<Self> {
         let cipher = Cipher::numbered(cipher).filter(|cipher| cipher.key_bytes() == bytes.len())?;
         Some(Self {
             cipher,
@@ -108,7 +108,7 @@ impl Key {
         })
     }
 
-    pub(super) fn from_password(
+    pub(crate) fn from_password(
         cipher: Cipher,
         password: &str,
         salt: &[u8],
@@ -130,13 +130,13 @@ impl Key {
         Self { cipher, bytes }.derive(b"kerberos", cipher.key_bytes())
     }
 
-    pub(super) fn checksum(&self, usage: Usage, data: &[u8]) -> Result<Vec<u8>, PollError> {
+    pub(crate) fn checksum(&self, usage: Usage, data: &[u8]) -> Result<Vec<u8>, PollError> {
         Ok(self
             .for_usage(usage, FOR_CHECKSUM)?
             .hmac(data, self.cipher.mac_bytes()))
     }
 
-    pub(super) fn encrypt(&self, usage: Usage, message: &[u8]) -> Result<Vec<u8>, PollError> {
+    pub(crate) fn encrypt(&self, usage: Usage, message: &[u8]) -> Result<Vec<u8>, PollError> {
         let plain = [&random::<BLOCK>()?[..], message].concat();
         let encrypted = self
             .for_usage(usage, FOR_ENCRYPTION)?
@@ -146,7 +146,7 @@ impl Key {
         Ok([encrypted, mac].concat())
     }
 
-    pub(super) fn decrypt(&self, usage: Usage, message: &[u8]) -> Result<Vec<u8>, PollError> {
+    pub(crate) fn decrypt(&self, usage: Usage, message: &[u8]) -> Result<Vec<u8>, PollError> {
         let (encrypted, mac) =
             message.split_at(message.len().saturating_sub(self.cipher.mac_bytes()));
         let mut plain = self
@@ -276,7 +276,7 @@ fn fold(label: &[u8]) -> [u8; BLOCK] {
     sum.to_be_bytes()
 }
 
-pub(super) fn random<const N: usize>() -> Result<[u8; N], PollError> {
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], PollError> {
     let random = aws_lc_rs::rand::generate(&aws_lc_rs::rand::SystemRandom::new());
     Ok(random
         .map_err(|_| PollError::login(SOURCE_NAME, "the system has no random numbers"))?

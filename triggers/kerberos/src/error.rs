@@ -3,8 +3,8 @@
 use neap_connect::PollError;
 
 /// Name of the KDC in errors.
-pub(super) const SOURCE_NAME: &str = "the Kerberos KDC";
+pub(crate) const SOURCE_NAME: &str = "the Kerberos KDC";
 
-pub(super) fn malformed() -> PollError {
+pub(crate) fn malformed() -> PollError {
     PollError::invalid(SOURCE_NAME, "it does not follow the protocol")
 }

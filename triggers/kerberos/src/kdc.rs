@@ -9,14 +9,13 @@ use neap_connect::{
 };
 use parking_lot::Mutex;
 
-use super::cipher::{Cipher, Usage};
-use super::config::Config;
-use super::der::Der;
-use super::error::{SOURCE_NAME, malformed};
-use super::messages::{Reply, Request};
-use super::secret::Secret;
-use super::ticket::{Principal, Ticket};
-use crate::broker::Address;
+use crate::cipher::{Cipher, Usage};
+use crate::config::{Address, Config};
+use crate::der::Der;
+use crate::error::{SOURCE_NAME, malformed};
+use crate::messages::{Reply, Request};
+use crate::secret::Secret;
+use crate::ticket::{Principal, Ticket};
 
 /// Leaves a login the time to try other KDCs.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,18 +26,18 @@ const MAX_RESPONSE: usize = 64 << 10;
 const MAX_REALMS: usize = 6;
 
 /// The KDCs of all realms.
-pub(super) struct Kdc {
-    pub(super) config: Config,
-    pub(super) network: NetworkSettings,
+pub(crate) struct Kdc {
+    pub(crate) config: Config,
+    pub(crate) network: NetworkSettings,
     /// Set if the ticket is an administrator's. A tenant's server could pass requests on, and keep the tickets.
-    pub(super) recipients: Option<Recipients>,
+    pub(crate) recipients: Option<Recipients>,
     /// The KDCs that have failed, the latest one first. They are tried last.
-    pub(super) failed: Mutex<Vec<Address>>,
+    pub(crate) failed: Mutex<Vec<Address>>,
 }
 
 impl Kdc {
     /// Returns a ticket-granting ticket and its lifetime.
-    pub(super) async fn log_in(
+    pub(crate) async fn log_in(
         &self,
         client: &Principal,
         secret: &Secret,
@@ -65,7 +64,7 @@ impl Kdc {
     }
 
     /// Exchanges a ticket-granting ticket for that of a service. On the way, it may be exchanged for those of other realms.
-    pub(super) async fn service_ticket(
+    pub(crate) async fn service_ticket(
         &self,
         mut ticket: Ticket,
         service: &str,

@@ -4,15 +4,15 @@ use std::num::NonZeroU32;
 
 use neap_connect::PollError;
 
-use super::cipher::{Cipher, Key};
-use super::error::{SOURCE_NAME, malformed};
-use super::messages::KeyInfo;
-use super::ticket::Principal;
+use crate::cipher::{Cipher, Key};
+use crate::error::{SOURCE_NAME, malformed};
+use crate::messages::KeyInfo;
+use crate::ticket::Principal;
 
 /// The KDC chooses how much work a password takes.
 const MAX_ROUNDS: u32 = 65_536;
 
-pub(super) enum Secret {
+pub(crate) enum Secret {
     Password(String),
     /// The newest ones first.
     Keys(Vec<Key>),
@@ -20,7 +20,7 @@ pub(super) enum Secret {
 
 impl Secret {
     /// Returns the ciphers in the order in which the KDC should choose among the client's keys.
-    pub(super) fn preferred_ciphers(&self) -> [Cipher; 4] {
+    pub(crate) fn preferred_ciphers(&self) -> [Cipher; 4] {
         let mut ciphers = Cipher::ALL;
         if let Self::Keys(keys) = self {
             ciphers.sort_by_key(|cipher| {
@@ -32,7 +32,7 @@ impl Secret {
         ciphers
     }
 
-    pub(super) async fn key(&self, client: &Principal, info: KeyInfo) -> Result<Key, PollError> {
+    pub(crate) async fn key(&self, client: &Principal, info: KeyInfo) -> Result<Key, PollError> {
         let KeyInfo {
             cipher,
             salt,

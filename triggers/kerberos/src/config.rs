@@ -2,24 +2,25 @@
 
 use neap_connect::{Digest, split_host_port};
 
-use crate::broker::Address;
+/// Host and port.
+pub(crate) type Address = (String, u16);
 
 const DEFAULT_PORT: u16 = 88;
 /// Of all realms together.
 const MAX_SERVERS: usize = 100;
 
 #[derive(Default)]
-pub(super) struct Config {
+pub(crate) struct Config {
     /// Realms, each with one of its KDCs.
     servers: Vec<(Digest, Address)>,
     /// Hosts, or domains with a leading dot, and their realms.
     domains: Vec<(String, String)>,
     /// `dns_lookup_kdc`. As in KEDA, it is off by default.
-    pub(super) uses_dns: bool,
+    pub(crate) uses_dns: bool,
 }
 
 impl Config {
-    pub(super) fn parse(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let (mut config, mut section, mut blocks) = (Self::default(), "", Vec::new());
         for line in text.lines() {
             let line = line
@@ -51,7 +52,7 @@ impl Config {
         config
     }
 
-    pub(super) fn servers_of(&self, realm: &str) -> impl Iterator<Item = &Address> {
+    pub(crate) fn servers_of(&self, realm: &str) -> impl Iterator<Item = &Address> {
         let realm = Digest::of([realm]);
         self.servers
             .iter()
@@ -59,7 +60,7 @@ impl Config {
             .map(|(_, server)| server)
     }
 
-    pub(super) fn realm_of(&self, host: &str) -> Option<&str> {
+    pub(crate) fn realm_of(&self, host: &str) -> Option<&str> {
         let host = host.to_lowercase();
         let matching = self.domains.iter().filter(|(domain, _)| {
             *domain == host || (domain.starts_with('.') && host.ends_with(domain))
