@@ -6,8 +6,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_connect::{ServerStream, within};
+use neap_connect::{ServerStream, Step, within};
 use neap_triggers::PollError;
+use tokio::time::Instant;
 
 use crate::settings::{Deployment, RedisSettings, parse_address};
 
@@ -16,6 +17,10 @@ pub(crate) const SOURCE_NAME: &str = "redis";
 /// Maximum duration of connecting to one of several servers. If one has disappeared, the others need the rest of the
 /// poll's time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time after which the sentinels are asked for the master again.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
+/// Less than the timeout of a fast poll, which would close the connection to the master.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of nodes of a cluster to which a client stays connected.
 const MAX_NODES: usize = 8;
 /// Maximum number of times that a cluster sends a command to another node.
@@ -27,6 +32,7 @@ const MAX_DEPTH: usize = 5;
 const KNOWN_CODES: &[&str] = &[
     "CLUSTERDOWN",
     "CROSSSLOT",
+    "DENIED",
     "LOADING",
     "MASTERDOWN",
     "MOVED",
@@ -60,6 +66,12 @@ pub(crate) struct RedisClient {
     node: Node,
     /// Other nodes of the cluster. The one that was used last is at the end.
     others: Vec<Node>,
+    /// The position of the sentinel that is asked first. It stays so while it knows the master.
+    sentinel: usize,
+    /// When the sentinels were last asked.
+    asked_at: Instant,
+    /// Whether they have named another master.
+    is_replaced: bool,
 }
 
 /// A connection to one server.
@@ -73,18 +85,15 @@ struct Node {
 impl RedisClient {
     /// Connects to the server in `settings`, to a node of the cluster, or to the master that a sentinel names.
     pub(crate) async fn connect(settings: &Arc<RedisSettings>) -> Result<Self, PollError> {
-        let mut last_error = PollError::Unreachable {
-            source_name: SOURCE_NAME,
-            reason: "no sentinel knows the master".to_owned(),
-        };
-        for address in &settings.addresses {
+        let mut last_error = unreachable("no sentinel knows the master");
+        for (position, address) in settings.addresses.iter().enumerate() {
             let connecting = async {
                 match settings.deployment {
                     Deployment::Single | Deployment::Cluster => {
                         Node::connect(settings, address).await.map(Some)
                     }
                     Deployment::Sentinel => match find_master(settings, address).await? {
-                        Some(master) => Node::connect(settings, &master).await.map(Some),
+                        Some(master) => Node::connect_to_master(settings, &master).await.map(Some),
                         None => Ok(None),
                     },
                 }
@@ -101,6 +110,9 @@ impl RedisClient {
                         settings: Arc::clone(settings),
                         node,
                         others: Vec::new(),
+                        sentinel: position,
+                        asked_at: Instant::now(),
+                        is_replaced: false,
                     });
                 }
                 Ok(None) => {}
@@ -110,9 +122,41 @@ impl RedisClient {
         Err(last_error)
     }
 
+    /// Fails if the sentinels now name another master, so that the pool connects anew. Sentinels disconnect the clients of
+    /// a former master only if they can reach it. While none of them responds, the master stays in use, as in KEDA.
+    pub(crate) async fn confirm_master(&mut self) -> Result<(), PollError> {
+        if self.settings.deployment != Deployment::Sentinel
+            || self.asked_at.elapsed() < CONFIRM_INTERVAL
+        {
+            return Ok(());
+        }
+        let master = tokio::time::timeout(CONFIRM_TIMEOUT, Box::pin(self.ask_sentinels())).await;
+        Step::Query.begin();
+        self.asked_at = Instant::now();
+        self.is_replaced = matches!(master, Ok(Some(master)) if master != self.node.address);
+        if self.is_replaced {
+            return Err(unreachable("the sentinels name another master"));
+        }
+        Ok(())
+    }
+
+    async fn ask_sentinels(&mut self) -> Option<Address> {
+        let sentinels = &self.settings.addresses;
+        for _ in sentinels {
+            // Set beforehand, because a timeout cancels this function.
+            let asked = self.sentinel;
+            self.sentinel = (asked + 1) % sentinels.len();
+            if let Ok(Some(master)) = find_master(&self.settings, &sentinels[asked]).await {
+                self.sentinel = asked;
+                return Some(master);
+            }
+        }
+        None
+    }
+
     /// Whether the client can be used for another command.
     pub(crate) fn is_reusable(&self) -> bool {
-        self.node.stream.is_reusable()
+        self.node.stream.is_reusable() && !self.is_replaced
     }
 
     /// Sends a command and returns its reply, which may be an error. In a cluster, the command goes to the node that has
@@ -190,16 +234,7 @@ impl Node {
             stream,
             announced: None,
         };
-        let (username, password) = (settings.username.as_str(), settings.password.as_str());
-        let login = match (username, password) {
-            (_, "") => Reply::Null,
-            ("", _) => node.call(&["AUTH", password]).await?,
-            _ => node.call(&["AUTH", username, password]).await?,
-        };
-        if let Reply::Error(_) = login {
-            let reason = "the user name or password is wrong";
-            return Err(node.stream.refused(reason));
-        }
+        node.log_in(&settings.username, &settings.password).await?;
         if settings.deployment != Deployment::Cluster && settings.database != 0 {
             let database = settings.database.to_string();
             let selected = node.call(&["SELECT", &database]).await?;
@@ -208,6 +243,48 @@ impl Node {
             }
         }
         Ok(node)
+    }
+
+    /// A sentinel that has missed a failover names a server that is a replica by now.
+    async fn connect_to_master(
+        settings: &RedisSettings,
+        address: &Address,
+    ) -> Result<Self, PollError> {
+        let mut node = Self::connect(settings, address).await?;
+        // An error is no objection: the command is in the category @dangerous, which many users lack.
+        if let Reply::List(parts) = node.call(&["ROLE"]).await?
+            && !matches!(parts.first(), Some(Reply::Text(role)) if role == b"master")
+        {
+            return Err(unreachable("the sentinel names a server that is no master"));
+        }
+        Ok(node)
+    }
+
+    async fn log_in(&mut self, username: &str, password: &str) -> Result<(), PollError> {
+        let mut reply = match (username, password) {
+            (_, "") => return Ok(()),
+            // Redis 5 and many proxies have only this form.
+            ("", _) => self.call(&["AUTH", password]).await?,
+            _ => self.call(&["AUTH", username, password]).await?,
+        };
+        // A user without a password accepts any, but only if the command names the user, as that of KEDA does.
+        if username.is_empty()
+            && matches!(&reply, Reply::Error(error) if error.contains("without any password"))
+        {
+            reply = self.call(&["AUTH", "default", password]).await?;
+        }
+        match &reply {
+            Reply::Error(error) if error.starts_with("ERR max number of clients") => {
+                Err(unreachable("it has reached maxclients"))
+            }
+            Reply::Error(error)
+                if error.starts_with("WRONGPASS") || error.starts_with("ERR invalid") =>
+            {
+                Err(self.stream.refused("the user name or password is wrong"))
+            }
+            Reply::Error(_) => Err(unexpected(&reply)),
+            _ => Ok(()),
+        }
     }
 
     async fn call(&mut self, words: &[&str]) -> Result<Reply, PollError> {
@@ -324,6 +401,13 @@ pub(crate) fn unexpected(reply: &Reply) -> PollError {
     PollError::Refused {
         source_name: SOURCE_NAME,
         reason: format!("error {}", code.unwrap_or("ERR")),
+    }
+}
+
+fn unreachable(reason: &str) -> PollError {
+    PollError::Unreachable {
+        source_name: SOURCE_NAME,
+        reason: reason.to_owned(),
     }
 }
 

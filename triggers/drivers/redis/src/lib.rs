@@ -1,4 +1,7 @@
 //! The Redis triggers: the number of elements of a key, or of entries in a stream.
+//!
+//! The client is Neap's own, because the redis crate opens its own connections to clusters and sentinels, with no limit on
+//! the size of a reply.
 
 mod client;
 mod fields;

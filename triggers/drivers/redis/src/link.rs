@@ -132,6 +132,7 @@ impl<Q: Commands + Sync> Connector for Poll<'_, Q> {
     }
 
     async fn query(&self, client: &mut RedisClient) -> Result<Q::Value, PollError> {
+        client.confirm_master().await?;
         self.query.send(client).await
     }
 

@@ -5,14 +5,14 @@ mod support;
 
 use std::time::Duration;
 
-use neap_triggers::testing::{
-    Authority, Process, free_port, host, poll, poll_within, polled, program, trigger,
-};
+use neap_triggers::testing::{Authority, free_port, host, poll, poll_within, polled, trigger};
 use neap_triggers::{AllowedHosts, BuiltTrigger, PollError, TriggerConfig, TriggerContext, build};
 use neap_units::MilliValue;
 use support::Redis;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+
+const NO_PASSWORD: &[&str] = &["--requirepass", ""];
 
 fn list(context: &TriggerContext, server: &Redis, name: &str) -> BuiltTrigger {
     let address = server.address();
@@ -215,26 +215,11 @@ async fn clusters_and_sentinels_are_supported() {
 
     let master = Redis::start(&[]).await;
     master.run(&["RPUSH", "l", "1", "2", "3"]).await;
-    let configuration = tempfile::NamedTempFile::new().expect("file");
-    let text = format!(
-        "sentinel monitor main {host} {} 1\nsentinel auth-pass main s3cret\n",
-        master.port
-    );
-    std::fs::write(configuration.path(), text).expect("configuration");
-    let server = program(&["redis-server"]).expect("redis-server is installed");
-    let port = free_port();
-    let child = std::process::Command::new(server)
-        .arg(configuration.path())
-        .args(["--sentinel", "--bind", &host, "--port"])
-        .arg(port.to_string())
-        .stdout(std::process::Stdio::null())
-        .spawn()
-        .expect("sentinel starts");
-    let _sentinel = Process(child);
+    let sentinel = Redis::sentinel_of(&master, NO_PASSWORD).await;
     // Accepts connections and never responds, like a sentinel on a frozen node.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let silent_address = silent.local_addr().expect("address");
-    let addresses = format!("{silent_address},{host}:{port}");
+    let addresses = format!("{silent_address},{}", sentinel.address());
     let metadata = [
         ("addresses", addresses.as_str()),
         ("listName", "l"),
@@ -459,4 +444,84 @@ async fn tls_uses_the_given_certificates() {
         .await
         .expect_err("unknown certificate authority");
     assert!(matches!(&error, PollError::Tls { .. }), "{error}");
+}
+
+fn watched_list(sentinels: &[&Redis]) -> BuiltTrigger {
+    let addresses = Vec::from_iter(sentinels.iter().map(|sentinel| sentinel.address())).join(",");
+    let metadata = [
+        ("addresses", &*addresses),
+        ("listName", "l"),
+        ("sentinelMaster", "main"),
+    ];
+    let auth = [("password", "s3cret"), ("sentinelPassword", "s3cret")];
+    trigger(&context(), "redis-sentinel", &metadata, &auth)
+}
+
+/// Starts a server whose list `l` has these elements.
+async fn server_with(elements: &[&str]) -> Redis {
+    let server = Redis::start(&[]).await;
+    server.run(&[&["RPUSH", "l"], elements].concat()).await;
+    server
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn servers_and_sentinels_without_a_password_accept_one() {
+    let server = server_with(&["a"]).await;
+    server.run(&["ACL", "SETUSER", "default", "nopass"]).await;
+    let sentinel = Redis::sentinel_of(&server, NO_PASSWORD).await;
+    assert_eq!(value(&list(&context(), &server, "none")).await.0, units(0));
+    assert_eq!(value(&watched_list(&[&sentinel])).await.0, units(1));
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_full_server_is_not_taken_for_a_wrong_password() {
+    let server = Redis::start(&[]).await;
+    let connected = list(&context(), &server, "l");
+    value(&connected).await;
+    server.run(&["CONFIG", "SET", "maxclients", "1"]).await;
+    let error = poll(&list(&context(), &server, "l")).await.unwrap_err();
+    assert!(matches!(error, PollError::Unreachable { .. }), "{error}");
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_sentinel_that_names_a_replica_is_passed_over() {
+    let (former, master) = (server_with(&["a"]).await, server_with(&["a", "b"]).await);
+    // It lacks the password, so it keeps its own data.
+    former
+        .run(&["REPLICAOF", &host().to_string(), &master.port.to_string()])
+        .await;
+    let outdated = Redis::sentinel_of(&former, &[]).await;
+    let current = Redis::sentinel_of(&master, &[]).await;
+    let error = poll(&watched_list(&[&outdated])).await.unwrap_err();
+    assert!(error.to_string().contains("is no master"), "{error}");
+    assert_eq!(
+        value(&watched_list(&[&outdated, &current])).await.0,
+        units(2)
+    );
+    master.run(&["ACL", "SETUSER", "default", "-role"]).await;
+    assert_eq!(value(&watched_list(&[&current])).await.0, units(2));
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_master_is_read_until_a_sentinel_names_another() {
+    let (former, master) = (server_with(&["a"]).await, server_with(&["a", "b"]).await);
+    let mut first = Redis::sentinel_of(&former, &[]).await;
+    let mut second = Redis::sentinel_of(&master, &[]).await;
+    let list = watched_list(&[&first, &second]);
+    let later = async || {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(10)).await;
+        tokio::time::resume();
+        value(&list).await.0
+    };
+    assert_eq!([later().await, later().await], [units(1); 2]);
+    // The former master keeps its role and its clients, as if it were cut off from the sentinels.
+    first.kill();
+    assert_eq!(later().await, units(2));
+    second.kill();
+    assert_eq!(later().await, units(2), "without any sentinel");
 }

@@ -30,6 +30,13 @@ impl Redis {
         redis
     }
 
+    /// Starts a sentinel for the master `main`. With its quorum, it never replaces that by itself.
+    pub(crate) async fn sentinel_of(master: &Self, extra: &[&str]) -> Self {
+        let (host, port) = (host().to_string(), master.port.to_string());
+        let monitor = ["--sentinel", "monitor", "main", &host, &port, "9"];
+        Self::start(&[extra, &monitor].concat()).await
+    }
+
     /// Kills the server.
     pub(crate) fn kill(&mut self) {
         self.process.stop();
@@ -83,7 +90,11 @@ impl Redis {
 
 fn spawn(directory: &tempfile::TempDir, port: u16, extra: &[String]) -> Process {
     let server = program(&["redis-server"]).expect("redis-server is installed");
+    // A sentinel needs a file for its state.
+    let file = directory.path().join("redis.conf");
+    std::fs::write(&file, "").expect("configuration");
     let child = Command::new(server)
+        .arg(file)
         .args([
             "--bind",
             &host().to_string(),
