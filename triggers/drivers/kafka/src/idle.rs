@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use neap_connect::{Connector, PollError};
+use neap_connect::PollError;
 
 use crate::broker::Address;
-use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::messages::{LogEnd, Offsets, Partition};
 
@@ -46,45 +45,28 @@ impl IdleGroup {
 }
 
 /// Finds out which groups have neither a new message nor a new partition.
-pub(crate) struct Sweep<'a> {
-    pub(crate) cluster: &'a Cluster,
-    pub(crate) groups: Vec<Arc<IdleGroup>>,
-}
-
-impl Connector for Sweep<'_> {
-    type Connection = Client;
-    type Value = Vec<bool>;
-
-    async fn connect(&self) -> Result<Client, PollError> {
-        self.cluster.connect_to_any().await.map(Client::new)
+pub(crate) async fn sweep(
+    cluster: &Cluster,
+    groups: Vec<Arc<IdleGroup>>,
+) -> Result<Vec<bool>, PollError> {
+    let mut are_unchanged = Vec::with_capacity(groups.len());
+    let mut rest = &groups[..];
+    while !rest.is_empty() {
+        let (groups, others) = rest.split_at(batch_size(rest));
+        let topics = groups.iter().flat_map(|group| &group.topics).cloned();
+        let topics = Vec::from_iter(BTreeSet::from_iter(topics));
+        let mut metadata = cluster.metadata(&topics).await?;
+        // A partition that counts for no group may be without a leader.
+        metadata.leaders = groups
+            .iter()
+            .flat_map(|group| group.counted(&metadata.leaders))
+            .map(|(partition, leader)| (partition.clone(), *leader))
+            .collect();
+        let newest = cluster.list_offsets(&metadata, LogEnd::Newest).await?;
+        are_unchanged.extend(groups.iter().map(|group| group.is_unchanged_in(&newest)));
+        rest = others;
     }
-
-    async fn query(&self, client: &mut Client) -> Result<Vec<bool>, PollError> {
-        let mut are_unchanged = Vec::with_capacity(self.groups.len());
-        let mut rest = &self.groups[..];
-        while !rest.is_empty() {
-            let (groups, others) = rest.split_at(batch_size(rest));
-            let topics = groups.iter().flat_map(|group| &group.topics).cloned();
-            let topics = Vec::from_iter(BTreeSet::from_iter(topics));
-            let mut metadata = client.any_broker().metadata(&topics).await?;
-            // A partition that counts for no group may be without a leader.
-            metadata.leaders = groups
-                .iter()
-                .flat_map(|group| group.counted(&metadata.leaders))
-                .map(|(partition, leader)| (partition.clone(), *leader))
-                .collect();
-            let newest = client
-                .list_offsets(self.cluster, &metadata, LogEnd::Newest)
-                .await?;
-            are_unchanged.extend(groups.iter().map(|group| group.is_unchanged_in(&newest)));
-            rest = others;
-        }
-        Ok(are_unchanged)
-    }
-
-    fn is_reusable(client: &Client) -> bool {
-        client.is_reusable()
-    }
+    Ok(are_unchanged)
 }
 
 /// Returns how many of the first groups fit into one request: at least one.
@@ -95,34 +77,4 @@ fn batch_size(groups: &[Arc<IdleGroup>]) -> usize {
         partitions <= MAX_PARTITIONS
     });
     fitting.count().max(1)
-}
-
-/// Finds out whether a group still has its commits. They are reset to process messages again, which no sweep sees.
-pub(crate) struct Review<'a> {
-    pub(crate) cluster: &'a Cluster,
-    pub(crate) name: &'a str,
-    pub(crate) group: &'a IdleGroup,
-    /// Whether the trigger counts whichever topics the group has commits for.
-    pub(crate) has_any_topic: bool,
-}
-
-impl Connector for Review<'_> {
-    type Connection = Client;
-    type Value = bool;
-
-    async fn connect(&self) -> Result<Client, PollError> {
-        self.cluster.connect_to_any().await.map(Client::new)
-    }
-
-    async fn query(&self, client: &mut Client) -> Result<bool, PollError> {
-        let partitions: Vec<_> = self.group.newest.keys().cloned().collect();
-        let partitions = (!self.has_any_topic).then_some(&partitions[..]);
-        let coordinator = client.broker(self.cluster, &self.group.coordinator).await?;
-        let committed = coordinator.committed_offsets(self.name, partitions).await?;
-        Ok(committed == self.group.committed)
-    }
-
-    fn is_reusable(client: &Client) -> bool {
-        client.is_reusable()
-    }
 }

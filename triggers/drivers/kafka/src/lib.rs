@@ -1,17 +1,21 @@
 //! The `kafka` and `apache-kafka` triggers: the lag of a consumer group.
 //!
-//! The client asks only about the topics of a trigger and keeps no others between polls. So its memory does not grow
+//! The client is Neap's own, because kafka-protocol reserves memory for any count that a broker claims, and rdkafka opens
+//! its own connections, past the check of addresses.
+//!
+//! It asks only about the topics of a trigger and keeps no others between polls. So its memory does not grow
 //! with the size of the Kafka cluster.
 
 mod broker;
-mod client;
 mod cluster;
 mod fields;
 mod idle;
 mod lag;
 mod messages;
+mod pools;
 mod sasl;
 mod trigger;
+mod versions;
 mod wire;
 
 use std::sync::Arc;

@@ -1,21 +1,20 @@
-//! The requests that the triggers need, in versions that every broker from 1.0 to 4 accepts.
+//! The requests that the triggers need.
 //!
 //! No memory is reserved for the length of an array, so a wrong one only ends the message early.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use neap_connect::{Decoder, PollError};
 
-use crate::broker::{Address, Broker};
+use crate::broker::Address;
+use crate::cluster::Cluster;
+use crate::versions::Api;
 use crate::wire::{Request, SOURCE_NAME, UNKNOWN_TOPIC, check_code, name, no_error, text};
 
-const LIST_OFFSETS: i16 = 2;
-const METADATA: i16 = 3;
-const OFFSET_FETCH: i16 = 9;
-const FIND_COORDINATOR: i16 = 10;
-const SASL_HANDSHAKE: i16 = 17;
-const SASL_AUTHENTICATE: i16 = 36;
+/// Maximum number of brokers that a poll asks at once.
+const MAX_PARALLEL: usize = 16;
 
 /// Topic and index.
 pub(crate) type Partition = (Arc<str>, i32);
@@ -35,11 +34,16 @@ pub(crate) enum LogEnd {
     Oldest = -2,
 }
 
-impl Broker {
-    pub(crate) async fn metadata(&mut self, topics: &[String]) -> Result<Metadata, PollError> {
-        let creates_topics = 0;
-        let request = Request::new(METADATA, 4).array(topics, |request, topic| request.name(topic));
-        let body = self.call(request.raw(&[creates_topics])).await?;
+impl Cluster {
+    pub(crate) async fn metadata(&self, topics: &[String]) -> Result<Metadata, PollError> {
+        let write = |request: Request| {
+            let (creates_topics, lists_permissions) = ([0], [0, 0]);
+            request
+                .array(topics, |request, topic| request.name(topic))
+                .raw(&creates_topics)
+                .since(8, &lists_permissions)
+        };
+        let (version, body) = self.call_any(Api::Metadata, &write).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         let mut metadata = Metadata::default();
         let _throttle_time = fields.i32()?;
@@ -57,8 +61,17 @@ impl Broker {
             for _ in 0..fields.i32()? {
                 // An error matters only if the partition counts and has no leader.
                 let (_error, index, leader) = (fields.i16()?, fields.i32()?, fields.i32()?);
+                if version >= 7 {
+                    let _leader_epoch = fields.i32()?;
+                }
                 let (_replicas, _in_sync) = (broker_ids(fields)?, broker_ids(fields)?);
+                if version >= 5 {
+                    let _offline = broker_ids(fields)?;
+                }
                 metadata.leaders.insert((topic.clone(), index), leader);
+            }
+            if version >= 8 {
+                let _permissions = fields.i32()?;
             }
         }
         // As in KEDA, it is enough that one of the topics exists.
@@ -69,15 +82,10 @@ impl Broker {
     }
 
     /// Returns the broker that stores the offsets of a group.
-    pub(crate) async fn find_coordinator(&mut self, group: &str) -> Result<Address, PollError> {
+    pub(crate) async fn find_coordinator(&self, group: &str) -> Result<Address, PollError> {
         let is_transaction = 0;
-        let body = self
-            .call(
-                Request::new(FIND_COORDINATOR, 1)
-                    .name(group)
-                    .raw(&[is_transaction]),
-            )
-            .await?;
+        let write = |request: Request| request.name(group).raw(&[is_transaction]);
+        let (_, body) = self.call_any(Api::FindCoordinator, &write).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         let _throttle_time = fields.i32()?;
         no_error(fields)?;
@@ -87,82 +95,118 @@ impl Broker {
 
     /// Returns the offsets that a group has committed for the sorted `partitions`, or for any partition.
     pub(crate) async fn committed_offsets(
-        &mut self,
+        &self,
+        coordinator: &Address,
         group: &str,
         partitions: Option<&[Partition]>,
     ) -> Result<Offsets, PollError> {
-        let request = Request::new(OFFSET_FETCH, 3).name(group);
-        let request = match partitions {
-            Some(partitions) => by_topic(request, partitions, &[]),
-            None => request.i32(-1),
+        let write = |request: Request| match partitions {
+            Some(partitions) => by_topic(request.name(group), partitions, |request| request),
+            None => request.name(group).i32(-1),
         };
-        let body = self.call(request).await?;
+        let (version, body) = self.call(coordinator, Api::OffsetFetch, &write).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         let _throttle_time = fields.i32()?;
         let offsets = offsets(fields, |fields| {
-            let (offset, _metadata) = (fields.i64()?, text(fields)?);
+            let offset = fields.i64()?;
+            if version >= 5 {
+                let _leader_epoch = fields.i32()?;
+            }
+            let _metadata = text(fields)?;
             no_error(fields).map(|()| offset)
         })?;
         no_error(fields).map(|()| offsets)
     }
 
-    /// Returns one end of the sorted `partitions`, which this broker leads.
+    /// Asks the leaders for one end of each partition in `metadata`.
     pub(crate) async fn list_offsets(
-        &mut self,
-        partitions: &[Partition],
+        &self,
+        metadata: &Metadata,
         end: LogEnd,
     ) -> Result<Offsets, PollError> {
-        let not_a_replica = -1;
-        let request = Request::new(LIST_OFFSETS, 1).i32(not_a_replica);
-        let body = self
-            .call(by_topic(request, partitions, &(end as i64).to_be_bytes()))
-            .await?;
-        offsets(&mut Decoder::new(SOURCE_NAME, &body), |fields| {
-            no_error(fields)?;
-            let _timestamp = fields.i64()?;
-            fields.i64()
-        })
+        let mut by_leader = BTreeMap::<i32, (&Address, Vec<Partition>)>::new();
+        for (partition, leader) in &metadata.leaders {
+            let address = metadata.brokers.get(leader);
+            let address = address
+                .ok_or_else(|| PollError::refused(SOURCE_NAME, "a partition has no leader"))?;
+            let (_, partitions) = by_leader.entry(*leader).or_insert((address, Vec::new()));
+            partitions.push(partition.clone());
+        }
+        let (mut running, mut result) = (FuturesUnordered::new(), Ok(Offsets::new()));
+        loop {
+            while result.is_ok()
+                && running.len() < MAX_PARALLEL
+                && let Some((_, (leader, partitions))) = by_leader.pop_first()
+            {
+                running.push(self.offsets_at(leader, partitions, end));
+            }
+            // Requests run to their end after an error too, because cancelling one closes its connection.
+            let Some(listed) = running.next().await else {
+                return result;
+            };
+            result = result.and_then(|mut offsets| {
+                offsets.extend(listed?);
+                Ok(offsets)
+            });
+        }
     }
 
-    pub(crate) async fn begin_sasl(&mut self, mechanism: &str) -> Result<(), PollError> {
-        let body = self
-            .call(Request::new(SASL_HANDSHAKE, 1).name(mechanism))
-            .await?;
-        no_error(&mut Decoder::new(SOURCE_NAME, &body))
-    }
-
-    /// Sends one message of a SASL mechanism, and returns the answer.
-    pub(crate) async fn authenticate(
-        &mut self,
-        message: impl AsRef<[u8]>,
-    ) -> Result<Vec<u8>, PollError> {
-        let body = self
-            .call(Request::new(SASL_AUTHENTICATE, 0).bytes(message.as_ref()))
-            .await?;
+    /// Returns one end of each of the sorted `partitions`.
+    async fn offsets_at(
+        &self,
+        leader: &Address,
+        partitions: Vec<Partition>,
+        end: LogEnd,
+    ) -> Result<Offsets, PollError> {
+        let write = |request: Request| {
+            let (not_a_replica, reads_uncommitted, any_leader_epoch) = (-1, [0], [0xff; 4]);
+            let request = request.i32(not_a_replica).since(2, &reads_uncommitted);
+            by_topic(request, &partitions, |request| {
+                request
+                    .since(4, &any_leader_epoch)
+                    .raw(&(end as i64).to_be_bytes())
+            })
+        };
+        let (version, body) = self.call(leader, Api::ListOffsets, &write).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
-        no_error(fields)?;
-        let _message = text(fields)?;
-        Ok(fields.sized_bytes()?.to_vec())
+        if version >= 2 {
+            let _throttle_time = fields.i32()?;
+        }
+        let listed = offsets(fields, |fields| {
+            no_error(fields)?;
+            let (_timestamp, offset) = (fields.i64()?, fields.i64()?);
+            if version >= 4 {
+                let _leader_epoch = fields.i32()?;
+            }
+            Ok(offset)
+        })?;
+        let asked: Option<Offsets> = partitions
+            .into_iter()
+            .map(|partition| listed.get(&partition).map(|offset| (partition, *offset)))
+            .collect();
+        asked.ok_or_else(|| PollError::invalid(SOURCE_NAME, "a partition has no offset"))
     }
 }
 
-/// Writes an array of topics with their partitions. `suffix` follows the index of each partition.
-fn by_topic(request: Request, partitions: &[Partition], suffix: &[u8]) -> Request {
+/// Writes an array of topics with their partitions. `write` adds what follows the index of each partition.
+fn by_topic(
+    request: Request,
+    partitions: &[Partition],
+    write: impl Fn(Request) -> Request,
+) -> Request {
     let topics: Vec<_> = partitions.chunk_by(|a, b| a.0 == b.0).collect();
     request.array(&topics, |request, partitions| {
         let (topic, _) = &partitions[0];
         request
             .name(topic)
-            .array(partitions, |request, (_, index)| {
-                request.i32(*index).raw(suffix)
-            })
+            .array(partitions, |request, (_, index)| write(request.i32(*index)))
     })
 }
 
 /// Reads an array of topics with their partitions. Leaves out negative offsets, which mean that there is none.
 fn offsets(
     fields: &mut Decoder<'_>,
-    read_offset: fn(&mut Decoder<'_>) -> Result<i64, PollError>,
+    read_offset: impl Fn(&mut Decoder<'_>) -> Result<i64, PollError>,
 ) -> Result<Offsets, PollError> {
     let mut offsets = Offsets::new();
     for _ in 0..fields.i32()? {

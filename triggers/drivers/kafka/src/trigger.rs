@@ -4,17 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_connect::{Connector, FieldError, IdleQueue, PollError};
+use neap_connect::{FieldError, IdleQueue, PollError};
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::Settings;
 use neap_triggers::{CheckFuture, QuickCheck, TriggerConfig};
 use parking_lot::Mutex;
 
 use crate::broker::Address;
-use crate::client::Client;
 use crate::cluster::{Cluster, Clusters};
 use crate::fields;
-use crate::idle::{IdleGroup, Review, Sweep};
+use crate::idle::{IdleGroup, sweep};
 use crate::lag::{EarlierCommits, LagRules, Positions};
 use crate::messages::{LogEnd, Metadata, Offsets};
 use crate::wire::{MAX_NAME, SOURCE_NAME};
@@ -89,11 +88,29 @@ impl ConsumerGroup {
         })
     }
 
-    async fn named_topics(
-        &self,
-        client: &mut Client,
-    ) -> Result<(Metadata, Address, Offsets), PollError> {
-        let mut metadata = client.any_broker().metadata(&self.topics).await?;
+    /// Also returns the broker that has the commits.
+    async fn positions(&self) -> Result<(Positions, Address), PollError> {
+        let (mut metadata, coordinator, committed) = if self.topics.is_empty() {
+            self.consumed_topics().await?
+        } else {
+            self.named_topics().await?
+        };
+        let newest = self.cluster.list_offsets(&metadata, LogEnd::Newest).await?;
+        let starts_at_oldest = self.rules.starts_at_oldest;
+        metadata
+            .leaders
+            .retain(|partition, _| starts_at_oldest && !committed.contains_key(partition));
+        let oldest = self.cluster.list_offsets(&metadata, LogEnd::Oldest).await?;
+        let positions = Positions {
+            committed,
+            oldest,
+            newest,
+        };
+        Ok((positions, coordinator))
+    }
+
+    async fn named_topics(&self) -> Result<(Metadata, Address, Offsets), PollError> {
+        let mut metadata = self.cluster.metadata(&self.topics).await?;
         if !self.partitions.is_empty() {
             metadata
                 .leaders
@@ -106,20 +123,21 @@ impl ConsumerGroup {
                 "the topic has no partition within partitionLimitation",
             ));
         }
-        let (coordinator, committed) = client
-            .committed_offsets(&self.cluster, &self.name, Some(&partitions))
+        let coordinator = self.cluster.find_coordinator(&self.name).await?;
+        let committed = self
+            .cluster
+            .committed_offsets(&coordinator, &self.name, Some(&partitions))
             .await?;
         Ok((metadata, coordinator, committed))
     }
 
-    async fn consumed_topics(
-        &self,
-        client: &mut Client,
-    ) -> Result<(Metadata, Address, Offsets), PollError> {
-        let (coordinator, committed) = client
-            .committed_offsets(&self.cluster, &self.name, None)
+    async fn consumed_topics(&self) -> Result<(Metadata, Address, Offsets), PollError> {
+        let coordinator = self.cluster.find_coordinator(&self.name).await?;
+        let committed = self
+            .cluster
+            .committed_offsets(&coordinator, &self.name, None)
             .await?;
-        let metadata = client.any_broker().metadata(&topics_of(&committed)).await?;
+        let metadata = self.cluster.metadata(&topics_of(&committed)).await?;
         Ok((metadata, coordinator, committed))
     }
 
@@ -163,17 +181,18 @@ impl ConsumerGroup {
         })
     }
 
+    /// Commits are reset to process messages again, which no sweep sees.
     async fn has_same_commits(&self) -> bool {
         let Some(group) = self.idle.get() else {
             return false;
         };
-        let review = Review {
-            cluster: &self.cluster,
-            name: &self.name,
-            group: &group,
-            has_any_topic: self.topics.is_empty(),
-        };
-        self.cluster.pool.run_query(&review).await == Ok(true)
+        let partitions: Vec<_> = group.newest.keys().cloned().collect();
+        let partitions = (!self.topics.is_empty()).then_some(&partitions[..]);
+        let committed = self
+            .cluster
+            .committed_offsets(&group.coordinator, &self.name, partitions)
+            .await;
+        committed.is_ok_and(|committed| committed == group.committed)
     }
 }
 
@@ -182,51 +201,13 @@ fn topics_of(offsets: &Offsets) -> Vec<String> {
     topics.into_iter().map(str::to_owned).collect()
 }
 
-impl Connector for ConsumerGroup {
-    type Connection = Client;
-    /// With the broker that has the commits.
-    type Value = (Positions, Address);
-
-    async fn connect(&self) -> Result<Client, PollError> {
-        self.cluster.connect_to_any().await.map(Client::new)
-    }
-
-    async fn query(&self, client: &mut Client) -> Result<Self::Value, PollError> {
-        let (mut metadata, coordinator, committed) = if self.topics.is_empty() {
-            self.consumed_topics(client).await?
-        } else {
-            self.named_topics(client).await?
-        };
-        let newest = client
-            .list_offsets(&self.cluster, &metadata, LogEnd::Newest)
-            .await?;
-        let starts_at_oldest = self.rules.starts_at_oldest;
-        metadata
-            .leaders
-            .retain(|partition, _| starts_at_oldest && !committed.contains_key(partition));
-        let oldest = client
-            .list_offsets(&self.cluster, &metadata, LogEnd::Oldest)
-            .await?;
-        let positions = Positions {
-            committed,
-            oldest,
-            newest,
-        };
-        Ok((positions, coordinator))
-    }
-
-    fn is_reusable(client: &Client) -> bool {
-        client.is_reusable()
-    }
-}
-
 impl Query for ConsumerGroup {
     const USES_TARGET: bool = true;
 
     async fn read(&self, now: jiff::Timestamp) -> Result<Measured, PollError> {
         // Cleared beforehand, because a timeout cancels this function. A topic that hangs must leave the sweeps.
         self.idle.set(None);
-        let (positions, coordinator) = self.cluster.pool.run_query(self).await?;
+        let (positions, coordinator) = self.positions().await?;
         let (lag, is_active) = self.measure(&positions, now);
         let counters = self.wants_counters.then(|| self.rules.counters(&positions));
         let idle = (!is_active).then(|| self.as_idle(positions, coordinator, lag));
@@ -246,9 +227,7 @@ impl Query for ConsumerGroup {
 
 impl QuickCheck for ConsumerGroup {
     fn is_unchanged(&self, max_age: Duration) -> CheckFuture<'_> {
-        let cluster = &*self.cluster;
-        let sweep =
-            move |groups| async move { cluster.pool.run_query(&Sweep { cluster, groups }).await };
+        let sweep = |groups| sweep(&self.cluster, groups);
         Box::pin(async move {
             self.idle.is_unchanged(max_age, sweep).await
                 && (!self.idle.take_review() || self.has_same_commits().await)

@@ -9,19 +9,30 @@ pub(crate) const SOURCE_NAME: &str = "kafka";
 pub(crate) const MAX_NAME: usize = 255;
 
 /// A request, without its length.
-pub(crate) struct Request(pub(crate) Vec<u8>);
+pub(crate) struct Request {
+    pub(crate) version: i16,
+    pub(crate) bytes: Vec<u8>,
+}
 
 impl Request {
-    /// Writes the header. All requests have the same correlation ID, because only one is under way at a time.
+    /// Writes the header. All requests have the same correlation ID, because a connection has only one under way.
     pub(crate) fn new(api_key: i16, version: i16) -> Self {
-        Self([api_key.to_be_bytes(), version.to_be_bytes()].concat())
-            .i32(0)
-            .name("neap")
+        let bytes = [api_key.to_be_bytes(), version.to_be_bytes()].concat();
+        Self { version, bytes }.i32(0).name("neap")
     }
 
     pub(crate) fn raw(mut self, bytes: &[u8]) -> Self {
-        self.0.extend_from_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
         self
+    }
+
+    /// Writes a field that was added in `version`.
+    pub(crate) fn since(self, version: i16, bytes: &[u8]) -> Self {
+        if self.version >= version {
+            self.raw(bytes)
+        } else {
+            self
+        }
     }
 
     pub(crate) fn i32(self, number: i32) -> Self {
@@ -56,6 +67,7 @@ pub(crate) fn text<'a>(fields: &mut Decoder<'a>) -> Result<&'a [u8], PollError> 
 }
 
 pub(crate) const UNKNOWN_TOPIC: i16 = 3;
+pub(crate) const UNSUPPORTED_VERSION: i16 = 35;
 
 /// Reads an error code, and fails unless it is 0.
 pub(crate) fn no_error(fields: &mut Decoder<'_>) -> Result<(), PollError> {
@@ -78,6 +90,7 @@ pub(crate) fn check_code(code: i16) -> Result<(), PollError> {
         30 => login("GROUP_AUTHORIZATION_FAILED"),
         33 => login("UNSUPPORTED_SASL_MECHANISM"),
         34 => login("ILLEGAL_SASL_STATE"),
+        UNSUPPORTED_VERSION => refused("UNSUPPORTED_VERSION"),
         58 => login("SASL_AUTHENTICATION_FAILED"),
         code => refused(&format!("error code {code}")),
     }

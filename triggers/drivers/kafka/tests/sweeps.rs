@@ -1,12 +1,15 @@
 //! Sweeps of topics that are in trouble, with a fake of a broker.
 #![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
 
+mod support;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use neap_triggers::testing::{poll, poll_within, polled, trigger};
 use neap_triggers::{BuiltTrigger, PollError, TriggerContext};
+use support::{VERSIONS, api_versions, frame};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -48,11 +51,11 @@ async fn serve(mut client: TcpStream, hangs: Arc<AtomicBool>) -> std::io::Result
             }
             // OffsetFetch
             9 => vec![0; 4 + 4 + 2],
+            18 => api_versions(0, &VERSIONS),
             // FindCoordinator
             _ => [zero, &[0, 0], null, &broker].concat(),
         };
-        let length = (body.len() as u32 + 4).to_be_bytes();
-        client.write_all(&[&length, zero, &body].concat()).await?;
+        client.write_all(&frame(&body)).await?;
     }
 }
 
