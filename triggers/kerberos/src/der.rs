@@ -1,14 +1,20 @@
 //! The part of DER that Kerberos uses. A value is decoded one level at a time, so no input causes recursion.
+//!
+//! Values are split here, because yasna's `read_der` and `read_tagged_der` overflow on a length near 2^64.
 
 use jiff::Timestamp;
-use neap_connect::PollError;
-use yasna::models::TaggedDerValue;
+use neap_connect::{Decoder, PollError};
 use yasna::tags::{TAG_BITSTRING, TAG_GENERALIZEDTIME, TAG_GENERALSTRING, TAG_OCTETSTRING};
-use yasna::{Tag, construct_der, parse_der};
+use yasna::{Tag, construct_der};
 
-use crate::error::malformed;
+use crate::error::{SOURCE_NAME, malformed};
 
 const TIME_FORMAT: &str = "%Y%m%d%H%M%SZ";
+
+// The first byte of a value has its class and its number. Kerberos has no number that needs a second byte.
+const NUMBER: u8 = 0x1f;
+const SEQUENCE: u8 = 0x30;
+const FIELD: u8 = 0xa0;
 
 /// An encoded value. Reading it fails if it has another type.
 #[derive(Clone)]
@@ -68,21 +74,24 @@ impl Der {
 
     /// Returns the type and the content of a message.
     pub(crate) fn open_message(&self) -> Result<(u64, Self), PollError> {
-        Ok((self.decode()?.tag().tag_number, self.content()?))
+        Ok((u64::from(self.decode()?.0 & NUMBER), self.content()?))
     }
 
     pub(crate) fn items(&self) -> Result<Vec<Self>, PollError> {
-        parse_der(&self.0, |der| {
-            der.collect_sequence_of(|item| item.read_der().map(Self))
-        })
-        .map_err(|_| malformed())
+        let (SEQUENCE, mut rest) = self.decode()? else {
+            return Err(malformed());
+        };
+        let mut items = Vec::new();
+        while !rest.is_empty() {
+            let (_, _, after) = split(rest)?;
+            items.push(Self(rest[..rest.len() - after.len()].to_vec()));
+            rest = after;
+        }
+        Ok(items)
     }
 
-    pub(crate) fn field(&self, number: u64) -> Result<Self, PollError> {
-        let is_wanted = |item: &Self| {
-            item.decode()
-                .is_ok_and(|item| item.tag() == Tag::context(number))
-        };
+    pub(crate) fn field(&self, number: u8) -> Result<Self, PollError> {
+        let is_wanted = |item: &Self| item.0.starts_with(&[FIELD | number]);
         self.items()?
             .into_iter()
             .find(is_wanted)
@@ -96,7 +105,7 @@ impl Der {
     }
 
     pub(crate) fn to_bytes(&self) -> Result<Vec<u8>, PollError> {
-        Ok(self.decode()?.value().to_vec())
+        Ok(self.decode()?.1.to_vec())
     }
 
     pub(crate) fn to_integer(&self) -> Result<i64, PollError> {
@@ -125,7 +134,26 @@ impl Der {
         }))
     }
 
-    fn decode(&self) -> Result<TaggedDerValue, PollError> {
-        parse_der(&self.0, |der| der.read_tagged_der()).map_err(|_| malformed())
+    /// Returns the tag and the content.
+    fn decode(&self) -> Result<(u8, &[u8]), PollError> {
+        match split(&self.0)? {
+            (tag, content, []) => Ok((tag, content)),
+            _ => Err(malformed()),
+        }
     }
+}
+
+/// Returns the tag and the content of the first value, and what follows it.
+fn split(bytes: &[u8]) -> Result<(u8, &[u8], &[u8]), PollError> {
+    let mut fields = Decoder::new(SOURCE_NAME, bytes);
+    let tag = fields.u8()?;
+    let length = match fields.u8()? {
+        short @ ..=0x7f => u32::from(short),
+        long @ 0x81..=0x84 => {
+            let digits = fields.bytes(long - 0x80)?.iter();
+            digits.fold(0, |length, digit| length << 8 | u32::from(*digit))
+        }
+        _ => return Err(malformed()),
+    };
+    Ok((tag, fields.bytes(length)?, fields.into_rest()))
 }
