@@ -1,6 +1,7 @@
 //! `kafka` and `apache-kafka` against two real brokers, and the login to MSK against a fake.
 
 mod kerberos;
+mod versions;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use self::kerberos::Kdc;
+use self::versions::Proxies;
 use crate::fakes::SECRET;
 use crate::support::{
     AUTHORITY, Front, Relay, Row, Trigger, World, java, run, start, unused_address,
@@ -25,11 +27,14 @@ struct Broker {
     /// Leads to the listener with SASL.
     relay: Relay,
     mutual_tls: SocketAddr,
+    /// Offers fewer versions.
+    proxy: SocketAddr,
 }
 
 /// Broker 1 is the controller too.
-async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker {
-    let [open, sasl, behind_tls] = [(); 3].map(|()| unused_address());
+async fn start_broker(world: &World, id: u32, controller: SocketAddr, proxies: &Proxies) -> Broker {
+    let [open, sasl, behind_tls, behind_proxy] = [(); 4].map(|()| unused_address());
+    let proxy = proxies.start(behind_proxy).await;
     let relay = Relay::start(Front::Plain, sasl).await;
     let mutual_tls = Relay::start(Front::MutualTls, behind_tls).await.address;
     let (roles, listener) = match id {
@@ -50,14 +55,16 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
         controller.listener.names=CONTROLLER
         broker.session.timeout.ms=600000
         inter.broker.listener.name=OPEN
-        listeners=OPEN://{open},SASL://{sasl},TLS://{behind_tls}{listener}
-        advertised.listeners=OPEN://{open},SASL://{relayed},TLS://{mutual_tls}
-        listener.security.protocol.map=OPEN:PLAINTEXT,SASL:SASL_PLAINTEXT,TLS:PLAINTEXT,CONTROLLER:PLAINTEXT
+        listeners=OPEN://{open},SASL://{sasl},TLS://{behind_tls},PROXY://{behind_proxy}{listener}
+        advertised.listeners=OPEN://{open},SASL://{relayed},TLS://{mutual_tls},PROXY://{proxy}
+        listener.security.protocol.map=OPEN:PLAINTEXT,SASL:SASL_PLAINTEXT,TLS:PLAINTEXT,PROXY:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
         sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER,GSSAPI
         sasl.kerberos.service.name=kafka
         sasl.kerberos.principal.to.local.rules=RULE:[1:$1],DEFAULT
         listener.name.sasl.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required \
             isInitiator=false useKeyTab=true storeKey=true keyTab="{keytab}" principal="kafka/{host}@SHOP";
+        listener.name.proxy.sasl.enabled.mechanisms=PLAIN
+        listener.name.proxy.plain.{module}.plain.PlainLoginModule required user_neap="{SECRET}";
         listener.name.sasl.plain.{module}.plain.PlainLoginModule required user_neap="{SECRET}";
         listener.name.sasl.scram-sha-256.{module}.scram.ScramLoginModule required;
         listener.name.sasl.scram-sha-512.{module}.scram.ScramLoginModule required;
@@ -87,6 +94,7 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
         open,
         relay,
         mutual_tls,
+        proxy,
     }
 }
 
@@ -95,8 +103,9 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr) -> Broker 
 async fn rows_of_kafka() {
     let (mut world, controller) = (World::start().await, unused_address());
     let kdc = Kdc::start(&mut world).await;
-    let broker = start_broker(&world, 1, controller).await;
-    let _second = start_broker(&world, 2, controller).await;
+    let proxies = Proxies::default();
+    let broker = start_broker(&world, 1, controller, &proxies).await;
+    let _second = start_broker(&world, 2, controller, &proxies).await;
     run(java("NEAP_KAFKA").args(["sources/kafka/FillKafka.java", &broker.open.to_string()]));
     world.write("key", &AUTHORITY.client.key);
     let encrypted = world.openssl("pkcs8 -topk8 -passout pass:open -in key");
@@ -159,7 +168,10 @@ async fn rows_of_kafka() {
         .check()
         .await;
     }
-    check_sweeps(&world.trigger("kafka", fields), broker.open).await;
+    let trigger = world.trigger("kafka", fields);
+    let proxied = trigger.with(json!({"bootstrapServers": broker.proxy}));
+    proxies.check_every_version(&proxied).await;
+    check_sweeps(&trigger, broker.open).await;
 }
 
 async fn check_counters(trigger: &Trigger) {
@@ -304,7 +316,9 @@ async fn check_lag_options(trigger: &Trigger) {
 async fn receive_login(listener: &TcpListener) -> std::io::Result<String> {
     let (mut client, _) = listener.accept().await?;
     let mut request = Vec::new();
-    for response in [&b"\0\0\0\x06\0\0\0\0\0\0"[..], b""] {
+    // Versions 0 to 1 of the two requests for SASL.
+    let versions = b"\0\0\0\x16\0\0\0\0\0\0\0\0\0\x02\0\x11\0\0\0\x01\0\x24\0\0\0\x01";
+    for response in [&versions[..], b"\0\0\0\x06\0\0\0\0\0\0", b""] {
         request = vec![0; client.read_u32().await? as usize];
         client.read_exact(&mut request).await?;
         client.write_all(response).await?;
@@ -324,11 +338,12 @@ async fn only_a_trusted_broker_gets_a_signed_url_for_msk() {
         });
         (listener, fields)
     };
-    let (_listener, fields) = fake_broker().await;
-    world
-        .trigger("apache-kafka", fields)
-        .fails(json!({}), "podIdentity.allowedHosts")
-        .await;
+    let (listener, fields) = fake_broker().await;
+    let untrusted = world.trigger("apache-kafka", fields);
+    tokio::select! {
+        Ok(login) = receive_login(&listener) => panic!("{login}"),
+        () = untrusted.fails(json!({}), "podIdentity.allowedHosts") => {}
+    }
 
     let world = world.trusting(&host().to_string());
     let (listener, fields) = fake_broker().await;
