@@ -10,7 +10,7 @@ use neap_secret_stores::{
 use serde_json::{Value, json};
 
 use crate::fakes::{SECRET, key_file};
-use crate::support::World;
+use crate::support::{Answer, World};
 
 /// A token states whose it is, and for whom.
 struct FakeApiServer;
@@ -348,4 +348,79 @@ async fn the_variables_of_vault_apply_only_to_a_listed_server() {
         values(&world.trusting("vault.example.com"), &spec).await,
         ["one"]
     );
+}
+
+#[tokio::test]
+async fn vault_gets_a_limited_time_to_replicate_a_new_token() {
+    let world = World::start().await.trusting("vault.example.com");
+    let spec = vault(json!({"secrets": password_at("kv/lagging")}));
+    assert_eq!(values(&world, &spec).await, ["one"]);
+    assert_eq!(
+        [world.fakes.count("login"), world.fakes.count("412 ")],
+        [1, 1]
+    );
+    world.fakes.replace(
+        "kv/db",
+        Answer {
+            status: 412,
+            body: "",
+        },
+    );
+    fails(&world, &vault(json!({})), "status 412").await;
+    assert_eq!(world.fakes.count("kv/db"), 4);
+}
+
+const STANDBY: &str = "https://vault-standby.example.com";
+
+#[tokio::test]
+async fn a_standby_of_vault_redirects_logins_and_reads() {
+    let world = World::start().await;
+    let spec = |path: &str| {
+        vault(json!({
+            "address": STANDBY, "credential": {"serviceAccountName": "reader"}, "secrets": password_at(path),
+        }))
+    };
+    assert_eq!(values(&world, &spec("kv/db")).await, ["one"]);
+    for path in [
+        "loop",
+        "elsewhere",
+        &format!("plain/{}", world.fakes.address),
+    ] {
+        fails(&world, &spec(path), "status 307").await;
+    }
+}
+
+#[tokio::test]
+async fn a_listed_vault_redirects_only_to_listed_hosts() {
+    let world = World::start().await.trusting("vault-standby.example.com");
+    let spec = vault(json!({"address": STANDBY}));
+    fails(&world, &spec, "podIdentity.allowedHosts").await;
+    assert_eq!(world.fakes.count("vault.example.com"), 0);
+    assert_eq!(
+        values(&world.trusting("*.example.com"), &spec).await,
+        ["one"]
+    );
+}
+
+#[tokio::test]
+async fn the_address_of_a_key_vault_implies_its_cloud() {
+    for (domain, authority) in [
+        ("usgovcloudapi.net", "login.microsoftonline.us"),
+        ("azure.cn", "login.chinacloudapi.cn"),
+    ] {
+        let mut world = World::start().await;
+        world
+            .variables
+            .insert("AZURE_AUTHORITY_HOST", format!("https://{authority}/"));
+        for provider in ["none", "azure-workload"] {
+            let spec = json!({"azureKeyVault": {
+                "vaultUri": format!("https://shop.vault.{domain}/"),
+                "podIdentity": {"provider": provider},
+                "credentials": {"clientId": "neap", "tenantId": "tenant", "clientSecret": from_secret(SECRET)},
+                "secrets": [{"parameter": "a", "name": "db"}],
+            }});
+            assert_eq!(values(&world, &spec).await, ["/secrets/db"]);
+        }
+        assert_eq!(world.fakes.count(authority), 2);
+    }
 }

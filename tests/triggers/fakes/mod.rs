@@ -83,16 +83,19 @@ impl Fakes {
 
 fn respond(request: &Request) -> Reply {
     match (request.header("host"), &request.path()[..]) {
-        ("sts.eu-west-1.amazonaws.com", _) => aws::fake::sts(request),
+        (host, _) if host.starts_with("sts") && !host.ends_with(".googleapis.com") => {
+            aws::fake::sts(request)
+        }
         ("aps-workspaces.eu-west-1.amazonaws.com", _) => aws::fake::prometheus(request),
         (_, ["latest", ..]) => aws::fake::instance_metadata(request),
         (_, ["v1", "credentials"]) => aws::fake::pod_identity_agent(request),
-        ("login.microsoftonline.com", ["tenant", "oauth2", "v2.0", "token"]) => {
-            azure::fake::entra(request)
-        }
+        (
+            "login.microsoftonline.com" | "login.microsoftonline.us" | "login.chinacloudapi.cn",
+            ["tenant", "oauth2", "v2.0", "token"],
+        ) => azure::fake::entra(request),
         ("shop.servicebus.windows.net", _) => azure::fake::service_bus(request),
         ("shop.queue.core.windows.net", ["orders"]) => azure::fake::queue(request),
-        ("shop.vault.azure.net", _) => azure::fake::key_vault(request),
+        (host, _) if host.starts_with("shop.vault.") => azure::fake::key_vault(request),
         ("shop.prometheus.monitor.azure.com", _) => azure::fake::prometheus(request),
         ("rabbit.example.com", _) => azure::fake::rabbitmq(request),
         ("api.datadoghq.com", ["api", "v1", "query"]) => datadog::fake::query(request),
@@ -145,6 +148,7 @@ fn respond(request: &Request) -> Reply {
         ("history.example.com", _) => predictkube::fake::prometheus(request),
         ("sumo.example.com", ["api", "v1", ..]) => sumologic::fake::sumo_logic(request),
         ("openstack.example.com", _) => openstack::fake::api(request),
+        ("vault-standby.example.com", _) => vault::standby(request),
         ("vault.example.com", _) => vault::api(request),
         ("login.example.com", _) => metrics::token(request),
         (_, ["moved"]) => Ok(Redirect::permanent(&request.query("to")).into_response()),

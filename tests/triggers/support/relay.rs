@@ -22,6 +22,12 @@ use super::{Answer, unused_address};
 pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
     Authority::with_names(&[
         "*.eu-west-1.amazonaws.com",
+        "*.eu-west-1.api.aws",
+        "*.us-gov-west-1.amazonaws.com",
+        "*.us-iso-east-1.c2s.ic.gov",
+        "*.us-isob-east-1.sc2s.sgov.gov",
+        "*.us-isof-south-1.csp.hci.ic.gov",
+        "*.eu-isoe-west-1.cloud.adc-e.uk",
         "*.example.com",
         "*.blob.core.windows.net",
         "*.documents.azure.com",
@@ -31,6 +37,10 @@ pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
         "*.queue.core.windows.net",
         "*.servicebus.windows.net",
         "*.vault.azure.net",
+        "*.vault.azure.cn",
+        "*.vault.usgovcloudapi.net",
+        "login.chinacloudapi.cn",
+        "login.microsoftonline.us",
         "agent.datadog",
         "api.datadoghq.com",
         "api.github.com",

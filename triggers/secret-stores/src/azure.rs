@@ -4,6 +4,7 @@ use neap_api::trigger_authentication::{AzureKeyVault, AzureKeyVaultSecret};
 use neap_connect::encoding::escape_path;
 use neap_connect::identity::azure::{Application, Cloud, workload_tokens};
 use neap_connect::{FieldError, Http, Network, TlsOptions};
+use reqwest::Url;
 use serde_json::Value;
 
 use crate::scope::{Login, Scope};
@@ -56,7 +57,12 @@ impl KeyVault {
 
 fn authority_and_resource(spec: &AzureKeyVault) -> Result<(String, String), FieldError> {
     let given = spec.cloud.clone().unwrap_or_default();
-    if let Some(cloud) = Cloud::named(&given.type_)? {
+    // Manifests for KEDA need no cloud, because it asks the vault.
+    let url = Url::parse(&spec.vault_uri)
+        .ok()
+        .filter(|_| given.type_.is_empty());
+    let implied = url.and_then(|url| Cloud::of_key_vault(url.domain()?));
+    if let Some(cloud) = implied.or(Cloud::named(&given.type_)?) {
         return Ok((
             cloud.authority.to_owned(),
             format!("https://{}", cloud.key_vault),

@@ -31,7 +31,8 @@ fn has_certificate(client: &str, assertion: &str) -> bool {
 }
 
 pub(crate) fn key_vault(request: &Request) -> Reply {
-    admit(request.bearer() == "https://vault.azure.net/.default")?;
+    let domain = request.header("host").trim_start_matches("shop.");
+    admit(request.bearer() == format!("https://{domain}/.default"))?;
     reply(json!({"value": request.head.uri.path()}))
 }
 

@@ -45,6 +45,7 @@ pub struct Http {
     namespace: NamespaceId,
     timeout: Duration,
     max_body: usize,
+    follows_redirects: bool,
     listening_time: Option<Duration>,
     headers: HeaderMap,
     pub(crate) authorizer: Option<Box<dyn Authorizer>>,
@@ -72,6 +73,7 @@ impl Http {
             namespace,
             timeout,
             max_body: MAX_BODY,
+            follows_redirects: true,
             listening_time: None,
             headers: HeaderMap::new(),
             authorizer: None,
@@ -97,6 +99,13 @@ impl Http {
     #[must_use]
     pub fn with_max_body(mut self, bytes: usize) -> Self {
         self.max_body = bytes;
+        self
+    }
+
+    /// Returns redirects to the caller, for a protocol that has its own rules for them.
+    #[must_use]
+    pub fn without_redirects(mut self) -> Self {
+        self.follows_redirects = false;
         self
     }
 
@@ -402,7 +411,7 @@ impl Http {
             let checked = self.client.check_host(request.url());
             checked.map_err(|error| connection_error(source_name, &error))?;
             Step::Query.begin();
-            let sent = request.try_clone();
+            let sent = request.try_clone().filter(|_| self.follows_redirects);
             let response = self.client.execute(request).await;
             let response = response.map_err(|error| connection_error(source_name, &error))?;
             match sent.and_then(|sent| redirected(sent, &response, |url| self.may_log_in_at(url))) {

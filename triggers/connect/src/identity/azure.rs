@@ -5,6 +5,7 @@ use jiff::Timestamp;
 
 use super::oauth::access_token;
 use super::{ClientCertificate, Issued, PodIdentity, TokenIssuer, Tokens};
+use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::field_error::FieldError;
 use crate::http::Http;
@@ -81,6 +82,15 @@ impl Cloud {
             return Err(FieldError::invalid("cloud", name, allowed));
         }
         Ok(cloud)
+    }
+
+    /// Returns the cloud whose domain of key vaults contains `host`.
+    #[must_use]
+    pub fn of_key_vault(host: &str) -> Option<&'static Self> {
+        let host = host.trim_end_matches('.');
+        CLOUDS
+            .iter()
+            .find(|cloud| host.ends_with(&format!(".{}", cloud.key_vault)))
     }
 
     /// Returns the hosts below a service's domain in all clouds, for [`Network::recipients`].
@@ -206,6 +216,15 @@ enum Proof {
 }
 
 impl TokenIssuer for Login {
+    fn credential(&self) -> Option<Digest> {
+        let secret = match &self.proof {
+            Proof::Secret(secret) => secret,
+            Proof::Certificate(certificate) => &certificate.file,
+            Proof::PodToken(_) => return None,
+        };
+        Some(Digest::of([&self.url, &self.client, secret]))
+    }
+
     fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued> {
         Box::pin(async move {
             let proof = match &self.proof {

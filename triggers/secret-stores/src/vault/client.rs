@@ -9,7 +9,7 @@ use reqwest::Url;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::connection::{Connection, NAME};
+use super::connection::{Connection, NAME, check_listed};
 use crate::bound_token::Account;
 use crate::scope::Scope;
 use crate::settings::StoreSettings;
@@ -200,15 +200,10 @@ impl VaultClient {
         body: Option<Value>,
     ) -> Result<Response, PollError> {
         let url = format!("{}/v1/{}", self.address, escape_path("path", path)?);
-        let http = self.connection.http().await?;
-        let mut request = match body {
-            Some(body) => http.post(url).json(&body),
-            None => http.get(url),
-        };
-        if let Some(token) = token {
-            request = request.header("x-vault-token", secret_header("token", token)?);
-        }
-        http.send(request).await
+        let token = token
+            .map(|token| secret_header("token", token))
+            .transpose()?;
+        self.connection.send(url, token, body).await
     }
 }
 
@@ -250,13 +245,7 @@ fn check_trusted(vault: &Url, network: &Network) -> Result<(), FieldError> {
             "with the coordinator's identity it must have no path",
         ));
     }
-    let (host, port) = (
-        vault.host_str().unwrap_or_default(),
-        vault.port_or_known_default().unwrap_or_default(),
-    );
-    network
-        .recipients("")
-        .check(host, port, vault.scheme() == "https")
+    check_listed(vault, network)
 }
 
 fn token_lifetime(response: &Value) -> Duration {

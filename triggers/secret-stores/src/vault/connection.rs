@@ -1,12 +1,25 @@
-//! The HTTP client for Vault, with the variables that Vault's own client reads.
+//! The HTTP client for Vault, with the variables, retries and redirects of Vault's own client.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use neap_connect::encoding::escape_path;
-use neap_connect::{FieldError, Http, Network, TlsOptions, secret_header};
+use neap_connect::{FieldError, Http, Network, PollError, Response, TlsOptions, secret_header};
 use parking_lot::Mutex;
+use reqwest::header::HeaderValue;
+use reqwest::{StatusCode, Url};
+use serde_json::Value;
+use tokio::time::sleep;
 
 pub(super) const NAME: &str = "Vault";
+/// Waits for a performance standby, which responds with 412 until it has received a new token.
+const STANDBY_DELAYS: [Duration; 3] = [
+    Duration::from_millis(250),
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+];
+/// A standby redirects once, and a gateway before it may do so too.
+const MAX_REDIRECTS: usize = 3;
 
 pub(super) struct Connection {
     network: Network,
@@ -39,8 +52,46 @@ impl Connection {
         })
     }
 
+    /// Reads `url`, or writes `body` to it.
+    pub(super) async fn send(
+        &self,
+        mut url: String,
+        token: Option<HeaderValue>,
+        body: Option<Value>,
+    ) -> Result<Response, PollError> {
+        let http = self.http().await?;
+        let (mut delays, mut redirects) = (STANDBY_DELAYS.into_iter(), 0);
+        loop {
+            let mut request = match &body {
+                Some(body) => http.post(&url).json(body),
+                None => http.get(&url),
+            };
+            if let Some(token) = &token {
+                request = request.header("x-vault-token", token);
+            }
+            // A Vault Proxy may require this header.
+            let response = http.send(request.header("x-vault-request", "true")).await?;
+            if response.status() == StatusCode::PRECONDITION_FAILED
+                && let Some(delay) = delays.next()
+            {
+                sleep(delay).await;
+            } else if redirects < MAX_REDIRECTS
+                && let Some(next) = redirect(&url, &response)
+            {
+                // The request may have the coordinator's token, and the connection its certificate.
+                if self.is_trusted && check_listed(&next, &self.network).is_err() {
+                    let reason = "it redirects to a host that is not in the chart value podIdentity.allowedHosts";
+                    return Err(PollError::refused(NAME, reason));
+                }
+                (url, redirects) = (next.into(), redirects + 1);
+            } else {
+                return Ok(response);
+            }
+        }
+    }
+
     /// Returns a client with the current certificates.
-    pub(super) async fn http(&self) -> Result<Arc<Http>, FieldError> {
+    async fn http(&self) -> Result<Arc<Http>, FieldError> {
         let tls = TlsOptions {
             insecure: matches!(
                 self.variable("VAULT_SKIP_VERIFY"),
@@ -51,7 +102,7 @@ impl Connection {
             key: self.read_file("VAULT_CLIENT_KEY").await?,
             ..TlsOptions::default()
         };
-        let mut http = self.network.issuer(NAME, &tls)?;
+        let mut http = self.network.issuer(NAME, &tls)?.without_redirects();
         if let Some(namespace) = &self.namespace {
             http = http.with_header("x-vault-namespace", secret_header("namespace", namespace)?);
         }
@@ -77,4 +128,25 @@ impl Connection {
             )
         })
     }
+}
+
+/// Returns where a request has to be repeated with its token. A standby names the same path at the active node.
+fn redirect(from: &str, response: &Response) -> Option<Url> {
+    let location: String = response
+        .header("location")
+        .filter(|_| response.status().is_redirection())?;
+    let from = Url::parse(from).ok()?;
+    let to = from.join(&location).ok()?;
+    let keeps_tls = ["https", from.scheme()].contains(&to.scheme());
+    let is_same_request = to.path() == from.path() && to.query().is_none();
+    (to.origin() == from.origin() || (keeps_tls && is_same_request)).then_some(to)
+}
+
+/// Checks that an administrator has listed the server of `url`.
+pub(super) fn check_listed(url: &Url, network: &Network) -> Result<(), FieldError> {
+    let host = url.host_str().unwrap_or_default();
+    let port = url.port_or_known_default().unwrap_or_default();
+    network
+        .recipients("")
+        .check(host, port, url.scheme() == "https")
 }
