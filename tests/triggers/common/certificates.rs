@@ -7,7 +7,7 @@ use neap_connect::{Step, TlsOptions};
 use serde_json::json;
 
 use crate::fakes::rsa_key;
-use crate::support::{AUTHORITY, World, start, unused_address};
+use crate::support::{AUTHORITY, Front, Relay, World, start, unused_address};
 
 /// Before OpenSSL 3.2, `x509 -req` creates certificates of version 1.
 #[tokio::test]
@@ -88,14 +88,76 @@ async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
         BASE64_STANDARD.encode(read("pfx"))
     };
     trigger.reads(login(&pem, ""), 7.0).await;
-    for (options, password) in [("", "open"), ("-legacy", "open"), ("-legacy -descert", "")] {
+    let pkcs1 =
+        world.openssl("x509 -inform der -in der") + &world.openssl("rsa -traditional -in key");
+    trigger.reads(login(&pkcs1, ""), 7.0).await;
+    for (options, password) in [
+        // With the attributes that Windows adds.
+        ("-legacy -keyex -LMK -CSP provider -name neap", "open"),
+        ("-legacy -descert -iter 10000", "open"),
+        ("-nomac", "open"),
+        // Only the MAC shows a wrong password.
+        ("-keypbe NONE -certpbe NONE", "open"),
+        ("", "open"),
+        ("-legacy", "open"),
+        ("-legacy -descert", ""),
+    ] {
         let file = pkcs12(options, password);
         trigger.reads(login(&file, password), 7.0).await;
         trigger
             .fails(login(&file, "wrong"), "clientCertificatePassword")
             .await;
     }
+    // No single part exceeds the limit.
     trigger
-        .fails(login(&pkcs12("-legacy -iter 10001", ""), ""), "PKCS #12")
+        .fails(
+            login(&pkcs12("-legacy -iter 15000", ""), ""),
+            "at most 50000 rounds for all parts",
+        )
         .await;
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn an_encrypted_key_logs_in_unless_it_asks_for_too_much_work() {
+    let world = World::start().await;
+    let relay = Relay::start(Front::MutualTls, world.fakes.address).await;
+    world.write("key", &AUTHORITY.client.key);
+    let client = |options: &str, password: &str| {
+        let tls = TlsOptions {
+            cert: AUTHORITY.client.cert.clone(),
+            key: world.openssl(&format!(
+                "pkcs8 -topk8 -passout pass:open -in key {options}"
+            )),
+            key_password: password.into(),
+            ..TlsOptions::default()
+        };
+        world.network().http("relay", &tls)
+    };
+    let refuses = |options, password| {
+        let error = client(options, password).err().expect(options).to_string();
+        assert!(
+            error.contains("keyPassword") && error.contains("at most 10000 rounds"),
+            "{error}"
+        );
+    };
+    for options in [
+        "-iter 10000",
+        // What `openssl req` writes.
+        "-v2 des3",
+        "-v2 aes128 -v2prf hmacWithSHA1",
+        "-v2 aes192 -v2prf hmacWithSHA512",
+        "-v1 PBE-SHA1-3DES -iter 10000",
+        "-v1 PBE-SHA1-RC2-40 -provider legacy -provider default",
+    ] {
+        let http = client(options, "open").expect(options);
+        let response = http
+            .fetch(&format!("https://{}/metrics/open", relay.address))
+            .await;
+        assert_eq!(response.unwrap().status(), 200, "{options}");
+        refuses(options, "wrong");
+    }
+    for options in ["-iter 10001", "-v1 PBE-SHA1-3DES -iter 10001", "-scrypt"] {
+        refuses(options, "open");
+    }
 }

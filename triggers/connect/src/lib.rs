@@ -58,4 +58,4 @@ pub use shared::SharedTable;
 pub use shared_file::SharedFile;
 pub use step::Step;
 pub use timeout::within;
-pub use tls::{TlsFiles, TlsOptions, TlsVersion};
+pub use tls::{TlsFiles, TlsOptions, TlsVersion, decrypt_key, unpack_pkcs12};

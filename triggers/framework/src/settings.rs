@@ -113,7 +113,7 @@ impl Settings {
             cert: self.text("cert").to_owned(),
             key: self.text("key").to_owned(),
             key_password: self.text("keyPassword").to_owned(),
-            files: None,
+            ..TlsOptions::default()
         }
     }
 

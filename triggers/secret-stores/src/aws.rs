@@ -3,8 +3,10 @@
 use neap_api::trigger_authentication::{
     AwsSecretManager, AwsSecretManagerSecret, AwsSecretManagerValue,
 };
-use neap_connect::identity::aws::{AwsApi, AwsIdentity, AwsKeys, AwsService, AwsSigner, Role};
-use neap_connect::{FieldError, Network, PollError, TlsOptions};
+use neap_connect::identity::aws::{
+    AwsApi, AwsIdentity, AwsKeys, AwsService, AwsSigner, Role, api_tls,
+};
+use neap_connect::{FieldError, Network, PollError};
 use serde_json::{Value, json};
 
 use crate::scope::{Login, Scope};
@@ -50,7 +52,7 @@ impl SecretsManager {
             &SERVICE,
             spec.region.as_deref().unwrap_or_default(),
         )?;
-        let http = network.issuer("AWS Secrets Manager", &TlsOptions::default())?;
+        let http = network.issuer("AWS Secrets Manager", &api_tls(network.environment())?)?;
         Ok(Self {
             api: AwsApi::new(http, signer, ""),
             secrets: spec.secrets.clone(),

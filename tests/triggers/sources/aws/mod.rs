@@ -1,5 +1,6 @@
 //! The triggers and the secret manager of AWS against moto, which checks signatures.
 
+mod endpoints;
 pub(crate) mod fake;
 
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! The certificate with which an application logs in at Microsoft Entra ID.
 
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
-use aws_lc_rs::signature::KeyPair;
+use aws_lc_rs::signature::{KeyPair, RsaKeyPair};
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::JwtSigner;
 use crate::field_error::FieldError;
-use crate::tls::pkcs12;
+use crate::tls::{MAX_TOTAL_ROUNDS, unpack_pkcs12};
 
 const FIELD: &str = "clientCertificate";
 const MAX_BYTES: usize = 64 << 10;
@@ -34,7 +34,9 @@ impl ClientCertificate {
         url: &str,
         now: Timestamp,
     ) -> Result<String, FieldError> {
-        let allowed = "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens";
+        let allowed = format!(
+            "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens with at most {MAX_TOTAL_ROUNDS} rounds for all parts"
+        );
         // The file chooses how much work that takes.
         let copy = self.clone();
         let opened = tokio::task::spawn_blocking(move || copy.open()).await;
@@ -46,7 +48,7 @@ impl ClientCertificate {
             BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &certificate));
         let (id, now) = (now.as_nanosecond().to_string(), now.as_second());
         let claims = json!({"aud": url, "iss": client, "sub": client, "jti": id, "iat": now, "nbf": now, "exp": now + LIFETIME});
-        signer.sign_with_header(json!({"x5t": thumbprint}), &claims)
+        signer.sign_with_thumbprint(Some(thumbprint), &claims)
     }
 
     fn open(&self) -> Option<(JwtSigner, CertificateDer<'static>)> {
@@ -54,14 +56,14 @@ impl ClientCertificate {
             return None;
         }
         let pem = match BASE64_STANDARD.decode(&self.file) {
-            Ok(binary) => pkcs12::unpack(&binary, &self.password)?,
+            Ok(binary) => unpack_pkcs12(&binary, &self.password)?,
             Err(_) => self.file.clone(),
         };
         let signer = JwtSigner {
             field: FIELD,
             key: pem,
         };
-        let pair = signer.key_pair()?;
+        let pair = RsaKeyPair::from_der(signer.rsa_key()?.as_bytes()).ok()?;
         let key = pair.public_key().as_ref();
         // The file may have the authorities too, in any order.
         let has_key = |certificate: &CertificateDer<'_>| {

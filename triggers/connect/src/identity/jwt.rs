@@ -1,11 +1,10 @@
 //! JSON Web Tokens with which a client proves that it has a key.
 
-use aws_lc_rs::rand::SystemRandom;
-use aws_lc_rs::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use pkcs8::PrivateKeyInfoRef;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::field_error::FieldError;
 
@@ -23,47 +22,35 @@ impl JwtSigner {
     /// # Errors
     /// If the key is invalid.
     pub fn sign(&self, claims: &Value) -> Result<String, FieldError> {
-        self.sign_with_header(json!({}), claims)
+        self.sign_with_thumbprint(None, claims)
     }
 
-    /// Like [`sign`](Self::sign), with further fields in the header.
-    pub(super) fn sign_with_header(
+    /// Like [`sign`](Self::sign), and names the certificate of the key in the header.
+    pub(super) fn sign_with_thumbprint(
         &self,
-        mut header: Value,
+        x5t: Option<String>,
         claims: &Value,
     ) -> Result<String, FieldError> {
-        header["alg"] = "RS256".into();
-        header["typ"] = "JWT".into();
-        let header = BASE64_URL_SAFE_NO_PAD.encode(header.to_string());
-        let message = format!(
-            "{header}.{}",
-            BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())
-        );
-        let invalid = || FieldError::redacted(self.field, "it must have a private RSA key in PEM");
-        let signature = self.signature(&message).ok_or_else(invalid)?;
-        Ok(format!(
-            "{message}.{}",
-            BASE64_URL_SAFE_NO_PAD.encode(signature)
-        ))
+        let header = Header {
+            x5t,
+            ..Header::new(Algorithm::RS256)
+        };
+        self.rsa_key()
+            .and_then(|key| jsonwebtoken::encode(&header, claims, &key).ok())
+            .ok_or_else(|| {
+                FieldError::redacted(self.field, "it must have a private RSA key in PEM")
+            })
     }
 
-    pub(super) fn key_pair(&self) -> Option<RsaKeyPair> {
-        match PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok()? {
-            PrivateKeyDer::Pkcs1(key) => RsaKeyPair::from_der(key.secret_pkcs1_der()).ok(),
-            key => RsaKeyPair::from_pkcs8(key.secret_der()).ok(),
-        }
-    }
-
-    fn signature(&self, message: &str) -> Option<Vec<u8>> {
-        let key = self.key_pair()?;
-        let mut signature = vec![0; key.public_modulus_len()];
-        key.sign(
-            &RSA_PKCS1_SHA256,
-            &SystemRandom::new(),
-            message.as_bytes(),
-            &mut signature,
-        )
-        .ok()?;
-        Some(signature)
+    /// Returns the key in PKCS #1. Certificates may precede it in the PEM.
+    pub(super) fn rsa_key(&self) -> Option<EncodingKey> {
+        let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok()?;
+        Some(EncodingKey::from_rsa_der(match &key {
+            PrivateKeyDer::Pkcs1(key) => key.secret_pkcs1_der(),
+            key => PrivateKeyInfoRef::try_from(key.secret_der())
+                .ok()?
+                .private_key
+                .as_bytes(),
+        }))
     }
 }

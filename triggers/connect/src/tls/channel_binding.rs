@@ -3,14 +3,13 @@
 use aws_lc_rs::digest::{SHA256, SHA384, SHA512, digest};
 use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
-
-use super::encrypted_key::algorithm;
+use yasna::{ASN1Result, BERReader};
 
 /// Returns the binding `tls-server-end-point` (RFC 5929): the certificate, hashed as in its own signature.
 pub(crate) fn server_end_point(certificate: &CertificateDer<'_>) -> Option<Box<[u8]>> {
     // With any other certificate, the server has not proved that it has the key.
     ParsedCertificate::try_from(certificate).ok()?;
-    let (_content, (signed_with, _), _signature) = yasna::parse_der(certificate, |der| {
+    let (_content, signed_with, _signature) = yasna::parse_der(certificate, |der| {
         der.read_sequence(|parts| {
             Ok((
                 parts.next().read_der()?,
@@ -27,4 +26,13 @@ pub(crate) fn server_end_point(certificate: &CertificateDer<'_>) -> Option<Box<[
         _ => &SHA256,
     };
     Some(digest(hash, certificate).as_ref().into())
+}
+
+/// Reads the object identifier of an `AlgorithmIdentifier`.
+fn algorithm(der: BERReader<'_, '_>) -> ASN1Result<Vec<u64>> {
+    der.read_sequence(|fields| {
+        let id = fields.next().read_oid()?.into_components();
+        let _parameters = fields.read_optional(|der| der.read_der())?;
+        Ok(id)
+    })
 }

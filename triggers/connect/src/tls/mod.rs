@@ -4,13 +4,19 @@ mod channel_binding;
 mod config;
 mod encrypted_key;
 mod options;
-pub(crate) mod pkcs12;
-mod pkcs12_cipher;
+mod pkcs12;
 mod verifier;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
 
 pub(crate) use channel_binding::server_end_point;
 pub(crate) use config::{Handshake, client_config, http_config};
+pub use encrypted_key::decrypt_key;
 pub use options::{TlsFiles, TlsOptions, TlsVersion};
+pub(crate) use pkcs12::MAX_TOTAL_ROUNDS;
+pub use pkcs12::unpack_pkcs12;
 
-/// An encrypted key states how much work its decryption takes. OpenSSL uses 2,048 rounds, and Java 10,000.
-const MAX_ROUNDS: u32 = 10_000;
+fn to_pem(label: &str, der: &[u8]) -> String {
+    let text = BASE64_STANDARD.encode(der);
+    format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n")
+}

@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::MAX_ROUNDS;
-use super::encrypted_key::decrypt_pem;
+use super::encrypted_key::{MAX_ROUNDS, decrypt_pem};
 use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::shared_file::SharedFile;
@@ -16,6 +15,8 @@ pub struct TlsOptions {
     pub insecure: bool,
     /// Certificate authorities, beside those of the system.
     pub ca: String,
+    /// Whether `ca` is the administrator's, and counts as part of the system.
+    pub is_system_ca: bool,
     /// Client certificate chain.
     pub cert: String,
     /// Key of the client certificate.
@@ -50,7 +51,7 @@ impl TlsOptions {
     /// Returns whether the trigger has no say in which servers are trusted.
     #[must_use]
     pub fn trusts_only_system(&self) -> bool {
-        !self.insecure && self.ca.is_empty() && !self.has_ca_file()
+        !self.insecure && (self.ca.is_empty() || self.is_system_ca) && !self.has_ca_file()
     }
 
     pub(super) fn has_ca_file(&self) -> bool {
@@ -60,9 +61,10 @@ impl TlsOptions {
     /// Digest of all settings.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        let insecure = if self.insecure { "1" } else { "0" };
+        let flag = |is_set| if is_set { "1" } else { "0" };
         Digest::of([
-            insecure,
+            flag(self.insecure),
+            flag(self.is_system_ca),
             &self.ca,
             &self.cert,
             &self.key,
@@ -96,7 +98,7 @@ impl TlsOptions {
             return Ok(self.key.clone());
         }
         decrypt_pem(&self.key, &self.key_password).ok_or_else(|| {
-            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES-CBC and at most {MAX_ROUNDS} rounds of PBKDF2");
+            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES or Triple DES and at most {MAX_ROUNDS} rounds of PBKDF2, as from openssl pkcs8 -topk8");
             FieldError::redacted("keyPassword", allowed)
         })
     }

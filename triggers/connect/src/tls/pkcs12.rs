@@ -1,94 +1,73 @@
 //! Certificates with their key in PKCS #12 (RFC 7292), known as PFX.
-//!
-//! General readers do as much work as a file asks for. This one decrypts at most one key and two other parts.
 
-use yasna::{ASN1Result, BERReader, Tag, parse_der};
+use yasna::models::ObjectIdentifier;
+use yasna::{DERWriter, Tag, construct_der};
 
-use super::encrypted_key::{algorithm, decrypt, decrypt_der, to_pem};
+/// Maximum work for all parts of a file, in rounds of PBKDF2. It allows Java's 10,000 rounds with each cipher.
+pub(crate) const MAX_TOTAL_ROUNDS: u32 = 50_000;
+const MAX_BYTES: usize = 48 << 10;
+/// The password is hashed again for each part.
+const MAX_PASSWORD_BYTES: usize = 1 << 10;
 
-/// One part has the key, and another one the certificates.
-const MAX_PARTS: usize = 2;
+const DATA: &[u64] = &[1, 2, 840, 113_549, 1, 7, 1];
+const ENCRYPTED_KEY_BAG: &[u64] = &[1, 2, 840, 113_549, 1, 12, 10, 1, 2];
 
-// The last number of the object identifier of a part, or of a bag in it.
-const ENCRYPTED_PART: u64 = 6;
-const KEY: u64 = 1;
-const ENCRYPTED_KEY: u64 = 2;
-const CERTIFICATE: u64 = 3;
-
-/// Returns the key and the certificates in PEM. Returns `None` for a wrong password or another format.
-pub(crate) fn unpack(file: &[u8], password: &str) -> Option<String> {
-    let (_version, (_, content), _mac) = parse_der(file, |der| {
-        der.read_sequence(|file| {
-            Ok((
-                file.next().read_u8()?,
-                typed(file.next())?,
-                file.read_optional(|der| der.read_der())?,
-            ))
-        })
-    })
-    .ok()?;
-    let (mut key, mut certificates) = (None, String::new());
-    for (kind, part) in typed_list(&octets(&content)?)?.iter().take(MAX_PARTS) {
-        let bags = if *kind == ENCRYPTED_PART {
-            decrypt_part(part, password)?
-        } else {
-            octets(part)?
-        };
-        for (kind, bag) in typed_list(&bags)? {
-            match kind {
-                KEY => key = Some(to_pem("PRIVATE KEY", &bag)),
-                ENCRYPTED_KEY if key.is_none() => key = Some(decrypt_der(&bag, password)?),
-                CERTIFICATE => {
-                    certificates +=
-                        &to_pem("CERTIFICATE", &octets(&parse_der(&bag, typed).ok()?.1)?)
-                }
-                _ => {}
-            }
-        }
+/// Returns the first key and the certificates in PEM. Returns `None` for a wrong password, another format, or too much
+/// work, and always without the cargo feature `pkcs12`.
+#[must_use]
+pub fn unpack_pkcs12(file: &[u8], password: &str) -> Option<String> {
+    if file.len() > MAX_BYTES || password.len() > MAX_PASSWORD_BYTES {
+        return None;
     }
-    Some(key? + &certificates)
+    unpack(file, password, MAX_TOTAL_ROUNDS)
 }
 
-fn decrypt_part(part: &[u8], password: &str) -> Option<Vec<u8>> {
-    let (algorithm, data) = parse_der(part, |der| {
-        der.read_sequence(|part| {
-            let _version = part.next().read_u8()?;
-            part.next().read_sequence(|content| {
-                let (_kind, algorithm) = (content.next().read_oid()?, algorithm(content.next())?);
-                Ok((
-                    algorithm,
-                    content
-                        .next()
-                        .read_tagged_implicit(Tag::context(0), |der| der.read_bytes())?,
-                ))
-            })
-        })
-    })
-    .ok()?;
-    decrypt(&algorithm, data, password)
+/// Decrypts a single key with a cipher of PKCS #12, such as `PBE-SHA1-3DES`. pkcs8 lacks these ciphers, and p12-keystore
+/// reads only whole files. So the key is put into one.
+pub(super) fn decrypt_legacy_key(key: &[u8], password: &str, max_rounds: u32) -> Option<String> {
+    let list_of_one = |kind, value: &[u8]| {
+        let list =
+            construct_der(|der| der.write_sequence(|list| write_typed(list.next(), kind, value)));
+        construct_der(|der| der.write_bytes(&list))
+    };
+    let parts = list_of_one(DATA, &list_of_one(ENCRYPTED_KEY_BAG, key));
+    let file = construct_der(|der| {
+        der.write_sequence(|file| {
+            let version = 3;
+            file.next().write_u8(version);
+            write_typed(file.next(), DATA, &parts);
+        });
+    });
+    // The library counts a round for Triple DES as one and a half.
+    unpack(&file, password, max_rounds * 3 / 2)
 }
 
-/// Reads the kind and the DER of a value.
-fn typed(der: BERReader<'_, '_>) -> ASN1Result<(u64, Vec<u8>)> {
-    der.read_sequence(|fields| {
-        let kind = fields
+fn write_typed(der: DERWriter<'_>, kind: &[u64], value: &[u8]) {
+    der.write_sequence(|fields| {
+        fields.next().write_oid(&ObjectIdentifier::from_slice(kind));
+        fields
             .next()
-            .read_oid()?
-            .into_components()
-            .pop()
-            .unwrap_or_default();
-        let value = fields
-            .next()
-            .read_tagged(Tag::context(0), |der| der.read_der())?;
-        let _attributes = fields.read_optional(|der| der.read_der())?;
-        Ok((kind, value))
-    })
+            .write_tagged(Tag::context(0), |der| der.write_der(value));
+    });
 }
 
-fn typed_list(der: &[u8]) -> Option<Vec<(u64, Vec<u8>)>> {
-    parse_der(der, |der| der.collect_sequence_of(typed)).ok()
+#[cfg(feature = "pkcs12")]
+fn unpack(file: &[u8], password: &str, max_rounds: u32) -> Option<String> {
+    use p12_keystore::{Pkcs12Archive, Pkcs12Limits};
+
+    // A cost of 0 for scrypt would pass the limit, and then panic in pkcs5.
+    let limits = Pkcs12Limits::default()
+        .max_kdf_cost(max_rounds.into())
+        .allow_scrypt(false);
+    let archive = Pkcs12Archive::from_pkcs12_with_limits(file, password, &limits).ok()?;
+    let mut pem = super::to_pem("PRIVATE KEY", archive.keys.first()?.key.as_der());
+    for bag in &archive.certs {
+        pem += &super::to_pem("CERTIFICATE", bag.cert.as_der());
+    }
+    Some(pem)
 }
 
-fn octets(der: &[u8]) -> Option<Vec<u8>> {
-    yasna::decode_der(der).ok()
+#[cfg(not(feature = "pkcs12"))]
+fn unpack(_file: &[u8], _password: &str, _max_rounds: u32) -> Option<String> {
+    None
 }

@@ -12,7 +12,7 @@ use crate::poll_error::PollError;
 const STALE_KEYS: &[&str] = &["ExpiredToken", "InvalidClientTokenId", "UnrecognizedClient"];
 const REFUSED_LOGIN: &[&str] = &[
     "AccessDenied",
-    "InvalidIdentityToken",
+    UNVERIFIED_TOKEN,
     "InvalidSignature",
     "SignatureDoesNotMatch",
 ];
@@ -30,6 +30,8 @@ const THROTTLED: &[&str] = &[
     "RequestThrottled",
     "Throttling",
 ];
+/// STS also gives this code when it could not fetch the keys of the cluster.
+const UNVERIFIED_TOKEN: &str = "InvalidIdentityToken";
 
 /// The API of one service in one region.
 pub struct AwsApi {
@@ -38,11 +40,11 @@ pub struct AwsApi {
 }
 
 impl AwsApi {
-    /// Creates a client for `endpoint`, or for the public host of the signer's service if that is empty.
+    /// Creates a client for `endpoint`, or for the API of the signer's service if that is empty.
     #[must_use]
     pub fn new(http: Http, signer: AwsSigner, endpoint: &str) -> Self {
         let url = match endpoint {
-            "" => format!("https://{}/", signer.region.host(signer.host_prefix)),
+            "" => signer.api_url.clone(),
             url => url.to_owned(),
         };
         Self {
@@ -81,7 +83,7 @@ impl AwsApi {
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<Response, PollError> {
-        let response = self.http.send(request).await?;
+        let response = self.http.send_repeatable(request, is_transient).await?;
         let Err(by_status) = response.success() else {
             return Ok(response);
         };
@@ -103,4 +105,12 @@ impl AwsApi {
             },
         )
     }
+}
+
+fn is_transient(response: &Response) -> bool {
+    if !response.status().is_client_error() {
+        return false;
+    }
+    let body = String::from_utf8_lossy(&response.body);
+    body.contains(UNVERIFIED_TOKEN) || THROTTLED.iter().any(|code| body.contains(code))
 }

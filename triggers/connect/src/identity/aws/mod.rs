@@ -1,12 +1,14 @@
 //! Signed requests to AWS.
 
 mod api;
+mod endpoint;
 mod region;
 mod roles;
 mod signature;
 mod signer;
 
 pub use api::AwsApi;
+pub use endpoint::api_tls;
 pub use region::Region;
 pub use roles::{Role, STS};
 pub use signer::{AwsIdentity, AwsService, AwsSigner};

@@ -6,13 +6,13 @@ use jiff::Timestamp;
 use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH};
 use serde_json::Value;
 
+use super::endpoint::{api_tls, api_url};
 use super::{AwsApi, AwsIdentity, AwsService, AwsSigner, Region};
 use crate::credentials::{AwsKeys, signing_time};
 use crate::field_error::FieldError;
 use crate::http::{Http, secret_header};
 use crate::network::Network;
 use crate::poll_error::PollError;
-use crate::tls::TlsOptions;
 use crate::xml::text_of;
 
 /// The Security Token Service.
@@ -163,10 +163,7 @@ impl RoleLogin {
 
     async fn assume(&self, http: Http, action: &str, arn: &str, proof: (&str, &str)) -> IssuedKeys {
         // Never the trigger's awsEndpoint, which would receive the pod's token.
-        let url = match self.network.environment().get("AWS_ENDPOINT_URL_STS") {
-            Some(url) => url.to_owned(),
-            None => format!("https://{}/", self.region.host(STS.name)),
-        };
+        let url = api_url(self.network.environment(), &self.region, STS.name)?;
         let form = [
             ("Action", action),
             ("Version", "2011-06-15"),
@@ -181,7 +178,8 @@ impl RoleLogin {
     }
 
     fn sts(&self) -> Result<Http, FieldError> {
-        self.network.issuer("AWS STS", &TlsOptions::default())
+        self.network
+            .issuer("AWS STS", &api_tls(self.network.environment())?)
     }
 }
 

@@ -1,18 +1,21 @@
 //! AWS Signature Version 4.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
-use aws_lc_rs::digest::{SHA256, digest};
+use aws_credential_types::Credentials;
+use aws_sigv4::http_request::{
+    SignableBody, SignableRequest, SignatureLocation, SigningInstructions, SigningSettings, sign,
+};
+use aws_sigv4::sign::v4::SigningParams;
 use jiff::Timestamp;
-use reqwest::header::AUTHORIZATION;
-use reqwest::{Body, Request, Url};
+use reqwest::{Body, Method, Request, Url};
 
 use crate::credentials::AwsKeys;
-use crate::encoding::{escape, form, hmac_sha256};
+use crate::encoding::{escape, form};
 use crate::field_error::FieldError;
 use crate::http::secret_header;
 
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+const URL_LIFETIME: Duration = Duration::from_secs(900);
 /// A proxy may change other headers.
 const SIGNED_PREFIXES: [&str; 3] = ["content-", "x-amz-", "x-mongodb-"];
 
@@ -27,115 +30,76 @@ pub(super) struct Signature<'a> {
 impl Signature<'_> {
     /// Adds the signature to the headers of a request.
     pub(super) fn sign(&self, request: &mut Request) -> Result<(), FieldError> {
-        let headers = request.headers_mut();
-        headers.insert("x-amz-date", secret_header("date", &self.time())?);
-        if !self.keys.session_token.is_empty() {
-            let token = secret_header("awsSessionToken", &self.keys.session_token)?;
-            headers.insert("x-amz-security-token", token);
-        }
-        let query = canonical_query(request.url());
-        // Services disagree on what a plus sign means. The canonical form has none.
+        // Services disagree on what a plus sign means. This form has none.
+        let query = form(&request.url().query_pairs().collect::<Vec<_>>());
         request
             .url_mut()
             .set_query((!query.is_empty()).then_some(&query));
-
-        let mut signed = BTreeMap::from([("host", request.url().authority())]);
-        for (name, value) in request.headers() {
-            if SIGNED_PREFIXES
-                .iter()
-                .any(|prefix| name.as_str().starts_with(prefix))
-            {
-                signed.insert(name.as_str(), value.to_str().unwrap_or_default());
-            }
+        secret_header("awsSessionToken", &self.keys.session_token)?;
+        let signed = self.of(request, SigningSettings::default());
+        // The library's own way to add them panics at a line break in the key's ID.
+        for header in signed.ok_or_else(invalid_address)?.into_parts().0 {
+            let value = secret_header("awsAccessKeyID", header.value())?;
+            request.headers_mut().insert(header.name(), value);
         }
-        let names = signed.keys().copied().collect::<Vec<_>>().join(";");
-        let headers: String = signed
-            .iter()
-            .map(|(name, value)| format!("{name}:{value}\n"))
-            .collect();
-        let path = escape(request.url().path()).replace("%2F", "/");
-        let body = sha256(request.body().and_then(Body::as_bytes).unwrap_or_default());
-        let signature = self.of([
-            request.method().as_str(),
-            &path,
-            &query,
-            &headers,
-            &names,
-            &body,
-        ]);
-
-        let credential = self.credential();
-        let value = format!(
-            "{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={signature}"
-        );
-        request
-            .headers_mut()
-            .insert(AUTHORIZATION, secret_header("awsAccessKeyID", &value)?);
         Ok(())
     }
 
     /// Returns a URL that allows `action` for 15 minutes.
-    pub(super) fn presign(&self, host: &str, action: &str) -> String {
-        let (credential, time) = (self.credential(), self.time());
-        // In canonical order.
-        let mut parameters = vec![
-            ("Action", action),
-            ("X-Amz-Algorithm", ALGORITHM),
-            ("X-Amz-Credential", &credential),
-            ("X-Amz-Date", &time),
-            ("X-Amz-Expires", "900"),
-            ("X-Amz-Security-Token", &self.keys.session_token),
-            ("X-Amz-SignedHeaders", "host"),
-        ];
-        parameters.retain(|(_, value)| !value.is_empty());
-        let query = form(&parameters);
-        let signature = self.of([
-            "GET",
-            "/",
-            &query,
-            &format!("host:{host}\n"),
-            "host",
-            &sha256(b""),
-        ]);
-        format!("https://{host}/?{query}&X-Amz-Signature={signature}")
+    pub(super) fn presign(&self, host: &str, action: &str) -> Result<String, FieldError> {
+        let url = format!("https://{host}/?Action={}", escape(action));
+        let request = Request::new(
+            Method::GET,
+            Url::parse(&url).map_err(|_| invalid_address())?,
+        );
+        let mut settings = SigningSettings::default();
+        settings.signature_location = SignatureLocation::QueryParams;
+        settings.expires_in = Some(URL_LIFETIME);
+        let signed = self.of(&request, settings).ok_or_else(invalid_address)?;
+        let (_, mut parameters) = signed.into_parts();
+        // In the order of Go's SDK.
+        parameters.sort_by_key(|(name, _)| (*name == "X-Amz-Signature", *name));
+        Ok(format!("{url}&{}", form(&parameters)))
     }
 
-    /// Signs the parts of a canonical request.
-    fn of(&self, request: [&str; 6]) -> String {
-        let scope = self.scope();
-        let secret = format!("AWS4{}", self.keys.secret).into_bytes();
-        let key = scope
-            .split('/')
-            .fold(secret, |key, part| hmac_sha256(&key, part));
-        let request = sha256(request.join("\n").as_bytes());
-        hex::encode(hmac_sha256(
-            &key,
-            &[ALGORITHM, &self.time(), &scope, &request].join("\n"),
-        ))
-    }
-
-    fn credential(&self) -> String {
-        format!("{}/{}", self.keys.id, self.scope())
-    }
-
-    fn scope(&self) -> String {
-        let date = self.now.strftime("%Y%m%d");
-        format!("{date}/{}/{}/aws4_request", self.region, self.service)
-    }
-
-    fn time(&self) -> String {
-        self.now.strftime("%Y%m%dT%H%M%SZ").to_string()
+    /// Returns what has to be added to `request`.
+    fn of(&self, request: &Request, settings: SigningSettings) -> Option<SigningInstructions> {
+        let keys = self.keys;
+        let token = (!keys.session_token.is_empty()).then(|| keys.session_token.clone());
+        let identity = Credentials::new(&keys.id, &keys.secret, token, None, "neap").into();
+        let parameters = SigningParams::builder()
+            .identity(&identity)
+            .region(self.region)
+            .name(self.service)
+            .time(self.now.into())
+            .settings(settings)
+            .build()
+            .ok()?
+            .into();
+        let headers = request
+            .headers()
+            .iter()
+            .filter_map(|(name, value)| Some((name.as_str(), value.to_str().ok()?)))
+            .filter(|(name, _)| {
+                SIGNED_PREFIXES
+                    .iter()
+                    .any(|prefix| name.starts_with(prefix))
+            })
+            // Without this header, the library panics at a URL that has no host.
+            .chain([("host", request.url().authority())]);
+        let body = SignableBody::Bytes(request.body().and_then(Body::as_bytes).unwrap_or_default());
+        let request = SignableRequest::new(
+            request.method().as_str(),
+            request.url().as_str(),
+            headers,
+            body,
+        );
+        Some(sign(request.ok()?, &parameters).ok()?.into_parts().0)
     }
 }
 
-fn canonical_query(url: &Url) -> String {
-    let mut pairs: Vec<_> = url.query_pairs().collect();
-    pairs.sort_by_cached_key(|(name, value)| (escape(name), escape(value)));
-    form(&pairs)
-}
-
-fn sha256(bytes: &[u8]) -> String {
-    hex::encode(digest(&SHA256, bytes))
+fn invalid_address() -> FieldError {
+    FieldError::redacted("the address at AWS", "it must be a URL of less than 64 KiB")
 }
 
 #[cfg(test)]
@@ -161,13 +125,15 @@ mod tests {
         let url = "https://example.com:8443/a%20b/query?time=03:04&query=sum(a+%2B+b)";
         let mut request = Request::new(reqwest::Method::GET, url.parse().unwrap());
         signature.sign(&mut request).unwrap();
-        let header = request.headers()[AUTHORIZATION].to_str().unwrap();
+        let header = request.headers()["authorization"].to_str().unwrap();
         assert_eq!(
             header.rsplit('=').next(),
             Some("b985a445ab50feea7b9da97dbb822e1c1f2f9ec3afcf7d18ad72a08cb7bf4a3b")
         );
 
-        let url = signature.presign("example.com", "kafka-cluster:Connect");
+        let url = signature
+            .presign("example.com", "kafka-cluster:Connect")
+            .unwrap();
         assert_eq!(
             url.rsplit('=').next(),
             Some("f00b73d97be24881db14354903260de8db1015425ee75c286a037b3332829451")

@@ -6,10 +6,12 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use reqwest::Request;
 
+use super::endpoint::{api_url, configured_url};
 use super::roles::RoleLogin;
 use super::signature::Signature;
 use super::{Region, Role};
 use crate::credentials::{AwsKeys, Expiring, signing_time};
+use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::http::Authorizer;
 use crate::network::Network;
@@ -36,8 +38,8 @@ pub struct AwsService {
 /// Signs requests to one service in one region.
 pub struct AwsSigner {
     service: &'static str,
-    pub(super) host_prefix: &'static str,
-    pub(super) region: Region,
+    pub(super) api_url: String,
+    region: Region,
     keys: KeySource,
 }
 
@@ -54,7 +56,7 @@ impl AwsSigner {
     /// Creates a signer. An empty `region` is that of the coordinator.
     ///
     /// # Errors
-    /// If the region is invalid, or the namespace has too many roles.
+    /// If the region or a variable of AWS is invalid, or the namespace has too many roles.
     pub fn new(
         network: &Network,
         identity: AwsIdentity,
@@ -62,6 +64,7 @@ impl AwsSigner {
         region: &str,
     ) -> Result<Self, FieldError> {
         let region = Region::new(region, network)?;
+        let api_prefix = service.host_prefixes.first().unwrap_or(&service.name);
         let keys = match identity {
             AwsIdentity::Keys(keys) => KeySource::Fixed(keys),
             AwsIdentity::Coordinator(_) if !region.is_of_aws() => {
@@ -69,10 +72,15 @@ impl AwsSigner {
                 return Err(FieldError::redacted("awsRegion", allowed));
             }
             AwsIdentity::Coordinator(role) => {
+                let configured =
+                    configured_url(network.environment(), api_prefix)?.and_then(|url| {
+                        Some(format!("{}:{}", url.host()?, url.port_or_known_default()?))
+                    });
                 let hosts = service
                     .host_prefixes
                     .iter()
-                    .map(|prefix| region.all_hosts(prefix));
+                    .map(|prefix| region.all_hosts(prefix))
+                    .chain(configured);
                 KeySource::Coordinator {
                     recipients: network.recipients(&hosts.collect::<Vec<_>>().join(",")),
                     cache: network.aws_key_cache(&[&region.0, &format!("{role:?}")])?,
@@ -86,7 +94,7 @@ impl AwsSigner {
         };
         Ok(Self {
             service: service.name,
-            host_prefix: service.host_prefixes.first().unwrap_or(&service.name),
+            api_url: api_url(network.environment(), &region, api_prefix)?,
             region,
             keys,
         })
@@ -100,7 +108,9 @@ impl AwsSigner {
     pub async fn presign(&self, host_prefix: &str, action: &str) -> Result<String, PollError> {
         let keys = self.keys().await?;
         let host = self.region.host(host_prefix);
-        Ok(self.signature(&keys, signing_time()).presign(&host, action))
+        Ok(self
+            .signature(&keys, signing_time())
+            .presign(&host, action)?)
     }
 
     /// Signs a request that another server sends to AWS. The caller must check that this server may have it.
@@ -144,6 +154,13 @@ impl Authorizer for AwsSigner {
         match &self.keys {
             KeySource::Fixed(_) => None,
             KeySource::Coordinator { recipients, .. } => Some(recipients),
+        }
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        match &self.keys {
+            KeySource::Fixed(keys) => Some(Digest::of([&keys.id, &keys.secret])),
+            KeySource::Coordinator { .. } => None,
         }
     }
 

@@ -6,8 +6,8 @@ pub(crate) mod dynamodb_streams;
 pub(crate) mod kinesis_stream;
 pub(crate) mod sqs_queue;
 
-use neap_connect::identity::aws::{AwsApi, AwsService, AwsSigner};
-use neap_connect::{FieldError, TlsOptions};
+use neap_connect::FieldError;
+use neap_connect::identity::aws::{AwsApi, AwsService, AwsSigner, api_tls};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::TriggerBuilder;
 use neap_triggers::metadata::{Field, Origin, Settings};
@@ -40,15 +40,6 @@ fn api(
     let region = settings.text("awsRegion");
     let network = config.network();
     let signer = AwsSigner::new(&network, config.aws_identity()?, service, region)?;
-    let http = config.http_for_slow_queries(name, &TlsOptions::default())?;
-    // The SDK in KEDA reads this variable too.
-    let default = network
-        .environment()
-        .get("AWS_ENDPOINT_URL")
-        .unwrap_or_default();
-    Ok(AwsApi::new(
-        http,
-        signer,
-        settings.text_or("awsEndpoint", default),
-    ))
+    let http = config.http_for_slow_queries(name, &api_tls(network.environment())?)?;
+    Ok(AwsApi::new(http, signer, settings.text("awsEndpoint")))
 }

@@ -1,0 +1,80 @@
+//! The variables with which an administrator chooses the servers of AWS, as in its SDKs.
+
+use reqwest::Url;
+
+use super::region::{Region, Variant};
+use crate::environment::Environment;
+use crate::field_error::FieldError;
+use crate::tls::TlsOptions;
+
+/// Returns the URL of the API whose hosts begin with `prefix`.
+pub(super) fn api_url(
+    environment: &Environment,
+    region: &Region,
+    prefix: &str,
+) -> Result<String, FieldError> {
+    if let Some(url) = configured_url(environment, prefix)? {
+        return Ok(url.into());
+    }
+    let variant = Variant {
+        fips: flag(environment, "AWS_USE_FIPS_ENDPOINT")?,
+        dual_stack: flag(environment, "AWS_USE_DUALSTACK_ENDPOINT")?,
+    };
+    Ok(format!("https://{}/", region.host_of(prefix, variant)))
+}
+
+/// Returns the URL that replaces the public one.
+pub(super) fn configured_url(
+    environment: &Environment,
+    prefix: &str,
+) -> Result<Option<Url>, FieldError> {
+    if flag(environment, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")? {
+        return Ok(None);
+    }
+    let service = match prefix {
+        "monitoring" => "cloudwatch",
+        "secretsmanager" => "secrets_manager",
+        "streams.dynamodb" => "dynamodb_streams",
+        other => other,
+    };
+    let own = format!("AWS_ENDPOINT_URL_{}", service.to_uppercase());
+    let parse = |name: &str| {
+        let url = Url::parse(environment.get(name)?)
+            .ok()
+            .filter(Url::has_host);
+        Some(url.ok_or_else(|| {
+            FieldError::redacted(name, "it must be a URL such as https://host:port")
+        }))
+    };
+    parse(&own)
+        .or_else(|| parse("AWS_ENDPOINT_URL"))
+        .transpose()
+}
+
+/// Returns the TLS settings for the APIs of AWS.
+///
+/// # Errors
+/// If `AWS_CA_BUNDLE` names no file with certificates.
+pub fn api_tls(environment: &Environment) -> Result<TlsOptions, FieldError> {
+    let Some(path) = environment.get("AWS_CA_BUNDLE") else {
+        return Ok(TlsOptions::default());
+    };
+    let allowed = "it must be a file of the coordinator with certificates in PEM";
+    let ca = std::fs::read_to_string(path)
+        .ok()
+        .filter(|text| text.contains("BEGIN CERTIFICATE"));
+    Ok(TlsOptions {
+        ca: ca.ok_or_else(|| FieldError::invalid("AWS_CA_BUNDLE", path, allowed))?,
+        is_system_ca: true,
+        ..TlsOptions::default()
+    })
+}
+
+/// A typo must not turn FIPS off unnoticed.
+fn flag(environment: &Environment, name: &str) -> Result<bool, FieldError> {
+    let value = environment.get(name).unwrap_or("false");
+    value
+        .to_lowercase()
+        .parse()
+        .map_err(|_| FieldError::invalid(name, value, "it must be true or false"))
+}
