@@ -6,7 +6,7 @@ use neap_triggers::testing::polled;
 use serde_json::{Value, json};
 
 use crate::fakes::SECRET;
-use crate::support::{AUTHORITY, Front, Relay, Trigger, World};
+use crate::support::{AUTHORITY, Answer, Front, Relay, Trigger, World};
 
 pub(crate) fn url(path: &str) -> String {
     format!("https://api.example.com/metrics/{path}")
@@ -131,5 +131,22 @@ async fn slow_queries_outlast_the_default_timeout() {
         "new-relic",
     ] {
         assert_eq!(world.example(name).value().await, 7.0);
+    }
+}
+
+#[tokio::test]
+async fn queries_in_a_post_are_repeated_after_passing_faults() {
+    let timeout = r#"{"errors":[{"extensions":{"errorClass":"TIMEOUT"}}]}"#;
+    for (name, part, status, body, requests) in [
+        ("aws-sqs-queue", "sqs.", 400, "RequestThrottled", 3),
+        ("aws-sqs-queue", "sqs.", 400, "QueueDoesNotExist", 1),
+        ("azure-log-analytics", "api.loganalytics", 504, "", 3),
+        ("gcp-pubsub", ":query", 500, "", 3),
+        ("new-relic", "graphql", 200, timeout, 3),
+    ] {
+        let world = World::start().await;
+        world.fakes.replace(part, Answer { status, body });
+        let error = world.example(name).poll().await.unwrap_err();
+        assert_eq!(world.fakes.count(part), requests, "{name}: {error}");
     }
 }

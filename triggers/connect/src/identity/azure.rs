@@ -256,7 +256,7 @@ impl TokenIssuer for Login {
             access_token(
                 &self
                     .http
-                    .send(self.http.post_form(&self.url, &form))
+                    .send_repeatable(self.http.post_form(&self.url, &form), |_| false)
                     .await?,
             )
         })

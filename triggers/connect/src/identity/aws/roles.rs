@@ -45,6 +45,7 @@ impl Role {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct RoleLogin {
     pub(super) network: Network,
     pub(super) region: Region,

@@ -124,7 +124,12 @@ impl AwsSigner {
     async fn keys(&self) -> Result<AwsKeys, PollError> {
         match &self.keys {
             KeySource::Fixed(keys) => Ok(keys.clone()),
-            KeySource::Coordinator { login, cache, .. } => cache.get(Box::pin(login.keys())).await,
+            KeySource::Coordinator { login, cache, .. } => {
+                let login = login.clone();
+                cache
+                    .get_detached(async move { Box::pin(login.keys()).await })
+                    .await
+            }
         }
     }
 
