@@ -17,7 +17,7 @@ fn github(world: &World) -> Trigger {
 }
 
 /// Polls while requests with `part` in their URL get the body of each case, and compares what the trigger makes of it.
-async fn check(
+pub(crate) async fn check(
     world: &World,
     trigger: &Trigger,
     part: &'static str,

@@ -129,6 +129,7 @@ async fn slow_queries_outlast_the_default_timeout() {
         "huawei-cloudeye",
         "influxdb",
         "new-relic",
+        "splunk",
     ] {
         assert_eq!(world.example(name).value().await, 7.0);
     }

@@ -1,6 +1,6 @@
 //! Tests of what several sources share.
 
-mod answers;
+pub(crate) mod answers;
 mod certificates;
 pub(crate) mod http;
 mod identities;

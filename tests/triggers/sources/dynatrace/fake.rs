@@ -25,6 +25,7 @@ pub(crate) fn dynatrace(request: &Request) -> Reply {
             reply(json!({"state": "SUCCEEDED", "result": {"records": [{"r": null}]}}))
         }
         Some("poll") => reply(json!({"state": "SUCCEEDED", "result": {"records": [{"r": "3"}]}})),
+        Some("cancel") if request.head.method == "POST" => Err(StatusCode::ACCEPTED),
         _ => Err(StatusCode::NOT_FOUND),
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod fake;
 
 use serde_json::json;
 
+use crate::common::answers::check;
 use crate::fakes::SECRET;
 use crate::support::{Row, World};
 
@@ -58,5 +59,44 @@ async fn row_of_splunk_observability() {
         "@accessToken",
     )
     .check()
+    .await;
+}
+
+#[tokio::test]
+async fn messages_about_lost_events_make_a_search_incomplete() {
+    let world = World::start().await;
+    let trigger = world.example("splunk");
+    let result = json!({"preview": false, "result": {"count": "3"}});
+    for (text, expected) in [
+        ("Unable to distribute to peer named a", "incomplete 3;"),
+        ("Search results might be incomplete", "incomplete 3;"),
+        ("Could not load lookup", "value 3;"),
+    ] {
+        let messages = json!({"messages": [{"type": "WARN", "text": text}]});
+        for body in [
+            format!("{messages}\n\n{result}\n"),
+            format!("{result}\n{messages}\n"),
+        ] {
+            check(&world, &trigger, "/export", &[(body.leak(), expected)]).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_program_with_too_many_series_is_incomplete() {
+    let world = World::start().await;
+    let body = r#"event: message
+data: {"message":{"messageCode":"FIND_LIMITED_RESULT_SET"}}
+
+event: data
+data: {"data":[{"value":3}]}
+
+"#;
+    check(
+        &world,
+        &world.example("splunk-observability"),
+        "/execute",
+        &[(body, "incomplete 3;")],
+    )
     .await;
 }

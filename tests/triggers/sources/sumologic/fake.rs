@@ -13,6 +13,13 @@ pub(crate) fn sumo_logic(request: &Request) -> Reply {
         (["metricsQueries"], _) => {
             reply(json!({"queryResult": [row("A", [8, 6]), row("B", [1, 3])]}))
         }
+        (["search", "jobs"], _) if request.json()["query"] == "slow" => {
+            Ok(([("set-cookie", "node=2")], r#"{"id": "slow"}"#).into_response())
+        }
+        (["search", "jobs", _], "node=1" | "node=2") if request.head.method == "DELETE" => {
+            Err(StatusCode::NO_CONTENT)
+        }
+        (["search", "jobs", "slow"], "node=2") => reply(json!({"state": "GATHERING RESULTS"})),
         (["search", "jobs"], _) => {
             Ok(([("set-cookie", "node=1; Path=/")], r#"{"id": "j"}"#).into_response())
         }

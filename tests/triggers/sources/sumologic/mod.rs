@@ -4,7 +4,7 @@ pub(crate) mod fake;
 
 use serde_json::json;
 
-use crate::support::{Row, World};
+use crate::support::{Row, World, eventually};
 
 #[tokio::test]
 async fn row_of_sumologic() {
@@ -42,5 +42,32 @@ async fn sumo_logic_aggregates_rows_and_logs() {
         .await;
     trigger
         .reads(json!({"queryType": "logs", "resultField": "_count"}), 3.0)
+        .await;
+}
+
+#[tokio::test]
+async fn a_job_is_deleted_also_if_its_poll_is_abandoned() {
+    let world = World::start().await;
+    let logs = world
+        .example("sumologic")
+        .with(json!({"queryType": "logs", "resultField": "_count"}));
+    assert_eq!(logs.value().await, 3.0);
+    let slow = logs.with(json!({"query": "slow"}));
+    tokio::select! {
+        result = slow.poll() => panic!("{result:?}"),
+        () = eventually("the job runs", async || world.fakes.count("/jobs/slow") > 0) => {}
+    }
+    eventually("both jobs are deleted", async || {
+        world.fakes.count("204 sumo") == 2
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_result_field_may_have_capitals() {
+    let world = World::start().await;
+    world
+        .example("sumologic")
+        .reads(json!({"queryType": "logs", "resultField": "_Count"}), 3.0)
         .await;
 }

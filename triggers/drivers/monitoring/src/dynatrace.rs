@@ -1,15 +1,19 @@
 //! The `dynatrace` trigger: a data point of a metric, or the result of a query in DQL.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use neap_connect::encoding::{escape, form};
+use neap_connect::json::elements;
 use neap_connect::{FieldError, Http, PollError, Response};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin, Settings};
+use reqwest::header::CONTENT_LENGTH;
 use serde_json::{Value, json};
 
+use crate::job::Job;
 use crate::pause::pause;
 
 pub(crate) const NAME: &str = "dynatrace";
@@ -27,6 +31,14 @@ const FIELDS: &[Field] = &[
     Field::text("from"),
     Field::float("threshold").required(),
     Field::float("activationThreshold"),
+];
+
+/// Notifications of a query that has stopped reading. Its state is `SUCCEEDED` all the same.
+const STOPPED_EARLY: [&str; 4] = [
+    "FETCH_EXEC_TIME_LIMIT",
+    "FETCH_TIMEOUT",
+    "QUERY_CONSUMPTION_LIMIT",
+    "SCAN_LIMIT_GBYTES",
 ];
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
@@ -63,12 +75,21 @@ struct Selector {
 impl Query for Selector {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
         let response = self.http.fetch(&self.url).await?;
-        Measured::number_or_null_at(&response, "/result/0/data/0/values/0")
+        let measured = Measured::number_or_null_at(&response, "/result/0/data/0/values/0")?;
+        // The used shares of the limits. Data beyond a limit is ignored.
+        let metric: Value = response.json_at("/result/0")?;
+        let is_at_limit = ["dataPointCountRatio", "dimensionCountRatio"]
+            .iter()
+            .any(|ratio| metric[ratio].as_f64() >= Some(1.0));
+        Ok(measured.incomplete_if(
+            is_at_limit,
+            "the metricSelector matches more data than Dynatrace reads",
+        ))
     }
 }
 
 struct Dql {
-    http: Http,
+    http: Arc<Http>,
     url: String,
     body: Value,
     tries: u64,
@@ -79,11 +100,10 @@ impl Dql {
     fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
         let seconds = settings.integer("queryTimeoutSeconds");
         Ok(Self {
-            http: config.http(NAME, &settings.tls_options())?.with_token(
-                "Bearer",
-                "token",
-                settings.text("token"),
-            )?,
+            http: config
+                .http(NAME, &settings.tls_options())?
+                .with_token("Bearer", "token", settings.text("token"))?
+                .into(),
             url: format!(
                 "{}/platform/storage/query/v1/query",
                 settings.base_url("host")
@@ -95,23 +115,41 @@ impl Dql {
     }
 }
 
+fn dql_result(response: &Response) -> Result<Measured, PollError> {
+    let measured = Measured::number_or_null_at(response, "/result/records/0/r")?;
+    let result: Value = response.json_at("/result")?;
+    let has_stopped = elements(&result["metadata"]["grail"]["notifications"])
+        .iter()
+        .filter_map(|notification| notification["notificationType"].as_str())
+        .any(|kind| STOPPED_EARLY.contains(&kind));
+    Ok(measured.incomplete_if(
+        has_stopped,
+        "the query has reached queryTimeoutSeconds or a limit on scanned data",
+    ))
+}
+
 impl Query for Dql {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let result =
-            |response: Response| Measured::number_or_null_at(&response, "/result/records/0/r");
         let started = self
             .http
             .send_json(&format!("{}:execute", self.url), &self.body)
             .await?;
         // A fast query has its result at once.
         let Ok(token) = started.json_at::<String>("/requestToken") else {
-            return result(started);
+            return dql_result(&started);
         };
-        let url = format!("{}:poll?request-token={}", self.url, escape(&token));
+        let url = |action| format!("{}:{action}?request-token={}", self.url, escape(&token));
+        let job = Job::ended_by(
+            &self.http,
+            self.http.post(url("cancel")).header(CONTENT_LENGTH, "0"),
+        );
         for _ in 0..self.tries {
-            let response = self.http.fetch(&url).await?;
+            let response = self.http.fetch(&url("poll")).await?;
             match response.json_at::<String>("/state")?.as_str() {
-                "SUCCEEDED" => return result(response),
+                "SUCCEEDED" => {
+                    job.forget();
+                    return dql_result(&response);
+                }
                 "NOT_STARTED" | "RUNNING" => tokio::time::sleep(self.pause).await,
                 _ => return Err(PollError::refused(NAME, "the query has failed")),
             }

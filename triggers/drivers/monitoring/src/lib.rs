@@ -3,6 +3,7 @@
 mod dynatrace;
 mod graphite;
 mod influxdb;
+mod job;
 mod loki;
 mod new_relic;
 mod pause;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use neap_connect::json::elements;
-use neap_connect::{Http, PollError, secret_header};
+use neap_connect::{Http, PollError, Response, secret_header};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
@@ -36,6 +36,9 @@ const GRAPHQL: &str = "query($accountId: Int!, $query: Nrql!) \
 
 /// Numbers in a result that are not what was selected.
 const TIMES: [&str; 3] = ["beginTimeSeconds", "endTimeSeconds", "timestamp"];
+
+/// Classes of errors that another attempt may not have. They come with status 200.
+const TRANSIENT: [&str; 3] = ["INTERNAL_SERVER_ERROR", "SERVER_ERROR", "TIMEOUT"];
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
@@ -81,11 +84,38 @@ struct Nrql {
     if_empty: Option<f64>,
 }
 
+/// Returns the first of `values` that an error has in its `extension`.
+fn find_error(
+    response: &Response,
+    extension: &str,
+    values: &[&'static str],
+) -> Option<&'static str> {
+    let errors: Vec<Value> = response.json_at("/errors").ok()?;
+    values.iter().copied().find(|value| {
+        errors
+            .iter()
+            .any(|error| error["extensions"][extension] == *value)
+    })
+}
+
+fn is_transient(response: &Response) -> bool {
+    find_error(response, "errorClass", &TRANSIENT).is_some()
+}
+
+fn refusal(response: &Response) -> PollError {
+    if let Some(code) = find_error(response, "error_code", &["BAD_API_KEY"]) {
+        return PollError::login(NAME, code);
+    }
+    let class = find_error(response, "errorClass", &TRANSIENT);
+    PollError::refused(NAME, class.unwrap_or("the query has errors"))
+}
+
 impl Query for Nrql {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let response = self.http.send_json(self.url, &self.body).await?;
+        let request = self.http.post(self.url).json(&self.body);
+        let response = self.http.send_repeatable(request, is_transient).await?;
         if !elements(&response.json::<Value>()?["errors"]).is_empty() {
-            return Err(PollError::refused(NAME, "the query has errors"));
+            return Err(refusal(&response));
         }
         let results: Vec<BTreeMap<String, Value>> =
             response.json_at("/data/actor/account/nrql/results")?;

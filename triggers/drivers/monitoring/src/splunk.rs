@@ -2,11 +2,12 @@
 
 use jiff::Timestamp;
 use neap_connect::encoding::escape;
-use neap_connect::json::{number, parse_json};
+use neap_connect::json::{elements, number, parse_json};
 use neap_connect::{Http, PollError};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin, unescape};
+use serde_json::Value;
 
 pub(crate) const NAME: &str = "splunk";
 
@@ -22,6 +23,10 @@ const FIELDS: &[Field] = &[
     Field::text("valueField").required(),
 ];
 
+/// Parts of the messages about events that were not searched. Other warnings and errors, such as those about a lookup,
+/// may come with every search, and must not keep a target from scaling down.
+const LOST_EVENTS: [&str; 3] = ["auto-finalized", "be incomplete", "Unable to distribute"];
+
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
     trigger.check_url("host");
@@ -32,7 +37,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     };
     trigger.polled(metric, |settings| {
         let (http, user) = (
-            config.http(NAME, &settings.tls_options())?,
+            config.http_for_slow_queries(NAME, &settings.tls_options())?,
             settings.text("username"),
         );
         let http = match settings.text("apiToken") {
@@ -70,15 +75,27 @@ impl Query for SavedSearch {
             .http
             .send(self.http.post_form(&self.url, &[("search", &self.search)]))
             .await?;
-        // Each result is a line. Previews come first, and count only a part of the events.
+        let (mut first, mut lacks_events) = (None, false);
+        // A line has a result or messages. Previews come first, and count only a part of the events.
         let lines = response.success()?.split(|byte| *byte == b'\n');
-        let first = lines
-            .map_while(|line| parse_json(line).ok())
-            .find(|line| line["preview"] != true);
-        first
-            .and_then(|line| number(&line["result"][&self.field]))
+        let lines = lines.filter(|line| !line.trim_ascii().is_empty());
+        for line in lines.map_while(|line| parse_json(line).ok()) {
+            lacks_events |= elements(&line["messages"]).iter().any(reports_loss);
+            if first.is_none() && line["preview"] != true {
+                first = line.get("result").cloned();
+            }
+        }
+        let value = first
+            .and_then(|result| number(&result[&self.field]))
+            .ok_or_else(|| response.invalid("it has no result with a number in valueField"))?;
+        Ok(Measured::value(value)
             // As in KEDA, a fraction does not activate.
-            .map(|value| Measured::value(value).active_if(value.trunc() > self.activation))
-            .ok_or_else(|| response.invalid("it has no result with a number in valueField"))
+            .active_if(value.trunc() > self.activation)
+            .incomplete_if(lacks_events, "Splunk could not search all events"))
     }
+}
+
+fn reports_loss(message: &Value) -> bool {
+    let text = message["text"].as_str().unwrap_or_default();
+    message["type"] == "FATAL" || LOST_EVENTS.iter().any(|part| text.contains(part))
 }

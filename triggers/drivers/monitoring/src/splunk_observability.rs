@@ -83,34 +83,51 @@ impl Query for Program {
         }
         let request = self.http.post(url).header(CONTENT_TYPE, "text/plain");
         let response = self.http.send(request.body(self.text.clone())).await?;
-        match &published_values(&String::from_utf8_lossy(response.success()?))?[..] {
-            [] => Err(response.invalid("the program has published no value within duration")),
-            values => Ok(Measured::value((self.aggregate)(values))),
+        let Published { values, is_limited } =
+            read_events(&String::from_utf8_lossy(response.success()?))?;
+        if values.is_empty() {
+            return Err(response.invalid("the program has published no value within duration"));
         }
+        Ok(Measured::value((self.aggregate)(&values)).incomplete_if(
+            is_limited,
+            "the program matches more series than SignalFlow reads",
+        ))
     }
 }
 
 /// Reads server-sent events. Each ends with an empty line, so one that was cut off does not count.
-fn published_values(stream: &str) -> Result<Vec<f64>, PollError> {
-    let (mut values, mut kind, mut data) = (Vec::new(), "", String::new());
+fn read_events(stream: &str) -> Result<Published, PollError> {
+    let (mut published, mut kind, mut data) = (Published::default(), "", String::new());
     for line in stream.lines() {
         match line.split_once(':') {
             Some(("event", name)) => kind = name.trim(),
             Some(("data", part)) => data += part,
             None if line.is_empty() && !data.is_empty() => {
-                values.extend(values_of_event(kind, &std::mem::take(&mut data))?);
+                published.add_event(kind, &std::mem::take(&mut data))?;
             }
             _ => {}
         }
     }
-    Ok(values)
+    Ok(published)
 }
 
-fn values_of_event(kind: &str, data: &str) -> Result<Vec<f64>, PollError> {
-    let message = parse_json(data.as_bytes()).map_err(|reason| PollError::invalid(NAME, reason))?;
-    if kind == "error" || message["event"] == "CHANNEL_ABORT" {
-        return Err(PollError::refused(NAME, "the program has failed"));
+#[derive(Default)]
+struct Published {
+    values: Vec<f64>,
+    is_limited: bool,
+}
+
+impl Published {
+    fn add_event(&mut self, kind: &str, data: &str) -> Result<(), PollError> {
+        let message =
+            parse_json(data.as_bytes()).map_err(|reason| PollError::invalid(NAME, reason))?;
+        if kind == "error" || message["event"] == "CHANNEL_ABORT" {
+            return Err(PollError::refused(NAME, "the program has failed"));
+        }
+        let points = elements(&message["data"]).iter();
+        self.values
+            .extend(points.filter_map(|point| number(&point["value"])));
+        self.is_limited |= message["message"]["messageCode"] == "FIND_LIMITED_RESULT_SET";
+        Ok(())
     }
-    let points = elements(&message["data"]).iter();
-    Ok(points.filter_map(|point| number(&point["value"])).collect())
 }

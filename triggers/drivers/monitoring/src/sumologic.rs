@@ -1,6 +1,7 @@
 //! The `sumologic` trigger: an aggregate of a log search or of a time series.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -10,9 +11,10 @@ use neap_connect::{FieldError, Http, PollError};
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TimeRange, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin, Settings};
 use neap_triggers::{TriggerConfig, metadata};
-use reqwest::header::COOKIE;
+use reqwest::header::{ACCEPT, COOKIE, HeaderValue};
 use serde_json::{Value, json};
 
+use crate::job::Job;
 use crate::pause::pause;
 
 pub(crate) const NAME: &str = "sumologic";
@@ -111,7 +113,7 @@ fn named_rows(
 }
 
 struct Api {
-    http: Http,
+    http: Arc<Http>,
     url: String,
     window: Duration,
     aggregator: String,
@@ -122,7 +124,9 @@ impl Api {
         Ok(Self {
             http: config
                 .http(NAME, &settings.tls_options())?
-                .with_password(settings.text("accessID"), settings.text("accessKey"))?,
+                .with_header(ACCEPT, HeaderValue::from_static("application/json"))
+                .with_password(settings.text("accessID"), settings.text("accessKey"))?
+                .into(),
             url: format!("{}/api/v1", settings.base_url("host")),
             window: settings.duration("timerange"),
             aggregator: settings.text("queryAggregator").to_owned(),
@@ -158,12 +162,9 @@ impl Query for Metrics {
         let at = |time| json!({"type": "Iso8601TimeRangeBoundary", "iso8601Time": time});
         let range = json!({"type": "BeginBoundedTimeRange", "from": at(start), "to": at(end)});
         let body = json!({"queries": self.rows, "timeRange": range});
-        let result: Value = self
-            .api
-            .http
-            .send_json(&format!("{}/metricsQueries", self.api.url), &body)
-            .await?
-            .json()?;
+        let Api { http, url, .. } = &self.api;
+        let request = http.post(format!("{url}/metricsQueries")).json(&body);
+        let result: Value = http.send_repeatable(request, |_| false).await?.json()?;
         if !elements(&result["errors"]["errors"]).is_empty() {
             return Err(PollError::refused(NAME, "the query has errors"));
         }
@@ -216,11 +217,11 @@ impl Logs {
                 let records: Vec<Value> = fetch(&format!("{job}/records?offset=0&limit={count}"))
                     .await?
                     .json_at("/records")?;
-                self.api.aggregate(
-                    records
-                        .iter()
-                        .filter_map(|record| number(&record["map"][&self.field])),
-                )
+                // The API writes the names of fields in lower case.
+                let lower = self.field.to_lowercase();
+                self.api.aggregate(records.iter().filter_map(|record| {
+                    number(&record["map"][&self.field]).or_else(|| number(&record["map"][&lower]))
+                }))
             }
             _ => Err(status.invalid(format!(
                 "the query must aggregate to at most {MAX_RECORDS} records"
@@ -243,9 +244,7 @@ impl Query for Logs {
         );
         // They lead to the server that runs the job.
         let cookies = created.cookies();
-        let result = self.result(&job, &cookies).await;
-        // A job that is not deleted expires after a few minutes.
-        let _ = http.send(http.delete(job).header(COOKIE, cookies)).await;
-        result
+        let _job = Job::ended_by(http, http.delete(&job).header(COOKIE, &cookies));
+        self.result(&job, &cookies).await
     }
 }
