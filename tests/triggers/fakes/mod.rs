@@ -117,7 +117,9 @@ fn respond(request: &Request) -> Reply {
         (_, ["computeMetadata", "v1", ..]) => google::fake::metadata_server(request),
         ("shop.blob.core.windows.net", _) => azure::fake_data::blobs(request),
         ("shop.documents.azure.com", _) => azure::fake_data::cosmos_db(request),
-        ("shop.kusto.windows.net", _) => azure::fake_data::data_explorer(request),
+        ("shop.kusto.windows.net" | "shop.kusto.fabric.microsoft.com", _) => {
+            azure::fake_data::data_explorer(request)
+        }
         ("management.azure.com", _) => azure::fake_data::monitor(request),
         ("api.applicationinsights.io", _) => azure::fake_data::app_insights(request),
         ("api.loganalytics.io", _) => azure::fake_data::log_analytics(request),

@@ -32,6 +32,7 @@ pub(crate) static AUTHORITY: LazyLock<Authority> = LazyLock::new(|| {
         "*.blob.core.windows.net",
         "*.documents.azure.com",
         "*.kusto.windows.net",
+        "*.kusto.fabric.microsoft.com",
         "*.googleapis.com",
         "*.prometheus.monitor.azure.com",
         "*.queue.core.windows.net",

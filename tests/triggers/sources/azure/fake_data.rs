@@ -80,6 +80,7 @@ pub(crate) fn cosmos_db(request: &Request) -> Reply {
         ) {
             (Some("mailshop."), "") => page(("x-ms-continuation", "more"), lease("0")),
             (Some("mailshop."), _) => reply(json!({"Documents": [{"id": "info"}, lease("1")]})),
+            (Some("largeshop."), _) => reply(json!({"Documents": [lease("3")]})),
             (Some("splitshop."), _) => reply(json!({"Documents": [lease("2")]})),
             (Some("freshshop."), _) => reply(
                 json!({"Documents": [{"LeaseToken": "0"}, {"LeaseToken": "1", "ContinuationToken": null}]}),
@@ -105,6 +106,10 @@ pub(crate) fn cosmos_db(request: &Request) -> Reply {
         "0" => Err(StatusCode::NOT_MODIFIED),
         "1" if request.header("x-ms-end-epk") == "80" => Err(StatusCode::NOT_MODIFIED),
         "1" => page(("x-ms-session-token", "1:-1#17#3=99"), json!({"_lsn": 11})),
+        "3" => page(
+            ("x-ms-session-token", "3:17"),
+            json!({"_lsn": 11, "samples": vec![0; 200_000]}),
+        ),
         _ => Ok((StatusCode::GONE, [("x-ms-substatus", "1002")]).into_response()),
     }
 }
@@ -135,12 +140,14 @@ fn rows(query: &Value) -> Value {
 pub(crate) fn log_analytics(request: &Request) -> Reply {
     admit_token(request)?;
     request.require_path("/v1/workspaces/shop/query")?;
+    found(request.header("prefer") == "wait=30")?;
     reply(json!({"tables": [{"rows": rows(&request.json()["query"])}]}))
 }
 
 pub(crate) fn data_explorer(request: &Request) -> Reply {
     admit_token(request)?;
     request.require_path("/v2/rest/query")?;
+    found(request.json()["properties"]["Options"]["servertimeout"] == "00:00:30")?;
     reply(json!([
         {"TableKind": "QueryProperties", "Rows": [[1]]},
         {"TableKind": "PrimaryResult", "Rows": rows(&request.json()["csl"])},

@@ -106,9 +106,14 @@ impl Query for Container {
             let page = response.xml()?;
             text_of(&page, "EnumerationResults")
                 .ok_or_else(|| response.invalid("it is not a list of blobs"))?;
-            for element in &page {
-                if (element.parent, element.name) == ("Blob", "Name") {
-                    blobs += u64::from(self.counts(element.text).await);
+            for blob in page.split(|element| matches!(element.name, "Blob" | "BlobPrefix")) {
+                // With a hierarchical namespace, directories are listed as blobs, and stay when their files are gone.
+                if text_of(blob, "ResourceType") != Some("directory")
+                    && let Some(name) = blob
+                        .iter()
+                        .find(|element| (element.parent, element.name) == ("Blob", "Name"))
+                {
+                    blobs += u64::from(self.counts(name.text).await);
                 }
             }
             match text_of(&page, "NextMarker") {

@@ -7,6 +7,7 @@ use neap_triggers::driver::{BuildResult, LagThresholds, Measured, Metric, Query,
 use neap_triggers::metadata::{Field, Origin};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{RequestBuilder, StatusCode};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -156,7 +157,8 @@ impl Processor {
         self.thresholds.activation + 1
     }
 
-    async fn lag(&self, location: Headers, position: &Position) -> Result<u64, PollError> {
+    /// Returns `None` if the partition was split.
+    async fn lag(&self, location: Headers, position: &Position) -> Result<Option<u64>, PollError> {
         let Endpoint { http, url } = &self.data;
         let mut request = http
             .get(format!("{url}/docs"))
@@ -167,24 +169,39 @@ impl Processor {
         }
         let response = http.send(request).await?;
         match (response.status(), response.header("x-ms-substatus")) {
-            (StatusCode::NOT_MODIFIED, _) => return Ok(0),
-            (StatusCode::GONE, Some(PARTITION_IS_GONE)) => return Ok(self.lag_after_split()),
+            (StatusCode::NOT_MODIFIED, _) => return Ok(Some(0)),
+            (StatusCode::GONE, Some(PARTITION_IS_GONE)) => return Ok(None),
             _ => {}
         }
-        let changes: Vec<Value> = response.json_at("/Documents")?;
-        let Some(next) = changes.first() else {
-            return Ok(0);
+        let changes: Changes = serde_json::from_slice(response.success()?)
+            .map_err(|_| response.invalid("it is not a list of changes"))?;
+        let Some(next) = changes.documents.first() else {
+            return Ok(Some(0));
         };
         changes_from(next, &response)
+            .map(Some)
             .ok_or_else(|| response.invalid("it has no valid sequence numbers"))
     }
 }
 
+/// Skips the content of the documents, which may have more values than [`Response::json`] allows.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Changes {
+    documents: Vec<Change>,
+}
+
+#[derive(Deserialize)]
+struct Change {
+    #[serde(rename = "_lsn")]
+    sequence_number: u64,
+}
+
 /// The session token has the latest sequence number: `PARTITION:NUMBER` or `PARTITION:VERSION#NUMBER#...`.
-fn changes_from(next: &Value, response: &Response) -> Option<u64> {
+fn changes_from(next: &Change, response: &Response) -> Option<u64> {
     let session: String = response.header("x-ms-session-token")?;
     let latest: u64 = session.split([':', '#']).take(3).last()?.parse().ok()?;
-    latest.checked_add(1)?.checked_sub(next["_lsn"].as_u64()?)
+    latest.checked_add(1)?.checked_sub(next.sequence_number)
 }
 
 impl Query for Processor {
@@ -197,14 +214,17 @@ impl Query for Processor {
         }
         let partitions = self.partitions(&leases).await?;
         let (mut lags, mut without_checkpoint) = (Vec::new(), 0_u64);
+        let mut has_split = false;
         for lease in leases {
             let position = lease.position().ok_or_else(|| {
                 PollError::invalid(NAME, "a lease has an unknown kind of ContinuationToken")
             })?;
             let lag = match lease.locate(&partitions) {
                 Some(location) => self.lag(location, &position).await?,
-                None => self.lag_after_split(),
+                None => None,
             };
+            has_split |= lag.is_none();
+            let lag = lag.unwrap_or(self.lag_after_split());
             match position {
                 Position::After(_) => lags.push(lag),
                 _ => without_checkpoint = without_checkpoint.saturating_add(lag),
@@ -213,7 +233,10 @@ impl Query for Processor {
         // As in KEDA, these get one replica together.
         lags.push(without_checkpoint);
         lags.retain(|lag| *lag > 0);
-        Ok(self.thresholds.measure(&lags))
+        Ok(self.thresholds.measure(&lags).incomplete_if(
+            has_split,
+            "the lag of a partition that was split is unknown",
+        ))
     }
 }
 

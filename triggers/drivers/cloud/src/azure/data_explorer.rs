@@ -6,11 +6,11 @@ use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin};
 use reqwest::Url;
-use reqwest::header::HeaderValue;
+use reqwest::header::{ACCEPT, HeaderValue};
 use serde_json::{Value, json};
 
 use super::application::{CLIENT, authority};
-use super::kusto::single_value;
+use super::kusto::{MAX_QUERY_SECONDS, single_value};
 
 pub(crate) const NAME: &str = "azure-data-explorer";
 
@@ -25,7 +25,9 @@ const FIELDS: &[Field] = &[
     Field::text("clientSecret").from(&[Origin::Auth]),
 ];
 
-const HOSTS: &str = "*.kusto.windows.net, *.kusto.usgovcloudapi.net, *.kusto.chinacloudapi.cn";
+/// Clusters, and the same engine in Synapse and Fabric.
+const HOSTS: &str = "*.kusto.windows.net, *.kusto.usgovcloudapi.net, *.kusto.chinacloudapi.cn, \
+    *.kusto.azuresynapse.net, *.kusto.azuresynapse.azure.cn, *.kusto.fabric.microsoft.com, *.kusto.data.microsoft.com";
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
@@ -46,10 +48,15 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         Ok(Database {
             http: config
                 .http(NAME, &settings.tls_options())?
+                .with_header(ACCEPT, HeaderValue::from_static("application/json"))
                 .with_header("x-ms-readonly", HeaderValue::from_static("true"))
                 .with_authorizer(tokens),
             url: format!("{cluster}/v2/rest/query"),
-            body: json!({"db": settings.text("databaseName"), "csl": settings.text("query")}),
+            body: json!({
+                "db": settings.text("databaseName"),
+                "csl": settings.text("query"),
+                "properties": {"Options": {"servertimeout": format!("00:00:{MAX_QUERY_SECONDS}")}},
+            }),
         })
     })
 }
@@ -62,9 +69,12 @@ struct Database {
 
 impl Query for Database {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let response = self.http.send_json(&self.url, &self.body).await?;
+        let request = self.http.post(&self.url).json(&self.body);
+        let response = self.http.send_repeatable(request, |_| false).await?;
         let frames: Vec<Value> = response.json()?;
-        let has_errors = frames.iter().any(|frame| frame["HasErrors"] == true);
+        let has_errors = frames
+            .iter()
+            .any(|frame| frame["HasErrors"] == true || frame["Cancelled"] == true);
         match frames
             .iter()
             .find(|frame| frame["TableKind"] == "PrimaryResult")

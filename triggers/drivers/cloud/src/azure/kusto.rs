@@ -5,6 +5,9 @@ use neap_connect::{PollError, Response};
 use neap_triggers::driver::Measured;
 use serde_json::Value;
 
+/// The time of a poll. Without this limit, a server may work for minutes on a query for which nobody waits.
+pub(super) const MAX_QUERY_SECONDS: u8 = 30;
+
 /// Returns the first column of the only row.
 pub(super) fn single_value(response: &Response, rows: &Value) -> Result<Measured, PollError> {
     let [row] = elements(rows) else {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::Endpoint;
 use super::application::CLIENT;
-use super::kusto::single_value;
+use super::kusto::{MAX_QUERY_SECONDS, single_value};
 use super::service::Service;
 
 pub(crate) const NAME: &str = "azure-log-analytics";
@@ -72,11 +72,17 @@ struct Workspace {
 
 impl Query for Workspace {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let response = self.http.send_json(&self.url, &self.body).await?;
+        let request = self
+            .http
+            .post(&self.url)
+            .header("prefer", format!("wait={MAX_QUERY_SECONDS}"))
+            .json(&self.body);
+        let response = self.http.send_repeatable(request, |_| false).await?;
         let result: Value = response.json()?;
-        match elements(&result["tables"]) {
-            [table] if result["error"].is_null() => single_value(&response, &table["rows"]),
-            _ => Err(response.invalid("it is not one complete table")),
-        }
+        let [table] = elements(&result["tables"]) else {
+            return Err(response.invalid("it is not one table"));
+        };
+        Ok(single_value(&response, &table["rows"])?
+            .incomplete_if(!result["error"].is_null(), "a part of the query has failed"))
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use neap_connect::encoding::{escape, escape_path, form};
+use neap_connect::json::elements;
 use neap_connect::{Http, PollError};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Query, TimeRange, TriggerBuilder};
@@ -108,14 +109,22 @@ impl Query for Series {
             .http
             .fetch(&format!("{}&timespan={start}/{end}", self.url))
             .await?;
-        let points: Vec<Value> = response.json_at("/value/0/timeseries/0/data")?;
+        let metric: Value = response.json_at("/value/0")?;
+        // The error of a metric comes with status 200.
+        let has_failed = metric["errorCode"]
+            .as_str()
+            .is_some_and(|code| code != "Success");
+        let points = elements(&metric["timeseries"][0]["data"]);
         // The current minute often has no value yet.
         let latest = points
             .iter()
             .rev()
             .find_map(|point| point[&self.aggregation].as_f64());
-        latest
-            .map(Measured::value)
-            .ok_or_else(|| response.invalid("it has no value of the metricAggregationType"))
+        let failure = "the metric has an errorCode";
+        match latest {
+            Some(value) => Ok(Measured::value(value).incomplete_if(has_failed, failure)),
+            None if has_failed => Err(PollError::refused(NAME, failure)),
+            None => Err(response.invalid("it has no value of the metricAggregationType")),
+        }
     }
 }
