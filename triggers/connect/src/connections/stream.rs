@@ -100,7 +100,25 @@ impl ServerStream {
         let handshake = Handshake {
             min_version: self.min_tls_version,
             checks_name,
-            offers_http2: false,
+            protocol: None,
+        };
+        self.shake_hands(host, tls, handshake).await
+    }
+
+    /// Starts TLS, and offers `protocol` with ALPN. The server's certificate must be for `host`.
+    ///
+    /// # Errors
+    /// As [`ServerStream::start_tls`].
+    pub async fn start_tls_for(
+        self,
+        protocol: &'static str,
+        host: &str,
+        tls: &TlsOptions,
+    ) -> Result<Self, PollError> {
+        let handshake = Handshake {
+            min_version: self.min_tls_version,
+            checks_name: true,
+            protocol: Some(protocol),
         };
         self.shake_hands(host, tls, handshake).await
     }
@@ -115,12 +133,7 @@ impl ServerStream {
         tls: Option<&TlsOptions>,
     ) -> Result<Box<dyn Duplex>, PollError> {
         if let Some(tls) = tls {
-            let handshake = Handshake {
-                min_version: self.min_tls_version,
-                checks_name: true,
-                offers_http2: true,
-            };
-            self = self.shake_hands(host, tls, handshake).await?;
+            self = self.start_tls_for("h2", host, tls).await?;
         }
         Ok(self.io.into_inner())
     }

@@ -2,13 +2,16 @@
 
 use aws_lc_rs::digest::{SHA256, SHA384, SHA512, digest};
 use rustls::pki_types::CertificateDer;
-use rustls::server::ParsedCertificate;
 use yasna::{ASN1Result, BERReader};
+
+use super::verifier::has_usable_key;
 
 /// Returns the binding `tls-server-end-point` (RFC 5929): the certificate, hashed as in its own signature.
 pub(crate) fn server_end_point(certificate: &CertificateDer<'_>) -> Option<Box<[u8]>> {
     // With any other certificate, the server has not proved that it has the key.
-    ParsedCertificate::try_from(certificate).ok()?;
+    if !has_usable_key(certificate) {
+        return None;
+    }
     let (_content, signed_with, _signature) = yasna::parse_der(certificate, |der| {
         der.read_sequence(|parts| {
             Ok((

@@ -23,7 +23,8 @@ pub(crate) struct Handshake {
     pub(crate) min_version: TlsVersion,
     /// Whether the certificate must be for the server's name.
     pub(crate) checks_name: bool,
-    pub(crate) offers_http2: bool,
+    /// The protocol that is offered with ALPN.
+    pub(crate) protocol: Option<&'static str>,
 }
 
 type SharedConfigs = HashMap<(Digest, Handshake), Weak<ClientConfig>>;
@@ -73,7 +74,7 @@ pub(crate) fn http_config(
         Handshake {
             min_version,
             checks_name: true,
-            offers_http2: true,
+            protocol: Some("h2"),
         },
     )?;
     config.alpn_protocols.push(b"http/1.1".into());
@@ -117,9 +118,9 @@ fn new_config(
     };
     // A server could fill the memory with tickets.
     config.resumption = Resumption::disabled();
-    if handshake.offers_http2 {
-        config.alpn_protocols.push(b"h2".into());
-    }
+    config
+        .alpn_protocols
+        .extend(handshake.protocol.map(Vec::from));
     Ok(config)
 }
 

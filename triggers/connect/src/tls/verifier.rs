@@ -3,7 +3,7 @@
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime, alg_id};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
@@ -36,10 +36,24 @@ impl Authorities {
     }
 }
 
+/// Returns whether rustls can check signatures of the certificate's key. It cannot read a certificate of version 1, and
+/// refuses RSA with 1,024 bits, which old servers generate for themselves.
+pub(super) fn has_usable_key(certificate: &CertificateDer<'_>) -> bool {
+    ParsedCertificate::try_from(certificate).is_ok_and(|parsed| {
+        match parsed.subject_public_key_info().as_ref() {
+            // Less than 256 bytes of DER.
+            [0x30, 0x81, _, 0x30, _, algorithm @ ..] => {
+                !algorithm.starts_with(alg_id::RSA_ENCRYPTION.as_ref())
+            }
+            _ => true,
+        }
+    })
+}
+
 impl Verifier {
-    /// rustls cannot read the key of a certificate of version 1. Where any key would do, its signature proves nothing.
+    /// Where any key would do, its signature matters only to channel binding, which refuses the same keys.
     fn skips_signature(&self, certificate: &CertificateDer<'_>) -> bool {
-        self.authorities.is_none() && ParsedCertificate::try_from(certificate).is_err()
+        self.authorities.is_none() && !has_usable_key(certificate)
     }
 }
 
