@@ -63,14 +63,15 @@ fn attached(handle: u8) -> Vec<u8> {
     .concat()
 }
 
-#[tokio::test]
-async fn event_hubs() {
-    let recorded = [
+/// A hub with one empty partition. `extra` follows the frame that opens the connection.
+fn recorded(extra: &[u8]) -> Vec<u8> {
+    [
         b"AMQP\x03\x01\0\0".to_vec(),
         frame(0x40, 0, b"", b""),
         frame(0x44, 1, b"\x50\0", b""),
         b"AMQP\0\x01\0\0".to_vec(),
         frame(0x10, 0, b"", b""),
+        extra.to_vec(),
         frame(0x11, 0, b"", b""),
         attached(7),
         response(0, b""),
@@ -81,7 +82,42 @@ async fn event_hubs() {
             b"\xa1\x15begin_sequence_number\x55\xff\xa1\x1dlast_enqueued_sequence_number\x55\xff",
         ),
     ]
-    .concat();
+    .concat()
+}
+
+#[tokio::test]
+async fn nested_and_false_values_need_no_stack_and_no_memory() {
+    let size = |bytes: usize| (bytes as u32).to_be_bytes();
+    let list = |item: &[u8]| [&[0xd0][..], &size(4 + item.len()), &size(1), item].concat();
+    let flow = |fields: &[u8]| {
+        recorded(
+            &[
+                &size(11 + fields.len())[..],
+                b"\x02\0\0\0\0\x53\x13",
+                fields,
+            ]
+            .concat(),
+        )
+    };
+    let nested = (0..7_000).fold(vec![0x40], |item, _| list(&item));
+    let reading = poll_recorded(flow(&nested)).await;
+    assert_eq!(reading.map(|reading| reading.values[0].as_f64()), Ok(0.0));
+
+    let descriptors_of_descriptors = list(&[0; 60_000]);
+    let text_of_4_gib = list(b"\xb1\xff\xff\xff\xff");
+    let billions_of_nulls = b"\xf0\0\0\0\x05\xff\xff\xff\xff\x40".to_vec();
+    for fields in [descriptors_of_descriptors, text_of_4_gib, billions_of_nulls] {
+        let result = poll_recorded(flow(&fields)).await;
+        assert!(
+            matches!(result, Err(PollError::InvalidResponse { .. })),
+            "{result:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn event_hubs() {
+    let recorded = recorded(b"");
     let intact = poll_recorded(recorded.clone()).await;
     assert_eq!(intact.map(|reading| reading.values[0].as_f64()), Ok(0.0));
     for variant in damaged(&recorded) {

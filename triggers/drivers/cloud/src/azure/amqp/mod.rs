@@ -1,6 +1,9 @@
 //! The part of AMQP 1.0 that the management of Event Hubs needs: requests to a node, one at a time.
 //!
 //! Azure's REST API has the same data, but only for those who have the right Manage. Consumers have the right Listen.
+//!
+//! The client is Neap's own, because a server can end a process that uses fe2o3-amqp 0.18. Measured with it: a frame of
+//! 25 bytes reserves 4 GiB, one with 7,000 nested lists overflows the stack, and one of four bytes panics.
 
 mod value;
 
