@@ -1,5 +1,6 @@
 """A fake of SQL Server, written from the specification of TDS. The arguments are host, port, and certificate with key.
 
+Words that may follow: `strict` for TDS 8, `browser` to answer at UDP port 1434, and `to=HOST:PORT` to redirect everybody.
 pyspnego checks the logins of Windows against NTLM_USER_FILE.
 """
 
@@ -12,13 +13,19 @@ from threading import Thread
 import spnego
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
+OPTIONS = dict(word.partition("=")[::2] for word in sys.argv[4:])
+STRICT = "strict" in OPTIONS
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-TLS.maximum_version = ssl.TLSVersion.TLSv1_2
+TLS.maximum_version = ssl.TLSVersion.TLSv1_3 if STRICT else ssl.TLSVersion.TLSv1_2
+TLS.set_alpn_protocols(["tds/8.0"])
+# Allows the short keys of old servers.
+TLS.set_ciphers("DEFAULT:@SECLEVEL=0")
 TLS.load_cert_chain(sys.argv[3])
 
 RESPONSE, PRELOGIN = 4, 18
 DONE = b"\xfd" + bytes(12)
 LOGGED_IN = b"\xad\x0a\0\x01\x74\0\0\x04" + bytes(5)
+SMALL_PACKETS = b"\xe3\x11\0\x04\x03" + "512".encode("utf-16le") + b"\x04" + "4096".encode("utf-16le")
 # The type of the column, and the row.
 RESULTS = {
     "SELECT COUNT(*) FROM orders": (b"\x26\x04", b"\xd1\x04" + pack("<i", 7)),
@@ -38,6 +45,11 @@ def error(number):
     return b"\xaa" + sized(pack("<IBB", number, 1, 14) + bytes(8))
 
 
+def redirect(host: str, port: int) -> bytes:
+    name = f"{host}\\worker"
+    return b"\xe3" + sized(b"\x14" + sized(pack("<BHH", 0, port, len(name)) + name.encode("utf-16le")) + bytes(2))
+
+
 def answer_login(message):
     def part(position):
         offset, length = unpack_from("<HH", message, position)
@@ -51,8 +63,12 @@ def answer_login(message):
         is_known = (part(40) + password).decode("utf-16le") == "neaps3cret"
     database = part(68).decode("utf-16le")
     if database == "moved" and not part(52).decode("utf-16le").endswith("\\worker"):
-        name = f"{HOST}\\worker"
-        return b"\xe3" + sized(b"\x14" + sized(pack("<BHH", 0, PORT, len(name)) + name.encode("utf-16le")) + bytes(2))
+        return redirect(HOST, PORT)
+    if "to" in OPTIONS:
+        host, port = OPTIONS["to"].split(":")
+        return LOGGED_IN + redirect(host, int(port))
+    if is_known and database == "small":
+        return LOGGED_IN + SMALL_PACKETS
     return LOGGED_IN if is_known and database else error(18456)
 
 
@@ -63,18 +79,29 @@ def answer_batch(message):
 
 class Connection(socketserver.StreamRequestHandler):
     tls = None
+    packet_bytes = 4096
+    unread = b""
 
-    def read(self, count):
-        data = b""
-        while len(data) < count:
+    def read_record(self) -> bytes:
+        """Like SQL Server, it closes the connection if a record of TLS holds more than a packet may."""
+        while True:
             try:
-                data += (self.tls or self.rfile).read(count - len(data)) or sys.exit()
+                # OpenSSL returns one record at a time.
+                record = self.tls.read(1 << 14)
             except ssl.SSLWantReadError:
                 self.incoming.write(self.rfile.read1() or sys.exit())
+            else:
+                return record if len(record) <= self.packet_bytes else sys.exit()
+
+    def read(self, count):
+        while len(self.unread) < count:
+            self.unread += (self.read_record() if self.tls else self.rfile.read1()) or sys.exit()
+        data, self.unread = self.unread[:count], self.unread[count:]
         return data
 
     def receive(self):
         _, status, length = unpack_from(">BBH", self.read(8))
+        assert length <= self.packet_bytes if status & 1 else length == self.packet_bytes
         return self.read(length - 8) + (b"" if status & 1 else self.receive())
 
     def send(self, message, kind=RESPONSE):
@@ -84,12 +111,17 @@ class Connection(socketserver.StreamRequestHandler):
     def shake_hands(self):
         tls = TLS.wrap_bio(self.incoming, self.outgoing, server_side=True)
         while not tls.version():
-            self.incoming.write(self.receive())
+            self.incoming.write((self.rfile.read1() or sys.exit()) if STRICT else self.receive())
             try:
                 tls.do_handshake()
             except ssl.SSLWantReadError:
                 pass
-            self.send(self.outgoing.read(), PRELOGIN)
+            finally:
+                if STRICT:
+                    self.wfile.write(self.outgoing.read())
+                else:
+                    self.send(self.outgoing.read(), PRELOGIN)
+        assert tls.selected_alpn_protocol() == ("tds/8.0" if STRICT else None)
         self.tls = tls
 
     def answer_windows_login(self, message):
@@ -104,13 +136,19 @@ class Connection(socketserver.StreamRequestHandler):
 
     def handle(self):
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        if STRICT:
+            self.shake_hands()
         prelogin = self.receive()
         encryption = prelogin[unpack_from(">H", prelogin, 6)[0]]
         self.send(pack(">BHHBB", 1, 6, 1, 0xFF, encryption))
         if encryption == 1:
             self.shake_hands()
         login = self.receive()
-        self.send((self.answer_windows_login if login[25] & 0x80 else answer_login)(login) + DONE)
+        assert login[7] == (0x08 if STRICT else 0x74), "the version of TDS"
+        answer = (self.answer_windows_login if login[25] & 0x80 else answer_login)(login)
+        self.send(answer + DONE)
+        if answer.endswith(SMALL_PACKETS):
+            self.packet_bytes = 512
         while True:
             self.send(answer_batch(self.receive()) + DONE)
 
@@ -121,5 +159,6 @@ class Browser(socketserver.DatagramRequestHandler):
             self.wfile.write(b"\x05" + sized(f"ServerName;DB;InstanceName;SHOP;IsClustered;No;Version;16;tcp;{PORT};;".encode()))
 
 
-Thread(target=socketserver.UDPServer((HOST, 1434), Browser).serve_forever).start()
+if "browser" in OPTIONS:
+    Thread(target=socketserver.UDPServer((HOST, 1434), Browser).serve_forever).start()
 socketserver.ThreadingTCPServer((HOST, PORT), Connection).serve_forever()

@@ -2,26 +2,117 @@
 
 mod outside_ci;
 
-use serde_json::json;
+use std::net::SocketAddr;
+
+use neap_connect::{ServerStream, TlsOptions, TlsVersion};
+use neap_triggers::testing::Process;
+use serde_json::{Value, json};
 
 use crate::support::{AUTHORITY, Front, Relay, Row, World, python, start, unused_address};
+
+/// Starts the fake with a certificate and its key in PEM.
+async fn fake_with(world: &World, pem: &str, options: &str) -> (Process, SocketAddr) {
+    let address = unused_address();
+    let mut command = python("mssql/fake_mssql.py");
+    command
+        .env("NTLM_USER_FILE", world.write("users", "Office:ann:s3cret"))
+        .args([address.ip().to_string(), address.port().to_string()])
+        .args([&world.write("server.pem", pem), options]);
+    (start(&mut command, address).await, address)
+}
+
+async fn fake(world: &World, options: &str) -> (Process, SocketAddr) {
+    let pem = AUTHORITY.server.cert.clone() + &AUTHORITY.server.key;
+    fake_with(world, &pem, options).await
+}
+
+fn url(server: SocketAddr, options: &str) -> Value {
+    json!({"@connectionString": format!("sqlserver://neap:s3cret@{server}?database=shop&{options}")})
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn no_record_of_tls_is_larger_than_a_packet() {
+    let world = World::start().await;
+    let (_server, address) = fake(&world, "").await;
+    let query = format!("SELECT{}300", " ".repeat(10_000));
+    let trigger = world.example("mssql").with(json!({"query": query}));
+    trigger.reads(url(address, ""), 300.0).await;
+    trigger.reads(url(address, "database=small"), 300.0).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn strict_is_tds_8_and_the_minimum_version_of_tls_holds() {
+    let mut world = World::start().await;
+    world.config.settings.min_tls_version = TlsVersion::Tls13;
+    let (_old, old) = fake(&world, "").await;
+    let (_strict, strict) = fake(&world, "strict").await;
+    let trigger = world.example("mssql");
+    let options = format!("encrypt=strict&certificate={}", world.path("ca"));
+    trigger.reads(url(strict, &options), 7.0).await;
+    trigger.fails(url(old, ""), "versions of TLS").await;
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn a_short_key_does_only_where_any_key_would() {
+    let world = World::start().await;
+    let pem = world.openssl("req -x509 -newkey rsa:1024 -sha1 -nodes -keyout - -subj /CN=old -addext subjectAltName=DNS:old");
+    let (_server, address) = fake_with(&world, &pem, "").await;
+    let trigger = world.example("mssql");
+    trigger.reads(url(address, ""), 7.0).await;
+    let file = world.write("old.pem", &pem);
+    let verified = format!("encrypt=true&hostNameInCertificate=old&certificate={file}");
+    trigger.fails(url(address, &verified), "TLS: ").await;
+
+    // The server has not proved that it has the key, so no login of any driver may be bound to it.
+    let (_strict, strict) = fake_with(&world, &pem, "strict").await;
+    let (host, tls) = (strict.ip().to_string(), TlsOptions::insecure_if(true));
+    let stream = ServerStream::connect("fake", world.config.settings, &host, strict.port()).await;
+    let stream = stream.unwrap().start_tls_for("tds/8.0", &host, &tls).await;
+    assert_eq!(stream.unwrap().channel_binding(), None);
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn credentials_follow_redirects_only_to_allowed_hosts() {
+    let world = World::start().await;
+    let (_last, last) = fake(&world, "").await;
+    let (_second, second) = fake(&world, &format!("to={last}")).await;
+    let (_first, first) = fake(&world, &format!("to={second}")).await;
+    let (gateways, all) = (
+        format!("{first},{second}"),
+        format!("{first},{second},{last}"),
+    );
+    let trigger = |world: &World| {
+        world
+            .example("mssql")
+            .with(url(first, "TrustServerCertificate=true"))
+    };
+    trigger(&world)
+        .reads(json!({"@allowedHosts": all}), 7.0)
+        .await;
+    trigger(&world)
+        .fails(json!({"@allowedHosts": gateways}), "allowed-hosts")
+        .await;
+
+    let identity = json!({"@provider": "azure-workload"});
+    let world = world.trusting(&all);
+    trigger(&world).reads(identity.clone(), 7.0).await;
+    let world = world.trusting(&gateways);
+    let error = trigger(&world).with(identity).poll().await.unwrap_err();
+    let error = error.to_string();
+    assert!(error.contains("own identity"), "{error}");
+    assert!(!error.contains(&last.to_string()), "{error}");
+}
 
 #[tokio::test]
 #[ignore = "needs a server: tests/run triggers"]
 async fn row_of_mssql() {
-    let address = unused_address();
-    let (world, host) = (World::start().await, address.ip().to_string());
-    let certificate = world.write(
-        "server.pem",
-        &(AUTHORITY.server.cert.clone() + &AUTHORITY.server.key),
-    );
-    let _server = start(
-        python("mssql/fake_mssql.py")
-            .env("NTLM_USER_FILE", world.write("users", "Office:ann:s3cret"))
-            .args([&host, &address.port().to_string(), &certificate]),
-        address,
-    )
-    .await;
+    let world = World::start().await;
+    let (_server, address) = fake(&world, "browser").await;
+    let host = address.ip().to_string();
     let relay = Relay::start(Front::Plain, address).await;
     let pairs = format!(
         "Server=tcp:{host},{};Initial Catalog=shop;User ID=neap;Password=\"s3cret\";Encrypt=True",

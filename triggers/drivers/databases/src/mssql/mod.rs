@@ -1,4 +1,11 @@
 //! The `mssql` trigger: the result of a query of SQL Server.
+//!
+//! The client is Neap's own, because a limit on received bytes does not bound tiberius 0.13. Measured with it:
+//! * A connection keeps 5.5 MB of each answer with 253 KB of ALTMETADATA, and so holds 55 MB after ten polls.
+//! * Five bytes of SESSIONSTATE reserve 16 MiB, and the time for FEDAUTHINFO grows with the square of its size.
+//!
+//! A filter for these tokens would be all of `responses`. tiberius also takes neither a minimum version of TLS nor our
+//! checks of certificates, so `packets` would stay too.
 
 mod browser;
 mod connection_string;
@@ -7,15 +14,18 @@ mod packets;
 mod requests;
 mod responses;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use neap_connect::identity::Tokens;
 use neap_connect::{
-    Connector, FieldError, PollError, Server, ServerStream, TlsFiles, TlsOptions, first_available,
+    Connector, FieldError, PollError, Server, TlsFiles, TlsOptions, first_available,
 };
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{BuildResult, Measured, Metric, Pools, TriggerBuilder};
 use neap_triggers::metadata::{Field, Origin, Settings};
 
-use self::packets::{BATCH, LOGIN, PRELOGIN, SSPI, exchange};
+use self::ntlm::WindowsLogin;
+use self::packets::{BATCH, Connection, LOGIN, PRELOGIN, SSPI};
 use self::requests::{ENCRYPTION, FEDERATED_LOGIN, LoginMethod, NO_ENCRYPTION};
 use self::responses::{Outcome, option};
 use crate::cell;
@@ -36,8 +46,10 @@ const FIELDS: &[Field] = &[
 ];
 
 const DEFAULT_PORT: u16 = 1_433;
+/// Azure SQL redirects once, and Microsoft Fabric more often.
+const MAX_REDIRECTS: usize = 10;
 
-pub(crate) fn build(config: &TriggerConfig, pools: &Pools<ServerStream>) -> BuildResult {
+pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Connection>) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
     trigger.require_either("host", FIELD);
     trigger.require_target("targetValue");
@@ -115,22 +127,26 @@ impl Database {
     }
 
     /// Connects and agrees on TLS. Returns the options of the server too.
-    async fn greet(&self, server: &Server) -> Result<(ServerStream, Vec<u8>), PollError> {
+    async fn greet(&self, server: &Server) -> Result<(Connection, Vec<u8>), PollError> {
         let name = self.certified_name(server);
         let mut stream = server.connect_without_tls().await?;
         let mut tls = server.tls.as_deref();
         if let Some(tls) = tls.take_if(|_| self.is_strict) {
-            stream = stream.start_tls(name, tls, true).await?;
+            stream = stream.start_tls_for("tds/8.0", name, tls).await?;
         }
+        let mut connection = Connection::new(stream);
         let request = requests::prelogin(tls.is_some(), self.tokens.is_some());
-        let offer = exchange(&mut stream, PRELOGIN, &request).await?;
+        let offer = connection.exchange(PRELOGIN, &request).await?;
         match tls.filter(|_| option(&offer, ENCRYPTION) != Some(NO_ENCRYPTION)) {
-            Some(tls) => Ok((packets::start_tls(stream, name, tls).await?, offer)),
+            Some(tls) => {
+                let stream = packets::start_tls(connection.stream, name, tls).await?;
+                Ok((Connection::new(stream), offer))
+            }
             None if self.needs_tls && !self.is_strict => Err(PollError::Tls {
                 source_name: NAME,
                 reason: "one side has no TLS; check the option encrypt",
             }),
-            None => Ok((stream, offer)),
+            None => Ok((connection, offer)),
         }
     }
 
@@ -139,9 +155,9 @@ impl Database {
         &self,
         server: &Server,
         name: &str,
-    ) -> Result<(ServerStream, Outcome), PollError> {
-        let (mut stream, offer) = self.greet(server).await?;
-        let account = ntlm::Account::new(&self.url.user, &self.url.password);
+    ) -> Result<(Connection, Outcome), PollError> {
+        let (mut connection, offer) = self.greet(server).await?;
+        let mut windows = None;
         let method = if let Some(tokens) = &self.tokens {
             // With tokens, `greet` insists on TLS.
             let is_verified = self.certified_name(server) == server.host
@@ -156,57 +172,73 @@ impl Database {
                 &token,
                 option(&offer, FEDERATED_LOGIN) == Some(1),
             ))
-        } else if account.is_some() {
-            LoginMethod::Windows(ntlm::negotiate())
+        } else if let Some((domain, user)) = self.url.user.split_once('\\') {
+            let login = windows.insert(WindowsLogin::new(domain, user, &self.url.password)?);
+            LoginMethod::Windows(login.answer(Vec::new())?)
         } else {
             LoginMethod::Password
         };
-        let request = requests::login(&self.url, name, method)?;
-        let mut outcome = Outcome::of(&exchange(&mut stream, LOGIN, &request).await?)?;
-        if let Some((account, challenge)) = account.zip(outcome.challenge.take()) {
-            outcome = Outcome::of(
-                &exchange(&mut stream, SSPI, &account.authenticate(&challenge)?).await?,
-            )?;
+        let request = requests::login(&self.url, name, method, self.is_strict)?;
+        let mut outcome = Outcome::of(&connection.exchange(LOGIN, &request).await?)?;
+        if let Some((mut login, challenge)) = windows.zip(outcome.challenge.take()) {
+            outcome = Outcome::of(&connection.exchange(SSPI, &login.answer(challenge)?).await?)?;
         }
-        Ok((stream, outcome))
+        if let Some(bytes) = outcome.packet_bytes {
+            connection.packet_bytes = bytes;
+        }
+        Ok((connection, outcome))
     }
 
-    /// The gateways of Azure refer a client to the server of its database.
-    async fn connect_to(&self, server: &Server) -> Result<ServerStream, PollError> {
+    /// The gateways of Azure refer a client to the server of its database. Each server passes the checks of the first.
+    async fn connect_to(&self, server: &Server) -> Result<Connection, PollError> {
         let mut server = server.clone();
         if let Some(instance) = &self.url.instance {
             server.port = browser::port_of(&server, instance).await?;
         }
-        let (mut stream, mut outcome) = self.log_in(&server, &server.host).await?;
-        if let Some((name, port)) = outcome.redirect.take() {
-            let next = name
+        let mut name = server.host.clone();
+        for redirects in 0..=MAX_REDIRECTS {
+            let (connection, outcome) = match self.log_in(&server, &name).await {
+                // The value would be a host that a server has named.
+                Err(PollError::Config(error)) if redirects > 0 => {
+                    return Err(FieldError::redacted(error.field, error.allowed).into());
+                }
+                result => result?,
+            };
+            let (next_name, port) = match outcome.redirect {
+                Some(redirect) => redirect,
+                None if outcome.is_logged_in => return Ok(connection),
+                None => return Err(PollError::invalid(NAME, "it does not confirm the login")),
+            };
+            let next = next_name
                 .split('\\')
                 .next()
                 .and_then(|host| server.at(host))
-                .ok_or_else(|| stream.invalid("it refers to an invalid host"))?;
-            (stream, outcome) = self.log_in(&Server { port, ..next }, &name).await?;
+                .ok_or_else(|| PollError::invalid(NAME, "it refers to an invalid host"))?;
+            (server, name) = (Server { port, ..next }, next_name);
         }
-        if !outcome.is_logged_in {
-            return Err(stream.invalid("it does not confirm the login"));
-        }
-        Ok(stream)
+        let reason = format!("it redirects more than {MAX_REDIRECTS} times");
+        Err(PollError::invalid(NAME, reason))
     }
 }
 
 impl Connector for Database {
-    type Connection = ServerStream;
+    type Connection = Connection;
     type Value = Measured;
 
-    async fn connect(&self) -> Result<ServerStream, PollError> {
+    async fn connect(&self) -> Result<Connection, PollError> {
         first_available(&self.servers, |server| self.connect_to(server)).await
     }
 
-    async fn query(&self, stream: &mut ServerStream) -> Result<Measured, PollError> {
-        let outcome = Outcome::of(&exchange(stream, BATCH, &self.batch).await?)?;
+    async fn query(&self, connection: &mut Connection) -> Result<Measured, PollError> {
+        let outcome = Outcome::of(&connection.exchange(BATCH, &self.batch).await?)?;
         Ok(cell::measured(outcome.value))
     }
 
-    fn is_reusable(stream: &ServerStream) -> bool {
-        stream.is_reusable()
+    fn is_reusable(connection: &Connection) -> bool {
+        connection.stream.is_reusable()
+    }
+
+    fn cancel(&self, connection: Connection) -> Option<BoxFuture<'static, ()>> {
+        Some(connection.cancel().map(drop).boxed())
     }
 }

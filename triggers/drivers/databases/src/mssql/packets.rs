@@ -9,56 +9,92 @@ use std::task::{Context, Poll, ready};
 use neap_connect::{Duplex, PollError, ServerStream, TlsOptions};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::requests::PACKET_BYTES;
+use super::responses::confirms_attention;
+
 pub(super) const BATCH: u8 = 1;
 const RESPONSE: u8 = 4;
+const ATTENTION: u8 = 6;
 pub(super) const LOGIN: u8 = 16;
 pub(super) const SSPI: u8 = 17;
 pub(super) const PRELOGIN: u8 = 18;
 
-pub(super) const PACKET_BYTES: usize = 4_096;
 const HEADER_BYTES: usize = 8;
 
-fn packets(kind: u8, message: &[u8]) -> Vec<u8> {
-    let chunks = message.chunks(PACKET_BYTES - HEADER_BYTES);
-    let (count, mut bytes) = (chunks.len(), Vec::new());
-    for (number, chunk) in (1..).zip(chunks) {
-        let [high, low] = ((HEADER_BYTES + chunk.len()) as u16).to_be_bytes();
-        bytes.extend([
-            kind,
-            (number == count).into(),
-            high,
-            low,
-            0,
-            0,
-            number as u8,
-            0,
-        ]);
-        bytes.extend(chunk);
-    }
-    bytes
+fn packet(kind: u8, number: usize, is_last: bool, body: &[u8]) -> Vec<u8> {
+    let [high, low] = ((HEADER_BYTES + body.len()) as u16).to_be_bytes();
+    let header = [kind, is_last.into(), high, low, 0, 0, number as u8, 0];
+    [&header, body].concat()
+}
+
+fn packets(kind: u8, message: &[u8], packet_bytes: usize) -> Vec<Vec<u8>> {
+    let chunks = message.chunks(packet_bytes - HEADER_BYTES);
+    let count = chunks.len();
+    (1..)
+        .zip(chunks)
+        .map(|(number, chunk)| packet(kind, number, number == count, chunk))
+        .collect()
 }
 
 fn body_length([_, _, high, low, ..]: [u8; HEADER_BYTES]) -> usize {
     usize::from(u16::from_be_bytes([high, low])).saturating_sub(HEADER_BYTES)
 }
 
-/// Sends a message, and returns the response.
-pub(super) async fn exchange(
-    stream: &mut ServerStream,
-    kind: u8,
-    message: &[u8],
-) -> Result<Vec<u8>, PollError> {
-    stream.begin_response();
-    stream.send(&packets(kind, message)).await?;
-    let mut response = Vec::new();
-    loop {
-        let header @ [RESPONSE, status, ..] = stream.read_array::<HEADER_BYTES>().await? else {
-            return Err(stream.invalid("it does not follow the protocol"));
-        };
-        response.extend(stream.read(body_length(header)).await?);
-        if status & 1 == 1 {
-            stream.end_response();
-            return Ok(response);
+/// Carries one request at a time.
+pub(crate) struct Connection {
+    pub(super) stream: ServerStream,
+    pub(super) packet_bytes: usize,
+    /// Whether the server has all of a request, and has not answered it to the end.
+    is_waiting: bool,
+}
+
+impl Connection {
+    pub(super) fn new(stream: ServerStream) -> Self {
+        Self {
+            stream,
+            packet_bytes: PACKET_BYTES,
+            is_waiting: false,
+        }
+    }
+
+    /// Sends a message, and returns the response.
+    pub(super) async fn exchange(
+        &mut self,
+        kind: u8,
+        message: &[u8],
+    ) -> Result<Vec<u8>, PollError> {
+        self.stream.begin_response();
+        // One by one, because SQL Server closes the connection if a TLS record is larger than a packet.
+        for packet in packets(kind, message, self.packet_bytes) {
+            self.stream.send(&packet).await?;
+        }
+        self.is_waiting = true;
+        let response = self.receive().await?;
+        self.is_waiting = false;
+        self.stream.end_response();
+        Ok(response)
+    }
+
+    /// Stops the request of an abandoned exchange, and waits until the server has confirmed that.
+    pub(super) async fn cancel(mut self) -> Result<(), PollError> {
+        // After half a packet, the server would take the signal for a part of the query.
+        if self.is_waiting {
+            self.stream.send(&packet(ATTENTION, 1, true, &[])).await?;
+            while !confirms_attention(&self.receive().await?) {}
+        }
+        Ok(())
+    }
+
+    async fn receive(&mut self) -> Result<Vec<u8>, PollError> {
+        let (stream, mut response) = (&mut self.stream, Vec::new());
+        loop {
+            let header @ [RESPONSE, status, ..] = stream.read_array::<HEADER_BYTES>().await? else {
+                return Err(stream.invalid("it does not follow the protocol"));
+            };
+            response.extend(stream.read(body_length(header)).await?);
+            if status & 1 == 1 {
+                return Ok(response);
+            }
         }
     }
 }
@@ -142,7 +178,7 @@ impl AsyncWrite for Handshake {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.unsent
-            .extend(packets(PRELOGIN, &std::mem::take(&mut this.written)));
+            .extend(packets(PRELOGIN, &std::mem::take(&mut this.written), PACKET_BYTES).concat());
         while !this.unsent.is_empty() {
             let sent = ready!(Pin::new(&mut this.io).poll_write(context, &this.unsent))?;
             if sent == 0 {

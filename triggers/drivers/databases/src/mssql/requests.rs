@@ -1,8 +1,7 @@
-//! The messages of a client in TDS 7.4.
+//! The messages of a client in TDS 7.4 and 8.0.
 
 use neap_connect::FieldError;
 
-use super::packets::PACKET_BYTES;
 use crate::connection_url::{ConnectionUrl, FIELD};
 
 // Options of the first exchange.
@@ -15,13 +14,16 @@ pub(super) const END: u8 = 0xff;
 const ENCRYPTION_ON: u8 = 1;
 pub(super) const NO_ENCRYPTION: u8 = 2;
 
+/// The size of packets until the server chooses another.
+pub(super) const PACKET_BYTES: usize = 4_096;
+
 /// The part of a login before its texts.
 const FIXED_BYTES: usize = 94;
 
 /// The limit of the protocol for each text of a login.
 const MAX_CHARACTERS: usize = 128;
 
-pub(super) fn utf16(text: &str) -> Vec<u8> {
+fn utf16(text: &str) -> Vec<u8> {
     text.encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
@@ -77,8 +79,10 @@ pub(super) fn login(
     url: &ConnectionUrl,
     server: &str,
     method: LoginMethod,
+    is_strict: bool,
 ) -> Result<Vec<u8>, FieldError> {
     const TDS_7_4: u32 = 0x7400_0004;
+    const TDS_8_0: u32 = 0x0800_0000;
     // The database must exist, and the session has the settings of ODBC.
     const FLAGS: u32 = 0x03e0;
     const INTEGRATED_SECURITY: u32 = 0x80 << 8;
@@ -133,7 +137,7 @@ pub(super) fn login(
     let data = [&texts.concat(), trailer].concat();
     let mut message = [
         (FIXED_BYTES + data.len()) as u32,
-        TDS_7_4,
+        if is_strict { TDS_8_0 } else { TDS_7_4 },
         PACKET_BYTES as u32,
         0,
         0,

@@ -1,4 +1,4 @@
-//! The messages of a server in TDS 7.4.
+//! The messages of a server in TDS 7.4 and 8.0.
 
 use neap_connect::{Decoder, PollError};
 
@@ -20,7 +20,8 @@ const ENVIRONMENT: u8 = 0xe3;
 const SSPI: u8 = 0xed;
 const DONE: u8 = 0xfd;
 
-/// The change of the environment that names another server.
+// Changes of the environment.
+const PACKET_SIZE: u8 = 4;
 const ROUTING: u8 = 20;
 
 /// Returns the first byte of an option in the first response.
@@ -37,11 +38,17 @@ pub(super) fn option(response: &[u8], wanted: u8) -> Option<u8> {
         .copied()
 }
 
+/// Returns whether the response ends by saying that the request was cancelled.
+pub(super) fn confirms_attention(response: &[u8]) -> bool {
+    matches!(response.last_chunk::<13>(), Some([DONE, status, ..]) if status & 0x20 != 0)
+}
+
 /// What a response says up to its first row.
 #[derive(Default)]
 pub(super) struct Outcome {
     pub(super) is_logged_in: bool,
     pub(super) redirect: Option<(String, u16)>,
+    pub(super) packet_bytes: Option<usize>,
     /// The next step of a Windows login.
     pub(super) challenge: Option<Vec<u8>>,
     pub(super) value: Option<f64>,
@@ -49,6 +56,11 @@ pub(super) struct Outcome {
 
 fn short(rest: &mut Decoder<'_>) -> Result<u16, PollError> {
     rest.array().map(u16::from_le_bytes)
+}
+
+fn text(length: u16, rest: &mut Decoder<'_>) -> Result<String, PollError> {
+    let units: Result<Vec<_>, _> = (0..length).map(|_| short(rest)).collect();
+    Ok(String::from_utf16_lossy(&units?))
 }
 
 impl Outcome {
@@ -95,11 +107,17 @@ impl Outcome {
                 ));
             }
             LOGGED_IN => self.is_logged_in = true,
-            ENVIRONMENT if data.u8()? == ROUTING => {
-                let (_length_and_protocol, port) = (data.bytes(3)?, short(data)?);
-                let host: Result<Vec<_>, _> = (0..short(data)?).map(|_| short(data)).collect();
-                self.redirect = Some((String::from_utf16_lossy(&host?), port));
-            }
+            ENVIRONMENT => match data.u8()? {
+                PACKET_SIZE => match text(data.u8()?.into(), data)?.parse() {
+                    Ok(bytes @ 512..=32_767) => self.packet_bytes = Some(bytes),
+                    _ => return Err(data.malformed()),
+                },
+                ROUTING => {
+                    let (_length_and_protocol, port) = (data.bytes(3)?, short(data)?);
+                    self.redirect = Some((text(short(data)?, data)?, port));
+                }
+                _ => {}
+            },
             _ => {}
         }
         Ok(())
