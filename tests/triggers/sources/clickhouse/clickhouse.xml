@@ -4,7 +4,7 @@
   <tcp_port>PORT</tcp_port>
   <path>./</path>
   <mark_cache_size>5000000</mark_cache_size>
-  <profiles><default/></profiles>
+  <profiles><default/><reader><readonly>1</readonly></reader></profiles>
   <quotas><default/></quotas>
   <users>
     <neap>
@@ -13,5 +13,11 @@
       <profile>default</profile>
       <quota>default</quota>
     </neap>
+    <reader>
+      <password>s3cret</password>
+      <networks><ip>127.0.0.0/8</ip></networks>
+      <profile>reader</profile>
+      <quota>default</quota>
+    </reader>
   </users>
 </yandex>

@@ -1,8 +1,11 @@
 //! The HTTP interface, for connection strings that begin with `http://` or `https://`.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use jiff::Timestamp;
 use neap_connect::encoding::form;
-use neap_connect::{FieldError, Http, PollError, first_available};
+use neap_connect::{FieldError, Http, PollError, Response, first_available};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{Measured, Query};
 use neap_triggers::metadata::Settings;
@@ -14,9 +17,10 @@ use crate::connection_url::ConnectionUrl;
 const NULL: &str = r"\N";
 /// Every version sends one of these. They tell a result without rows from the empty answer of another server.
 const OWN_HEADERS: [&str; 2] = ["x-clickhouse-query-id", "x-clickhouse-server-display-name"];
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct HttpStatement {
-    http: Http,
+    http: Arc<Http>,
     urls: Vec<String>,
     query: String,
 }
@@ -35,7 +39,8 @@ impl HttpStatement {
         Ok(Self {
             http: config
                 .http_for_slow_queries(NAME, &tls_options(&url, settings)?)?
-                .with_password(user, password)?,
+                .with_password(user, password)?
+                .into(),
             urls: servers
                 .iter()
                 .map(|server| format!("{scheme}://{}:{}/?{options}", server.host, server.port))
@@ -43,14 +48,54 @@ impl HttpStatement {
             query: settings.text("query").to_owned(),
         })
     }
+
+    async fn run(&self, url: &str) -> Result<Response, PollError> {
+        let mut id = [0; 16];
+        aws_lc_rs::rand::fill(&mut id)
+            .map_err(|_| PollError::refused(NAME, "the system has no random numbers"))?;
+        let id = format!("neap-{}", hex::encode(id));
+        let request = self.http.post(format!("{url}&query_id={id}"));
+        let mut running = Running {
+            http: &self.http,
+            url,
+            id: Some(id),
+        };
+        let result = self.http.send(request.body(self.query.clone())).await;
+        if !matches!(result, Err(PollError::Timeout { .. })) {
+            running.id = None;
+        }
+        result
+    }
+}
+
+/// Kills its query when it is dropped. The server goes on after the connection has closed, and a read-only user may not
+/// change the settings for that.
+struct Running<'a> {
+    http: &'a Arc<Http>,
+    url: &'a str,
+    /// `None` once the query has ended.
+    id: Option<String>,
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        if let Some(id) = &self.id
+            && tokio::runtime::Handle::try_current().is_ok()
+        {
+            let http = self.http.clone();
+            let kill = http
+                .post(self.url)
+                .body(format!("KILL QUERY WHERE query_id = '{id}'"));
+            neap_tasks::spawn("cancellation of a query", async move {
+                let _ = tokio::time::timeout(KILL_TIMEOUT, http.send(kill)).await;
+            });
+        }
+    }
 }
 
 impl Query for HttpStatement {
     async fn read(&self, _: Timestamp) -> Result<Measured, PollError> {
-        let response = first_available(&self.urls, |url| {
-            self.http.send(self.http.post(url).body(self.query.clone()))
-        })
-        .await?;
+        let response = first_available(&self.urls, |url| self.run(url)).await?;
         let rows = String::from_utf8_lossy(response.success()?);
         let has_header = |name: &&str| response.header::<String>(name).is_some();
         match rows.lines().next() {

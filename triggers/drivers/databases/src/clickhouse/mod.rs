@@ -3,6 +3,7 @@
 mod http;
 mod protocol;
 
+use futures::future::BoxFuture;
 use neap_connect::{Connector, FieldError, PollError, Server, TlsOptions, first_available};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{
@@ -124,5 +125,9 @@ impl Connector for Statement {
 
     fn is_reusable(session: &Session) -> bool {
         session.0.is_reusable()
+    }
+
+    fn cancel(&self, session: Session) -> Option<BoxFuture<'static, ()>> {
+        Some(Box::pin(session.cancel()))
     }
 }

@@ -1,4 +1,6 @@
 //! The part of ClickHouse's native protocol that the trigger needs.
+//!
+//! It is ours because ClickHouse's own crate speaks only HTTP.
 
 use neap_connect::{PollError, ServerStream};
 
@@ -13,6 +15,7 @@ const HELLO: u8 = 0;
 // Packets of the client.
 const QUERY: u8 = 1;
 const NO_MORE_DATA: [u8; 12] = [2, 0, 1, 0, 2, 0xff, 0xff, 0xff, 0xff, 0, 0, 0];
+const CANCEL: u8 = 3;
 
 // Packets of the server.
 const DATA: u8 = 1;
@@ -80,6 +83,17 @@ impl Session {
                 .concat(),
             )
             .await?;
+        self.result().await
+    }
+
+    /// Ends the running query, and waits for the server to confirm it.
+    pub(super) async fn cancel(mut self) {
+        if self.0.send(&[CANCEL]).await.is_ok() {
+            let _ = self.result().await;
+        }
+    }
+
+    async fn result(&mut self) -> Result<Option<f64>, PollError> {
         let mut first_row = None;
         loop {
             match self.packet().await? {
@@ -103,10 +117,16 @@ impl Session {
             _ => return Err(not_a_number(NAME)),
         };
         let (_name, kind) = (self.text().await?, self.text().await?);
-        let nullable = kind
-            .strip_prefix("Nullable(")
-            .and_then(|kind| kind.strip_suffix(')'));
-        let kind = nullable.unwrap_or(&kind);
+        // Materialized views have such columns. They are encoded like the type that follows the function.
+        let kind = arguments_of("SimpleAggregateFunction", &kind)
+            .and_then(|arguments| arguments.split_once(", "))
+            .map_or(kind.as_str(), |(_function, kind)| kind);
+        let nullable = arguments_of("Nullable", kind);
+        let kind = match nullable {
+            // The type of a bare NULL has one unused byte for each row.
+            Some("Nothing") => "UInt8",
+            inner => inner.unwrap_or(kind),
+        };
         let column = NumberType::parse(kind).ok_or_else(|| not_a_number(NAME))?;
         let width = column.bytes;
         let nulls = self.0.read(nullable.map_or(0, |_| rows)).await?;
@@ -160,8 +180,8 @@ struct NumberType {
 impl NumberType {
     /// Parses a name such as `UInt64` or `Decimal(18, 2)`.
     fn parse(name: &str) -> Option<Self> {
-        if let Some(arguments) = name.strip_prefix("Decimal(") {
-            let (digits, scale) = arguments.strip_suffix(')')?.split_once(',')?;
+        if let Some(arguments) = arguments_of("Decimal", name) {
+            let (digits, scale) = arguments.split_once(',')?;
             return Some(Self {
                 bytes: match digits.parse::<u8>().ok()? {
                     ..=9 => 4,
@@ -185,6 +205,13 @@ impl NumberType {
             divisor: 1.0,
         })
     }
+}
+
+/// Returns what is in the parentheses of a type such as `Nullable(UInt8)`.
+fn arguments_of<'a>(family: &str, kind: &'a str) -> Option<&'a str> {
+    kind.strip_prefix(family)?
+        .strip_prefix('(')?
+        .strip_suffix(')')
 }
 
 fn texts(texts: &[&str]) -> Vec<u8> {
