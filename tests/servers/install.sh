@@ -25,9 +25,10 @@ from_maven() {
 }
 
 # from_conda PROGRAM PACKAGE=VERSION: installs a package of conda-forge, and puts the program's path into NEAP_PROGRAM.
+# The variable's name leaves out "-server".
 from_conda() {
-  local folder=$downloads/${2/=/-}
-  export "NEAP_${1^^}=$folder/env/bin/$1"
+  local folder=$downloads/${2/=/-} name=${1%-server}
+  export "NEAP_${name^^}=$folder/env/bin/$1"
   install_once "$folder" micromamba create --quiet --yes --prefix "$folder/env" --channel conda-forge "$2"
 }
 
@@ -35,6 +36,13 @@ from_conda() {
 from_debian() {
   need_packages "$@"
   PATH=$PATH:/usr/sbin hash "${@%%:*}" 2>/dev/null
+}
+
+# from_debian_13 PROGRAM VERSION PACKAGE...: like from_conda, for programs in Go of which Debian 13 has a later version.
+from_debian_13() {
+  local folder=$downloads/$1-$2 name=${1%-server}
+  export "NEAP_${name^^}=$folder/bin/$1"
+  install_once "$folder" "$neap_root/tests/servers/unpack-debian" "$folder" "${@:2}"
 }
 
 # from_npm PACKAGE VERSION: installs a package, and puts the path of its program into NEAP_PACKAGE.

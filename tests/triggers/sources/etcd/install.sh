@@ -1,2 +1,2 @@
 # shellcheck shell=bash
-from_conda etcd etcd=3.4.16
+from_debian_13 etcd 3.5 etcd-server etcd-client

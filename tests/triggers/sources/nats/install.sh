@@ -1,3 +1,2 @@
 # shellcheck shell=bash
-export NEAP_NATS=/usr/sbin/nats-server
-from_debian nats-server:nats-server && install_python
+from_debian_13 nats-server 2.10 nats-server && install_python

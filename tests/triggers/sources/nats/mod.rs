@@ -34,7 +34,7 @@ async fn row_of_nats() {
     trigger.fails(json!({"consumer": "other"}), "no such").await;
     trigger.is_cheap(1, &relay).await;
     Row {
-        peer: "real NATS",
+        peer: "real NATS 2.10",
         tls: json!({"natsServerMonitoringEndpoint": tls.address, "useHttps": true}),
         ..Row::new(&trigger, &relay, "activationLagThreshold", "")
     }

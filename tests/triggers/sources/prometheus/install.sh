@@ -1,2 +1,2 @@
 # shellcheck shell=bash
-from_debian prometheus:prometheus
+from_debian_13 prometheus 2.53 prometheus

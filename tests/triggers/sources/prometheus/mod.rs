@@ -6,13 +6,13 @@ use serde_json::json;
 
 use crate::common::http::{auth_modes, url};
 use crate::fakes::key_file;
-use crate::support::{Front, Relay, Row, World, eventually, start, unused_address};
+use crate::support::{Front, Relay, Row, World, eventually, installed, start, unused_address};
 
 #[tokio::test]
 #[ignore = "needs a server: tests/run triggers"]
 async fn row_of_prometheus() {
     let (world, address) = (World::start().await, unused_address());
-    let mut command = Command::new("prometheus");
+    let mut command = Command::new(installed("NEAP_PROMETHEUS"));
     command.args([
         "--config.file=/dev/null",
         "--storage.tsdb.path",

@@ -1,2 +1,2 @@
 # shellcheck shell=bash
-from_debian rabbitmq-server:rabbitmq-server
+from_conda rabbitmq-server rabbitmq-server=4.2.5

@@ -1,6 +1,7 @@
 //! `rabbitmq` against the real server, with both protocols.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::process::Command;
 
 use neap_triggers::testing::Process;
@@ -11,7 +12,7 @@ use tokio::net::TcpStream;
 
 use crate::fakes::SECRET;
 use crate::support::{
-    AUTHORITY, Front, Relay, Row, World, eventually, shared, start, unused_address,
+    AUTHORITY, Front, Relay, Row, World, eventually, installed, shared, start, unused_address,
 };
 
 async fn start_rabbitmq(
@@ -38,17 +39,20 @@ async fn start_rabbitmq(
         ssl_options.certfile = {cert}
         ssl_options.keyfile = {key}
         ssl_options.verify = verify_peer
+        ssl_options.fail_if_no_peer_cert = false
         ssl_cert_login_from = common_name
         auth_mechanisms.1 = PLAIN
         auth_mechanisms.2 = EXTERNAL\n"
     );
     // Erlang insists on 127.0.0.1, so these two ports depend on the process. It would leave its own epmd running.
     let epmd_port = 26_000 + 2 * (std::process::id() % 1_000) as u16;
-    let mut epmd = Command::new("epmd");
+    let programs = PathBuf::from(installed("NEAP_RABBITMQ")).with_file_name("");
+    let mut epmd = Command::new(programs.join("epmd"));
     epmd.args(["-address", "127.0.0.1", "-port", &epmd_port.to_string()]);
     let epmd = start(&mut epmd, (Ipv4Addr::LOCALHOST, epmd_port).into()).await;
-    let mut command = Command::new("/usr/lib/rabbitmq/bin/rabbitmq-server");
+    let mut command = Command::new(programs.join("../lib/rabbitmq/sbin/rabbitmq-server"));
     command
+        .env("PATH", format!("{}:/usr/bin:/bin", programs.display()))
         .current_dir(&world.directory)
         .envs(
             ["HOME", "RABBITMQ_MNESIA_BASE", "RABBITMQ_LOG_BASE"]
@@ -156,6 +160,25 @@ async fn check_counters(world: &World, amqp: SocketAddr, api: SocketAddr) {
     }
 }
 
+async fn check_queue_types(world: &World, amqp: SocketAddr, api: SocketAddr) {
+    let kinds = ["quorum", "stream"];
+    for kind in kinds {
+        let queue = json!({"name": kind, "durable": true, "auto_delete": false, "arguments": {"x-queue-type": kind}});
+        assert!(post(world, api, "definitions/%2F", &json!({"queues": [queue]})).await);
+        let message = json!({"properties": {}, "routing_key": kind, "payload": "work", "payload_encoding": "string"});
+        for _ in 0..3 {
+            assert!(post(world, api, "exchanges/%2F/amq.default/publish", &message).await);
+        }
+    }
+    for kind in kinds {
+        for (scheme, server) in [("amqp", amqp), ("http", api)] {
+            let fields =
+                json!({"host": format!("{scheme}://neap:{SECRET}@{server}/"), "queueName": kind});
+            world.trigger("rabbitmq", fields).comes_to(3.0).await;
+        }
+    }
+}
+
 async fn check_push(world: &World, amqp: SocketAddr, api: SocketAddr) {
     let fields = json!({"host": format!("amqp://neap:{SECRET}@{amqp}/"), "queueName": "orders"});
     let trigger = world
@@ -238,7 +261,7 @@ async fn rows_of_rabbitmq() {
         }
         let tls = json!({"host": format!("{scheme}s://neap:{SECRET}@{secure}"), "@tls": "enable", "@ca": AUTHORITY.ca});
         Row {
-            peer: &format!("real RabbitMQ over {scheme}"),
+            peer: &format!("real RabbitMQ 4 over {scheme}"),
             trigger: &trigger,
             relay: &relay,
             value: 7.0,
@@ -251,5 +274,6 @@ async fn rows_of_rabbitmq() {
         .await;
     }
     check_counters(&world, amqp, http).await;
+    check_queue_types(&world, amqp, http).await;
     check_push(&world, amqp, http).await;
 }

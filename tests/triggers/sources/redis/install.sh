@@ -1,2 +1,3 @@
 # shellcheck shell=bash
-from_debian redis-server:redis-server
+# The driver's own tests use Redis.
+from_conda valkey-server valkey-server=9.1.0

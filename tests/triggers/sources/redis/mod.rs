@@ -1,13 +1,16 @@
-//! The six triggers of Redis against real servers. The driver's own tests have failovers and several nodes.
+//! The six triggers of Redis against the real Valkey. The driver's own tests have failovers and several nodes.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::Command;
 
 use neap_triggers::testing::{Process, free_port, host};
 use serde_json::json;
 
 use crate::fakes::SECRET;
-use crate::support::{AUTHORITY, Front, Relay, Row, World, eventually, run, start, unused_address};
+use crate::support::{
+    AUTHORITY, Front, Relay, Row, World, eventually, installed, run, start, unused_address,
+};
 
 async fn start_redis(world: &World, config: &str, arguments: &[&str]) -> (Process, SocketAddr) {
     let address = unused_address();
@@ -16,7 +19,7 @@ async fn start_redis(world: &World, config: &str, arguments: &[&str]) -> (Proces
         &format!("{port}.conf"),
         &format!("bind {host}\nport {port}\nrequirepass {SECRET}\n{config}"),
     );
-    let mut command = Command::new("redis-server");
+    let mut command = Command::new(installed("NEAP_VALKEY"));
     (
         start(
             command
@@ -31,7 +34,8 @@ async fn start_redis(world: &World, config: &str, arguments: &[&str]) -> (Proces
 }
 
 fn call(server: SocketAddr, command: &str) -> String {
-    run(Command::new("redis-cli")
+    let client = PathBuf::from(installed("NEAP_VALKEY")).with_file_name("valkey-cli");
+    run(Command::new(client)
         .args(["-u", &format!("redis://default:{SECRET}@{server}")])
         .args(command.split(' ')))
 }
@@ -84,7 +88,7 @@ async fn rows_of_redis() {
         ] {
             let logins = json!({"password": {}, "user": {"@username": "reader", "@password": "other"}, "certificate": tls});
             Row {
-                peer: "real Redis",
+                peer: "real Valkey 9",
                 trigger: &world.trigger(&format!("{deployment}{suffix}"), fields.clone()),
                 relay: &relay,
                 value: 7.0,

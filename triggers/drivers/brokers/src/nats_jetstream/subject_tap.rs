@@ -1,5 +1,7 @@
 //! Learns of new messages from a plain subscription to their subjects. A consumer would change what a stream with interest
 //! retention keeps, and a work queue allows no second one.
+//!
+//! The client is ours because async-nats opens its own sockets, without Neap's checks of addresses and sizes.
 
 use std::sync::Arc;
 

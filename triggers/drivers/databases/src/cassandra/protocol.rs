@@ -1,4 +1,6 @@
 //! The part of Cassandra's native protocol, versions 3 and 4, that the trigger needs.
+//!
+//! It is ours because the scylla driver opens its own sockets, and its codec alone would add several crates for one query.
 
 use neap_connect::{Decoder, PollError, ServerStream};
 

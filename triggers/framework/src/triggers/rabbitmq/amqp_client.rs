@@ -1,4 +1,6 @@
 //! As much of AMQP 0-9-1 as it takes to log in, call methods and ask for the length of a queue.
+//!
+//! It is ours because lapin cannot use Neap's checked stream, and would add dozens of crates for a few methods.
 
 use neap_connect::{Decoder, FieldError, PollError, ServerStream};
 
