@@ -1,5 +1,6 @@
 //! What the tests have in common.
 
+mod blocked;
 mod counters;
 mod foreign;
 mod push;
@@ -10,6 +11,7 @@ mod servers;
 mod trigger;
 mod world;
 
+pub(crate) use blocked::round_robin;
 pub(crate) use counters::{START, partitioned, shared};
 pub(crate) use foreign::{Answer, FOREIGN};
 pub(crate) use relay::{AUTHORITY, Front, Mode, Relay, with_certificate};

@@ -1,2 +1,2 @@
 # shellcheck shell=bash
-from_debian pg_ctlcluster:postgresql
+from_debian pg_ctlcluster:postgresql pgbouncer:pgbouncer

@@ -1,5 +1,7 @@
 //! Neap against the real PostgreSQL.
 
+mod pgbouncer;
+
 use neap_driver_sql::testing::postgres;
 use neap_triggers::testing::{Authority, host};
 use serde_json::json;
@@ -83,6 +85,17 @@ async fn row_of_postgresql() {
         .fails(json!({"query": "SELECT 'NaN'::float"}), "its value is NaN")
         .await;
     check_push(&server, &trigger).await;
+    check_optional_tls(&server, &direct).await;
+}
+
+async fn check_optional_tls(server: &postgres::Postgres, trigger: &Trigger) {
+    server
+        .run("CREATE USER without_tls PASSWORD 's3cret'")
+        .await;
+    let login = |mode| json!({"userName": "without_tls", "sslmode": mode});
+    trigger.reads(login("prefer"), 7.0).await;
+    trigger.reads(login("allow"), 7.0).await;
+    trigger.fails(login("require"), "SQLSTATE 28000").await;
 }
 
 async fn check_push(server: &postgres::Postgres, trigger: &Trigger) {

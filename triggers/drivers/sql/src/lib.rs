@@ -1,6 +1,8 @@
 //! The `mysql` and `postgresql` triggers: the result of one SQL query.
 
+mod cancellation;
 mod encryption;
+mod endpoint;
 mod first_value;
 mod mysql;
 mod mysql_client;

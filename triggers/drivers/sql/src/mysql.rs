@@ -1,5 +1,6 @@
 //! The `mysql` trigger: a query of MySQL or MariaDB that returns one number.
 
+use futures::future::BoxFuture;
 use neap_connect::Connector;
 use neap_triggers::driver::{BuildResult, external_kind};
 use neap_triggers::metadata::{self, Field, Origin, Settings, Value};
@@ -89,6 +90,7 @@ impl Connector for Server<MysqlDsn> {
     async fn connect(&self) -> Result<MysqlClient, PollError> {
         let connecting = MysqlClient::connect(NAME, &self.dsn, self.network);
         let mut client = connect_within(NAME, self.dsn.timeout, connecting).await?;
+        client.identify_session().await?;
         for (name, value) in &self.dsn.variables {
             client.execute(&format!("SET {name} = {value}")).await?;
         }
@@ -102,5 +104,9 @@ impl Connector for Server<MysqlDsn> {
 
     fn is_reusable(client: &MysqlClient) -> bool {
         client.stream.is_reusable()
+    }
+
+    fn cancel(&self, client: MysqlClient) -> Option<BoxFuture<'static, ()>> {
+        Some(Box::pin(client.cancel(self.dsn.clone())))
     }
 }

@@ -1,14 +1,17 @@
 //! The part of MySQL's protocol that triggers need: a login, and queries that return one value.
 //!
-//! General clients reserve the memory that a server asks for, such as for 2^60 columns.
+//! It is ours because mysql_async opens its own sockets, and reserves memory for as many columns as a server claims.
 
+use mysql_common::packets::AuthPlugin;
 use neap_connect::{NetworkSettings, ServerStream, TlsOptions};
 use neap_triggers::PollError;
 
+use crate::cancellation::request_until;
 use crate::encryption::Encryption;
+use crate::endpoint::Endpoint;
 use crate::first_value::{FirstValue, describe_error};
 use crate::mysql_dsn::MysqlDsn;
-use crate::mysql_login::{LoginMethod, encrypt_password, with_zero};
+use crate::mysql_login::{Login, supported_method, with_zero};
 
 /// Capabilities of the client: long passwords and flags, the protocol and login of MySQL 4.1, transactions, several
 /// statements and results, and login methods.
@@ -19,6 +22,8 @@ const CONNECT_WITH_DATABASE: u32 = 1 << 3;
 const TLS: u32 = 1 << 11;
 /// Largest packet that the client accepts, as it reports it. The response has a lower limit.
 const MAX_PACKET: u32 = 1 << 24;
+/// Each may cost a signature or an encryption.
+const MAX_LOGIN_PACKETS: usize = 16;
 /// The character set `utf8mb4_general_ci`.
 const UTF8: u8 = 45;
 /// Status of a response that is followed by another one.
@@ -26,6 +31,9 @@ const MORE_RESULTS: u16 = 1 << 3;
 /// The server closes the connection because it was idle for longer than `wait_timeout`. Its SQLSTATE is the general
 /// HY000.
 const IDLE_TIMEOUT: u16 = 4031;
+/// Tells a session from those with the same ID at other servers. `host` has the client's port. It needs no privilege.
+const SESSION_QUERY: &str =
+    "SELECT CONCAT_WS(' ', @@hostname, @@port, host) FROM information_schema.processlist";
 
 /// An open connection to MySQL or MariaDB.
 pub(crate) struct MysqlClient {
@@ -33,13 +41,18 @@ pub(crate) struct MysqlClient {
     /// Number of the next packet in an exchange.
     sequence: u8,
     is_encrypted: bool,
+    endpoint: Endpoint,
+    id: u32,
+    /// The result of [`SESSION_QUERY`]. Without it, queries are not cancelled.
+    session: Option<String>,
 }
 
 /// The first message of a server.
 struct Greeting {
+    id: u32,
     capabilities: u32,
     nonce: Vec<u8>,
-    method: LoginMethod,
+    method: AuthPlugin<'static>,
 }
 
 impl MysqlClient {
@@ -50,8 +63,21 @@ impl MysqlClient {
         network: NetworkSettings,
     ) -> Result<Self, PollError> {
         let (host, port) = dsn.host_and_port();
+        let (endpoint, stream) = Endpoint::choose(source_name, network, host, port).await?;
+        Self::start(endpoint, stream, dsn).await
+    }
+
+    async fn start(
+        endpoint: Endpoint,
+        stream: ServerStream,
+        dsn: &MysqlDsn,
+    ) -> Result<Self, PollError> {
+        let (host, _) = dsn.host_and_port();
         let mut client = Self {
-            stream: ServerStream::connect(source_name, network, host, port).await?,
+            stream,
+            endpoint,
+            id: 0,
+            session: None,
             sequence: 0,
             is_encrypted: false,
         };
@@ -59,6 +85,7 @@ impl MysqlClient {
         let greeting = parse_greeting(&greeting);
         let greeting =
             greeting.ok_or_else(|| client.stream.invalid("it is not from MySQL or MariaDB"))?;
+        client.id = greeting.id;
         let mut client = client.start_tls(dsn, host, &greeting).await?;
         client.log_in(dsn, greeting).await?;
         Ok(client)
@@ -85,21 +112,17 @@ impl MysqlClient {
                 .encryption
                 .start(self.stream, host, TlsOptions::default())
                 .await?,
-            sequence: self.sequence,
             is_encrypted: true,
+            ..self
         })
     }
 
     async fn log_in(&mut self, dsn: &MysqlDsn, greeting: Greeting) -> Result<(), PollError> {
-        let Greeting {
-            mut nonce,
-            mut method,
-            ..
-        } = greeting;
+        let Greeting { nonce, method, .. } = greeting;
         let tls = if self.is_encrypted { TLS } else { 0 };
         let mut login = login_header(dsn, tls);
         login.extend(with_zero(&dsn.user));
-        let response = self.respond(method, dsn, &nonce)?;
+        let (mut exchange, response) = Login::begin(&method, dsn, &nonce, self.is_encrypted)?;
         // It has at most 64 bytes, unless it is the password.
         let length = u8::try_from(response.len());
         login.push(length.map_err(|_| self.stream.refused("the password is too long"))?);
@@ -107,9 +130,10 @@ impl MysqlClient {
         if !dsn.database.is_empty() {
             login.extend(with_zero(&dsn.database));
         }
-        login.extend(with_zero(method.name()));
+        login.extend(method.as_bytes());
+        login.push(0);
         self.send(&login).await?;
-        loop {
+        for _ in 0..MAX_LOGIN_PACKETS {
             let packet = self.receive().await?;
             match packet.as_slice() {
                 [0, ..] => {
@@ -118,41 +142,58 @@ impl MysqlClient {
                 }
                 // The account has another login method.
                 [0xfe, request @ ..] => {
-                    (method, nonce) = parse_switch(request).ok_or_else(|| {
+                    let (method, nonce) = parse_switch(request).ok_or_else(|| {
                         let reason = "the account needs a login method that is not supported";
                         self.stream.refused(reason)
                     })?;
-                    let response = self.respond(method, dsn, &nonce)?;
+                    let response;
+                    (exchange, response) = Login::begin(&method, dsn, nonce, self.is_encrypted)?;
                     self.send(&response).await?;
                 }
-                // The server knows the account's password from an earlier login, and accepts the response.
-                [1, 3] => {}
-                // It does not, and needs the password itself.
-                [1, 4] if self.is_encrypted => self.send(&with_zero(&dsn.password)).await?,
-                [1, 4] => self.send(&[2]).await?,
-                [1, key @ ..] => {
-                    let password = encrypt_password(&dsn.password, &nonce, key);
-                    let invalid = || self.stream.invalid("its public key is invalid");
-                    let password = password.ok_or_else(invalid)?;
-                    self.send(&password).await?;
+                [1, challenge @ ..] => {
+                    if let Some(response) = exchange.respond(challenge)? {
+                        self.send(&response).await?;
+                    }
                 }
-                _ => return Err(self.stream.invalid("its login is not that of MySQL")),
+                _ => break,
             }
         }
+        Err(self.stream.invalid("its login is not that of MySQL"))
     }
 
-    fn respond(
-        &self,
-        method: LoginMethod,
-        dsn: &MysqlDsn,
-        nonce: &[u8],
-    ) -> Result<Vec<u8>, PollError> {
-        if method == LoginMethod::Cleartext && !dsn.allows_cleartext {
-            return Err(self
-                .stream
-                .refused("the account needs allowCleartextPasswords=true"));
-        }
-        Ok(method.respond(&dsn.password, nonce, self.is_encrypted))
+    /// Prepares for [`Self::cancel`]. A proxy may refuse this query, or have IDs of its own.
+    pub(crate) async fn identify_session(&mut self) -> Result<(), PollError> {
+        let query = format!(
+            "{SESSION_QUERY} WHERE id = {} AND id = CONNECTION_ID()",
+            self.id
+        );
+        self.session = match self.first_value(&query).await {
+            Err(error) if !self.stream.is_reusable() => return Err(error),
+            session => session.ok(),
+        };
+        Ok(())
+    }
+
+    /// Ends the session with its running query, through a second login.
+    pub(crate) async fn cancel(mut self, dsn: MysqlDsn) {
+        let Some(session) = self.session.take() else {
+            return;
+        };
+        let (endpoint, id) = (self.endpoint.clone(), self.id);
+        let kill = || async {
+            let other = Self::start(endpoint.clone(), endpoint.connect().await?, &dsn).await;
+            let mut other = other.map_err(PollError::at_login)?;
+            // Behind a load balancer this may be another server, where the ID belongs to somebody else.
+            if other
+                .first_value(&format!("{SESSION_QUERY} WHERE id = {id}"))
+                .await?
+                == session
+            {
+                other.execute(&format!("KILL {id}")).await?;
+            }
+            Ok(())
+        };
+        request_until(kill, async { while self.receive().await.is_ok() {} }).await;
     }
 
     /// Runs `query` and returns the first column of the first row.
@@ -259,8 +300,8 @@ fn parse_greeting(packet: &[u8]) -> Option<Greeting> {
         return None;
     };
     let (_version, rest) = split_at_zero(rest)?;
-    // The number of the connection.
-    let (nonce, rest) = rest.get(4..)?.split_first_chunk::<8>()?;
+    let (id, rest) = rest.split_first_chunk()?;
+    let (nonce, rest) = rest.split_first_chunk::<8>()?;
     let [
         0,
         low1,
@@ -278,25 +319,26 @@ fn parse_greeting(packet: &[u8]) -> Option<Greeting> {
     // The length of the nonce, which is always 20, and reserved bytes.
     let (second, name) = rest.get(11..)?.split_first_chunk::<12>()?;
     Some(Greeting {
+        id: u32::from_le_bytes(*id),
         capabilities: u32::from_le_bytes([*low1, *low2, *high1, *high2]),
         nonce: [nonce.as_slice(), second].concat(),
         // If it is unknown, the server replies with the method of the account.
         method: name
             .strip_prefix(&[0])
             .and_then(split_at_zero)
-            .and_then(|(name, _)| LoginMethod::from_name(name))
-            .unwrap_or(LoginMethod::Native),
+            .and_then(|(name, _)| supported_method(name))
+            .unwrap_or(AuthPlugin::MysqlNativePassword),
     })
 }
 
 /// Returns the method and the nonce in a request to use another login method.
-fn parse_switch(request: &[u8]) -> Option<(LoginMethod, Vec<u8>)> {
+fn parse_switch(request: &[u8]) -> Option<(AuthPlugin<'static>, &[u8])> {
     let (name, nonce) = split_at_zero(request)?;
-    let method = LoginMethod::from_name(name)?;
+    let method = supported_method(name)?;
     let text = nonce
         .strip_suffix(&[0])
-        .filter(|_| method != LoginMethod::Ed25519);
-    Some((method, text.unwrap_or(nonce).to_vec()))
+        .filter(|_| method != AuthPlugin::Ed25519);
+    Some((method, text.unwrap_or(nonce)))
 }
 
 fn split_at_zero(data: &[u8]) -> Option<(&[u8], &[u8])> {

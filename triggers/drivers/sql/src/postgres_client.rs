@@ -1,6 +1,9 @@
 //! The part of PostgreSQL's protocol that triggers need: a login, and queries that return one value.
 //!
-//! General clients reserve the memory that a server asks for, up to 4 GiB for each message.
+//! It is ours, with the logins of postgres-protocol, because tokio-postgres 0.7.19 did worse in three trials:
+//! * It keeps every parameter that a server reports. 500 responses of 200 kB took 95 MiB there, and 0.3 MiB here.
+//! * It can send a key such as `TimeZone` only within `options`, which PgBouncer 1.18 refuses.
+//! * It closes the connection of a cancellation at once, so PgBouncer 1.18 lets the query run on.
 
 use neap_connect::{NetworkSettings, ServerStream};
 use neap_triggers::PollError;
@@ -10,12 +13,17 @@ use postgres_protocol::authentication::sasl::{
 };
 use postgres_protocol::message::frontend;
 
+use crate::cancellation::request_until;
 use crate::encryption::Encryption;
+use crate::endpoint::Endpoint;
 use crate::first_value::{FirstValue, describe_error};
 use crate::postgres_dsn::PostgresDsn;
 
 /// Maximum number of rounds of a login with SCRAM. The default of the server is 4,096.
 const MAX_SCRAM_ROUNDS: u32 = 100_000;
+
+/// The SQLSTATE of a login that no line of `pg_hba.conf` admits. A wrong password has another.
+const NOT_ADMITTED: &str = "28000";
 
 // Types of authentication messages.
 const LOGIN_COMPLETE: u32 = 0;
@@ -28,6 +36,17 @@ const SASL_PROOF: u32 = 12;
 /// An open connection to PostgreSQL.
 pub(crate) struct PostgresClient {
     pub(crate) stream: ServerStream,
+    route: Route,
+    /// The process ID and the secret with which a query is cancelled.
+    backend_key: Option<(i32, i32)>,
+}
+
+/// How a connection has reached its server. Some proxies choose the server by the name in the TLS handshake.
+#[derive(Clone)]
+struct Route {
+    endpoint: Endpoint,
+    /// `None` without TLS.
+    tls_name: Option<String>,
 }
 
 /// A message of the server.
@@ -52,13 +71,63 @@ impl PostgresClient {
         } else {
             (host, dsn.encryption)
         };
-        let mut stream = ServerStream::connect(source_name, network, path, port).await?;
-        if encryption != Encryption::Off {
-            stream = start_tls(stream, host, dsn).await?;
+        let (endpoint, mut stream) = Endpoint::choose(source_name, network, path, port).await?;
+        let has_tls = encryption != Encryption::Off && ask_for_tls(&mut stream, dsn).await?;
+        let mut route = Route {
+            endpoint,
+            tls_name: has_tls.then(|| host.to_owned()),
+        };
+        let may_drop_tls =
+            has_tls && encryption == Encryption::Preferred && !dsn.needs_channel_binding;
+        match Self::start(stream, route.clone(), dsn).await {
+            Err(first) if may_drop_tls && may_be_due_to_tls(&first) => {
+                route.tls_name = None;
+                let plain = Self::start(route.endpoint.connect().await?, route, dsn).await;
+                plain.map_err(|second| {
+                    if may_be_due_to_tls(&second) {
+                        first
+                    } else {
+                        second
+                    }
+                })
+            }
+            result => result,
         }
-        let mut client = Self { stream };
+    }
+
+    async fn start(
+        mut stream: ServerStream,
+        route: Route,
+        dsn: &PostgresDsn,
+    ) -> Result<Self, PollError> {
+        if let Some(name) = &route.tls_name {
+            stream = dsn
+                .encryption
+                .start(stream, name, dsn.certificates.clone())
+                .await?;
+        }
+        let mut client = Self {
+            stream,
+            route,
+            backend_key: None,
+        };
         client.log_in(dsn).await?;
         Ok(client)
+    }
+
+    /// Cancels the running query. The connection stays open meanwhile, because a pooler forgets the key with it.
+    pub(crate) async fn cancel(mut self, dsn: PostgresDsn) {
+        let Some((process, secret)) = self.backend_key else {
+            return;
+        };
+        let mut request = bytes::BytesMut::new();
+        frontend::cancel_request(process, secret, &mut request);
+        let route = self.route.clone();
+        request_until(
+            || route.deliver(&request, &dsn),
+            self.read_result(&mut None),
+        )
+        .await;
     }
 
     async fn log_in(&mut self, dsn: &PostgresDsn) -> Result<(), PollError> {
@@ -84,6 +153,12 @@ impl PostgresClient {
                     return Ok(());
                 }
                 b'E' => return Err(self.stream.refused(describe_fields(&body))),
+                b'K' => {
+                    if let ([process, secret], []) = body.as_chunks() {
+                        self.backend_key =
+                            Some((i32::from_be_bytes(*process), i32::from_be_bytes(*secret)));
+                    }
+                }
                 _ => {}
             }
         }
@@ -275,22 +350,41 @@ impl PostgresClient {
     }
 }
 
-/// Asks for TLS, and starts it if the server supports it.
-async fn start_tls(
-    mut stream: ServerStream,
-    host: &str,
-    dsn: &PostgresDsn,
-) -> Result<ServerStream, PollError> {
+impl Route {
+    /// Sends a request that needs no login, on a connection of its own.
+    async fn deliver(&self, request: &[u8], dsn: &PostgresDsn) -> Result<(), PollError> {
+        let mut stream = self.endpoint.connect().await?;
+        if let Some(name) = &self.tls_name
+            && ask_for_tls(&mut stream, dsn).await?
+        {
+            stream = dsn
+                .encryption
+                .start(stream, name, dsn.certificates.clone())
+                .await?;
+        }
+        stream.send(request).await?;
+        // PgBouncer may drop the request if the client closes first.
+        stream.readable().await
+    }
+}
+
+/// Returns whether a login might have succeeded with TLS instead of without it, or the reverse.
+fn may_be_due_to_tls(error: &PollError) -> bool {
+    match error {
+        PollError::Tls { .. } | PollError::Unreachable { .. } => true,
+        PollError::Refused { reason, .. } => reason.ends_with(NOT_ADMITTED),
+        _ => false,
+    }
+}
+
+/// Returns whether the server agrees to TLS.
+async fn ask_for_tls(stream: &mut ServerStream, dsn: &PostgresDsn) -> Result<bool, PollError> {
     let mut buffer = bytes::BytesMut::new();
     frontend::ssl_request(&mut buffer);
     stream.send(&buffer).await?;
     match stream.read_array().await? {
-        [b'S'] => {
-            dsn.encryption
-                .start(stream, host, dsn.certificates.clone())
-                .await
-        }
-        [b'N'] if dsn.encryption == Encryption::Preferred => Ok(stream),
+        [b'S'] => Ok(true),
+        [b'N'] if dsn.encryption == Encryption::Preferred => Ok(false),
         [b'N'] => Err(stream.refused("it does not support TLS")),
         _ => Err(stream.invalid("it is not from PostgreSQL")),
     }

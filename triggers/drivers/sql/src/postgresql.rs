@@ -1,5 +1,6 @@
 //! The `postgresql` trigger: a query of PostgreSQL that returns one number.
 
+use futures::future::BoxFuture;
 use neap_connect::Connector;
 use neap_triggers::driver::{BuildResult, external_kind};
 use neap_triggers::metadata::{self, Field, Origin, Settings, Value};
@@ -157,6 +158,10 @@ impl Connector for Server<PostgresLogin> {
 
     fn is_reusable(client: &PostgresClient) -> bool {
         client.stream.is_reusable()
+    }
+
+    fn cancel(&self, client: PostgresClient) -> Option<BoxFuture<'static, ()>> {
+        Some(Box::pin(client.cancel(self.dsn.base.clone())))
     }
 }
 

@@ -16,6 +16,10 @@ use tokio::net::TcpListener;
 const MYSQL_GREETING: &[u8] = b"\x45\0\0\0\x0a8\0\x01\0\0\0abcdefgh\0\xff\xf7\x2d\x02\0\xff\xdf\x15\0\0\0\0\0\0\0\0\0\0abcdefghijkl\0mysql_native_password\0";
 const MYSQL_LOGGED_IN: &[u8] = b"\x07\0\0\x02\0\0\0\x02\0\0\0";
 const POSTGRES_LOGGED_IN: &[u8] = b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I";
+// One column and the row "3".
+const MYSQL_THREE: &[u8] = b"\x01\0\0\x01\x01\x04\0\0\x02\x03def\x05\0\0\x03\xfe\0\0\x02\0\x02\0\0\x04\x013\x05\0\0\x05\xfe\0\0\x02\0";
+const POSTGRES_THREE: &[u8] =
+    b"T\0\0\0\x06\0\0D\0\0\0\x0b\0\x01\0\0\0\x013C\0\0\0\x05\0Z\0\0\0\x05I";
 const TOO_LONG: &str = "at most 262144 are allowed";
 
 fn drivers() -> TriggerContext {
@@ -116,12 +120,13 @@ async fn mysql_reserves_no_memory_for_what_a_server_claims() {
 
 #[tokio::test]
 async fn damaged_responses_end_the_poll() {
-    // One column and the row "3".
-    let mysql = b"\x01\0\0\x01\x01\x04\0\0\x02\x03def\x05\0\0\x03\xfe\0\0\x02\0\x02\0\0\x04\x013\x05\0\0\x05\xfe\0\0\x02\0";
-    let postgres = b"T\0\0\0\x06\0\0D\0\0\0\x0b\0\x01\0\0\0\x013C\0\0\0\x05\0Z\0\0\0\x05I";
+    // MySQL is first asked for its session.
     for (trigger_type, response) in [
-        ("mysql", [MYSQL_GREETING, MYSQL_LOGGED_IN, mysql].concat()),
-        ("postgresql", [POSTGRES_LOGGED_IN, postgres].concat()),
+        (
+            "mysql",
+            [MYSQL_GREETING, MYSQL_LOGGED_IN, MYSQL_THREE, MYSQL_THREE].concat(),
+        ),
+        ("postgresql", [POSTGRES_LOGGED_IN, POSTGRES_THREE].concat()),
     ] {
         let port = serve_recorded(response.clone()).await;
         let reading = poll_at(trigger_type, port).await.expect("undamaged");
@@ -193,5 +198,73 @@ async fn mysql_gets_the_password_itself_only_if_the_connection_string_allows_it(
         });
         served.expect("a login");
         assert_eq!(received.ends_with(b"s3cret\0"), is_allowed);
+    }
+}
+
+#[tokio::test]
+async fn mysql_refuses_broken_keys_and_weak_or_endless_logins() {
+    let packet = |body: &[u8]| [&[body.len() as u8, 0, 0, 0], body].concat();
+    let switch =
+        |method: &str| packet(&[b"\xfe", method.as_bytes(), b"\0abcdefghabcdefghijkl\0"].concat());
+    let key = packet(b"\x01-----BEGIN PUBLIC KEY-----\nMA==\n-----END PUBLIC KEY-----\n");
+    for (packets, reason) in [
+        (
+            vec![switch("sha256_password"), key.clone()],
+            "public key is invalid",
+        ),
+        (
+            vec![switch("caching_sha2_password"), packet(&[1, 4]), key],
+            "public key is invalid",
+        ),
+        (vec![switch("mysql_old_password")], "not supported"),
+        (
+            vec![switch("mysql_native_password"); 17],
+            "not that of MySQL",
+        ),
+    ] {
+        let port = serve_recorded([MYSQL_GREETING, &packets.concat()].concat()).await;
+        let error = poll_at("mysql", port).await.expect_err(reason);
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn mysql_is_polled_through_a_proxy_without_a_list_of_sessions() {
+    let no_such_table = b"\x09\0\0\x01\xff\x7a\x04#42S02";
+    let port =
+        serve_recorded([MYSQL_GREETING, MYSQL_LOGGED_IN, no_such_table, MYSQL_THREE].concat())
+            .await;
+    let reading = poll_at("mysql", port).await.expect("a reading");
+    assert_eq!(reading.values, [MilliValue::from_units(3)]);
+}
+
+#[tokio::test]
+async fn postgresql_goes_on_after_a_failed_handshake_only_if_tls_is_optional() {
+    for (mode, is_optional) in [("prefer", true), ("require", false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("address");
+        tokio::spawn(async move {
+            let (mut first, _) = listener.accept().await?;
+            first.read_u64().await?;
+            first.write_all(b"S").await?;
+            first.read_u8().await?;
+            // The alert of a server with an old version of TLS.
+            first.write_all(b"\x15\x03\x01\0\x02\x02\x46").await?;
+            let (mut second, _) = listener.accept().await?;
+            second
+                .write_all(&[POSTGRES_LOGGED_IN, POSTGRES_THREE].concat())
+                .await?;
+            second.read_to_end(&mut Vec::new()).await
+        });
+        let connection = format!("postgres://u:p@{address}/db?sslmode={mode}");
+        let metadata = [("query", "SELECT 3"), ("targetQueryValue", "1")];
+        let built = trigger(
+            &drivers(),
+            "postgresql",
+            &metadata,
+            &[("connection", &connection)],
+        );
+        let result = poll(&built).await;
+        assert_eq!(result.is_ok(), is_optional, "{result:?}");
     }
 }

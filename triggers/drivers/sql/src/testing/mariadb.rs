@@ -99,8 +99,14 @@ impl MariaDb {
 
     /// Runs statements as root.
     pub async fn run(&self, sql: &'static str) {
+        self.hold(sql).await;
+    }
+
+    /// Runs statements, and returns their session. It keeps its locks until it is dropped.
+    pub async fn hold(&self, sql: &'static str) -> impl Send + use<> {
         let mut connection = self.connect().await.expect("root connects");
         connection.execute(sqlx::raw_sql(sql)).await.expect(sql);
+        connection
     }
 
     async fn connect(&self) -> Result<MySqlConnection, sqlx::Error> {

@@ -24,6 +24,7 @@ pub struct Postgres {
 pub const PASSWORD: &str = r"s3cret/@: '\";
 
 const LOGIN_RULES: &str = "hostssl template1 all all cert
+hostssl all without_tls all reject
 host all all all scram-sha-256
 local all all scram-sha-256";
 
@@ -125,8 +126,14 @@ impl Postgres {
 
     /// Runs statements as the superuser.
     pub async fn run(&self, sql: &'static str) {
+        self.hold(sql).await;
+    }
+
+    /// Runs statements, and returns their session. It keeps its locks until it is dropped.
+    pub async fn hold(&self, sql: &'static str) -> impl Send + use<> {
         let mut connection = self.connect().await.expect("connects");
         connection.execute(sqlx::raw_sql(sql)).await.expect(sql);
+        connection
     }
 
     async fn connect(&self) -> Result<PgConnection, sqlx::Error> {
