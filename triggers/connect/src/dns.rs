@@ -1,123 +1,175 @@
 //! Records of the types SRV and TXT. The resolver of the system finds only addresses.
+//!
+//! Configuration, transports and decoding are hickory's. Its pool of servers is not used: that never tries TCP if UDP
+//! is blocked, and copies each address of a referral once for each of its NS records.
 
-use crate::{Decoder, NetworkConfig, PollError, ServerStream};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::future::select_ok;
+use hickory_resolver::config::{ConnectionConfig, ResolverOpts};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::net::xfer::FirstAnswer;
+use hickory_resolver::net::{DnsHandle, NetError};
+use hickory_resolver::proto::op::{DnsRequestOptions, DnsResponse, Message, Query, ResponseCode};
+use hickory_resolver::proto::rr::{Name, RData, RecordType};
+use hickory_resolver::system_conf::read_system_conf;
+use hickory_resolver::{ConnectionProvider, PoolContext, TlsConfig};
+
+use crate::failure::connection_error;
+use crate::poll_error::PollError;
+use crate::step::Step;
 
 const SOURCE_NAME: &str = "the DNS server";
-
-const TXT: u8 = 16;
-const SRV: u8 = 33;
-
+const PORT: u16 = 53;
 /// The size of MongoDB's largest replica set.
-const MAX_RECORDS: i16 = 50;
+const MAX_RECORDS: usize = 50;
+/// The head start of each server before the next one.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
+/// Time for one server and one transport, as in glibc.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Also ends a loop of pointers.
-const MAX_LABELS: usize = 128;
-
-/// A connection to a DNS server. Every method fails if the server does.
-pub struct Resolver(ServerStream);
+/// Asks DNS servers that no tenant has chosen. They may have local addresses. A look-up fails if all of them do.
+pub struct Resolver(Vec<SocketAddr>);
 
 impl Resolver {
-    /// Connects to the first server in `/etc/resolv.conf`.
+    /// Uses the servers in `/etc/resolv.conf`.
     pub async fn of_system() -> Result<Self, PollError> {
-        let config = tokio::fs::read_to_string("/etc/resolv.conf")
-            .await
-            .unwrap_or_default();
-        let server = config
-            .lines()
-            .find_map(|line| line.strip_prefix("nameserver"));
-        Self::connect(server.unwrap_or("localhost").trim(), 53).await
+        let read = tokio::task::spawn_blocking(|| read_system_conf().ok()).await;
+        let (config, _) = read.ok().flatten().ok_or_else(no_server)?;
+        let servers = config.name_servers().iter();
+        Ok(Self(
+            servers.map(|server| (server.ip, PORT).into()).collect(),
+        ))
     }
 
-    /// Connects to a server that no tenant has chosen. It may have a local address.
-    pub async fn connect(host: &str, port: u16) -> Result<Self, PollError> {
-        ServerStream::connect(SOURCE_NAME, NetworkConfig::local().settings, host, port)
-            .await
-            .map(Self)
+    /// Uses these servers, and prefers the first.
+    #[must_use]
+    pub fn at(servers: &[SocketAddr]) -> Self {
+        Self(servers.to_vec())
     }
 
     /// Returns the hosts and ports of a service, in the order of their priority.
-    pub async fn servers(&mut self, service: &str) -> Result<Vec<(String, u16)>, PollError> {
-        let message = ask(&mut self.0, service, SRV).await?;
-        let mut servers = Vec::new();
-        for mut record in answers(&message, SRV)? {
-            let [priority, _weight, port] =
-                [record.array()?, record.array()?, record.array()?].map(u16::from_be_bytes);
-            servers.push((priority, (name(&mut record, &message, MAX_LABELS)?, port)));
-        }
-        servers.sort_by_key(|(priority, _)| *priority);
-        Ok(servers.into_iter().map(|(_, server)| server).collect())
+    pub async fn servers(&self, service: &str) -> Result<Vec<(String, u16)>, PollError> {
+        Ok(self.look_up(service, RecordType::SRV).await?.servers)
     }
 
     /// Returns the texts of a name, joined.
-    pub async fn text(&mut self, name: &str) -> Result<String, PollError> {
-        let message = ask(&mut self.0, name, TXT).await?;
-        let mut text = String::new();
-        for mut record in answers(&message, TXT)? {
-            while let Ok(length) = record.u8() {
-                text += &String::from_utf8_lossy(record.bytes(length)?);
-            }
+    pub async fn text(&self, name: &str) -> Result<String, PollError> {
+        Ok(self.look_up(name, RecordType::TXT).await?.text)
+    }
+
+    async fn look_up(&self, name: &str, kind: RecordType) -> Result<Answer, PollError> {
+        if self.0.is_empty() {
+            return Err(no_server());
         }
-        Ok(text)
+        Step::Dns.begin();
+        let mut name = Name::from_ascii(name)
+            .map_err(|_| PollError::refused(SOURCE_NAME, "the name is invalid"))?;
+        name.set_fqdn(true);
+        let query = &Query::query(name, kind);
+        let mut attempts = Vec::new();
+        for (server, rank) in self.0.iter().zip(0_u32..) {
+            attempts.push(Box::pin(async move {
+                tokio::time::sleep(ATTEMPT_DELAY * rank).await;
+                ask(*server, query).await
+            }));
+        }
+        Ok(select_ok(attempts).await?.0)
     }
 }
 
-async fn ask(stream: &mut ServerStream, name: &str, kind: u8) -> Result<Vec<u8>, PollError> {
-    // One question, with recursion.
-    let mut query = vec![0, kind, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    for label in name.split('.') {
-        if !(1..64).contains(&label.len()) || name.len() > 253 {
-            return Err(stream.refused("the name is invalid"));
-        }
-        query.push(label.len() as u8);
-        query.extend(label.bytes());
+async fn ask(server: SocketAddr, query: &Query) -> Result<Answer, PollError> {
+    let response = match exchange(server, ConnectionConfig::udp(), query).await {
+        Ok(response) if !response.truncation => Ok(response),
+        _ => exchange(server, ConnectionConfig::tcp(), query).await,
+    };
+    match response {
+        Ok(response) => Answer::decode(response.as_buffer()),
+        Err(NetError::Timeout) => Err(PollError::Timeout {
+            source_name: SOURCE_NAME,
+            step: Step::Dns,
+            waited: TIMEOUT,
+        }),
+        Err(NetError::Io(error)) => Err(connection_error(
+            SOURCE_NAME,
+            &std::io::Error::from(error.kind()),
+        )),
+        Err(_) => Err(malformed()),
     }
-    query.extend([0, 0, kind, 0, 1]);
-    stream
-        .send(&[&(query.len() as u16).to_be_bytes(), &query[..]].concat())
+}
+
+async fn exchange(
+    server: SocketAddr,
+    mut transport: ConnectionConfig,
+    query: &Query,
+) -> Result<DnsResponse, NetError> {
+    transport.port = server.port();
+    let mut options = ResolverOpts::default();
+    options.timeout = TIMEOUT;
+    let context = PoolContext::new(options, TlsConfig::new()?);
+    // It owns the task of the connection.
+    let runtime = TokioRuntimeProvider::default();
+    let connection = runtime
+        .new_connection(server.ip(), &transport, &context)?
         .await?;
-    let length = u16::from_be_bytes(stream.read_array().await?);
-    stream.read(length.into()).await
+    connection
+        .lookup(query.clone(), DnsRequestOptions::default())
+        .first_answer()
+        .await
 }
 
-fn answers(message: &[u8], kind: u8) -> Result<Vec<Decoder<'_>>, PollError> {
-    let mut rest = Decoder::new(SOURCE_NAME, message);
-    let (_header, count, _other_counts) = (rest.bytes(6)?, rest.i16()?, rest.bytes(4)?);
-    let _question = (name(&mut rest, message, MAX_LABELS)?, rest.bytes(4)?);
-    let mut records = Vec::new();
-    for _ in 0..count.min(MAX_RECORDS) {
-        name(&mut rest, message, MAX_LABELS)?;
-        let (found, _class_and_ttl, length) = (rest.i16()?, rest.bytes(6)?, rest.i16()?);
-        let data = rest.bytes(length)?;
-        if found == i16::from(kind) {
-            records.push(Decoder::new(SOURCE_NAME, data));
-        }
-    }
-    Ok(records)
+/// The records in a message of a server.
+pub struct Answer {
+    servers: Vec<(String, u16)>,
+    text: String,
 }
 
-fn name(rest: &mut Decoder<'_>, message: &[u8], labels_left: usize) -> Result<String, PollError> {
-    let labels_left = labels_left.checked_sub(1).ok_or_else(|| rest.malformed())?;
-    match rest.u8()? {
-        0 => Ok(String::new()),
-        pointer @ 0xc0.. => {
-            let mut earlier = Decoder::new(SOURCE_NAME, message);
-            earlier.bytes(u16::from_be_bytes([pointer & 0x3f, rest.u8()?]))?;
-            name(&mut earlier, message, labels_left)
+impl Answer {
+    /// Fails if the message is malformed or reports a failure, which must not pass for a name without records.
+    pub fn decode(message: &[u8]) -> Result<Self, PollError> {
+        let message = Message::from_vec(message).map_err(|_| malformed())?;
+        let code = message.metadata.response_code;
+        if !matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) {
+            return Err(PollError::invalid(
+                SOURCE_NAME,
+                format!("it reports a failure, RCODE {}", u16::from(code)),
+            ));
         }
-        length => {
-            let label = String::from_utf8_lossy(rest.bytes(length)?).to_lowercase();
-            if !label
-                .chars()
-                .all(|sign| sign.is_ascii_alphanumeric() || "-_".contains(sign))
-            {
-                return Err(rest.malformed());
+        let (mut servers, mut text) = (Vec::new(), String::new());
+        for record in message.answers.iter().take(MAX_RECORDS) {
+            match &record.data {
+                // The root says that there is no such service.
+                RData::SRV(server) if !server.target.is_root() => {
+                    servers.push((server.priority, (host(&server.target)?, server.port)));
+                }
+                RData::TXT(parts) => text += &String::from_utf8_lossy(&parts.txt_data.concat()),
+                _ => {}
             }
-            let parent = name(rest, message, labels_left)?;
-            Ok(if parent.is_empty() {
-                label
-            } else {
-                format!("{label}.{parent}")
-            })
         }
+        servers.sort_by_key(|(priority, _)| *priority);
+        let servers = servers.into_iter().map(|(_, server)| server).collect();
+        Ok(Self { servers, text })
+    }
+}
+
+/// A label may have any bytes. With a dot or a slash, it could pass for another domain or for a socket.
+fn host(name: &Name) -> Result<String, PollError> {
+    let mut bytes = name.iter().flatten();
+    if !bytes.all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(byte)) {
+        return Err(malformed());
+    }
+    let labels: Vec<_> = name.iter().map(String::from_utf8_lossy).collect();
+    Ok(labels.join(".").to_lowercase())
+}
+
+fn malformed() -> PollError {
+    PollError::invalid(SOURCE_NAME, "it does not follow the protocol")
+}
+
+fn no_server() -> PollError {
+    PollError::Unreachable {
+        source_name: SOURCE_NAME,
+        reason: "/etc/resolv.conf is invalid or names none".to_owned(),
     }
 }

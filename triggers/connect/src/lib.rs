@@ -29,6 +29,7 @@ mod step;
 mod timeout;
 mod tls;
 
+#[cfg(feature = "dns")]
 pub mod dns;
 pub mod encoding;
 pub mod identity;

@@ -52,7 +52,9 @@ class Connection(socketserver.StreamRequestHandler):
                 return {"ok": 1, "conversationId": 5, "payload": bson.encode({"s": self.nonce, "h": STS})}
             case {"saslContinue": 1, "conversationId": 5, "payload": payload}:
                 self.is_logged_in = is_signed(bson.decode(payload), self.nonce)
-        return {"ok": 1, "done": True, "n": self.count} if self.is_logged_in else {"ok": 0, "code": 18}
+            case {"aggregate": _} if self.is_logged_in:
+                return {"ok": 1, "cursor": {"id": bson.Int64(0), "firstBatch": [{"_id": 1, "n": self.count}]}}
+        return {"ok": 1, "done": True} if self.is_logged_in else {"ok": 0, "code": 18}
 
     def handle(self):
         while header := self.rfile.read(21):

@@ -35,11 +35,28 @@ async fn row_of_mongodb() {
         r#"{"_id": {"$in": [null, true, {"$oid": "aaaaaaaaaaaaaaaaaaaaaaaa"}]}}"#,
         r#"{"version": {"$timestamp": {"t": 5, "i": 2}}}"#,
         r#"{"key": {"$uuid": "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"}}"#,
+        r#"{"key": {"$binary": {"base64": "qqqqqqqqqqqqqqqqqqqqqg==", "subType": "4"}}}"#,
+        r#"{"price": {"$numberDecimal": "0.1"}}"#,
+        r#"{"size.h": {"$numberDouble": 2.5}}"#,
+        r#"{"at": {"$date": "2026-01-01T01:00:00+0100"}}"#,
         r#"{"at": {"$date": "2026-01-01T00:00:00Z"}}"#,
         r#"{"state": {"$regularExpression": {"pattern": "^D", "options": "i"}}}"#,
     ] {
         trigger.reads(json!({"query": query}), 1.0).await;
     }
+    trigger
+        .reads(json!({"query": r#" {"state": "lost"}"#}), 0.0)
+        .await;
+    trigger.reads(json!({"collection": "none"}), 0.0).await;
+    // The server's profiler shows how it was asked, and by whom.
+    let named = trigger.with(
+        json!({"@connectionString": format!("mongodb://root:root@{address}/?appName=@shop@")}),
+    );
+    named.reads(json!({"query": "{}"}), 10.0).await;
+    let asked = json!({"appName": "@shop@", "command.aggregate": "orders"});
+    named
+        .reads(json!({"collection": "system.profile", "query": asked}), 1.0)
+        .await;
     let deep = "{\"a\":".repeat(5_000) + "1" + &"}".repeat(5_000);
     trigger.fails(json!({"query": deep}), "Extended JSON").await;
     trigger

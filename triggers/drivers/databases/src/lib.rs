@@ -7,6 +7,8 @@ mod clickhouse;
 mod connection_url;
 mod couchdb;
 mod etcd;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod mongodb;
 mod mssql;
 mod search;

@@ -1,5 +1,6 @@
 //! The binary protocols against servers that break them.
 
+use bson::{RawDocumentBuf, rawdoc};
 use neap_connect::PollError;
 use neap_triggers::testing::{damaged, poll, serve_recorded, trigger};
 use neap_triggers::{Reading, TriggerContext};
@@ -62,25 +63,48 @@ async fn clickhouse() {
     assert_survives_damage("clickhouse", response).await;
 }
 
-fn mongodb_reply(entries: &[u8]) -> Vec<u8> {
-    let length = entries.len() as u8 + 10;
-    [
-        &[21 + length][..],
-        &[0; 20],
-        &[length, 0, 0, 0],
-        b"\x08ok\0\x01",
-        entries,
-        &[0],
-    ]
-    .concat()
+fn mongodb_reply(document: &[u8]) -> Vec<u8> {
+    let length = 21 + document.len() as u32;
+    [&length.to_le_bytes()[..], &[0; 17], document].concat()
+}
+
+fn mongodb_cursors(cursors: &[RawDocumentBuf]) -> Vec<u8> {
+    let mut replies = mongodb_reply(rawdoc! {"ok": true, "ismaster": true}.as_bytes());
+    for cursor in cursors {
+        replies.extend(mongodb_reply(
+            rawdoc! {"ok": 1, "cursor": cursor.clone()}.as_bytes(),
+        ));
+    }
+    replies
 }
 
 fn mongodb_primary() -> Vec<u8> {
-    [
-        mongodb_reply(b"\x08ismaster\0\x01"),
-        mongodb_reply(b"\x10n\0\x07\0\0\0"),
-    ]
-    .concat()
+    mongodb_cursors(&[rawdoc! {"firstBatch": [{"n": 7}]}])
+}
+
+#[tokio::test]
+async fn an_empty_batch_of_mongodb_is_zero_only_if_it_is_the_last() {
+    let empty = |id: i64| rawdoc! {"id": id, "firstBatch": []};
+    for (cursors, expected) in [
+        (vec![empty(0)], Some(0.0)),
+        (vec![empty(5), rawdoc! {"nextBatch": [{"n": 7}]}], Some(7.0)),
+        (vec![rawdoc! {"id": 0_i64}], None),
+        ([vec![empty(5); 100], vec![empty(0)]].concat(), None),
+    ] {
+        let reading = poll_recorded("mongodb", mongodb_cursors(&cursors)).await;
+        assert_eq!(
+            reading.ok().map(|reading| reading.values[0].as_f64()),
+            expected
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_deep_reply_of_mongodb_needs_no_stack() {
+    let deep = (0..30_000).fold(rawdoc! {}, |inner, _| rawdoc! {"": inner});
+    let replies = mongodb_cursors(&[rawdoc! {"firstBatch": [{"_id": deep, "n": 7}]}]);
+    let reading = poll_recorded("mongodb", replies).await.unwrap();
+    assert_eq!(reading.values[0].as_f64(), 7.0);
 }
 
 #[tokio::test]
@@ -90,14 +114,9 @@ async fn mongodb() {
 
 #[tokio::test]
 async fn a_secondary_of_mongodb_leads_to_the_primary() {
-    let primary = format!("127.0.0.1:{}\0", serve_recorded(mongodb_primary()).await);
-    let entry = [
-        &b"\x02primary\0"[..],
-        &[primary.len() as u8, 0, 0, 0],
-        primary.as_bytes(),
-    ]
-    .concat();
-    let reading = poll_recorded("mongodb", mongodb_reply(&entry))
+    let primary = format!("127.0.0.1:{}", serve_recorded(mongodb_primary()).await);
+    let greeting = rawdoc! {"ok": 1, "primary": primary};
+    let reading = poll_recorded("mongodb", mongodb_reply(greeting.as_bytes()))
         .await
         .unwrap();
     assert_eq!(reading.values[0].as_f64(), 7.0);

@@ -1,12 +1,17 @@
 //! The part of MongoDB's protocol that the trigger needs: commands and logins.
+//!
+//! It is ours because MongoDB's driver opens its own sockets, so that no address could be checked and no reply limited.
 
+use bson::raw::cstr;
+use bson::spec::BinarySubtype;
+use bson::{RawBinaryRef, RawDocument, RawDocumentBuf, rawdoc};
 use md5::{Digest, Md5};
 use neap_connect::identity::Tokens;
 use neap_connect::{Authorizer, PollError, SaslExchange, Scram, Server, ServerStream};
 
 use super::NAME;
 use super::aws_login::AwsLogin;
-use super::bson::{Bson, Reply};
+use super::reply::{self, is_true, lists, number};
 
 const OP_MSG: u32 = 2_013;
 
@@ -16,17 +21,17 @@ const HEADER_BYTES: usize = 21;
 /// The database of users whom another system knows.
 const EXTERNAL: &str = "$external";
 const UNAUTHORIZED: i32 = 13;
-
-pub(super) type Command = Vec<(&'static str, Bson)>;
+/// A server refuses a greeting with a longer name.
+const MAX_APPLICATION_BYTES: usize = 128;
 
 /// Runs a command. After an error the connection is not used again, because another server may be the primary now.
 pub(super) async fn run(
     stream: &mut ServerStream,
     database: &str,
-    mut command: Command,
-) -> Result<Reply, PollError> {
-    command.push(("$db", Bson::text(database)));
-    let body = Bson::document(command).bytes;
+    mut command: RawDocumentBuf,
+) -> Result<RawDocumentBuf, PollError> {
+    command.append(cstr!("$db"), database);
+    let body = command.into_bytes();
     let header = [(HEADER_BYTES + body.len()) as u32, 1, 0, OP_MSG, 0].map(u32::to_le_bytes);
     stream.begin_response();
     stream
@@ -34,10 +39,10 @@ pub(super) async fn run(
         .await?;
     let length = u32::from_le_bytes(stream.read_array().await?) as usize;
     stream.read(HEADER_BYTES - 4).await?;
-    let reply = Reply(stream.read(length.saturating_sub(HEADER_BYTES)).await?);
+    let reply = reply::parse(stream.read(length.saturating_sub(HEADER_BYTES)).await?)?;
     match (
-        reply.is_true("ok"),
-        reply.number("code").map(|code| code as i32),
+        is_true(&reply, "ok"),
+        number(&reply, "code").map(|code| code as i32),
     ) {
         (true, _) => {
             stream.end_response();
@@ -64,27 +69,36 @@ pub(super) struct Login<'a> {
     pub(super) database: &'a str,
     pub(super) user: &'a str,
     pub(super) password: &'a str,
+    /// The option `appName`, in which connection strings of Cosmos DB name the account.
+    pub(super) application: Option<&'a str>,
     /// Whether the server is a load balancer, which refuses the older greeting.
     pub(super) is_load_balanced: bool,
 }
 
 impl Login<'_> {
     /// Connects, and asks for the role of the server.
-    pub(super) async fn greet(&self, server: &Server) -> Result<(ServerStream, Reply), PollError> {
+    pub(super) async fn greet(
+        &self,
+        server: &Server,
+    ) -> Result<(ServerStream, RawDocumentBuf), PollError> {
         let mut stream = server.connect().await?;
         let mut command = if self.is_load_balanced {
-            vec![
-                ("hello", Bson::integer(1)),
-                ("loadBalanced", Bson::boolean(true)),
-            ]
+            rawdoc! {"hello": 1, "loadBalanced": true}
         } else {
-            vec![("isMaster", Bson::integer(1))]
+            rawdoc! {"isMaster": 1}
         };
+        let mut client = rawdoc! {
+            "driver": {"name": "neap", "version": env!("CARGO_PKG_VERSION")},
+            "os": {"type": std::env::consts::OS},
+        };
+        if let Some(name) = self.application {
+            let name = &name[..name.floor_char_boundary(MAX_APPLICATION_BYTES)];
+            client.append(cstr!("application"), rawdoc! {"name": name});
+        }
+        command.append(cstr!("client"), client);
         if !self.user.is_empty() {
-            command.push((
-                "saslSupportedMechs",
-                Bson::text(&format!("{}.{}", self.database, self.user)),
-            ));
+            let user = format!("{}.{}", self.database, self.user);
+            command.append(cstr!("saslSupportedMechs"), user.as_str());
         }
         let greeting = run(&mut stream, "admin", command).await?;
         Ok((stream, greeting))
@@ -94,14 +108,11 @@ impl Login<'_> {
         &self,
         stream: &mut ServerStream,
         server: &Server,
-        greeting: &Reply,
+        greeting: &RawDocument,
     ) -> Result<(), PollError> {
         let scram = match self.mechanism {
             Mechanism::Certificate => {
-                let command = vec![
-                    ("authenticate", Bson::integer(1)),
-                    ("mechanism", Bson::text("MONGODB-X509")),
-                ];
+                let command = rawdoc! {"authenticate": 1, "mechanism": "MONGODB-X509"};
                 return run(stream, EXTERNAL, command).await.map(drop);
             }
             Mechanism::Plain => {
@@ -112,21 +123,21 @@ impl Login<'_> {
             Mechanism::Aws(login) => {
                 let (nonce, first) = login.begin(server)?;
                 let mut conversation = Conversation::new(stream, EXTERNAL, "MONGODB-AWS");
-                let challenge = Reply(conversation.send(&first.bytes).await?);
+                let challenge = reply::parse(conversation.send(first.as_bytes()).await?)?;
                 let proof = login.answer(&nonce, &challenge).await?;
-                return conversation.send(&proof.bytes).await.map(drop);
+                return conversation.send(proof.as_bytes()).await.map(drop);
             }
             Mechanism::Oidc(tokens) => {
                 let token = tokens.token_for(&server.host, server.port, false).await?;
-                let proof = Bson::document([("jwt", Bson::text(&token))]);
+                let proof = rawdoc! {"jwt": token};
                 let sent = Conversation::new(stream, EXTERNAL, "MONGODB-OIDC")
-                    .send(&proof.bytes)
+                    .send(proof.as_bytes())
                     .await;
                 return sent.map(drop).inspect_err(|_| tokens.discard());
             }
             _ if self.user.is_empty() => return Ok(()),
             Mechanism::Scram(Some(scram)) => *scram,
-            _ if greeting.lists("saslSupportedMechs", Scram::Sha256.mechanism()) => Scram::Sha256,
+            _ if lists(greeting, "saslSupportedMechs", Scram::Sha256.mechanism()) => Scram::Sha256,
             _ => Scram::Sha1,
         };
         let password = match scram {
@@ -151,7 +162,7 @@ impl Login<'_> {
 struct Conversation<'a> {
     stream: &'a mut ServerStream,
     database: &'a str,
-    next: Command,
+    next: RawDocumentBuf,
     is_done: bool,
 }
 
@@ -168,24 +179,24 @@ impl<'a> Conversation<'a> {
         Self {
             stream,
             database,
-            next: vec![
-                ("saslStart", Bson::integer(1)),
-                ("mechanism", Bson::text(mechanism)),
-            ],
+            next: rawdoc! {"saslStart": 1, "mechanism": mechanism},
             is_done: false,
         }
     }
 
     async fn send(&mut self, message: &[u8]) -> Result<Vec<u8>, PollError> {
         let mut command = std::mem::take(&mut self.next);
-        command.push(("payload", Bson::binary(0, message)));
+        let payload = RawBinaryRef {
+            subtype: BinarySubtype::Generic,
+            bytes: message,
+        };
+        command.append(cstr!("payload"), payload);
         let reply = run(self.stream, self.database, command).await?;
-        let id = reply.number("conversationId").unwrap_or_default() as i32;
-        self.next = vec![
-            ("saslContinue", Bson::integer(1)),
-            ("conversationId", Bson::integer(id)),
-        ];
-        self.is_done = reply.is_true("done");
-        Ok(reply.bytes("payload").unwrap_or_default().to_owned())
+        let id = number(&reply, "conversationId").unwrap_or_default() as i32;
+        self.next = rawdoc! {"saslContinue": 1, "conversationId": id};
+        self.is_done = is_true(&reply, "done");
+        Ok(reply::bytes(&reply, "payload")
+            .unwrap_or_default()
+            .to_owned())
     }
 }

@@ -1,11 +1,16 @@
 //! The `mongodb` trigger: the number of documents that match a filter.
 
 mod aws_login;
-mod bson;
 mod client;
+mod count;
+mod filter;
 mod oidc_login;
+mod reply;
 mod seed_list;
+#[cfg(test)]
+mod seed_list_test;
 
+use neap_connect::dns::Resolver;
 use neap_connect::{
     Connector, FieldError, PollError, Scram, Server, ServerStream, TlsFiles, TlsOptions,
     first_available,
@@ -17,8 +22,8 @@ use neap_triggers::driver::{
 use neap_triggers::metadata::{Field, Origin, Settings};
 
 use self::aws_login::AwsLogin;
-use self::bson::Bson;
-use self::client::{Command, Login, Mechanism, run};
+use self::client::{Login, Mechanism};
+use self::count::Count;
 use self::seed_list::SeedList;
 use crate::connection_url::{ConnectionUrl, FIELD};
 
@@ -53,9 +58,6 @@ const FIELDS: &[Field] = &[
 const DEFAULT_PORT: u16 = 27_017;
 
 const SRV_SCHEME: &str = "mongodb+srv";
-
-/// The server stops a count that no poll waits for any more.
-const MAX_MILLISECONDS: i32 = 30_000;
 
 pub(crate) fn build(config: &TriggerConfig, pools: &Pools<ServerStream>) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS, CERTIFICATE_FIELDS]);
@@ -139,9 +141,8 @@ struct Collection {
     seeds: Vec<Server>,
     mechanism: Mechanism,
     needs_primary: bool,
-    is_load_balanced: bool,
-    database: String,
-    count: Command,
+    is_load_balanced: Option<bool>,
+    count: Count,
 }
 
 impl Collection {
@@ -155,7 +156,7 @@ impl Collection {
                 ..url
             }
         };
-        let filter = Bson::parse(settings.text("query"))
+        let filter = filter::parse(settings.text("query"))
             .ok_or_else(|| settings.invalid("query", "it must be a document in Extended JSON"))?;
         let is_direct = url.flag(&["directconnection"])? == Some(true);
         let preference = url.option(&["readpreference"]).unwrap_or(if is_direct {
@@ -167,19 +168,37 @@ impl Collection {
             seeds: url.servers(NAME, config, DEFAULT_PORT, tls(config, &url, settings)?)?,
             mechanism: mechanism(config, &url)?,
             needs_primary: !is_direct && preference == "primary",
-            is_load_balanced: url.flag(&["loadbalanced"])? == Some(true),
-            database: settings.text("dbName").to_owned(),
-            count: vec![
-                ("count", Bson::text(settings.text("collection"))),
-                ("query", filter),
-                ("maxTimeMS", Bson::integer(MAX_MILLISECONDS)),
-                (
-                    "$readPreference",
-                    Bson::document([("mode", Bson::text(preference))]),
-                ),
-            ],
+            is_load_balanced: url.flag(&["loadbalanced"])?,
+            count: Count {
+                database: settings.text("dbName").to_owned(),
+                collection: settings.text("collection").to_owned(),
+                filter,
+                read_preference: preference.to_owned(),
+            },
             url,
         })
+    }
+
+    /// The options of the connection string come before those in DNS.
+    fn login<'a>(&'a self, list: &'a SeedList) -> Login<'a> {
+        let url = &self.url;
+        let default = match url.database.as_str() {
+            "" => "admin",
+            database => database,
+        };
+        Login {
+            mechanism: &self.mechanism,
+            database: url
+                .option(&["authsource"])
+                .or(list.option("authSource"))
+                .unwrap_or(default),
+            user: &url.user,
+            password: &url.password,
+            application: url.option(&["appname"]),
+            is_load_balanced: self
+                .is_load_balanced
+                .unwrap_or(list.option("loadBalanced") == Some("true")),
+        }
     }
 
     async fn connect_to(
@@ -189,12 +208,13 @@ impl Collection {
     ) -> Result<ServerStream, PollError> {
         let (mut stream, mut greeting) = login.greet(seed).await?;
         let can_answer = login.is_load_balanced
-            || greeting.is_true("ismaster")
-            || (greeting.is_true("secondary") && !self.needs_primary);
+            || reply::is_true(&greeting, "ismaster")
+            || (reply::is_true(&greeting, "secondary") && !self.needs_primary);
         let mut server = seed.clone();
         if !can_answer {
             let primary = greeting
-                .text("primary")
+                .get_str("primary")
+                .ok()
                 .and_then(|address| seed.at(address));
             server = primary.ok_or_else(|| stream.invalid("its replica set has no primary"))?;
             (stream, greeting) = login.greet(&server).await?;
@@ -212,43 +232,20 @@ impl Connector for Collection {
     type Value = Measured;
 
     async fn connect(&self) -> Result<ServerStream, PollError> {
-        let url = &self.url;
-        let (seeds, database) = match &self.seeds[..] {
-            [name] if url.scheme == SRV_SCHEME => {
-                let list = SeedList::of(&name.host).await?;
-                (
-                    list.addresses
-                        .iter()
-                        .filter_map(|address| name.at(address))
-                        .collect(),
-                    list.login_database,
-                )
+        let (seeds, list) = match &self.seeds[..] {
+            [name] if self.url.scheme == SRV_SCHEME => {
+                let list = SeedList::of(&name.host, &Resolver::of_system().await?).await?;
+                let seeds = list.addresses.iter().filter_map(|address| name.at(address));
+                (seeds.collect(), list)
             }
-            seeds => (seeds.to_vec(), None),
+            seeds => (seeds.to_vec(), SeedList::default()),
         };
-        let default = match url.database.as_str() {
-            "" => "admin",
-            database => database,
-        };
-        let login = Login {
-            mechanism: &self.mechanism,
-            database: url
-                .option(&["authsource"])
-                .or(database.as_deref())
-                .unwrap_or(default),
-            user: &url.user,
-            password: &url.password,
-            is_load_balanced: self.is_load_balanced,
-        };
+        let login = self.login(&list);
         first_available(&seeds, |seed| self.connect_to(seed, &login)).await
     }
 
     async fn query(&self, stream: &mut ServerStream) -> Result<Measured, PollError> {
-        let reply = run(stream, &self.database, self.count.clone()).await?;
-        let count = reply
-            .number("n")
-            .ok_or_else(|| stream.invalid("it has no count"))?;
-        Ok(Measured::value(count))
+        self.count.run(stream).await.map(Measured::value)
     }
 
     fn is_reusable(stream: &ServerStream) -> bool {
