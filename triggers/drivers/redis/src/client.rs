@@ -10,6 +10,7 @@ use neap_connect::{ServerStream, Step, within};
 use neap_triggers::PollError;
 use tokio::time::Instant;
 
+use crate::ranking::Attempt;
 use crate::settings::{Deployment, RedisSettings, parse_address};
 
 /// Name of the event source in errors.
@@ -21,6 +22,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
 /// Less than the timeout of a fast poll, which would close the connection to the master.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for the other sentinels, once one has named a master.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of nodes of a cluster to which a client stays connected.
 const MAX_NODES: usize = 8;
 /// Maximum number of times that a cluster sends a command to another node.
@@ -66,8 +69,6 @@ pub(crate) struct RedisClient {
     node: Node,
     /// Other nodes of the cluster. The one that was used last is at the end.
     others: Vec<Node>,
-    /// The position of the sentinel that is asked first. It stays so while it knows the master.
-    sentinel: usize,
     /// When the sentinels were last asked.
     asked_at: Instant,
     /// Whether they have named another master.
@@ -83,20 +84,23 @@ struct Node {
 }
 
 impl RedisClient {
-    /// Connects to the server in `settings`, to a node of the cluster, or to the master that a sentinel names.
+    /// Connects to the server in `settings`, to a node of the cluster, or to the master that the sentinels name.
     pub(crate) async fn connect(settings: &Arc<RedisSettings>) -> Result<Self, PollError> {
         let mut last_error = unreachable("no sentinel knows the master");
-        for (position, address) in settings.addresses.iter().enumerate() {
+        for position in settings.ranking.order() {
             let connecting = async {
-                match settings.deployment {
-                    Deployment::Single | Deployment::Cluster => {
-                        Node::connect(settings, address).await.map(Some)
-                    }
-                    Deployment::Sentinel => match find_master(settings, address).await? {
-                        Some(master) => Node::connect_to_master(settings, &master).await.map(Some),
-                        None => Ok(None),
-                    },
+                if settings.deployment != Deployment::Sentinel {
+                    let attempt = settings.ranking.attempt(position);
+                    let node = Node::connect(settings, &settings.addresses[position]).await?;
+                    attempt.succeed();
+                    return Ok(Some(node));
                 }
+                let Some((master, votes)) = agreed_master(settings, position).await? else {
+                    return Ok(None);
+                };
+                let node = Node::connect_to_master(settings, &master).await?;
+                votes.into_iter().for_each(Attempt::succeed);
+                Ok(Some(node))
             };
             // The only server has all the time of the poll.
             let connected = if settings.deployment == Deployment::Single {
@@ -110,7 +114,6 @@ impl RedisClient {
                         settings: Arc::clone(settings),
                         node,
                         others: Vec::new(),
-                        sentinel: position,
                         asked_at: Instant::now(),
                         is_replaced: false,
                     });
@@ -130,7 +133,8 @@ impl RedisClient {
         {
             return Ok(());
         }
-        let master = tokio::time::timeout(CONFIRM_TIMEOUT, Box::pin(self.ask_sentinels())).await;
+        let asking = Box::pin(ask_sentinels(&self.settings));
+        let master = tokio::time::timeout(CONFIRM_TIMEOUT, asking).await;
         Step::Query.begin();
         self.asked_at = Instant::now();
         self.is_replaced = matches!(master, Ok(Some(master)) if master != self.node.address);
@@ -138,20 +142,6 @@ impl RedisClient {
             return Err(unreachable("the sentinels name another master"));
         }
         Ok(())
-    }
-
-    async fn ask_sentinels(&mut self) -> Option<Address> {
-        let sentinels = &self.settings.addresses;
-        for _ in sentinels {
-            // Set beforehand, because a timeout cancels this function.
-            let asked = self.sentinel;
-            self.sentinel = (asked + 1) % sentinels.len();
-            if let Ok(Some(master)) = find_master(&self.settings, &sentinels[asked]).await {
-                self.sentinel = asked;
-                return Some(master);
-            }
-        }
-        None
     }
 
     /// Whether the client can be used for another command.
@@ -274,9 +264,6 @@ impl Node {
             reply = self.call(&["AUTH", "default", password]).await?;
         }
         match &reply {
-            Reply::Error(error) if error.starts_with("ERR max number of clients") => {
-                Err(unreachable("it has reached maxclients"))
-            }
             Reply::Error(error)
                 if error.starts_with("WRONGPASS") || error.starts_with("ERR invalid") =>
             {
@@ -297,8 +284,17 @@ impl Node {
         self.stream.begin_response();
         self.stream.send(command.as_bytes()).await?;
         let reply = self.read_reply(0).await?;
-        self.stream.end_response();
-        Ok(reply)
+        // Redis sends these errors on accepting a connection, and closes it. So they may follow any command.
+        match &reply {
+            Reply::Error(error) if error.starts_with("ERR max number of clients") => {
+                Err(unreachable("it has reached maxclients"))
+            }
+            Reply::Error(error) if error.starts_with("DENIED") => Err(unexpected(&reply)),
+            _ => {
+                self.stream.end_response();
+                Ok(reply)
+            }
+        }
     }
 
     /// Reads a reply, or an element of `depth` lists.
@@ -341,6 +337,47 @@ impl Node {
             })
         })
     }
+}
+
+async fn ask_sentinels(settings: &RedisSettings) -> Option<Address> {
+    for position in settings.ranking.order() {
+        if let Ok(Some((master, votes))) = agreed_master(settings, position).await {
+            votes.into_iter().for_each(Attempt::succeed);
+            return Some(master);
+        }
+    }
+    None
+}
+
+/// Asks the sentinel at `first`. If it knows a master, asks others until half of all agree, because one that is cut off
+/// with a former master still names that. Returns the master with the most votes, or the first of several, and its votes.
+async fn agreed_master(
+    settings: &RedisSettings,
+    first: usize,
+) -> Result<Option<(Address, Vec<Attempt<'_>>)>, PollError> {
+    let (sentinels, ranking) = (&settings.addresses, &settings.ranking);
+    let vote = ranking.attempt(first);
+    let Some(master) = find_master(settings, &sentinels[first]).await? else {
+        return Ok(None);
+    };
+    let mut named = vec![(master, vec![vote])];
+    let voting = async {
+        for position in ranking.order() {
+            let half = sentinels.len().div_ceil(2);
+            if position == first || named.iter().any(|(_, votes)| votes.len() >= half) {
+                continue;
+            }
+            let vote = ranking.attempt(position);
+            if let Ok(Some(master)) = find_master(settings, &sentinels[position]).await {
+                match named.iter_mut().find(|(known, _)| *known == master) {
+                    Some((_, votes)) => votes.push(vote),
+                    None => named.push((master, vec![vote])),
+                }
+            }
+        }
+    };
+    let _ = tokio::time::timeout(VOTE_TIMEOUT, Box::pin(voting)).await;
+    Ok(named.into_iter().rev().max_by_key(|(_, votes)| votes.len()))
 }
 
 /// Returns the address of the master that a sentinel knows.

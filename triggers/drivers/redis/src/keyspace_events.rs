@@ -68,6 +68,7 @@ impl Subscriber for KeyspaceEvents {
         client: &mut RedisClient,
         request: SubscriptionRequest,
     ) -> Result<bool, PollError> {
+        client.confirm_master().await?;
         let mut reply = match request {
             SubscriptionRequest::Resume => client.call(&["SUBSCRIBE", &self.channel()]).await?,
             SubscriptionRequest::Suspend => client.call(&["UNSUBSCRIBE"]).await?,

@@ -9,6 +9,7 @@ mod group;
 mod keyspace_events;
 mod length;
 mod link;
+mod ranking;
 mod settings;
 mod streams;
 mod sweeps;

@@ -3,6 +3,8 @@
 use neap_connect::{Digest, NetworkSettings, TlsOptions};
 use neap_triggers::FieldError;
 
+use crate::ranking::Ranking;
+
 /// Maximum number of addresses.
 const MAX_ADDRESSES: usize = 100;
 
@@ -23,6 +25,7 @@ pub(crate) struct RedisSettings {
     pub(crate) deployment: Deployment,
     /// Hosts and ports, whose meaning depends on the deployment type.
     pub(crate) addresses: Vec<(String, u16)>,
+    pub(crate) ranking: Ranking,
     pub(crate) database: i64,
     pub(crate) username: String,
     pub(crate) password: String,
@@ -56,9 +59,10 @@ impl RedisSettings {
                 parse_address(text)
                     .ok_or_else(|| FieldError::invalid("address", text, "it must be host:port"))
             })
-            .collect::<Result<_, _>>()?;
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(Self {
             deployment,
+            ranking: Ranking::new(addresses.len()),
             addresses,
             database: 0,
             username: String::new(),

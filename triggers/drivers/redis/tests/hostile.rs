@@ -17,6 +17,7 @@ async fn poll_at(trigger_type: &str, port: u16) -> Result<Reading, PollError> {
         ("stream", "s"),
         ("consumerGroup", "g"),
         ("lagCount", "1"),
+        ("sentinelMaster", "main"),
     ];
     poll(&trigger(&context, trigger_type, &metadata, &[])).await
 }
@@ -86,5 +87,19 @@ async fn damaged_responses_end_the_poll() {
                 response.escape_ascii()
             );
         }
+    }
+}
+
+#[tokio::test]
+async fn a_refused_connection_has_its_reason_without_a_password() {
+    for (reply, reason) in [
+        ("-ERR max number of clients reached\r\n", "maxclients"),
+        ("-DENIED protected mode\r\n", "DENIED"),
+    ] {
+        let master = serve_recorded(reply.into()).await;
+        let named = format!("*2\r\n+127.0.0.1\r\n+{master}\r\n");
+        let sentinel = serve_recorded(named.into()).await;
+        let error = poll_at("redis-sentinel", sentinel).await.unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
     }
 }

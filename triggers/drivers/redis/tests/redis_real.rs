@@ -448,8 +448,13 @@ async fn tls_uses_the_given_certificates() {
 
 fn watched_list(sentinels: &[&Redis]) -> BuiltTrigger {
     let addresses = Vec::from_iter(sentinels.iter().map(|sentinel| sentinel.address())).join(",");
+    list_behind(&addresses)
+}
+
+fn list_behind(sentinels: &str) -> BuiltTrigger {
     let metadata = [
-        ("addresses", &*addresses),
+        ("addresses", sentinels),
+        ("pushKeyspaceEvents", "true"),
         ("listName", "l"),
         ("sentinelMaster", "main"),
     ];
@@ -513,9 +518,7 @@ async fn a_master_is_read_until_a_sentinel_names_another() {
     let mut second = Redis::sentinel_of(&master, &[]).await;
     let list = watched_list(&[&first, &second]);
     let later = async || {
-        tokio::time::pause();
-        tokio::time::advance(Duration::from_secs(10)).await;
-        tokio::time::resume();
+        skip(10).await;
         value(&list).await.0
     };
     assert_eq!([later().await, later().await], [units(1); 2]);
@@ -524,4 +527,65 @@ async fn a_master_is_read_until_a_sentinel_names_another() {
     assert_eq!(later().await, units(2));
     second.kill();
     assert_eq!(later().await, units(2), "without any sentinel");
+}
+
+async fn skip(seconds: u64) {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(seconds)).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn polls_and_subscriptions_follow_the_majority_of_sentinels() {
+    let (former, master) = (server_with(&["a"]).await, server_with(&["a", "b"]).await);
+    former
+        .run(&["CONFIG", "SET", "notify-keyspace-events", "KA"])
+        .await;
+    let start = || Redis::sentinel_of(&former, &[]);
+    let sentinels = [start().await, start().await, start().await];
+    let list = watched_list(&sentinels.each_ref());
+    assert_eq!(value(&list).await.0, units(1));
+    let (push, subscribed) = (
+        polled(&list).push_source().unwrap(),
+        tokio::sync::Notify::new(),
+    );
+    let on_change = || subscribed.notify_one();
+    let mut watching = push.watch(&on_change);
+    tokio::select! {
+        () = subscribed.notified() => {}
+        result = &mut watching => panic!("{result:?}"),
+    }
+
+    let (host, port) = (host().to_string(), master.port.to_string());
+    for sentinel in &sentinels[1..] {
+        sentinel.run(&["SENTINEL", "REMOVE", "main"]).await;
+        sentinel
+            .run(&["SENTINEL", "MONITOR", "main", &host, &port, "9"])
+            .await;
+    }
+    skip(15).await;
+    let ended = tokio::time::timeout(Duration::from_secs(60), watching).await;
+    let error = ended.unwrap().unwrap_err();
+    assert!(error.to_string().contains("another master"), "{error}");
+    assert_eq!(value(&list).await.0, units(2));
+    let new = watched_list(&sentinels.each_ref());
+    assert_eq!(value(&new).await.0, units(2));
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_silent_sentinel_costs_one_poll() {
+    let master = server_with(&["a"]).await;
+    let sentinel = Redis::sentinel_of(&master, &[]).await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = silent.local_addr().unwrap();
+    let list = list_behind(&format!("{address},{}", sentinel.address()));
+    tokio::select! {
+        _ = silent.accept() => {}
+        result = poll(&list) => panic!("{result:?}"),
+    }
+    assert_eq!(value(&list).await.0, units(1));
+    let again = silent.into_std().unwrap().accept();
+    again.expect_err("it is asked last");
 }
