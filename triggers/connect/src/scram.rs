@@ -1,9 +1,11 @@
 //! The client of SCRAM (RFC 5802).
 
 use std::num::NonZeroU32;
+use std::sync::Arc;
 
 use aws_lc_rs::{digest, hmac, pbkdf2, rand};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use tokio::sync::Semaphore;
 
 use crate::poll_error::PollError;
 
@@ -18,6 +20,11 @@ pub trait SaslExchange {
     /// Sends a message, and returns the answer.
     fn exchange(&mut self, message: &str)
     -> impl Future<Output = Result<String, PollError>> + Send;
+
+    /// Returns the permits to hash a password. A client needs them if one poll logs in to many servers at once.
+    fn hashing(&self) -> Option<Arc<Semaphore>> {
+        None
+    }
 }
 
 /// A variant of SCRAM.
@@ -51,9 +58,16 @@ impl Scram {
         let challenge = server.exchange(&format!("n,,{first}")).await?;
 
         let password = password.to_owned();
-        let answer =
-            tokio::task::spawn_blocking(move || self.answer(&password, &first, &challenge)).await;
-        let Ok(Some((proof, expected))) = answer else {
+        let permit = match server.hashing() {
+            Some(hashing) => hashing.acquire_owned().await.ok(),
+            None => None,
+        };
+        let answer = tokio::task::spawn_blocking(move || {
+            // A timeout does not stop this thread.
+            let _permit = permit;
+            self.answer(&password, &first, &challenge)
+        });
+        let Ok(Some((proof, expected))) = answer.await else {
             return Err(PollError::invalid(
                 S::SOURCE_NAME,
                 "its SCRAM challenge is invalid",

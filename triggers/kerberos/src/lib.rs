@@ -20,9 +20,12 @@ mod messages;
 mod secret;
 mod ticket;
 
+use std::sync::Arc;
+
 use neap_connect::{Expiring, FieldError, PollError, SharedFile};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
+use tokio::sync::Semaphore;
 
 use crate::config::Config;
 pub use crate::gssapi::Handshake;
@@ -37,26 +40,30 @@ const CCACHE_DIRECTORY: &str = "/tmp/kerberos/ccache";
 
 /// The credentials of one client, and the way to its KDCs.
 pub struct Kerberos {
-    kdc: Kdc,
+    kdc: Arc<Kdc>,
     client: Principal,
     credentials: Credentials,
     /// The first part of the brokers' names.
     service: String,
-    granting_ticket: Expiring<Ticket>,
+    granting_ticket: Arc<Expiring<Ticket>>,
 }
 
 enum Credentials {
-    Secret(Secret),
+    Secret(Arc<Secret>),
     /// A sidecar runs `kinit`.
     Ccache(SharedFile),
 }
 
 impl Kerberos {
-    /// Reads the fields of a `kafka` trigger. Does not connect yet.
+    /// Reads the fields of a `kafka` trigger. Does not connect yet. Hashing a password takes a permit of `hashing`.
     ///
     /// # Errors
     /// If a field is too long, the keytab has no usable key, or the credential cache is not shared.
-    pub fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+    pub fn new(
+        config: &TriggerConfig,
+        settings: &Settings,
+        hashing: Arc<Semaphore>,
+    ) -> Result<Self, FieldError> {
         let mut fields = ["kerberosConfig", "keytab", "username"].into_iter();
         if let Some(field) = fields.find(|field| settings.text(field).len() > MAX_FIELD_BYTES) {
             return Err(FieldError::redacted(
@@ -70,24 +77,29 @@ impl Kerberos {
             .trim_end_matches(&format!("@{realm}"));
         let client = Principal::new(user.split('/'), realm);
         let credentials = match (settings.text("keytab"), settings.text("ccacheName")) {
-            ("", "") => Credentials::Secret(Secret::Password(settings.text("password").to_owned())),
+            ("", "") => {
+                let password = settings.text("password").to_owned();
+                Credentials::Secret(Secret::Password(password, hashing).into())
+            }
             ("", name) => Credentials::Ccache(
                 network.shared_file("ccacheName", &format!("{CCACHE_DIRECTORY}/{name}"))?,
             ),
-            (keytab, _) => Credentials::Secret(Secret::Keys(keytab::keys_of(&client, keytab)?)),
+            (keytab, _) => {
+                Credentials::Secret(Secret::Keys(keytab::keys_of(&client, keytab)?).into())
+            }
         };
         Ok(Self {
-            kdc: Kdc {
+            kdc: Arc::new(Kdc {
                 config: Config::parse(settings.text("kerberosConfig")),
                 network: network.settings(),
                 recipients: matches!(credentials, Credentials::Ccache(_))
                     .then(|| network.recipients("")),
                 failed: Default::default(),
-            },
+            }),
             client,
             credentials,
             service: settings.text_or("kerberosServiceName", "kafka").to_owned(),
-            granting_ticket: Expiring::default(),
+            granting_ticket: Arc::default(),
         })
     }
 
@@ -99,14 +111,60 @@ impl Kerberos {
         let granting = match &self.credentials {
             Credentials::Ccache(file) => ccache::granting_ticket(&file.read().await?)?,
             Credentials::Secret(secret) => {
-                self.granting_ticket
-                    .get(self.kdc.log_in(&self.client, secret))
-                    .await?
+                let (kdc, client, secret) = (self.kdc.clone(), self.client.clone(), secret.clone());
+                let login = async move { kdc.log_in(&client, &secret).await };
+                self.granting_ticket.get_detached(login).await?
             }
         };
         let ticket = self.kdc.service_ticket(granting, &self.service, host).await;
-        ticket
-            .map(Handshake)
-            .inspect_err(|_| self.granting_ticket.discard())
+        ticket.map(Handshake).inspect_err(|error| {
+            let is_away = matches!(
+                error,
+                PollError::Timeout { .. }
+                    | PollError::Unreachable { .. }
+                    | PollError::Unresolved { .. }
+            );
+            if !is_away {
+                self.granting_ticket.discard();
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use neap_triggers::TriggerContext;
+    use neap_triggers::testing::serve_recorded;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_granting_ticket_outlasts_a_kdc_that_does_not_reply() {
+        let ccache = std::fs::read("../../tests/fuzz/corpus/kerberos/ccache").unwrap();
+        let context = TriggerContext::new([]).with_local_addresses(true);
+        let network = TriggerConfig::new("kafka", context).network().settings();
+        for (reply, is_kept) in [(&b""[..], true), (b"\0\0\0\x01x", false)] {
+            let port = serve_recorded(reply.into()).await;
+            let config = format!("[realms]\nSHOP = {{\nkdc = 127.0.0.1:{port}\n}}");
+            let ticket = ccache::granting_ticket(&ccache).unwrap();
+            let kerberos = Kerberos {
+                kdc: Arc::new(Kdc {
+                    config: Config::parse(&config),
+                    network,
+                    recipients: None,
+                    failed: Default::default(),
+                }),
+                client: ticket.client.clone(),
+                credentials: Credentials::Secret(Secret::Keys(Vec::new()).into()),
+                service: "kafka".to_owned(),
+                granting_ticket: Arc::default(),
+            };
+            let get = |issued| kerberos.granting_ticket.get_detached(async { issued });
+            get(Ok((ticket, Duration::from_secs(3_600)))).await.unwrap();
+            assert!(kerberos.begin("broker").await.is_err());
+            assert_eq!(get(Err(error::malformed())).await.is_ok(), is_kept);
+        }
     }
 }

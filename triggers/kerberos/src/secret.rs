@@ -1,8 +1,10 @@
 //! What the client and the KDC both know.
 
 use std::num::NonZeroU32;
+use std::sync::Arc;
 
 use neap_connect::PollError;
+use tokio::sync::Semaphore;
 
 use crate::cipher::{Cipher, Key};
 use crate::error::{SOURCE_NAME, malformed};
@@ -13,7 +15,8 @@ use crate::ticket::Principal;
 const MAX_ROUNDS: u32 = 65_536;
 
 pub(crate) enum Secret {
-    Password(String),
+    /// With the permits to hash it.
+    Password(String, Arc<Semaphore>),
     /// The newest ones first.
     Keys(Vec<Key>),
 }
@@ -38,8 +41,8 @@ impl Secret {
             salt,
             rounds,
         } = info;
-        let password = match self {
-            Self::Password(password) => password.clone(),
+        let (password, hashing) = match self {
+            Self::Password(password, hashing) => (password.clone(), hashing.clone()),
             Self::Keys(keys) => {
                 let key = keys.iter().find(|key| key.cipher == cipher);
                 return key.cloned().ok_or_else(|| {
@@ -65,7 +68,10 @@ impl Secret {
         })?;
         let salt =
             salt.unwrap_or_else(|| format!("{}{}", client.realm, client.parts.concat()).into());
+        let permit = hashing.acquire_owned().await;
         let deriving = tokio::task::spawn_blocking(move || {
+            // A timeout does not stop this thread.
+            let _permit = permit;
             Key::from_password(cipher, &password, &salt, rounds)
         });
         deriving.await.map_err(|_| malformed())?

@@ -3,7 +3,7 @@
 use neap_connect::{Decoder, PollError, ServerStream};
 
 use crate::versions::{Api, Versions};
-use crate::wire::{Request, SOURCE_NAME, UNSUPPORTED_VERSION, check_code, no_error, text};
+use crate::wire::{Request, SOURCE_NAME, UNSUPPORTED_VERSION, no_error, text};
 
 /// Maximum size of a response in bytes. That is the metadata of 25,000 partitions with three replicas.
 const MAX_RESPONSE: usize = 1 << 20;
@@ -27,20 +27,19 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Asks for the broker's versions, which needs no login.
+    /// Asks for the broker's versions, which needs no login. A broker that refuses gets Neap's oldest ones.
     pub(crate) async fn open(address: Address, stream: ServerStream) -> Result<Self, PollError> {
         let mut broker = Self {
             address,
             stream,
             versions: Versions::none(),
         };
-        let mut code = broker.ask_versions(0).await?;
-        if code == UNSUPPORTED_VERSION {
+        if broker.ask_versions(0).await? == UNSUPPORTED_VERSION {
             // The refusal has the versions of this request itself.
             let version = broker.versions.choose(Api::ApiVersions)?;
-            code = broker.ask_versions(version).await?;
+            broker.ask_versions(version).await?;
         }
-        check_code(code).map(|()| broker)
+        Ok(broker)
     }
 
     /// Returns the error code.
@@ -49,7 +48,9 @@ impl Broker {
         let body = self.exchange(Api::ApiVersions, request).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         let code = fields.i16()?;
-        self.versions = Versions::read(fields)?;
+        if matches!(code, 0 | UNSUPPORTED_VERSION) {
+            self.versions = Versions::read(fields)?;
+        }
         Ok(code)
     }
 

@@ -1,7 +1,6 @@
 //! How to reach a Kafka cluster, and the connections that its triggers share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use neap_connect::{
@@ -10,7 +9,10 @@ use neap_connect::{
 };
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
+use crate::bootstrap::{Bootstrap, LastTimeout, is_final};
 use crate::broker::{Address, Broker, Response};
 use crate::idle::IdleGroup;
 use crate::pools::{MAX_POOLS, Pool, Pools};
@@ -38,12 +40,15 @@ const CONNECTION_KEYS: &[&str] = &[
 pub(crate) struct Clusters {
     clusters: SharedTable<Cluster>,
     pools: Arc<SharedTable<Pool>>,
+    /// Each namespace hashes one password at a time. Its servers choose the number of logins and their cost.
+    hashing: SharedTable<Semaphore>,
 }
 
 impl Default for Clusters {
     fn default() -> Self {
         Self {
             clusters: SharedTable::new(MAX_CLUSTERS, "Kafka connection"),
+            hashing: SharedTable::new(MAX_CLUSTERS, "Kafka login"),
             pools: Arc::new(SharedTable::new(MAX_POOLS, "Kafka broker")),
         }
     }
@@ -61,7 +66,9 @@ impl Clusters {
         let key = Digest::of([namespace, &login.0.to_string()]);
         self.clusters.get_or_create(namespace, key, || {
             let pools = Pools::new(self.pools.clone(), namespace, key);
-            Cluster::new(config, settings, pools)
+            let (key, create) = (Digest::of([namespace]), || Ok(Semaphore::new(1)));
+            let hashing = self.hashing.get_or_create(namespace, key, create)?;
+            Cluster::new(config, settings, pools, hashing)
         })
     }
 }
@@ -69,9 +76,7 @@ impl Clusters {
 pub(crate) struct Cluster {
     pools: Pools,
     pub(crate) idle_groups: Arc<IdleQueues<IdleGroup>>,
-    bootstrap_servers: Vec<Address>,
-    /// The bootstrap server that is asked first. It stays so while it responds.
-    first_server: AtomicUsize,
+    pub(crate) bootstrap: Bootstrap,
     network: NetworkSettings,
     allowed_hosts: Option<AllowedHosts>,
     tls: Option<TlsOptions>,
@@ -79,7 +84,12 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    fn new(config: &TriggerConfig, settings: &Settings, pools: Pools) -> Result<Self, FieldError> {
+    fn new(
+        config: &TriggerConfig,
+        settings: &Settings,
+        pools: Pools,
+        hashing: Arc<Semaphore>,
+    ) -> Result<Self, FieldError> {
         let servers = settings
             .list("bootstrapServers")
             .iter()
@@ -93,13 +103,13 @@ impl Cluster {
         Ok(Self {
             pools,
             idle_groups: Arc::default(),
-            bootstrap_servers: servers
+            bootstrap: servers
+                .map(Bootstrap::new)
                 .ok_or_else(|| settings.invalid("bootstrapServers", &allowed))?,
-            first_server: AtomicUsize::new(0),
             network: config.network().settings(),
             allowed_hosts: config.allowed_hosts.clone(),
             tls: (settings.text("tls") == "enable").then(|| settings.tls_options()),
-            sasl: Sasl::new(config, settings)?,
+            sasl: Sasl::new(config, settings, hashing)?,
         })
     }
 
@@ -115,32 +125,30 @@ impl Cluster {
             address,
             api,
             write,
+            bootstrap: None,
         };
-        self.pools.of(address).run_query(&call).await
+        self.pools.run(address, &call).await
     }
 
     /// Sends a request to any bootstrap server. If none responds, returns the last error.
     pub(crate) async fn call_any(&self, api: Api, write: Write<'_>) -> Result<Response, PollError> {
-        let first = self.first_server.load(Ordering::Relaxed);
+        let first = self.bootstrap.first();
         let mut server = first;
         loop {
-            let next = (server + 1) % self.bootstrap_servers.len();
-            let mut turn = Turn {
-                first_server: &self.first_server,
-                server,
-                next,
+            let (turn, next) = (self.bootstrap.request(server), self.bootstrap.after(server));
+            let (address, last_timeout) = &self.bootstrap.servers[server];
+            let call = Call {
+                cluster: self,
+                address,
+                api,
+                write,
+                bootstrap: Some((Instant::now(), last_timeout)),
             };
-            let result = self.call(&self.bootstrap_servers[server], api, write).await;
+            let result = self.pools.run(address, &call).await;
             if result.is_ok() {
                 turn.keep();
             }
-            // More logins could lock the account, and all servers have the same metadata.
-            if next == first
-                || matches!(
-                    result,
-                    Ok(_) | Err(PollError::Login { .. } | PollError::TooLarge { .. })
-                )
-            {
+            if next == first || is_final(&result) {
                 return result;
             }
             server = next;
@@ -180,33 +188,17 @@ impl Cluster {
             *step = own_step;
         }
         Step::Query.begin();
-        result
-    }
-}
-
-/// Makes `next` the first bootstrap server when it is dropped, which a timeout does too. So servers that hang cannot use up
-/// every poll.
-struct Turn<'a> {
-    first_server: &'a AtomicUsize,
-    server: usize,
-    next: usize,
-}
-
-impl Turn<'_> {
-    fn keep(&mut self) {
-        self.next = self.server;
-    }
-}
-
-impl Drop for Turn<'_> {
-    fn drop(&mut self) {
-        // Fails if another poll has moved on already.
-        let _ = self.first_server.compare_exchange(
-            self.server,
-            self.next,
-            Ordering::Relaxed,
-            Ordering::Relaxed,
-        );
+        // The pool would take this for a refused login. The codes for that are `Login` already.
+        result.map_err(|error| match error {
+            PollError::Refused {
+                source_name: SOURCE_NAME,
+                reason,
+            } => PollError::Unreachable {
+                source_name: SOURCE_NAME,
+                reason,
+            },
+            other => other,
+        })
     }
 }
 
@@ -219,6 +211,8 @@ struct Call<'a> {
     address: &'a Address,
     api: Api,
     write: Write<'a>,
+    /// For a bootstrap server: when it was chosen, and its last timeout.
+    bootstrap: Option<(Instant, &'a LastTimeout)>,
 }
 
 impl Connector for Call<'_> {
@@ -226,7 +220,20 @@ impl Connector for Call<'_> {
     type Value = Response;
 
     async fn connect(&self) -> Result<Broker, PollError> {
-        self.cluster.connect(self.address).await
+        // Otherwise all who have waited for the pool of a silent server would time out too, two at a time.
+        if let Some((chosen_at, last_timeout)) = self.bootstrap
+            && let Some((ended_at, error)) = &*last_timeout.lock()
+            && *ended_at > chosen_at
+        {
+            return Err(error.clone());
+        }
+        let result = self.cluster.connect(self.address).await;
+        if let Some((_, last_timeout)) = self.bootstrap
+            && let Err(error @ PollError::Timeout { .. }) = &result
+        {
+            *last_timeout.lock() = Some((Instant::now(), error.clone()));
+        }
+        result
     }
 
     async fn query(&self, broker: &mut Broker) -> Result<Response, PollError> {

@@ -6,6 +6,7 @@
 //! It asks only about the topics of a trigger and keeps no others between polls. So its memory does not grow
 //! with the size of the Kafka cluster.
 
+mod bootstrap;
 mod broker;
 mod cluster;
 mod fields;

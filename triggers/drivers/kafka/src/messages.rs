@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use neap_connect::{Decoder, PollError};
@@ -15,6 +16,8 @@ use crate::wire::{Request, SOURCE_NAME, UNKNOWN_TOPIC, check_code, name, no_erro
 
 /// Maximum number of brokers that a poll asks at once.
 const MAX_PARALLEL: usize = 16;
+/// Time that other requests get after one has failed. Cancelling them closes their connections.
+const GRACE: Duration = Duration::from_secs(1);
 
 /// Topic and index.
 pub(crate) type Partition = (Arc<str>, i32);
@@ -132,22 +135,21 @@ impl Cluster {
             let (_, partitions) = by_leader.entry(*leader).or_insert((address, Vec::new()));
             partitions.push(partition.clone());
         }
-        let (mut running, mut result) = (FuturesUnordered::new(), Ok(Offsets::new()));
+        let (mut running, mut offsets) = (FuturesUnordered::new(), Offsets::new());
         loop {
-            while result.is_ok()
-                && running.len() < MAX_PARALLEL
+            while running.len() < MAX_PARALLEL
                 && let Some((_, (leader, partitions))) = by_leader.pop_first()
             {
                 running.push(self.offsets_at(leader, partitions, end));
             }
-            // Requests run to their end after an error too, because cancelling one closes its connection.
-            let Some(listed) = running.next().await else {
-                return result;
-            };
-            result = result.and_then(|mut offsets| {
-                offsets.extend(listed?);
-                Ok(offsets)
-            });
+            match running.next().await {
+                None => return Ok(offsets),
+                Some(Ok(listed)) => offsets.extend(listed),
+                Some(Err(error)) => {
+                    let _ = tokio::time::timeout(GRACE, running.count()).await;
+                    return Err(error);
+                }
+            }
         }
     }
 

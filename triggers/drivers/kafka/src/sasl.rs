@@ -1,5 +1,7 @@
 //! Logins to brokers.
 
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use neap_connect::identity::aws::{AwsService, AwsSigner};
 use neap_connect::identity::{ClientCredentials, Tokens};
@@ -8,6 +10,7 @@ use neap_connect::{Authorizer, FieldError, PollError, SaslExchange, Scram, TlsOp
 use neap_kerberos::Kerberos;
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
+use tokio::sync::Semaphore;
 
 use crate::broker::Broker;
 use crate::fields::uses_msk_iam;
@@ -26,6 +29,7 @@ pub(crate) enum Sasl {
     },
     Scram {
         scram: Scram,
+        hashing: Arc<Semaphore>,
         user: String,
         password: String,
     },
@@ -39,7 +43,11 @@ pub(crate) enum Sasl {
 }
 
 impl Sasl {
-    pub(crate) fn new(config: &TriggerConfig, settings: &Settings) -> Result<Self, FieldError> {
+    pub(crate) fn new(
+        config: &TriggerConfig,
+        settings: &Settings,
+        hashing: Arc<Semaphore>,
+    ) -> Result<Self, FieldError> {
         let network = config.network();
         if uses_msk_iam(settings) {
             let region = settings.text("awsRegion");
@@ -60,11 +68,13 @@ impl Sasl {
             "plaintext" => Self::Plain { user, password },
             "scram_sha256" => Self::Scram {
                 scram: Scram::Sha256,
+                hashing,
                 user,
                 password,
             },
             "scram_sha512" => Self::Scram {
                 scram: Scram::Sha512,
+                hashing,
                 user,
                 password,
             },
@@ -86,7 +96,7 @@ impl Sasl {
             }
             #[cfg(feature = "kerberos")]
             "gssapi" if config.trigger_type == "kafka" => {
-                Self::Kerberos(Box::new(Kerberos::new(config, settings)?))
+                Self::Kerberos(Box::new(Kerberos::new(config, settings, hashing)?))
             }
             _ => {
                 return Err(settings.invalid(
@@ -126,11 +136,13 @@ impl Sasl {
             }
             Self::Scram {
                 scram,
+                hashing,
                 user,
                 password,
             } => {
                 broker.begin_sasl(scram.mechanism()).await?;
-                scram.log_in(broker, user, password).await
+                let mut login = ScramLogin { broker, hashing };
+                scram.log_in(&mut login, user, password).await
             }
             Self::OAuth { tokens, extensions } => {
                 let token = tokens.token_for(host, *port, is_verified).await?;
@@ -170,10 +182,19 @@ async fn send_token(
     Ok(())
 }
 
-impl SaslExchange for Broker {
-    const SOURCE_NAME: &str = SOURCE_NAME;
+struct ScramLogin<'a> {
+    broker: &'a mut Broker,
+    hashing: &'a Arc<Semaphore>,
+}
+
+impl SaslExchange for ScramLogin<'_> {
+    const SOURCE_NAME: &'static str = SOURCE_NAME;
 
     async fn exchange(&mut self, message: &str) -> Result<String, PollError> {
-        Ok(String::from_utf8_lossy(&self.authenticate(message).await?).into_owned())
+        Ok(String::from_utf8_lossy(&self.broker.authenticate(message).await?).into_owned())
+    }
+
+    fn hashing(&self) -> Option<Arc<Semaphore>> {
+        Some(self.hashing.clone())
     }
 }

@@ -10,6 +10,7 @@ use neap_triggers::metadata::Settings;
 use neap_triggers::{CheckFuture, QuickCheck, TriggerConfig};
 use parking_lot::Mutex;
 
+use crate::bootstrap::is_final;
 use crate::broker::Address;
 use crate::cluster::{Cluster, Clusters};
 use crate::fields;
@@ -207,7 +208,12 @@ impl Query for ConsumerGroup {
     async fn read(&self, now: jiff::Timestamp) -> Result<Measured, PollError> {
         // Cleared beforehand, because a timeout cancels this function. A topic that hangs must leave the sweeps.
         self.idle.set(None);
-        let (positions, coordinator) = self.positions().await?;
+        let turn = self.cluster.bootstrap.poll();
+        let result = self.positions().await;
+        if is_final(&result) {
+            turn.keep();
+        }
+        let (positions, coordinator) = result?;
         let (lag, is_active) = self.measure(&positions, now);
         let counters = self.wants_counters.then(|| self.rules.counters(&positions));
         let idle = (!is_active).then(|| self.as_idle(positions, coordinator, lag));

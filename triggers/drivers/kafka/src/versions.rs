@@ -57,15 +57,13 @@ impl Versions {
     /// Returns the oldest common version. Newer ones only add fields, so that fewer partitions fit into a response.
     pub(crate) fn choose(&self, api: Api) -> Result<i16, PollError> {
         let (own_first, own_last) = api.range();
-        let offered = match self.0[api as usize] {
-            Some((first, last)) if first.max(own_first) <= last.min(own_last) => {
-                return Ok(first.max(own_first));
-            }
-            Some((first, last)) => format!("versions {first} to {last}"),
-            None => "no version".to_owned(),
-        };
+        // As in KEDA, a request that a server or proxy does not list is sent anyway.
+        let (first, last) = self.0[api as usize].unwrap_or((own_first, own_last));
+        if first.max(own_first) <= last.min(own_last) {
+            return Ok(first.max(own_first));
+        }
         let reason = format!(
-            "the broker has {offered} of the request {api:?}, and Neap has {own_first} to {own_last}"
+            "the broker has versions {first} to {last} of the request {api:?}, and Neap has {own_first} to {own_last}"
         );
         Err(PollError::invalid(SOURCE_NAME, reason))
     }

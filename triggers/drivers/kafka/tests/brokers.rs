@@ -6,6 +6,7 @@ mod support;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use neap_triggers::testing::{poll, poll_within, trigger};
 use neap_triggers::{BuiltTrigger, PollError, TriggerContext};
 use neap_units::MilliValue;
@@ -16,6 +17,9 @@ use tokio::sync::watch;
 
 const LIST_OFFSETS: u8 = 2;
 const METADATA: u8 = 3;
+const FIND_COORDINATOR: u8 = 10;
+const SASL_HANDSHAKE: u8 = 17;
+const API_VERSIONS: u8 = 18;
 
 struct State {
     versions: Vec<[i16; 3]>,
@@ -25,6 +29,8 @@ struct State {
     held: usize,
     /// The broker that has lost its partition.
     former_leader: Option<usize>,
+    /// A broker, and the kind of request to which it responds with the error code -1.
+    failing: Option<(usize, u8)>,
     logins: Vec<u32>,
 }
 
@@ -53,6 +59,7 @@ impl Fake {
                 holds: |_, _| false,
                 held: 0,
                 former_leader: None,
+                failing: None,
                 logins: vec![0; brokers],
             }),
             context: TriggerContext::new(neap_driver_kafka::triggers()).with_local_addresses(true),
@@ -93,6 +100,7 @@ impl Fake {
         };
         let count = self.ports.len();
         match key {
+            _ if self.state.borrow().failing == Some((id, key)) => vec![0xff; 6],
             LIST_OFFSETS => {
                 let is_leader = self.state.borrow().former_leader != Some(id);
                 let code = [0, if is_leader { 0 } else { 6 }];
@@ -116,10 +124,8 @@ impl Fake {
                 );
                 body
             }
-            // FindCoordinator
-            10 => [vec![0; 8], broker(0)].concat(),
-            // ApiVersions
-            18 => {
+            FIND_COORDINATOR => [vec![0; 8], broker(0)].concat(),
+            API_VERSIONS => {
                 let versions = &self.state.borrow().versions;
                 match versions
                     .iter()
@@ -137,6 +143,11 @@ impl Fake {
             // OffsetFetch and SaslHandshake
             _ => vec![0; 10],
         }
+    }
+
+    fn fail(&self, id: usize, key: u8) {
+        self.state
+            .send_modify(|state| state.failing = Some((id, key)));
     }
 
     fn hold(&self, holds: fn(usize, u8) -> bool) {
@@ -160,15 +171,22 @@ impl Fake {
     }
 
     fn group(&self, partitions: &str) -> BuiltTrigger {
-        let servers = format!("127.0.0.1:{},127.0.0.1:{}", self.ports[0], self.ports[1]);
+        self.group_at(&[0, 1], partitions, "plaintext", "neap")
+    }
+
+    fn group_at(&self, ids: &[usize], partitions: &str, sasl: &str, user: &str) -> BuiltTrigger {
+        let servers = ids
+            .iter()
+            .map(|id| format!("127.0.0.1:{}", self.ports[*id]));
+        let servers = Vec::from_iter(servers).join(",");
         let metadata = [
             ("bootstrapServers", &*servers),
             ("consumerGroup", "g"),
             ("topic", "t"),
             ("partitionLimitation", partitions),
-            ("sasl", "plaintext"),
+            ("sasl", sasl),
         ];
-        let auth = [("username", "neap"), ("password", "s3cret")];
+        let auth = [("username", user), ("password", "s3cret")];
         trigger(&self.context, "kafka", &metadata, &auth)
     }
 }
@@ -196,8 +214,8 @@ async fn without_a_common_version_the_error_names_the_request_and_both_ranges() 
         ),
         (
             36,
-            None,
-            "no version of the request SaslAuthenticate, and Neap has 0 to 1",
+            Some([2, 3]),
+            "versions 2 to 3 of the request SaslAuthenticate, and Neap has 0 to 1",
         ),
         (
             3,
@@ -271,4 +289,92 @@ async fn a_bootstrap_server_that_hangs_costs_one_poll() {
     fake.until_held(1, poll(&group)).await;
     assert_lag(&group, 2).await;
     assert_lag(&group, 2).await;
+}
+
+async fn skip(seconds: u64) {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(seconds)).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn polls_that_wait_for_a_silent_bootstrap_server_share_its_timeout() {
+    let fake = Fake::start(3).await;
+    let group = fake.group_at(&[2, 0], "0-1", "plaintext", "neap");
+    fake.hold(|id, _| id == 2);
+    let mut polls = join_all((0..20).map(|_| poll_within(&group, Duration::from_secs(60))));
+    fake.until_held(2, &mut polls).await;
+    skip(10).await;
+    assert_eq!(polls.await.into_iter().find_map(Result::err), None);
+    assert_eq!(fake.state.borrow().held, 2);
+}
+
+#[tokio::test]
+async fn a_failed_poll_changes_the_bootstrap_server_once_a_minute() {
+    let fake = Fake::start(2).await;
+    let group = fake.group("");
+    fake.fail(0, FIND_COORDINATOR);
+    poll(&group).await.unwrap_err();
+    assert_lag(&group, 2).await;
+    fake.fail(1, FIND_COORDINATOR);
+    poll(&group).await.unwrap_err();
+    skip(60).await;
+    poll(&group).await.unwrap_err();
+    assert_lag(&group, 2).await;
+}
+
+#[tokio::test]
+async fn a_fault_of_a_bootstrap_server_is_no_refused_login() {
+    let fake = Fake::start(3).await;
+    fake.fail(2, SASL_HANDSHAKE);
+    assert_lag(&fake.group_at(&[2, 0], "0-1", "plaintext", "neap"), 2).await;
+}
+
+#[tokio::test]
+async fn brokers_need_not_list_their_versions() {
+    let fake = Fake::start(2).await;
+    fake.state.send_modify(|state| state.versions.clear());
+    fake.fail(1, API_VERSIONS);
+    assert_lag(&fake.group(""), 2).await;
+}
+
+#[tokio::test]
+async fn a_broker_that_hangs_does_not_hide_a_refusal() {
+    let fake = Fake::start(3).await;
+    fake.hold(|id, key| (id, key) == (2, LIST_OFFSETS));
+    fake.state
+        .send_modify(|state| state.former_leader = Some(1));
+    let refusal = PollError::refused("kafka", "NOT_LEADER_OR_FOLLOWER");
+    assert_eq!(poll(&fake.group("")).await, Err(refusal));
+}
+
+#[test]
+fn a_namespace_hashes_one_password_at_a_time() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().max_blocking_threads(1).build();
+    // Queues a job that keeps the only thread until the result is dropped.
+    let block = || {
+        let (sender, receiver) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || receiver.recv());
+        sender
+    };
+    let settle = || tokio::time::sleep(Duration::from_millis(200));
+    runtime.unwrap().block_on(async {
+        let (fake, before) = (Fake::start(1).await, block());
+        let polls = ["a", "b", "c"].map(|user| {
+            let group = fake.group_at(&[0], "", "scram_sha512", user);
+            tokio::spawn(async move { poll(&group).await })
+        });
+        fake.until(|state| state.logins == [3]).await;
+        settle().await;
+        let behind = block();
+        drop(before);
+        settle().await;
+        assert!(polls.iter().filter(|poll| poll.is_finished()).count() <= 1);
+        drop(behind);
+        for poll in polls {
+            let error = poll.await.unwrap().unwrap_err().to_string();
+            assert!(error.contains("SCRAM challenge"), "{error}");
+        }
+    });
 }
