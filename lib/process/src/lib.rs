@@ -6,7 +6,11 @@ use std::io;
 use clap::ValueEnum;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use tracing::Dispatch;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
 /// Filter of log lines unless `NEAP_LOG` has one.
 const DEFAULT_FILTER: &str = "info,openraft=warn";
@@ -59,11 +63,36 @@ pub fn init(format: LogFormat) -> Result<CancellationToken, InitError> {
 fn init_log(format: LogFormat) {
     let filter =
         EnvFilter::try_from_env("NEAP_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
+    new_log(format, filter).init();
+}
+
+fn new_log(format: LogFormat, filter: EnvFilter) -> Dispatch {
+    // sspi logs the messages of NTLM, with which a password can be guessed. No filter may turn that on.
+    let no_secrets = filter_fn(|line| !line.target().starts_with("sspi"));
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr);
     match format {
-        LogFormat::Text => log.with_ansi(false).init(),
-        LogFormat::Json => log.json().init(),
+        LogFormat::Text => log.with_ansi(false).finish().with(no_secrets).into(),
+        LogFormat::Json => log.json().finish().with(no_secrets).into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, enabled};
+
+    use super::*;
+
+    #[test]
+    fn no_filter_shows_the_messages_of_ntlm() {
+        for format in [LogFormat::Text, LogFormat::Json] {
+            let log = new_log(format, EnvFilter::new("trace,sspi::ntlm=trace,quiet=info"));
+            tracing::dispatcher::with_default(&log, || {
+                assert!(enabled!(target: "neap", Level::TRACE));
+                assert!(!enabled!(target: "quiet", Level::TRACE));
+                assert!(!enabled!(target: "sspi::ntlm", Level::TRACE));
+            });
+        }
     }
 }
