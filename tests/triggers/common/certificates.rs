@@ -96,8 +96,9 @@ async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
         ("-legacy -keyex -LMK -CSP provider -name neap", "open"),
         ("-legacy -descert -iter 10000", "open"),
         ("-nomac", "open"),
-        // Only the MAC shows a wrong password.
-        ("-keypbe NONE -certpbe NONE", "open"),
+        // The library could not check these MACs.
+        ("-macalg sha3-256", "open"),
+        ("", "open\u{1f511}"),
         ("", "open"),
         ("-legacy", "open"),
         ("-legacy -descert", ""),
@@ -108,11 +109,18 @@ async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
             .fails(login(&file, "wrong"), "clientCertificatePassword")
             .await;
     }
+    // Only the MAC has a password, and it is ignored with all its rounds.
+    let plain = pkcs12("-keypbe NONE -certpbe NONE -iter 100000", "open");
+    trigger.reads(login(&plain, "other"), 7.0).await;
+    let emoji = "\u{1f511}";
+    trigger
+        .fails(login(&pkcs12("-legacy", emoji), emoji), "above U+FFFF")
+        .await;
     // No single part exceeds the limit.
     trigger
         .fails(
-            login(&pkcs12("-legacy -iter 15000", ""), ""),
-            "at most 50000 rounds for all parts",
+            login(&pkcs12("-legacy -iter 25000", ""), ""),
+            "at most 60000 rounds for all parts",
         )
         .await;
 }

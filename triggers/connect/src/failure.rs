@@ -47,6 +47,9 @@ pub fn connection_error(source_name: &'static str, error: &(dyn Error + 'static)
 fn describe_tls(error: &TlsError) -> &'static str {
     match error {
         TlsError::InvalidCertificate(error) => match error {
+            CertificateError::ApplicationVerificationFailure => {
+                "its certificate is not the one that the connection string names"
+            }
             CertificateError::UnknownIssuer => {
                 "the authority of its certificate is unknown; give it as ca in the TriggerAuthentication"
             }

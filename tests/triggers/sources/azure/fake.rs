@@ -16,6 +16,10 @@ pub(crate) fn entra(request: &Request) -> Reply {
             .ends_with(":jwt-bearer");
     admit(match request.form("client_id").as_str() {
         "neap" => is_pod || request.form("client_secret") == SECRET,
+        // As long as the token of a member of many groups.
+        "long" if is_pod => {
+            return reply(json!({"access_token": "0123456789".repeat(1_000), "expires_in": 3599}));
+        }
         client => has_certificate(client, &request.form("client_assertion")),
     })?;
     reply(json!({"access_token": request.form("scope"), "expires_in": 3599}))

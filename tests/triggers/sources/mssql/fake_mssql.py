@@ -1,6 +1,7 @@
 """A fake of SQL Server, written from the specification of TDS. The arguments are host, port, and certificate with key.
 
 Words that may follow: `strict` for TDS 8, `browser` to answer at UDP port 1434, and `to=HOST:PORT` to redirect everybody.
+`password=TEXT` and `token=TEXT` replace those that it expects.
 pyspnego checks the logins of Windows against NTLM_USER_FILE.
 """
 
@@ -15,6 +16,7 @@ import spnego
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 OPTIONS = dict(word.partition("=")[::2] for word in sys.argv[4:])
 STRICT = "strict" in OPTIONS
+TOKEN = OPTIONS.get("token", "https://database.windows.net/.default")
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 TLS.maximum_version = ssl.TLSVersion.TLSv1_3 if STRICT else ssl.TLSVersion.TLSv1_2
 TLS.set_alpn_protocols(["tds/8.0"])
@@ -25,10 +27,12 @@ TLS.load_cert_chain(sys.argv[3])
 RESPONSE, PRELOGIN = 4, 18
 DONE = b"\xfd" + bytes(12)
 LOGGED_IN = b"\xad\x0a\0\x01\x74\0\0\x04" + bytes(5)
+WAS_RESET = b"\xe3\x03\0\x12\0\0"
 SMALL_PACKETS = b"\xe3\x11\0\x04\x03" + "512".encode("utf-16le") + b"\x04" + "4096".encode("utf-16le")
 # The type of the column, and the row.
 RESULTS = {
     "SELECT COUNT(*) FROM orders": (b"\x26\x04", b"\xd1\x04" + pack("<i", 7)),
+    "SELECT 1 n INTO #t; SELECT n FROM #t": (b"\x38", b"\xd1" + pack("<i", 1)),
     "SELECT 300": (b"\x38", b"\xd1" + pack("<i", 300)),
     "SELECT 2.5": (b"\x6c\x05\x02\x01", b"\xd1\x05\x01" + pack("<i", 25)),
     "SELECT 5e-1": (b"\x6d\x08", b"\xd1\x08" + pack("<d", 0.5)),
@@ -57,10 +61,11 @@ def answer_login(message):
 
     if message[27] & 0x10:
         feature = message[unpack_from("<I", part(56))[0] :]
-        is_known = feature[0] == 2 and feature[10:-1].decode("utf-16le") == "https://database.windows.net/.default"
+        is_known = feature[0] == 2 and feature[10:-1].decode("utf-16le") == TOKEN
+        assert unpack_from("<IxI", feature, 1) == (len(feature) - 6, len(feature) - 11), "the sizes of the feature and the token"
     else:
         password = bytes(((byte ^ 0xA5) * 0x101 >> 4) & 0xFF for byte in part(44))
-        is_known = (part(40) + password).decode("utf-16le") == "neaps3cret"
+        is_known = (part(40) + password).decode("utf-16le") == "neap" + OPTIONS.get("password", "s3cret")
     database = part(68).decode("utf-16le")
     if database == "moved" and not part(52).decode("utf-16le").endswith("\\worker"):
         return redirect(HOST, PORT)
@@ -102,7 +107,10 @@ class Connection(socketserver.StreamRequestHandler):
     def receive(self):
         _, status, length = unpack_from(">BBH", self.read(8))
         assert length <= self.packet_bytes if status & 1 else length == self.packet_bytes
-        return self.read(length - 8) + (b"" if status & 1 else self.receive())
+        message = self.read(length - 8) + (b"" if status & 1 else self.receive())
+        # Only the first packet counts.
+        self.resets = status & 8
+        return message
 
     def send(self, message, kind=RESPONSE):
         (self.tls or self.wfile).write(pack(">BBHI", kind, 1, len(message) + 8, 0) + message)
@@ -149,8 +157,14 @@ class Connection(socketserver.StreamRequestHandler):
         self.send(answer + DONE)
         if answer.endswith(SMALL_PACKETS):
             self.packet_bytes = 512
+        has_table = False
         while True:
-            self.send(answer_batch(self.receive()) + DONE)
+            batch = self.receive()
+            has_table = has_table and not self.resets
+            creates_table = "INTO #t".encode("utf-16le") in batch
+            answer = error(2714) if creates_table and has_table else answer_batch(batch)
+            has_table |= creates_table
+            self.send((WAS_RESET if self.resets else b"") + answer + DONE)
 
 
 class Browser(socketserver.DatagramRequestHandler):

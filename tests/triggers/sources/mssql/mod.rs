@@ -109,6 +109,116 @@ async fn credentials_follow_redirects_only_to_allowed_hosts() {
 
 #[tokio::test]
 #[ignore = "needs a server: tests/run triggers"]
+async fn a_token_may_be_longer_than_a_packet() {
+    let mut world = World::start().await;
+    world.variables.insert("AZURE_CLIENT_ID", "long".into());
+    let (_server, address) = fake(&world, &format!("token={}", "0123456789".repeat(1_000))).await;
+    let world = world.trusting(&address.to_string());
+    let trigger = world
+        .example("mssql")
+        .with(url(address, "TrustServerCertificate=true"));
+    trigger
+        .reads(json!({"@provider": "azure-workload"}), 7.0)
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn each_query_has_a_clean_session() {
+    let world = World::start().await;
+    let (_server, address) = fake(&world, "").await;
+    let query = format!("SELECT 1 n INTO #t;{}SELECT n FROM #t", " ".repeat(3_000));
+    let trigger = world
+        .example("mssql")
+        .with(url(address, ""))
+        .with(json!({"query": query}));
+    for _ in 0..2 {
+        assert_eq!(trigger.value().await, 1.0);
+    }
+}
+
+/// Starts the fake with a certificate for `*.sql.test`, which is in the file `own.pem`.
+async fn fake_with_wildcard(world: &World) -> (Process, SocketAddr) {
+    world.write("key", &AUTHORITY.server.key);
+    let pem =
+        world.openssl("req -x509 -key key -subj /CN=own -addext subjectAltName=DNS:*.sql.test");
+    world.write("own.pem", &pem);
+    fake_with(world, &(pem + &AUTHORITY.server.key), "").await
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn a_pinned_certificate_is_never_ignored() {
+    let world = World::start().await;
+    let (_own, own) = fake_with_wildcard(&world).await;
+    let (_other, other) = fake(&world, "").await;
+    world.openssl("x509 -in own.pem -outform der -out own.der");
+    let trigger = world.example("mssql");
+    for options in ["", "encrypt=true", "TrustServerCertificate=true"] {
+        let pin = |file| format!("serverCertificate={}&{options}", world.path(file));
+        for file in ["own.pem", "own.der"] {
+            trigger.reads(url(own, &pin(file)), 7.0).await;
+        }
+        for file in ["own.pem", "ca"] {
+            trigger
+                .fails(url(other, &pin(file)), "is not the one")
+                .await;
+        }
+    }
+    let file = world.path("own.pem");
+    let plain = format!("encrypt=disable&serverCertificate={file}");
+    trigger.fails(url(own, &plain), "has no TLS").await;
+    trigger.reads(url(other, "encrypt=false"), 7.0).await;
+    let authority = format!("encrypt=false&certificate={file}");
+    trigger.fails(url(other, &authority), "TLS: ").await;
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn a_wildcard_allows_its_certificate_and_that_of_the_host() {
+    let world = World::start().await;
+    let (_own, own) = fake_with_wildcard(&world).await;
+    let (_other, other) = fake(&world, "").await;
+    let trigger = world.example("mssql");
+    let options = |domain, file| {
+        format!(
+            "encrypt=true&hostNameInCertificate=*.{domain}&certificate={}",
+            world.path(file)
+        )
+    };
+    trigger
+        .reads(url(own, &options("sql.test", "own.pem")), 7.0)
+        .await;
+    trigger
+        .reads(url(other, &options("sql.test", "ca")), 7.0)
+        .await;
+    trigger
+        .fails(url(own, &options("other.test", "own.pem")), "TLS: ")
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
+async fn a_password_may_begin_with_a_brace() {
+    let world = World::start().await;
+    for (written, password) in [
+        ("{x9", "{x9"),
+        ("{a}b", "{a}b"),
+        ("{a;}}b} ", "a;}b"),
+        ("\"{a}\"", "{a}"),
+    ] {
+        let (_server, address) = fake(&world, &format!("password={password}")).await;
+        let (host, port) = (address.ip(), address.port());
+        let pairs = format!("Server={host},{port};User ID=neap;Password={written};Database=shop");
+        world
+            .example("mssql")
+            .reads(json!({"@connectionString": pairs}), 7.0)
+            .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a server: tests/run triggers"]
 async fn row_of_mssql() {
     let world = World::start().await;
     let (_server, address) = fake(&world, "browser").await;

@@ -2,8 +2,8 @@
 
 use aws_lc_rs::digest::{SHA256, SHA384, SHA512, digest};
 use rustls::pki_types::CertificateDer;
-use yasna::{ASN1Result, BERReader};
 
+use super::der::{fields, kind};
 use super::verifier::has_usable_key;
 
 /// Returns the binding `tls-server-end-point` (RFC 5929): the certificate, hashed as in its own signature.
@@ -12,17 +12,8 @@ pub(crate) fn server_end_point(certificate: &CertificateDer<'_>) -> Option<Box<[
     if !has_usable_key(certificate) {
         return None;
     }
-    let (_content, signed_with, _signature) = yasna::parse_der(certificate, |der| {
-        der.read_sequence(|parts| {
-            Ok((
-                parts.next().read_der()?,
-                algorithm(parts.next())?,
-                parts.next().read_der()?,
-            ))
-        })
-    })
-    .ok()?;
-    let hash = match signed_with[..] {
+    let [_content, signed_with] = fields(certificate)?;
+    let hash = match kind(signed_with)?[..] {
         // RSA, and ECDSA.
         [1, 2, 840, 113_549, 1, 1, 12] | [1, 2, 840, 10_045, 4, 3, 3] => &SHA384,
         [1, 2, 840, 113_549, 1, 1, 13] | [1, 2, 840, 10_045, 4, 3, 4] => &SHA512,
@@ -31,11 +22,30 @@ pub(crate) fn server_end_point(certificate: &CertificateDer<'_>) -> Option<Box<[
     Some(digest(hash, certificate).as_ref().into())
 }
 
-/// Reads the object identifier of an `AlgorithmIdentifier`.
-fn algorithm(der: BERReader<'_, '_>) -> ASN1Result<Vec<u64>> {
-    der.read_sequence(|fields| {
-        let id = fields.next().read_oid()?.into_components();
-        let _parameters = fields.read_optional(|der| der.read_der())?;
-        Ok(id)
-    })
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P384_SHA384};
+
+    use super::super::der::{items, sequence};
+    use super::*;
+
+    #[test]
+    fn a_length_that_overflows_gives_no_binding() {
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).unwrap();
+        let intact = CertificateParams::new(["db".to_owned()])
+            .unwrap()
+            .self_signed(&key)
+            .unwrap();
+        let binding = server_end_point(intact.der()).unwrap();
+        assert_eq!(&*binding, digest(&SHA384, intact.der()).as_ref());
+
+        let [content, algorithm, signature] = fields(intact.der()).unwrap();
+        let [id] = fields(algorithm).unwrap();
+        let algorithm = sequence(&[id, b"\x04\x88\xff\xff\xff\xff\xff\xff\xff\xf6"]);
+        let mut content = items(content).unwrap();
+        content[2] = &algorithm;
+        let damaged = sequence(&[&sequence(&content)[..], &algorithm, signature]).into();
+        assert!(has_usable_key(&damaged));
+        assert_eq!(server_end_point(&damaged), None);
+    }
 }

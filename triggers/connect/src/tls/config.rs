@@ -99,6 +99,7 @@ fn new_config(
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = Verifier {
         authorities: (!tls.insecure).then(|| Authorities::new(authorities)),
+        is_pinned: tls.files.as_ref().is_some_and(|files| files.is_pinned),
         checks_name: handshake.checks_name,
         algorithms: provider.signature_verification_algorithms,
     };

@@ -3,11 +3,8 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 
-use super::{pkcs12, to_pem};
+use super::{MAX_ROUNDS, long_salt, pkcs12, to_pem};
 
-/// A key states how much work its decryption takes, and that work blocks a thread that polls for all namespaces. OpenSSL
-/// uses 2,048 rounds, and Java 10,000. scrypt is refused: OpenSSL's parameters for it cost about 400,000 rounds.
-pub(super) const MAX_ROUNDS: u32 = 10_000;
 /// The largest RSA key, of 8,192 bits, has less than 5 KiB.
 const MAX_BYTES: usize = 8 << 10;
 
@@ -26,7 +23,9 @@ pub fn decrypt_key(der: &[u8], password: &str) -> Option<String> {
         return None;
     }
     let Ok(key) = EncryptedPrivateKeyInfoRef::try_from(der) else {
-        return pkcs12::decrypt_legacy_key(der, password, MAX_ROUNDS);
+        return long_salt::decrypt_key(der, password)
+            .map(|key| to_pem("PRIVATE KEY", &key))
+            .or_else(|| pkcs12::decrypt_legacy_key(der, password));
     };
     if key
         .encryption_algorithm

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::encrypted_key::{MAX_ROUNDS, decrypt_pem};
+use super::encrypted_key::decrypt_pem;
+use super::{LEGACY_CIPHERS, MAX_ROUNDS, to_pem};
 use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::shared_file::SharedFile;
@@ -32,6 +33,8 @@ pub struct TlsOptions {
 pub struct TlsFiles {
     /// Certificate authorities.
     pub ca: Option<SharedFile>,
+    /// Whether the server must have the very certificate with which `ca` begins, whatever its names and dates are.
+    pub is_pinned: bool,
     /// Client certificate chain.
     pub cert: Option<SharedFile>,
     /// Key of the client certificate.
@@ -85,8 +88,11 @@ impl TlsOptions {
             (&files.key, &mut tls.key),
         ] {
             if let Some(file) = file {
-                // The line break keeps an empty file from counting as none.
-                *text = format!("{}\n", String::from_utf8_lossy(&file.read().await?));
+                *text = match &file.read().await?[..] {
+                    der @ [0x30, 0x81 | 0x82, ..] => to_pem("CERTIFICATE", der),
+                    // The line break keeps an empty file from counting as none.
+                    pem => format!("{}\n", String::from_utf8_lossy(pem)),
+                };
             }
         }
         Ok(Cow::Owned(tls))
@@ -98,7 +104,7 @@ impl TlsOptions {
             return Ok(self.key.clone());
         }
         decrypt_pem(&self.key, &self.key_password).ok_or_else(|| {
-            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES or Triple DES and at most {MAX_ROUNDS} rounds of PBKDF2, as from openssl pkcs8 -topk8");
+            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES or Triple DES and at most {MAX_ROUNDS} rounds of PBKDF2, as from openssl pkcs8 -topk8; {LEGACY_CIPHERS}");
             FieldError::redacted("keyPassword", allowed)
         })
     }

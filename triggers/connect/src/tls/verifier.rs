@@ -13,6 +13,8 @@ use crate::digest::Digest;
 pub(super) struct Verifier {
     /// `None` accepts any certificate.
     pub(super) authorities: Option<Authorities>,
+    /// Accepts only the first of the authorities itself.
+    pub(super) is_pinned: bool,
     pub(super) checks_name: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
@@ -69,6 +71,11 @@ impl ServerCertVerifier for Verifier {
         let Some(Authorities { roots, digests }) = &self.authorities else {
             return Ok(ServerCertVerified::assertion());
         };
+        if self.is_pinned {
+            return (digests.first() == Some(&Digest::of([certificate])))
+                .then(ServerCertVerified::assertion)
+                .ok_or_else(|| CertificateError::ApplicationVerificationFailure.into());
+        }
         let parsed = ParsedCertificate::try_from(certificate)?;
         match verify_server_cert_signed_by_trust_anchor(
             &parsed,
@@ -140,6 +147,7 @@ mod tests {
         let [trusted, expired, unknown] = [3000, 2000, 3000].map(self_signed);
         let verifier = Verifier {
             authorities: Some(Authorities::new(vec![trusted.clone(), expired.clone()])),
+            is_pinned: false,
             checks_name: true,
             algorithms: rustls::crypto::aws_lc_rs::default_provider()
                 .signature_verification_algorithms,

@@ -129,7 +129,7 @@ async fn mssql() {
         packet(b"\x01\0\x06\0\x01\xff\x02"),
         packet(&[&b"\xed\x30\0NTLMSSP\0\x02"[..], &[0; 39]].concat()),
         packet(b"\xad\0\0"),
-        packet(b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07"),
+        packet(b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07\xfd\0\0\0\0\0\0\0\0\0\0\0\0"),
     ];
     assert_survives_damage("mssql", &response.concat()).await;
 }

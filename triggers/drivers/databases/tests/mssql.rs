@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 const NO_TLS: &[u8] = b"\x01\0\x06\0\x01\xff\x02";
 const LOGGED_IN: &[u8] = b"\xad\0\0";
-const SEVEN: &[u8] = b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07";
+const SEVEN: &[u8] = b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07\xfd\0\0\0\0\0\0\0\0\0\0\0\0";
 const WINDOWS_USER: &str = "office%5Cann:s3cret";
 
 fn packet(body: &[u8]) -> Vec<u8> {
@@ -81,6 +81,22 @@ async fn a_redirect_cannot_name_a_file() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let second = gateway(file.path().to_str().unwrap(), 1).await;
     assert_fails("ann", gateway("127.0.0.1", second).await, "invalid host").await;
+}
+
+#[tokio::test]
+async fn a_result_must_end_with_success() {
+    let done = |token: u8, status: u16| [&[token][..], &status.to_le_bytes(), &[0; 10]].concat();
+    let (columns, with_row) = (&SEVEN[..12], &SEVEN[..15]);
+    for start in [&[][..], columns, with_row] {
+        assert_fails("ann", server(&[LOGGED_IN, start]).await, "incomplete").await;
+        for status in [0x02, 0x100] {
+            let port = server(&[LOGGED_IN, &[start, &done(0xfd, status)].concat()]).await;
+            assert_fails("ann", port, "ends with an error").await;
+        }
+    }
+    // The end of a procedure, with a count of rows.
+    let port = server(&[LOGGED_IN, &[with_row, &done(0xfe, 0x10)].concat()]).await;
+    assert_eq!(read("ann", port).await, Ok(7.0));
 }
 
 /// Returns the type of the next packet, or `None` if the client has closed the connection.

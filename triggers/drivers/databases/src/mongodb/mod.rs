@@ -98,6 +98,7 @@ fn tls(
         ca: url.file(config, &["tlscafile", "sslcertificateauthorityfile"])?,
         cert: url.file(config, &["tlscertificatefile"])?.or(both.clone()),
         key: url.file(config, &["tlsprivatekeyfile"])?.or(both),
+        is_pinned: false,
     };
     let has_tls = url
         .flag(&["tls", "ssl"])?

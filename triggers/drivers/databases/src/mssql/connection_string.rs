@@ -54,7 +54,7 @@ fn from_pairs(mut text: &str) -> Option<ConnectionUrl> {
         let (rest, value) = (rest.trim_start(), &mut String::new());
         text = match rest.split_at_checked(1) {
             Some(("\"", rest)) => read_quoted(rest, '"', value)?,
-            Some(("{", rest)) => read_quoted(rest, '}', value)?,
+            Some(("{", rest)) if ends_with_brace(rest) => read_quoted(rest, '}', value)?,
             _ => {
                 let (plain, rest) = rest.split_once(';').unwrap_or((rest, ""));
                 value.push_str(plain.trim());
@@ -94,6 +94,12 @@ fn from_pairs(mut text: &str) -> Option<ConnectionUrl> {
             .to_owned(),
         ..url
     })
+}
+
+/// Braces quote only a whole value, because a password may begin with one.
+fn ends_with_brace(text: &str) -> bool {
+    read_quoted(text, '}', &mut String::new())
+        .is_some_and(|rest| matches!(rest.trim_start().chars().next(), None | Some(';')))
 }
 
 /// Reads up to the sign `end`, which stands for itself if it is doubled. Returns the rest.

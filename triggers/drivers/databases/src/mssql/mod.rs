@@ -83,21 +83,27 @@ impl Database {
             .then(|| config.azure_tokens("https://database.windows.net", "*.database.windows.net"))
             .transpose()?;
         let encrypt = url.option(&["encrypt"]).map(str::to_lowercase);
+        let pin = ["servercertificate", "server certificate"];
+        let is_pinned = url.option(&pin).is_some_and(|path| !path.is_empty());
+        let files = TlsFiles {
+            ca: url.file(config, if is_pinned { &pin } else { &["certificate"] })?,
+            is_pinned,
+            ..TlsFiles::default()
+        };
         let needs_tls = tokens.is_some()
+            || is_pinned
             || match encrypt.as_deref() {
                 Some("disable" | "optional") => false,
                 Some("mandatory" | "strict") => true,
                 _ => url.flag(&["encrypt"])? == Some(true),
             };
         let is_strict = encrypt.as_deref() == Some("strict");
+        let verifies_by_default = needs_tls || (encrypt.is_some() && files.ca.is_some());
         let trusts_anybody = !is_strict
+            && !is_pinned
             && url
                 .flag(&["trustservercertificate", "trust server certificate"])?
-                .unwrap_or(!needs_tls);
-        let files = TlsFiles {
-            ca: url.file(config, &["certificate"])?,
-            ..TlsFiles::default()
-        };
+                .unwrap_or(!verifies_by_default);
         let tls = (encrypt.as_deref() != Some("disable")).then(|| TlsOptions {
             files: Some(files.into()),
             ..TlsOptions::insecure_if(trusts_anybody)
@@ -118,17 +124,23 @@ impl Database {
         })
     }
 
-    /// Returns the name that the certificate must have. One with a wildcard only repeats the domain of the host.
-    fn certified_name<'a>(&'a self, server: &'a Server) -> &'a str {
-        self.url
+    /// Returns the name that the certificate must have, and another one that will do too.
+    fn certified_names<'a>(&'a self, server: &'a Server) -> (&'a str, Option<String>) {
+        match self
+            .url
             .option(&["hostnameincertificate", "host name in certificate"])
-            .filter(|name| !name.is_empty() && !name.starts_with('*'))
-            .unwrap_or(&server.host)
+        {
+            None | Some("") => (&server.host, None),
+            // Azure's strings have a wildcard that the certificates of its workers lack. And rustls checks only whole names.
+            Some(name) if name.starts_with('*') => {
+                (&server.host, Some(name.replacen('*', "any-host", 1)))
+            }
+            Some(name) => (name, None),
+        }
     }
 
-    /// Connects and agrees on TLS. Returns the options of the server too.
-    async fn greet(&self, server: &Server) -> Result<(Connection, Vec<u8>), PollError> {
-        let name = self.certified_name(server);
+    /// Connects and agrees on TLS with a certificate for `name`. Returns the options of the server too.
+    async fn greet(&self, server: &Server, name: &str) -> Result<(Connection, Vec<u8>), PollError> {
         let mut stream = server.connect_without_tls().await?;
         let mut tls = server.tls.as_deref();
         if let Some(tls) = tls.take_if(|_| self.is_strict) {
@@ -156,11 +168,17 @@ impl Database {
         server: &Server,
         name: &str,
     ) -> Result<(Connection, Outcome), PollError> {
-        let (mut connection, offer) = self.greet(server).await?;
+        let (mut certified, other) = self.certified_names(server);
+        let mut greeting = self.greet(server, certified).await;
+        if let (Err(PollError::Tls { .. }), Some(other)) = (&greeting, &other) {
+            certified = other;
+            greeting = self.greet(server, certified).await;
+        }
+        let (mut connection, offer) = greeting?;
         let mut windows = None;
         let method = if let Some(tokens) = &self.tokens {
             // With tokens, `greet` insists on TLS.
-            let is_verified = self.certified_name(server) == server.host
+            let is_verified = certified == server.host
                 && server
                     .tls
                     .as_deref()
@@ -230,8 +248,8 @@ impl Connector for Database {
     }
 
     async fn query(&self, connection: &mut Connection) -> Result<Measured, PollError> {
-        let outcome = Outcome::of(&connection.exchange(BATCH, &self.batch).await?)?;
-        Ok(cell::measured(outcome.value))
+        let response = connection.exchange(BATCH, &self.batch).await?;
+        Ok(cell::measured(responses::result(&response)?))
     }
 
     fn is_reusable(connection: &Connection) -> bool {

@@ -20,10 +20,16 @@ pub(super) const SSPI: u8 = 17;
 pub(super) const PRELOGIN: u8 = 18;
 
 const HEADER_BYTES: usize = 8;
+const RESET_SESSION: u8 = 0x08;
 
 fn packet(kind: u8, number: usize, is_last: bool, body: &[u8]) -> Vec<u8> {
     let [high, low] = ((HEADER_BYTES + body.len()) as u16).to_be_bytes();
-    let header = [kind, is_last.into(), high, low, 0, 0, number as u8, 0];
+    let mut status = u8::from(is_last);
+    // Triggers share connections, so no query may see the temporary tables or settings of an earlier one.
+    if kind == BATCH && number == 1 {
+        status |= RESET_SESSION;
+    }
+    let header = [kind, status, high, low, 0, 0, number as u8, 0];
     [&header, body].concat()
 }
 

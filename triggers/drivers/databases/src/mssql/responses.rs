@@ -43,6 +43,22 @@ pub(super) fn confirms_attention(response: &[u8]) -> bool {
     matches!(response.last_chunk::<13>(), Some([DONE, status, ..]) if status & 0x20 != 0)
 }
 
+/// Returns the value in the response to a query. A response that does not end with success is no empty result.
+pub(super) fn result(response: &[u8]) -> Result<Option<f64>, PollError> {
+    const FAILED: u16 = 0x0102;
+    let value = Outcome::of(response)?.value;
+    let Some(&[DONE..=0xff, low, high, ..]) = response.last_chunk::<13>() else {
+        return Err(PollError::invalid(SOURCE_NAME, "its result is incomplete"));
+    };
+    if u16::from_le_bytes([low, high]) & FAILED != 0 {
+        return Err(PollError::refused(
+            SOURCE_NAME,
+            "the query ends with an error".to_owned(),
+        ));
+    }
+    Ok(value)
+}
+
 /// What a response says up to its first row.
 #[derive(Default)]
 pub(super) struct Outcome {
@@ -51,7 +67,7 @@ pub(super) struct Outcome {
     pub(super) packet_bytes: Option<usize>,
     /// The next step of a Windows login.
     pub(super) challenge: Option<Vec<u8>>,
-    pub(super) value: Option<f64>,
+    value: Option<f64>,
 }
 
 fn short(rest: &mut Decoder<'_>) -> Result<u16, PollError> {
