@@ -100,3 +100,16 @@ data: {"data":[{"value":3}]}
     )
     .await;
 }
+
+#[tokio::test]
+async fn a_line_that_is_cut_off_makes_a_search_incomplete() {
+    let world = World::start().await;
+    let body = concat!(r#"{"result":{"count":"3"}}"#, "\n", r#"{"messages":["#);
+    check(
+        &world,
+        &world.example("splunk"),
+        "/export",
+        &[(body, "incomplete 3;")],
+    )
+    .await;
+}

@@ -79,7 +79,12 @@ impl Query for SavedSearch {
         // A line has a result or messages. Previews come first, and count only a part of the events.
         let lines = response.success()?.split(|byte| *byte == b'\n');
         let lines = lines.filter(|line| !line.trim_ascii().is_empty());
-        for line in lines.map_while(|line| parse_json(line).ok()) {
+        for line in lines {
+            let Ok(line) = parse_json(line) else {
+                // The rest may have reported a loss.
+                lacks_events = true;
+                break;
+            };
             lacks_events |= elements(&line["messages"]).iter().any(reports_loss);
             if first.is_none() && line["preview"] != true {
                 first = line.get("result").cloned();
