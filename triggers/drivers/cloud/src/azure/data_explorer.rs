@@ -47,7 +47,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         let tokens = CLIENT.tokens(config, settings, &cluster, HOSTS)?;
         Ok(Database {
             http: config
-                .http(NAME, &settings.tls_options())?
+                .http_for_slow_queries(NAME, &settings.tls_options())?
                 .with_header(ACCEPT, HeaderValue::from_static("application/json"))
                 .with_header("x-ms-readonly", HeaderValue::from_static("true"))
                 .with_authorizer(tokens),
