@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use neap_cluster::{
     ClusterCache, ConfigReader, DeletionCostWriter, ObjectSource, Scaler, StatusWriter, UsageReader,
 };
-use neap_connect::Network;
+use neap_connect::{Network, NetworkMetrics};
 use neap_consensus::{
     Consensus, HandOverError, LeaderView, OpenError, leader_view_channel, publish_leader_view,
 };
@@ -194,6 +194,7 @@ impl Service {
         let history_store = HistoryStore::open(config.history, &history).await;
         let decision_log = Arc::new(DecisionLog::new(clock.clone(), history.clone()));
         let network = Network::new(config.event_sources.network);
+        metrics.add_collector(Box::new(NetworkMetrics));
         let stores = SecretStores::new(network.clone(), config.event_sources.stores);
         metrics.add_collector(stores.metrics());
         let secrets = SharedReader::new(ports.secrets, cache.clone(), config.event_sources.reads);

@@ -261,6 +261,30 @@ async fn only_the_tokens_of_own_logins_are_revoked() {
 }
 
 #[tokio::test]
+async fn a_revocation_is_repeated_after_502() {
+    let world = World::start().await.trusting("vault.example.com");
+    let stores = stores(&world);
+    lease_from(&stores, &vault(json!({}))).await.unwrap();
+    let (status, body) = (502, "");
+    world.fakes.replace("revoke-self", Answer { status, body });
+    stores.run(std::future::ready(())).await;
+    assert!(world.fakes.count("revoke-self") > 1);
+}
+
+#[tokio::test]
+async fn retries_at_vault_stop_during_an_outage() {
+    let world = World::start().await.trusting("vault.example.com");
+    let stores = stores(&world);
+    let (status, body) = (503, "");
+    world.fakes.replace("login", Answer { status, body });
+    for requests in [3, 4] {
+        lease_from(&stores, &vault(json!({}))).await.unwrap_err();
+        assert_eq!(world.fakes.count("login"), requests);
+        skip(120).await;
+    }
+}
+
+#[tokio::test]
 async fn key_vault_accepts_a_client_secret_or_the_workload_identity() {
     let world = World::start().await;
     let spec = |uri, provider, secret| {

@@ -17,7 +17,12 @@ const METADATA_SERVICES: [IpAddr; 4] = [
 ];
 
 /// Names that have a local address wherever they are known.
-const LOCAL_NAMES: [&str; 2] = ["localhost", "metadata.google.internal"];
+const LOCAL_NAMES: [&str; 4] = [
+    "localhost",
+    "instance-data.ec2.internal",
+    "metadata.goog",
+    "metadata.google.internal",
+];
 
 /// Resolves the hosts of event sources, and refuses local addresses unless they are allowed.
 ///
@@ -75,13 +80,6 @@ impl AddressFilter {
         (!self.allows(address)).then_some(AddressError::Local)
     }
 
-    /// Returns an error if `host` is a name that is known to be forbidden without a look-up.
-    pub(crate) fn refuse_known_name(self, host: &str) -> Option<AddressError> {
-        let name = host.trim_end_matches('.');
-        let is_local = name.ends_with(".localhost") || LOCAL_NAMES.contains(&name);
-        (is_local && !self.allows_local).then_some(AddressError::Local)
-    }
-
     /// Returns the allowed addresses of a host, which is a name or an address. A name waits while its namespace has too
     /// many look-ups in progress.
     ///
@@ -123,6 +121,12 @@ pub(crate) fn without_brackets(host: &str) -> &str {
         .strip_prefix('[')
         .and_then(|host| host.strip_suffix(']'));
     inner.unwrap_or(host)
+}
+
+/// Returns whether `host` is a name that is known to be local without a look-up.
+pub(crate) fn is_known_as_local(host: &str) -> bool {
+    let name = host.trim_end_matches('.');
+    name.ends_with(".localhost") || LOCAL_NAMES.contains(&name)
 }
 
 fn is_local(address: IpAddr) -> bool {

@@ -7,6 +7,9 @@ use neap_units::clock::{Clock, SystemClock};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::background::BackgroundSlot;
+use crate::lookups::NamespaceId;
+use crate::metrics::count_failed_renewal;
 use crate::poll_error::PollError;
 use crate::step::Step;
 use crate::timeout::within;
@@ -84,7 +87,7 @@ impl<T> Default for Expiring<T> {
 
 impl<T: Clone> Expiring<T> {
     /// Returns the cached credential, or awaits `issue` for a new one and its lifetime. If the caller is cancelled, the
-    /// next one starts anew. So prefer [`Expiring::get_detached`], unless `issue` has to borrow.
+    /// next one starts anew. So prefer [`Expiring::get_detached_for`], unless `issue` has to borrow.
     ///
     /// # Errors
     /// That of the renewal, if there is no valid credential.
@@ -97,18 +100,23 @@ impl<T: Clone> Expiring<T> {
             Found::Due { valid, renewals } => (valid, Box::pin(self.renew(renewals, issue))),
         };
         match valid {
-            Some(valid) => Ok(within(ISSUER, PATIENCE, renewal).await.unwrap_or(valid)),
+            Some(valid) => Ok(within(ISSUER, PATIENCE, renewal)
+                .await
+                .inspect_err(report_failure)
+                .unwrap_or(valid)),
             None => renewal.await,
         }
     }
 
     /// Like [`Expiring::get`], but `issue` runs in a task that outlives the caller. Nobody waits for it while the
-    /// cached credential is valid.
+    /// cached credential is valid. While `namespace` has used its share of tasks, only an expired credential is
+    /// renewed, by the caller.
     ///
     /// # Errors
     /// That of the renewal, if there is no valid credential.
-    pub async fn get_detached(
+    pub async fn get_detached_for(
         self: &Arc<Self>,
+        namespace: NamespaceId,
         issue: impl Future<Output = Result<(T, Duration), PollError>> + Send + 'static,
     ) -> Result<T, PollError>
     where
@@ -119,16 +127,37 @@ impl<T: Clone> Expiring<T> {
             Found::Due { valid, renewals } => (valid, renewals),
         };
         let (cache, issue) = (self.clone(), within(ISSUER, RENEWAL_TIMEOUT, issue));
-        let renewal = traffic::record(async move { cache.renew(renewals, issue).await });
-        let task = neap_tasks::spawn("renewal of credentials", renewal);
+        let renewal = async move { cache.renew(renewals, issue).await };
+        let slot = BackgroundSlot::take(namespace, "renewal of credentials");
         if let Some(valid) = valid {
+            if let Some(slot) = slot {
+                slot.spawn(async move { renewal.await.inspect_err(report_failure) });
+            }
             return Ok(valid);
         }
+        let Some(slot) = slot else {
+            return Step::Login.during(renewal).await;
+        };
+        let task = slot.spawn(traffic::record(renewal));
         let ended = Step::Login.during(task).await;
         let (result, sent) =
             ended.map_err(|_| PollError::invalid(ISSUER, "the renewal ended without a result"))?;
         traffic::update(|traffic| traffic.requests.extend(sent.requests));
         result
+    }
+
+    /// Like [`Expiring::get_detached_for`], with the share of the coordinator itself.
+    ///
+    /// # Errors
+    /// That of the renewal, if there is no valid credential.
+    pub async fn get_detached(
+        self: &Arc<Self>,
+        issue: impl Future<Output = Result<(T, Duration), PollError>> + Send + 'static,
+    ) -> Result<T, PollError>
+    where
+        T: Send + 'static,
+    {
+        self.get_detached_for(NamespaceId::default(), issue).await
     }
 
     /// Forgets a credential that a server has refused.
@@ -188,9 +217,17 @@ impl<T: Clone> Expiring<T> {
     }
 }
 
+/// No poll shows this failure before the credential expires, which may be hours later.
+fn report_failure(error: &PollError) {
+    count_failed_renewal();
+    tracing::warn!(%error, "a credential was not renewed; it stays in use until it expires");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::background::MAX_TASKS;
+    use crate::metrics::exported;
 
     #[tokio::test(start_paused = true)]
     async fn a_credential_is_replaced_before_it_expires() {
@@ -228,7 +265,7 @@ mod tests {
     async fn one_renewal_serves_all_who_wait_after_its_caller_is_cancelled() {
         for result in [Ok(1), Err(PollError::login("issuer", "away"))] {
             let cache = Arc::new(Expiring::default());
-            let get = |result| cache.get_detached(slowly(result));
+            let get = |result| cache.get_detached_for(NamespaceId::default(), slowly(result));
             let cancelled = within("source", Duration::from_secs(1), get(result.clone())).await;
             assert_eq!(cancelled.unwrap_err().step(), Some(Step::Login));
             let waiting = futures::join!(get(Ok(2)), get(Ok(3)));
@@ -238,10 +275,50 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn renewals_that_hang_are_limited_for_each_namespace_and_counted() {
+        let [greedy, other] = ["greedy", "other"].map(NamespaceId::of);
+        let caches = [(); MAX_TASKS].map(|()| Arc::new(Expiring::default()));
+        for cache in &caches {
+            cache.get(async { Ok((1, HOUR)) }).await.unwrap();
+        }
+        tokio::time::advance(HOUR * 3 / 4).await;
+        for cache in &caches[1..] {
+            assert_eq!(
+                cache.get_detached_for(greedy, std::future::pending()).await,
+                Ok(1)
+            );
+        }
+        let running = caches
+            .iter()
+            .filter(|cache| Arc::strong_count(cache) > 1)
+            .count();
+        assert!((1..=MAX_TASKS / 2).contains(&running), "{running}");
+        assert!(exported(r#"{limit="renewal of credentials"}"#) > 0);
+
+        let empty = Arc::new(Expiring::default());
+        assert_eq!(empty.get_detached_for(greedy, slowly(Ok(3))).await, Ok(3));
+        for (cache, namespace) in caches.iter().zip([other, greedy]) {
+            for expected in [1, 2] {
+                assert_eq!(
+                    cache.get_detached_for(namespace, slowly(Ok(2))).await,
+                    Ok(expected)
+                );
+                tokio::time::sleep(RENEWAL_TIMEOUT).await;
+            }
+        }
+        assert!(exported("neap_trigger_renewal_failures_total") >= running as u64);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_slow_renewal_ends_in_the_background() {
         let cache = Arc::new(Expiring::default());
         for (next, expected, rest) in [(1, 1, 2_700), (2, 1, 6), (3, 2, 0)] {
-            assert_eq!(cache.get_detached(slowly(Ok(next))).await, Ok(expected));
+            assert_eq!(
+                cache
+                    .get_detached_for(NamespaceId::default(), slowly(Ok(next)))
+                    .await,
+                Ok(expected)
+            );
             tokio::time::sleep(Duration::from_secs(rest)).await;
         }
     }

@@ -6,6 +6,7 @@
 
 mod addresses;
 mod allowed_hosts;
+mod background;
 mod connections;
 mod credentials;
 mod digest;
@@ -15,6 +16,7 @@ mod failure;
 mod field_error;
 mod http;
 mod lookups;
+mod metrics;
 mod network;
 #[cfg(test)]
 mod network_test;
@@ -26,6 +28,7 @@ mod settings;
 mod shared;
 mod shared_file;
 mod step;
+mod timed_table;
 mod timeout;
 mod tls;
 
@@ -50,6 +53,8 @@ pub use failover::first_available;
 pub use failure::connection_error;
 pub use field_error::FieldError;
 pub use http::{Authorizer, Http, Response, header_name, secret_header};
+pub use lookups::NamespaceId;
+pub use metrics::NetworkMetrics;
 pub use network::{Network, NetworkConfig};
 pub use poll_error::PollError;
 pub use recipients::Recipients;

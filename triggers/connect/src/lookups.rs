@@ -25,9 +25,9 @@ tokio::task_local! {
     pub(crate) static SENDER: NamespaceId;
 }
 
-/// The namespace for which a look-up counts. By default, that is the coordinator itself.
+/// The namespace for whose share work counts. By default, that is the coordinator itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct NamespaceId(u64);
+pub struct NamespaceId(u64);
 
 impl NamespaceId {
     pub(crate) fn of(namespace: &str) -> Self {

@@ -106,7 +106,9 @@ impl Network {
         settings
     }
 
-    fn namespace_id(&self) -> NamespaceId {
+    /// The namespace for whose share its work counts.
+    #[must_use]
+    pub fn namespace_id(&self) -> NamespaceId {
         NamespaceId::of(&self.namespace)
     }
 
@@ -177,7 +179,8 @@ impl Network {
             self.shared.pauses.clone(),
             self.namespace_id(),
             MIN_ISSUER_TIMEOUT,
-        ))
+        )
+        .remembered_as(&[source_name]))
     }
 
     /// The cache for the project of Google Cloud in which the coordinator runs.

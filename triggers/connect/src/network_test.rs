@@ -154,6 +154,7 @@ async fn a_proxied_request_needs_no_name_server_and_is_not_for_a_local_host() {
     let proxy = FakeServer::start(&["200"], b"").await;
     let _silence = LOOKUPS.fake("silent.test", &[]);
     LOOKUPS.fake("excepted.test", &[proxy.address]);
+    LOOKUPS.fake("local.test", &[proxy.address]);
     let http = proxied(&proxy, "excepted.test", false);
     poll(&http, "http://silent.test").await.unwrap();
     for host in [
@@ -161,6 +162,7 @@ async fn a_proxied_request_needs_no_name_server_and_is_not_for_a_local_host() {
         "localhost",
         "LOCALHOST.",
         "a.localhost",
+        "local.test",
         "excepted.test",
     ] {
         let url = format!("http://{host}:{}", proxy.address.port());
@@ -168,6 +170,12 @@ async fn a_proxied_request_needs_no_name_server_and_is_not_for_a_local_host() {
         assert!(error.to_string().contains("loopback"), "{host}: {error}");
     }
     assert_eq!(proxy.count(), 1);
+
+    // The outcome of a look-up lasts a minute.
+    LOOKUPS.fake("silent.test", &[proxy.address]);
+    poll(&http, "http://silent.test").await.unwrap();
+    skip(60).await;
+    poll(&http, "http://silent.test").await.unwrap_err();
 }
 
 #[tokio::test]
@@ -295,7 +303,7 @@ async fn retry_after_is_obeyed_in_all_its_forms() {
     let (network, _kept) = network();
     for (head, seconds) in [
         ("429|retry-after: 120", 120),
-        ("200|retry-after: 120", 120),
+        ("200|retry-after: 120", 0),
         ("503|retry-after: 119.5", 120),
         ("429|retry-after-ms: 120000|retry-after: 1", 120),
         ("429|x-ms-retry-after-ms: 120000", 120),
@@ -303,9 +311,9 @@ async fn retry_after_is_obeyed_in_all_its_forms() {
         ("429|retry-after: Sunday, 06-Nov-94 08:02:00 GMT", 120),
         ("429|retry-after: Sun Nov  6 08:02:00 1994", 120),
         ("429|retry-after: 99999999999999999999999", 300),
-        ("200|retry-after: Sun, 06 Nov 1994 07:00:00 GMT", 0),
-        ("200|retry-after: -1", 0),
-        ("200|retry-after: NaN", 0),
+        ("501|retry-after: Sun, 06 Nov 1994 07:00:00 GMT", 0),
+        ("501|retry-after: -1", 0),
+        ("501|retry-after: NaN", 0),
         ("202|retry-after: 120", 0),
     ] {
         let dated = format!("{head}|date: Sun, 06 Nov 1994 08:00:00 GMT");
@@ -338,6 +346,7 @@ async fn a_pause_concerns_one_credential_of_one_namespace_at_one_server() {
     let (network, _kept) = network();
     let user = |namespace, password| {
         client(&network.for_namespace(namespace))
+            .with_shared_pauses()
             .with_password("", password)
             .unwrap()
     };
@@ -356,4 +365,52 @@ async fn a_pause_concerns_one_credential_of_one_namespace_at_one_server() {
     for succeeds in [false, false, true] {
         assert_eq!(poll(&user("shop", "a"), &other.url).await.is_ok(), succeeds);
     }
+}
+
+#[tokio::test]
+async fn queries_share_a_pause_only_if_their_type_asks_for_it() {
+    let (network, _kept) = network();
+    let user = |name| {
+        let http = network.http(name, &TlsOptions::default()).unwrap();
+        http.with_timeout(TIMEOUT).with_password("", "a").unwrap()
+    };
+    for limited in [user("server"), user("other type").with_shared_pauses()] {
+        let server = FakeServer::start(&["429|retry-after: 300", "200"], b"").await;
+        poll(&limited, &server.url).await.unwrap_err();
+        poll(&user("server"), &server.url).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_pause_holds_when_the_token_changes() {
+    let http = network().1.with_shared_pauses();
+    let server = FakeServer::start(&["429|retry-after: 300", "200"], b"").await;
+    for token in ["a", "b"] {
+        let sent = http.send(http.get(&server.url).bearer_auth(token)).await;
+        assert_eq!(sent.err(), LIMITED.err());
+    }
+}
+
+#[tokio::test]
+async fn neither_a_new_client_nor_a_healthy_server_resumes_retries() {
+    let (network, _kept) = network();
+    let failing = FakeServer::start(&["503"], b"").await;
+    let healthy = FakeServer::start(&["200"], b"").await;
+    for requests in [3, 4] {
+        let http = network.metadata_service("server").unwrap();
+        poll(&http, &failing.url).await.unwrap_err();
+        poll(&http, &healthy.url).await.unwrap();
+        assert_eq!(failing.count(), requests);
+    }
+}
+
+#[tokio::test]
+async fn a_cancellation_waits_for_a_short_pause() {
+    let http = Arc::new(network().1);
+    let server = FakeServer::start(&["429|retry-after-ms: 50", "200"], b"").await;
+    http.clone().cancel_with(http.delete(&server.url));
+    while Arc::strong_count(&http) > 1 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(server.count(), 2);
 }

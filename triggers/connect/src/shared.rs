@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use crate::digest::Digest;
 use crate::field_error::FieldError;
+use crate::metrics::count_limit_reached;
 
 /// A bounded table of shared values. A value is dropped with the last trigger that uses it.
 ///
@@ -25,7 +26,7 @@ struct Entry<V> {
 }
 
 impl<V> SharedTable<V> {
-    /// Creates a table of at most `limit` values. `item` names one of them in errors.
+    /// Creates a table of at most `limit` values. `item` names one of them in errors and metrics.
     #[must_use]
     pub fn new(limit: usize, item: &'static str) -> Self {
         Self {
@@ -54,6 +55,7 @@ impl<V> SharedTable<V> {
         let values = entries.values();
         let used = values.filter(|entry| entry.namespace == namespace).count();
         if used >= free {
+            count_limit_reached(self.item);
             return Err(FieldError::missing(
                 self.item,
                 format!("the namespace has used its share of {}", self.limit),
@@ -86,6 +88,7 @@ mod tests {
         assert_eq!(get("b", 4).as_deref(), Some(&4), "dropped in between");
         let second = get("c", 5);
         assert_eq!(get("d", 6), None, "the namespace has half of the table");
+        assert_eq!(crate::metrics::exported(r#"{limit="number"}"#), 1);
         let other = table.get_or_create("other", Digest::of(["d"]), || Ok(7));
         assert!(other.is_ok_and(|value| *value == 7));
         drop((first, second));

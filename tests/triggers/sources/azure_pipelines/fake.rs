@@ -17,6 +17,9 @@ pub(crate) fn azure_pipelines(request: &Request) -> Reply {
         .strip_prefix("/shop/_apis/distributedtask/pools")
     {
         Some("") if request.query("poolName") == "linux" => json!([{"id": 3}]),
+        Some("") if request.query("poolName") == "busy" => {
+            return Ok(([("retry-after", "300")], r#"{"value":[{"id":3}]}"#).into_response());
+        }
         Some("") if request.query("poolName") == "just deleted" => json!([{"id": 4}]),
         Some("") if request.query("poolID") == "3" => return reply(json!({"id": 3})),
         Some("") if request.query("poolID").is_empty() => json!([]),

@@ -95,7 +95,9 @@ async fn a_pool_that_has_gone_is_looked_up_again() {
 async fn an_answer_with_retry_after_counts_and_pauses_the_token() {
     let world = World::start().await;
     let trigger = world.example("azure-pipelines");
-    trigger.reads(json!({"jobsToFetch": 999}), 1.0).await;
+    trigger
+        .reads(json!({"poolName": "busy", "jobsToFetch": 999}), 1.0)
+        .await;
     trigger.fails(json!({}), "rate limit").await;
     assert_eq!(world.fakes.count("jobrequests"), 1);
 }

@@ -22,11 +22,9 @@ pub(crate) fn api(request: &Request) -> Reply {
         ["repos", "shop", "r100", "actions", "runs", "5", "jobs"] => {
             json!({"jobs": page(request, jobs())})
         }
-        ["repos", "limited", ..] => {
-            let headers = [
-                ("x-ratelimit-remaining", "0"),
-                ("x-ratelimit-reset", "4000000000"),
-            ];
+        ["repos", owner @ ("limited" | "behind"), ..] => {
+            let reset = if owner == "behind" { "1" } else { "4000000000" };
+            let headers = [("x-ratelimit-remaining", "0"), ("x-ratelimit-reset", reset)];
             return Ok((StatusCode::FORBIDDEN, headers).into_response());
         }
         _ => return Err(StatusCode::NOT_FOUND),

@@ -117,3 +117,15 @@ async fn the_secondary_rate_limit_pauses_all_triggers_of_a_login() {
         assert_eq!(world.fakes.count("/repos/"), requests, "{status} {body}");
     }
 }
+
+#[tokio::test]
+async fn a_rate_limit_that_has_ended_by_our_clock_still_pauses() {
+    let world = World::start().await;
+    let trigger = trigger(&world);
+    for _ in 0..2 {
+        trigger
+            .fails(json!({"owner": "behind"}), "rate limit")
+            .await;
+    }
+    assert_eq!(world.fakes.count("behind"), 1);
+}

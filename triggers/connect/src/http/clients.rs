@@ -1,6 +1,6 @@
 //! HTTP clients, shared by triggers with equal TLS settings.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
@@ -9,13 +9,17 @@ use rustls::ClientConfig;
 use tower::ServiceBuilder;
 
 use super::proxies::Proxies;
-use crate::addresses::{AddressError, AddressFilter};
+use crate::addresses::{AddressError, AddressFilter, is_known_as_local};
 use crate::connections::dial;
+use crate::digest::Digest;
 use crate::environment::Environment;
 use crate::field_error::FieldError;
+use crate::lookups::NamespaceId;
 use crate::peer::Peer;
 use crate::settings::NetworkSettings;
 use crate::step::Step;
+use crate::timed_table::TimedTable;
+use crate::timeout::time_left;
 use crate::tls::{TlsOptions, http_config};
 
 /// Maximum number of idle connections that a client keeps to one host.
@@ -24,6 +28,15 @@ const MAX_IDLE_PER_HOST: usize = 4;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const USER_AGENT: &str = concat!("neap/", env!("CARGO_PKG_VERSION"));
+/// Maximum wait for the look-up of a name that goes to a proxy. Often only the proxy can resolve it.
+const NAME_CHECK_TIMEOUT: Duration = Duration::from_millis(100);
+const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of remembered names. Further ones are looked up for each request.
+const MAX_CHECKED_NAMES: usize = 2_000;
+
+/// Whether each name that goes to a proxy was found to be local.
+static CHECKED_NAMES: LazyLock<TimedTable<bool>> =
+    LazyLock::new(|| TimedTable::new(MAX_CHECKED_NAMES, "name behind a proxy"));
 
 tokio::task_local! {
     /// The port that a request connects to. reqwest gives its resolver only the name.
@@ -73,20 +86,35 @@ impl HttpClient {
         Peer::new(url.host_str().unwrap_or_default(), address)
     }
 
-    /// Refuses the forbidden hosts that the client's resolver would not see: addresses, and well-known names that a
-    /// proxy resolves. Other names are left to the proxy. Often only it can resolve them, and their owner could give
-    /// it another answer than us.
-    pub(super) fn check_host(&self, url: &Url) -> Result<(), AddressError> {
+    /// Refuses the forbidden hosts that the client's resolver would not see: addresses, and names that a proxy
+    /// resolves. The proxy still has to protect itself: a name's owner could give us a late answer, or another one.
+    pub(super) async fn check_host(
+        &self,
+        namespace: NamespaceId,
+        url: &Url,
+    ) -> Result<(), AddressError> {
         let host = url.host_str().unwrap_or_default();
-        let by_name = || {
-            self.addresses
-                .refuse_known_name(host)
-                .filter(|_| self.proxy_for(url).is_some())
-        };
-        self.addresses
-            .refuse_literal(host)
-            .or_else(by_name)
-            .map_or(Ok(()), Err)
+        if url.domain().is_none() || self.addresses.allows_local() || self.proxy_for(url).is_none()
+        {
+            return self.addresses.refuse_literal(host).map_or(Ok(()), Err);
+        }
+        if is_known_as_local(host) || self.resolves_to_local(namespace, host).await {
+            return Err(AddressError::Local);
+        }
+        Ok(())
+    }
+
+    async fn resolves_to_local(&self, namespace: NamespaceId, host: &str) -> bool {
+        let key = (namespace, Digest::of([host]));
+        if let Some((_, is_local)) = CHECKED_NAMES.get(key) {
+            return is_local;
+        }
+        let timeout = NAME_CHECK_TIMEOUT.min(time_left().unwrap_or(Duration::MAX) / 4);
+        let found =
+            tokio::time::timeout(timeout, AddressFilter::resolve(self.addresses, host, 0)).await;
+        let is_local = found == Ok(Err(AddressError::Local));
+        CHECKED_NAMES.insert(key, NAME_CHECK_INTERVAL, is_local);
+        is_local
     }
 
     /// Sends a request. Repeats it once if a connection broke, as happens when a pod is replaced.

@@ -103,7 +103,9 @@ impl Exception {
         } else if let Some(address) = parse_address(host) {
             Hosts::Address(address)
         } else {
-            let parent = host.strip_prefix("*.").or(host.strip_prefix('.'));
+            // As in curl and unlike in Go, `.DOMAIN` includes the domain itself.
+            let host = host.strip_prefix('.').unwrap_or(host);
+            let parent = host.strip_prefix("*.");
             // Gives it the spelling of a request's host: lower case and Punycode.
             let url = Url::parse(&format!("http://{}", parent.unwrap_or(host))).ok()?;
             Hosts::Domain(format!("{}{}", parent.map_or("", |_| "."), url.domain()?))
@@ -143,7 +145,11 @@ mod tests {
             ("", "localhost 127.0.0.2 [::1]", "a.test"),
             ("a.test, *", "b.test 192.0.2.1", ""),
             ("A.test", "a.test b.a.test:1", "ba.test test"),
-            (".a.test,,*.svc", "b.a.test a.b.svc", "a.test svc asvc"),
+            (
+                ".a.test,,*.svc",
+                "a.test b.a.test a.b.svc",
+                "ba.test svc asvc",
+            ),
             ("a.test:443,*.svc:1", "a.test a.svc:1", "a.test:1 a.svc"),
             ("bücher.test", "xn--bcher-kva.test", "bucher.test"),
             (

@@ -1,7 +1,7 @@
 //! Sends requests.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -20,6 +20,7 @@ use super::redirect::redirected;
 use super::retries::{backoff, has_time_for, invites_retry, retry_after};
 use super::{Authorizer, HttpClient, Response, secret_header};
 use crate::allowed_hosts::AllowedHosts;
+use crate::background::BackgroundSlot;
 use crate::credentials::signing_time;
 use crate::digest::Digest;
 use crate::encoding::form;
@@ -35,6 +36,8 @@ use crate::traffic::record_request;
 const MAX_REDIRECTS: usize = 10;
 /// Maximum size of a response in bytes, unless [`Http::with_max_body`] sets another.
 const MAX_BODY: usize = 4 << 20;
+/// Maximum duration of a cancellation, with its retries.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
@@ -42,7 +45,7 @@ static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 pub struct Http {
     pub(crate) source_name: &'static str,
     client: Arc<HttpClient>,
-    namespace: NamespaceId,
+    pub(crate) namespace: NamespaceId,
     timeout: Duration,
     max_body: usize,
     follows_redirects: bool,
@@ -50,13 +53,12 @@ pub struct Http {
     headers: HeaderMap,
     pub(crate) authorizer: Option<Box<dyn Authorizer>>,
     allowed_hosts: Option<AllowedHosts>,
-    id: u64,
+    id: Digest,
     pauses: Arc<Pauses>,
     /// Whom a rate limit in the latest response concerns.
-    limited: Mutex<Option<PauseKey>>,
+    limited: Mutex<Option<[PauseKey; 2]>>,
     read_rate_limit: fn(&Response, Timestamp) -> Option<Duration>,
-    /// Set while retries do not help. A server in trouble should not get three times the load.
-    is_failing: AtomicBool,
+    shares_pauses: bool,
 }
 
 impl Http {
@@ -78,11 +80,11 @@ impl Http {
             headers: HeaderMap::new(),
             authorizer: None,
             allowed_hosts: None,
-            id: NEXT_ID.fetch_add(1, Relaxed),
+            id: Digest(NEXT_ID.fetch_add(1, Relaxed).into()),
             pauses,
             limited: Mutex::default(),
             read_rate_limit: |_, _| None,
-            is_failing: AtomicBool::new(false),
+            shares_pauses: false,
         }
     }
 
@@ -168,6 +170,22 @@ impl Http {
         self
     }
 
+    /// Extends each pause to the namespace's queries of this type with the same server and credential.
+    ///
+    /// Only for a service whose limit belongs to the credential. Namespaces share the polls of equal queries, so at any
+    /// other server one of them could pause the others' polls with a second query.
+    #[must_use]
+    pub fn with_shared_pauses(mut self) -> Self {
+        self.shares_pauses = true;
+        self
+    }
+
+    /// Takes over the pauses of the namespace's earlier clients with this name, for a client that lasts one call.
+    pub(crate) fn remembered_as(mut self, name: &[&str]) -> Self {
+        self.id = Digest::of(name);
+        self
+    }
+
     /// Begins a GET request for [`Http::send`].
     pub fn get(&self, url: impl IntoUrl) -> RequestBuilder {
         self.client.client.get(url)
@@ -206,10 +224,10 @@ impl Http {
     }
 
     /// Holds back the requests with the server and the credential of the latest response, because a rate limit is
-    /// reached. Lasts at most five minutes.
+    /// reached. Lasts at most five minutes. The condition of [`Http::with_shared_pauses`] applies.
     pub fn pause(&self, duration: Duration) {
-        if let Some(key) = *self.limited.lock() {
-            self.pauses.begin(key, duration, self.rate_limited());
+        if let Some(keys) = *self.limited.lock() {
+            self.pauses.begin(&keys, duration, &self.rate_limited());
         }
     }
 
@@ -260,15 +278,31 @@ impl Http {
         Box::pin(self.send_with_retries(request, is_transient, true)).await
     }
 
+    /// Sends a request that ends a job at the server, in a task of its own. If the namespace has used its share of
+    /// these, the job is left to expire.
+    pub fn cancel_with(self: Arc<Self>, request: RequestBuilder) {
+        let Some(slot) = BackgroundSlot::take(self.namespace, "cancellation of a query") else {
+            return;
+        };
+        slot.spawn(async move {
+            let sent = within(self.source_name, CANCEL_TIMEOUT, self.send(request)).await;
+            if let Err(error) = sent.and_then(|response| response.success().map(drop)) {
+                tracing::info!(%error, "a query was not cancelled; it will expire");
+            }
+        });
+    }
+
     async fn send_with_retries(
         &self,
         request: RequestBuilder,
         is_transient: fn(&Response) -> bool,
         repeats_post: bool,
     ) -> Result<Response, PollError> {
-        let mut request = self.authorize(request).await?;
+        let mut request = SENDER
+            .scope(self.namespace, self.authorize(request))
+            .await?;
         let is_repeatable = repeats_post || request.method().is_idempotent();
-        let keys = self.pause_keys(&request);
+        let keys @ [own, _] = self.pause_keys(&request);
         let mut delays = backoff();
         loop {
             self.wait_for_pauses(&keys).await?;
@@ -276,17 +310,17 @@ impl Http {
             let (response, pause) = self.attempt(request, keys).await?;
             let is_limited = pause.is_some() && response.status().is_client_error();
             if !(is_limited || invites_retry(&response, is_repeatable) || is_transient(&response)) {
-                self.is_failing.store(false, Relaxed);
+                self.pauses.resume_retries(own);
                 return Ok(response);
             }
             let delay = delays
                 .next()
                 .map(|delay| delay.max(pause.unwrap_or_default()));
             let delay = delay.filter(|delay| {
-                !self.is_failing.load(Relaxed) && has_time_for(*delay, started.elapsed())
+                self.pauses.allows_retries(own) && has_time_for(*delay, started.elapsed())
             });
             let Some((again, delay)) = again.zip(delay) else {
-                self.is_failing.store(true, Relaxed);
+                self.pauses.stop_retries(own);
                 return if is_limited {
                     Err(self.rate_limited())
                 } else {
@@ -318,8 +352,13 @@ impl Http {
             None => in_headers(),
         };
         let server = request.url().origin().ascii_serialization();
-        let key = |who: &[u8]| (self.namespace, Digest::of([server.as_bytes(), who]));
-        let own = key(&self.id.to_be_bytes());
+        let key = |who: &[u8]| {
+            (
+                self.namespace,
+                Digest::of([self.source_name.as_bytes(), server.as_bytes(), who]),
+            )
+        };
+        let own = key(&self.id.0.to_be_bytes());
         [
             own,
             credential.map_or(own, |digest| key(&digest.0.to_be_bytes())),
@@ -360,11 +399,17 @@ impl Http {
             _ if has_left_server => (own, self.rate_limited()),
             _ => (shared, self.rate_limited()),
         };
-        *self.limited.lock() = Some(key);
+        // The query itself always pauses, because its next request may have another token.
+        *self.limited.lock() = Some([own, key]);
         let now = signing_time();
         let pause = retry_after(&response, now).or_else(|| (self.read_rate_limit)(&response, now));
         if let Some(pause) = pause {
-            self.pauses.begin(key, pause, error);
+            let keys: &[_] = if self.shares_pauses {
+                &[own, key]
+            } else {
+                &[own]
+            };
+            self.pauses.begin(keys, pause, &error);
         }
         Ok((response, pause))
     }
@@ -408,7 +453,7 @@ impl Http {
         let server = request.url().origin();
         for _ in 0..=MAX_REDIRECTS {
             self.offer_gzip(&mut request);
-            let checked = self.client.check_host(request.url());
+            let checked = self.client.check_host(self.namespace, request.url()).await;
             checked.map_err(|error| connection_error(source_name, &error))?;
             Step::Query.begin();
             let sent = request.try_clone().filter(|_| self.follows_redirects);

@@ -42,8 +42,8 @@ pub(super) fn invites_retry(response: &Response, is_repeatable: bool) -> bool {
 
 /// Returns the time for which the server wants no requests.
 pub(super) fn retry_after(response: &Response, now: Timestamp) -> Option<Duration> {
-    // Azure DevOps warns with 200. With 202 or a redirect, the header is about one result and not about load.
-    if !matches!(response.status().as_u16(), 200 | 403 | 429 | 500..) {
+    // Some rate limiters set the header on every response. With 202 or a redirect, it is about one result.
+    if !matches!(response.status().as_u16(), 403 | 429 | 500..) {
         return None;
     }
     let number = |name: &str, per_second: f64| {

@@ -9,6 +9,7 @@ use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::field_error::FieldError;
 use crate::http::Http;
+use crate::lookups::NamespaceId;
 use crate::network::Network;
 use crate::tls::TlsOptions;
 
@@ -216,6 +217,10 @@ enum Proof {
 }
 
 impl TokenIssuer for Login {
+    fn namespace(&self) -> Option<NamespaceId> {
+        Some(self.http.namespace)
+    }
+
     fn credential(&self) -> Option<Digest> {
         let secret = match &self.proof {
             Proof::Secret(secret) => secret,

@@ -10,10 +10,10 @@ use serde_json::json;
 use super::google_federation::ExternalAccount;
 use super::oauth::access_token;
 use super::{Issued, JwtSigner, TokenIssuer, Tokens};
-use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::field_error::FieldError;
 use crate::http::{Http, Response};
+use crate::lookups::NamespaceId;
 use crate::network::Network;
 use crate::poll_error::PollError;
 use crate::shared_file::SharedFile;
@@ -206,8 +206,8 @@ impl TokenIssuer for KeyLogin {
         })
     }
 
-    fn credential(&self) -> Option<Digest> {
-        Some(Digest::of([&self.url, &self.email, &self.signer.key]))
+    fn namespace(&self) -> Option<NamespaceId> {
+        Some(self.http.namespace)
     }
 }
 
@@ -218,6 +218,10 @@ struct CoordinatorLogin {
 }
 
 impl TokenIssuer for CoordinatorLogin {
+    fn namespace(&self) -> Option<NamespaceId> {
+        Some(self.network.namespace_id())
+    }
+
     fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued> {
         let Self {
             network,
@@ -227,10 +231,13 @@ impl TokenIssuer for CoordinatorLogin {
         Box::pin(async move {
             match CredentialFile::read(file, network).await? {
                 Some(CredentialFile::ServiceAccount(key)) => {
-                    KeyLogin::new(key, network, scope)?.issue(now).await
+                    let mut login = KeyLogin::new(key, network, scope)?;
+                    login.http = login.http.remembered_as(&[&login.email]);
+                    login.issue(now).await
                 }
                 Some(CredentialFile::ExternalAccount(account)) => {
-                    account.request_token(&token_client(network)?, scope).await
+                    let http = token_client(network)?.remembered_as(&[&format!("{file:?}")]);
+                    account.request_token(&http, scope).await
                 }
                 None => {
                     let path = format!(
@@ -250,6 +257,10 @@ struct IdTokenLogin {
 }
 
 impl TokenIssuer for IdTokenLogin {
+    fn namespace(&self) -> Option<NamespaceId> {
+        Some(self.network.namespace_id())
+    }
+
     fn issue(&self, _: Timestamp) -> BoxFuture<'_, Issued> {
         Box::pin(async {
             Ok((
@@ -266,11 +277,12 @@ fn token_client(network: &Network) -> Result<Http, FieldError> {
 
 async fn own_project(network: &Network) -> Result<String, PollError> {
     let (cache, network) = (network.google_project(), network.clone());
+    let namespace = network.namespace_id();
     let reading = async move {
         let project = read_metadata_text(&network, "project/project-id").await?;
         Ok((project, Duration::MAX))
     };
-    cache.get_detached(reading).await
+    cache.get_detached_for(namespace, reading).await
 }
 
 async fn read_metadata_text(network: &Network, path: &str) -> Result<String, PollError> {

@@ -8,9 +8,9 @@ use reqwest::StatusCode;
 use serde_json::Value;
 
 use super::{Issued, TokenIssuer};
-use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::http::{Http, Response};
+use crate::lookups::NamespaceId;
 
 /// Lifetime of a token if the response has no `expires_in`.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(300);
@@ -70,8 +70,8 @@ impl TokenIssuer for ClientCredentials {
         Box::pin(self.request_token())
     }
 
-    fn credential(&self) -> Option<Digest> {
-        Some(Digest::of([&self.url, &self.id, &self.secret]))
+    fn namespace(&self) -> Option<NamespaceId> {
+        Some(self.http.namespace)
     }
 }
 

@@ -11,6 +11,7 @@ use reqwest::header::{AUTHORIZATION, HeaderName};
 use crate::credentials::{Expiring, signing_time};
 use crate::digest::Digest;
 use crate::http::{Authorizer, secret_header};
+use crate::lookups::{NamespaceId, SENDER};
 use crate::poll_error::PollError;
 use crate::recipients::Recipients;
 
@@ -21,6 +22,12 @@ pub type Issued = Result<(String, Duration), PollError>;
 pub trait TokenIssuer: Send + Sync {
     /// Requests a new token.
     fn issue(&self, now: Timestamp) -> BoxFuture<'_, Issued>;
+
+    /// Returns for whose share renewals count. By default that is the sender of the HTTP request, so an issuer for
+    /// [`Tokens::token_for`] has to say it.
+    fn namespace(&self) -> Option<NamespaceId> {
+        None
+    }
 
     /// See [`Authorizer::credential`].
     fn credential(&self) -> Option<Digest> {
@@ -91,8 +98,13 @@ impl Tokens {
 
     async fn token(&self, now: Timestamp) -> Result<String, PollError> {
         let issuer = self.issuer.clone();
+        let namespace = issuer
+            .namespace()
+            .or(SENDER.try_with(|sender| *sender).ok());
         self.cache
-            .get_detached(async move { issuer.issue(now).await })
+            .get_detached_for(namespace.unwrap_or_default(), async move {
+                issuer.issue(now).await
+            })
             .await
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use neap_connect::json::{MAX_VALUES, elements, parse_json};
@@ -98,7 +99,9 @@ fn build(config: &TriggerConfig, known_id: Arc<KnownId>) -> BuildResult {
         activation: Some("activationTargetPipelinesQueueLength"),
     };
     trigger.polled(metric, |settings| {
-        let mut http = config.http(NAME, &settings.tls_options())?;
+        let mut http = config
+            .http(NAME, &settings.tls_options())?
+            .with_shared_pauses();
         if settings
             .text("organizationURL")
             .starts_with("https://dev.azure.com/")
@@ -182,6 +185,11 @@ impl Query for Pool {
         let response = self
             .fetch(&format!("/{}/jobrequests?{}", self.id, self.query))
             .await?;
+        // Azure DevOps warns with 200. Only the last response of a poll counts, so that the poll can finish.
+        if let (StatusCode::OK, Some(seconds)) = (response.status(), response.header("retry-after"))
+        {
+            self.http.pause(Duration::from_secs(seconds));
+        }
         if response.status() == StatusCode::NOT_FOUND {
             // A pool that is created again gets a new ID.
             *self.known_id.lock() = None;

@@ -1,13 +1,9 @@
 //! Queries that a server runs in the background.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use neap_connect::Http;
 use reqwest::RequestBuilder;
-
-/// A job that cannot be ended within this time is left to expire.
-const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Ends a job at the server when dropped, so also if its poll times out. An account may have only few jobs at once.
 pub(crate) struct Job(Option<(Arc<Http>, RequestBuilder)>);
@@ -28,9 +24,7 @@ impl Drop for Job {
         if let Some((http, request)) = self.0.take()
             && tokio::runtime::Handle::try_current().is_ok()
         {
-            neap_tasks::spawn("cancellation of a query", async move {
-                let _ = tokio::time::timeout(END_TIMEOUT, http.send(request)).await;
-            });
+            http.cancel_with(request);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use neap_api::trigger_authentication::{HashiCorpVault, VaultAuthentication};
 use neap_connect::encoding::escape_path;
-use neap_connect::{FieldError, Network, PollError, Response, secret_header};
+use neap_connect::{FieldError, Network, PollError, Response, secret_header, within};
 use reqwest::Url;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -15,6 +15,8 @@ use crate::scope::Scope;
 use crate::settings::StoreSettings;
 use crate::store::StoreError;
 
+/// Maximum duration of a revocation, with its retries.
+const REVOCATION_TIMEOUT: Duration = Duration::from_secs(20);
 /// Names the file with a token of the coordinator's pod whose audience is Vault.
 const POD_TOKEN_FILE: &str = "NEAP_VAULT_TOKEN_FILE";
 /// In manifests for KEDA, these paths mean the operator's own token. They are never read.
@@ -175,7 +177,7 @@ impl VaultClient {
             return;
         }
         let revoking = self.send("auth/token/revoke-self", Some(&token.text), Some(json!({})));
-        let revoked = revoking
+        let revoked = within(NAME, REVOCATION_TIMEOUT, revoking)
             .await
             .and_then(|response| response.success().map(drop));
         if let Err(error) = revoked {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_connect::encoding::escape_path;
-use neap_connect::{FieldError, Http, Network, PollError, Response, TlsOptions, secret_header};
+use neap_connect::{
+    Digest, FieldError, Http, Network, PollError, Response, TlsOptions, secret_header,
+};
 use parking_lot::Mutex;
 use reqwest::header::HeaderValue;
 use reqwest::{StatusCode, Url};
@@ -26,8 +28,8 @@ pub(super) struct Connection {
     namespace: Option<String>,
     /// Whether an administrator has listed the server. The variables apply only then.
     is_trusted: bool,
-    /// Keeps the connections open between requests.
-    last: Mutex<Option<Arc<Http>>>,
+    /// Keeps the connections and pauses between requests, while the TLS settings have this digest.
+    last: Mutex<Option<(Digest, Arc<Http>)>>,
 }
 
 impl Connection {
@@ -102,11 +104,18 @@ impl Connection {
             key: self.read_file("VAULT_CLIENT_KEY").await?,
             ..TlsOptions::default()
         };
+        if let Some((digest, http)) = &*self.last.lock()
+            && *digest == tls.digest()
+        {
+            return Ok(http.clone());
+        }
         let mut http = self.network.issuer(NAME, &tls)?.without_redirects();
         if let Some(namespace) = &self.namespace {
             http = http.with_header("x-vault-namespace", secret_header("namespace", namespace)?);
         }
-        Ok(self.last.lock().insert(Arc::new(http)).clone())
+        let http = Arc::new(http);
+        *self.last.lock() = Some((tls.digest(), http.clone()));
+        Ok(http)
     }
 
     fn variable(&self, name: &str) -> Option<&str> {

@@ -172,6 +172,7 @@ impl RoleLogin {
             ("RoleSessionName", "neap"),
             proof,
         ];
+        let http = http.remembered_as(&[action, arn]);
         let response = AwsApi { http, url }.call_query(&form).await?;
         let elements = response.xml()?;
         read_keys(|name| text_of(&elements, name), "SessionToken")

@@ -11,7 +11,6 @@ use super::roles::RoleLogin;
 use super::signature::Signature;
 use super::{Region, Role};
 use crate::credentials::{AwsKeys, Expiring, signing_time};
-use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::http::Authorizer;
 use crate::network::Network;
@@ -127,7 +126,9 @@ impl AwsSigner {
             KeySource::Coordinator { login, cache, .. } => {
                 let login = login.clone();
                 cache
-                    .get_detached(async move { Box::pin(login.keys()).await })
+                    .get_detached_for(login.network.namespace_id(), async move {
+                        Box::pin(login.keys()).await
+                    })
                     .await
             }
         }
@@ -159,13 +160,6 @@ impl Authorizer for AwsSigner {
         match &self.keys {
             KeySource::Fixed(_) => None,
             KeySource::Coordinator { recipients, .. } => Some(recipients),
-        }
-    }
-
-    fn credential(&self) -> Option<Digest> {
-        match &self.keys {
-            KeySource::Fixed(keys) => Some(Digest::of([&keys.id, &keys.secret])),
-            KeySource::Coordinator { .. } => None,
         }
     }
 

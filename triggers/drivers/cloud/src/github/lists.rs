@@ -111,9 +111,12 @@ pub(super) fn rate_limit(response: &Response, now: Timestamp) -> Option<Duration
     let status = response.status();
     if status.is_client_error() && response.header("x-ratelimit-remaining") == Some(0) {
         let reset = response.header::<u64>("x-ratelimit-reset");
-        return Some(reset.map_or(DEFAULT_PAUSE, |reset| {
-            Duration::from_secs(reset.saturating_sub_signed(now.as_second()))
-        }));
+        let rest = reset.map(|reset| reset.saturating_sub_signed(now.as_second()));
+        // If the time has passed, our clock is ahead.
+        return Some(
+            rest.filter(|rest| *rest > 0)
+                .map_or(DEFAULT_PAUSE, Duration::from_secs),
+        );
     }
     // Only the message or its link distinguishes the secondary limit from missing rights.
     let signs = [
