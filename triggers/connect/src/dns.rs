@@ -3,17 +3,17 @@
 //! Configuration, transports and decoding are hickory's. Its pool of servers is not used: that never tries TCP if UDP
 //! is blocked, and copies each address of a referral once for each of its NS records.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use futures::future::select_ok;
+use futures::future::{FutureExt, select_ok};
 use hickory_resolver::config::{ConnectionConfig, ResolverOpts};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::xfer::FirstAnswer;
 use hickory_resolver::net::{DnsHandle, NetError};
 use hickory_resolver::proto::op::{DnsRequestOptions, DnsResponse, Message, Query, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
-use hickory_resolver::system_conf::read_system_conf;
+use hickory_resolver::system_conf::parse_resolv_conf;
 use hickory_resolver::{ConnectionProvider, PoolContext, TlsConfig};
 
 use crate::failure::connection_error;
@@ -24,7 +24,7 @@ const SOURCE_NAME: &str = "the DNS server";
 const PORT: u16 = 53;
 /// The size of MongoDB's largest replica set.
 const MAX_RECORDS: usize = 50;
-/// The head start of each server before the next one.
+/// The head start of each server before the next one, and of UDP before TCP.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
 /// Time for one server and one transport, as in glibc.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,12 +35,23 @@ pub struct Resolver(Vec<SocketAddr>);
 impl Resolver {
     /// Uses the servers in `/etc/resolv.conf`.
     pub async fn of_system() -> Result<Self, PollError> {
-        let read = tokio::task::spawn_blocking(|| read_system_conf().ok()).await;
-        let (config, _) = read.ok().flatten().ok_or_else(no_server)?;
+        let read = tokio::task::spawn_blocking(|| std::fs::read("/etc/resolv.conf")).await;
+        let file = read.map_err(|_| no_server())?.unwrap_or_default();
+        Ok(Self::configured(&String::from_utf8_lossy(&file)))
+    }
+
+    fn configured(file: &str) -> Self {
+        // hickory refuses the whole file for an odd search domain.
+        let lines: String = file
+            .split_inclusive('\n')
+            .filter(|line| line.trim_start().starts_with("nameserver"))
+            .collect();
+        let Ok((config, _)) = parse_resolv_conf(lines) else {
+            // As in glibc.
+            return Self(vec![(Ipv4Addr::LOCALHOST, PORT).into()]);
+        };
         let servers = config.name_servers().iter();
-        Ok(Self(
-            servers.map(|server| (server.ip, PORT).into()).collect(),
-        ))
+        Self(servers.map(|server| (server.ip, PORT).into()).collect())
     }
 
     /// Uses these servers, and prefers the first.
@@ -80,12 +91,21 @@ impl Resolver {
 }
 
 async fn ask(server: SocketAddr, query: &Query) -> Result<Answer, PollError> {
-    let response = match exchange(server, ConnectionConfig::udp(), query).await {
-        Ok(response) if !response.truncation => Ok(response),
-        _ => exchange(server, ConnectionConfig::tcp(), query).await,
+    let (udp_is_running, udp_has_ended) = tokio::sync::oneshot::channel::<()>();
+    let udp = async {
+        let response = exchange(server, ConnectionConfig::udp(), query).await;
+        drop(udp_is_running);
+        match response {
+            Ok(response) if response.truncation => Err(NetError::from("truncated")),
+            response => response,
+        }
     };
-    match response {
-        Ok(response) => Answer::decode(response.as_buffer()),
+    let tcp = async {
+        let _ = tokio::time::timeout(ATTEMPT_DELAY, udp_has_ended).await;
+        exchange(server, ConnectionConfig::tcp(), query).await
+    };
+    match select_ok([udp.boxed(), tcp.boxed()]).await {
+        Ok((response, _)) => Answer::decode(response.as_buffer()),
         Err(NetError::Timeout) => Err(PollError::Timeout {
             source_name: SOURCE_NAME,
             step: Step::Dns,
@@ -113,8 +133,11 @@ async fn exchange(
     let connection = runtime
         .new_connection(server.ip(), &transport, &context)?
         .await?;
+    let mut request = DnsRequestOptions::default();
+    // Some servers refuse EDNS. Long answers come over TCP.
+    request.use_edns = false;
     connection
-        .lookup(query.clone(), DnsRequestOptions::default())
+        .lookup(query.clone(), request)
         .first_answer()
         .await
 }

@@ -36,6 +36,7 @@ async fn row_of_mongodb() {
         r#"{"version": {"$timestamp": {"t": 5, "i": 2}}}"#,
         r#"{"key": {"$uuid": "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"}}"#,
         r#"{"key": {"$binary": {"base64": "qqqqqqqqqqqqqqqqqqqqqg==", "subType": "4"}}}"#,
+        r#"{"$or": [{"$where": "this.size && this.size.h == 2.5"}]}"#,
         r#"{"price": {"$numberDecimal": "0.1"}}"#,
         r#"{"size.h": {"$numberDouble": 2.5}}"#,
         r#"{"at": {"$date": "2026-01-01T01:00:00+0100"}}"#,

@@ -7,6 +7,7 @@ mod clickhouse;
 mod connection_url;
 mod couchdb;
 mod etcd;
+mod failover;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod mongodb;

@@ -56,11 +56,12 @@ async fn cassandra() {
     assert_survives_damage("cassandra", &[frame(2, b""), frame(8, rows)].concat()).await;
 }
 
+const CLICKHOUSE_SEVEN: &[u8] =
+    b"\0\0\x01\x01\x01\0\x01\0\x01\0\x02\xff\xff\xff\xff\0\x01\x01\0\x05UInt8\x07\x05";
+
 #[tokio::test]
 async fn clickhouse() {
-    let response =
-        b"\0\0\x01\x01\x01\0\x01\0\x01\0\x02\xff\xff\xff\xff\0\x01\x01\0\x05UInt8\x07\x05";
-    assert_survives_damage("clickhouse", response).await;
+    assert_survives_damage("clickhouse", CLICKHOUSE_SEVEN).await;
 }
 
 fn mongodb_reply(document: &[u8]) -> Vec<u8> {
@@ -132,4 +133,47 @@ async fn mssql() {
         packet(b"\x81\x01\0\0\0\0\0\0\0\x26\x01\0\xd1\x01\x07\xfd\0\0\0\0\0\0\0\0\0\0\0\0"),
     ];
     assert_survives_damage("mssql", &response.concat()).await;
+}
+
+#[tokio::test]
+async fn mongodb_counts_filters_that_an_aggregation_refuses() {
+    let replies = [
+        rawdoc! {"ok": 1, "ismaster": true},
+        rawdoc! {"ok": 1, "n": 7},
+    ]
+    .map(|reply| mongodb_reply(reply.as_bytes()));
+    for (query, uses_count) in [
+        (r#"{"$or": [{"$where": "true"}]}"#, true),
+        (r#"{"at": {"$near": [0, 0]}}"#, true),
+        (r#"{"at": {"$nearSphere": [0, 0]}}"#, true),
+        (r#"{"at": "$where"}"#, false),
+    ] {
+        let url = format!(
+            "mongodb://127.0.0.1:{}",
+            serve_recorded(replies.concat()).await
+        );
+        let result = poll_url("mongodb", &url, query).await;
+        assert_eq!(result.ok(), uses_count.then_some(7.0), "{query}");
+    }
+}
+
+async fn poll_url(name: &str, url: &str, query: &str) -> Result<f64, PollError> {
+    let context = TriggerContext::new(neap_driver_databases::triggers()).with_local_addresses(true);
+    let mut metadata = vec![("query", query)];
+    metadata.extend(
+        ["collection", "dbName", "queryValue", "targetQueryValue"].map(|field| (field, "1")),
+    );
+    let built = trigger(&context, name, &metadata, &[("connectionString", url)]);
+    Ok(poll(&built).await?.values[0].as_f64())
+}
+
+#[tokio::test]
+async fn clickhouse_passes_over_a_frozen_server() {
+    let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = serve_recorded(CLICKHOUSE_SEVEN.to_vec()).await;
+    let url = format!(
+        "clickhouse://{},127.0.0.1:{port}",
+        frozen.local_addr().unwrap()
+    );
+    assert_eq!(poll_url("clickhouse", &url, "SELECT 7").await, Ok(7.0));
 }

@@ -88,9 +88,19 @@ impl Connector for Server<MysqlDsn> {
     type Value = f64;
 
     async fn connect(&self) -> Result<MysqlClient, PollError> {
-        let connecting = MysqlClient::connect(NAME, &self.dsn, self.network);
-        let mut client = connect_within(NAME, self.dsn.timeout, connecting).await?;
-        client.identify_session().await?;
+        let connect = || {
+            let connecting = MysqlClient::connect(NAME, &self.dsn, self.network);
+            connect_within(NAME, self.dsn.timeout, connecting)
+        };
+        let mut client = connect().await?;
+        match client.identify_session().await {
+            // A firewall may close the connection after a query that it does not know.
+            Err(PollError::Unreachable { .. } | PollError::Refused { .. }) => {
+                drop(client);
+                client = connect().await?;
+            }
+            result => result?,
+        }
         for (name, value) in &self.dsn.variables {
             client.execute(&format!("SET {name} = {value}")).await?;
         }
@@ -103,7 +113,7 @@ impl Connector for Server<MysqlDsn> {
     }
 
     fn is_reusable(client: &MysqlClient) -> bool {
-        client.stream.is_reusable()
+        client.is_reusable()
     }
 
     fn cancel(&self, client: MysqlClient) -> Option<BoxFuture<'static, ()>> {

@@ -26,6 +26,12 @@ const MAX_PACKET: u32 = 1 << 24;
 const MAX_LOGIN_PACKETS: usize = 16;
 /// The character set `utf8mb4_general_ci`.
 const UTF8: u8 = 45;
+/// Status of a session with an open transaction.
+const IN_TRANSACTION: u16 = 1;
+/// Status of a session in which a query does not open a transaction.
+const AUTOCOMMIT: u16 = 1 << 1;
+/// The SQLSTATE of refused credentials. A server with too many connections has others.
+const ACCESS_DENIED: &str = "28000";
 /// Status of a response that is followed by another one.
 const MORE_RESULTS: u16 = 1 << 3;
 /// The server closes the connection because it was idle for longer than `wait_timeout`. Its SQLSTATE is the general
@@ -40,6 +46,8 @@ pub(crate) struct MysqlClient {
     pub(crate) stream: ServerStream,
     /// Number of the next packet in an exchange.
     sequence: u8,
+    /// The status of the session after its last statement.
+    status: u16,
     is_encrypted: bool,
     endpoint: Endpoint,
     id: u32,
@@ -79,6 +87,7 @@ impl MysqlClient {
             id: 0,
             session: None,
             sequence: 0,
+            status: AUTOCOMMIT,
             is_encrypted: false,
         };
         let greeting = client.receive().await?;
@@ -150,6 +159,8 @@ impl MysqlClient {
                     (exchange, response) = Login::begin(&method, dsn, nonce, self.is_encrypted)?;
                     self.send(&response).await?;
                 }
+                // The password is in the cache. Vitess also says so of an empty one, where mysql_common expects nothing.
+                [1, 3] => {}
                 [1, challenge @ ..] => {
                     if let Some(response) = exchange.respond(challenge)? {
                         self.send(&response).await?;
@@ -163,15 +174,25 @@ impl MysqlClient {
 
     /// Prepares for [`Self::cancel`]. A proxy may refuse this query, or have IDs of its own.
     pub(crate) async fn identify_session(&mut self) -> Result<(), PollError> {
-        let query = format!(
-            "{SESSION_QUERY} WHERE id = {} AND id = CONNECTION_ID()",
-            self.id
-        );
-        self.session = match self.first_value(&query).await {
+        let own = format!("WHERE id = {} AND id = CONNECTION_ID()", self.id);
+        let probe = async {
+            // After a query with `@`, ProxySQL would reserve a connection to the server for this one.
+            self.first_value(&format!(
+                "SELECT 1 FROM information_schema.processlist {own}"
+            ))
+            .await?;
+            self.first_value(&format!("{SESSION_QUERY} {own}")).await
+        };
+        self.session = match probe.await {
             Err(error) if !self.stream.is_reusable() => return Err(error),
             session => session.ok(),
         };
         Ok(())
+    }
+
+    /// An open transaction would show its old snapshot to later polls.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.stream.is_reusable() && self.status & IN_TRANSACTION == 0
     }
 
     /// Ends the session with its running query, through a second login.
@@ -182,7 +203,12 @@ impl MysqlClient {
         let (endpoint, id) = (self.endpoint.clone(), self.id);
         let kill = || async {
             let other = Self::start(endpoint.clone(), endpoint.connect().await?, &dsn).await;
-            let mut other = other.map_err(PollError::at_login)?;
+            let mut other = other.map_err(|error| match &error {
+                PollError::Refused { reason, .. } if reason.ends_with(ACCESS_DENIED) => {
+                    error.at_login()
+                }
+                _ => error,
+            })?;
             // Behind a load balancer this may be another server, where the ID belongs to somebody else.
             if other
                 .first_value(&format!("{SESSION_QUERY} WHERE id = {id}"))
@@ -201,7 +227,7 @@ impl MysqlClient {
         let mut value = None;
         let complete = self.run(query, &mut value).await;
         // If there are more rows than are allowed, only the connection is lost.
-        if value.is_none() {
+        if value.is_none() || !matches!(complete, Err(PollError::TooLarge { .. })) {
             complete?;
         }
         FirstValue::text(value, &self.stream)
@@ -227,9 +253,9 @@ impl MysqlClient {
                 // The number of columns.
                 _ => Some(self.read_rows(value).await?),
             };
-            let status =
+            self.status =
                 status.ok_or_else(|| self.stream.invalid("it has an incomplete status"))?;
-            if status & MORE_RESULTS == 0 {
+            if self.status & MORE_RESULTS == 0 {
                 self.stream.end_response();
                 return Ok(());
             }
@@ -273,6 +299,10 @@ impl MysqlClient {
             return Ok(packet);
         };
         let (number, state) = parse_error(error);
+        // An error has no status, but its query may have opened a transaction.
+        if self.status & AUTOCOMMIT == 0 {
+            self.status |= IN_TRANSACTION;
+        }
         let closes = number == Some(IDLE_TIMEOUT) || state.starts_with(b"08");
         if !closes {
             self.stream.end_response();

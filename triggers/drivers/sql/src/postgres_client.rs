@@ -22,7 +22,7 @@ use crate::postgres_dsn::PostgresDsn;
 /// Maximum number of rounds of a login with SCRAM. The default of the server is 4,096.
 const MAX_SCRAM_ROUNDS: u32 = 100_000;
 
-/// The SQLSTATE of a login that no line of `pg_hba.conf` admits. A wrong password has another.
+/// The SQLSTATE of a login that no line of `pg_hba.conf` admits.
 const NOT_ADMITTED: &str = "28000";
 
 // Types of authentication messages.
@@ -79,7 +79,8 @@ impl PostgresClient {
         };
         let may_drop_tls =
             has_tls && encryption == Encryption::Preferred && !dsn.needs_channel_binding;
-        match Self::start(stream, route.clone(), dsn).await {
+        // Once the server has asked for the password, a second login would repeat that without TLS.
+        let (mut client, request) = match Self::start(stream, route.clone(), dsn).await {
             Err(first) if may_drop_tls && may_be_due_to_tls(&first) => {
                 route.tls_name = None;
                 let plain = Self::start(route.endpoint.connect().await?, route, dsn).await;
@@ -92,14 +93,18 @@ impl PostgresClient {
                 })
             }
             result => result,
-        }
+        }?;
+        client.authenticate(dsn, request).await?;
+        client.finish_login().await?;
+        Ok(client)
     }
 
+    /// Also returns the server's first authentication message.
     async fn start(
         mut stream: ServerStream,
         route: Route,
         dsn: &PostgresDsn,
-    ) -> Result<Self, PollError> {
+    ) -> Result<(Self, (u32, Vec<u8>)), PollError> {
         if let Some(name) = &route.tls_name {
             stream = dsn
                 .encryption
@@ -111,8 +116,8 @@ impl PostgresClient {
             route,
             backend_key: None,
         };
-        client.log_in(dsn).await?;
-        Ok(client)
+        let request = client.begin_login(dsn).await?;
+        Ok((client, request))
     }
 
     /// Cancels the running query. The connection stays open meanwhile, because a pooler forgets the key with it.
@@ -130,7 +135,7 @@ impl PostgresClient {
         .await;
     }
 
-    async fn log_in(&mut self, dsn: &PostgresDsn) -> Result<(), PollError> {
+    async fn begin_login(&mut self, dsn: &PostgresDsn) -> Result<(u32, Vec<u8>), PollError> {
         let parameters = [
             ("user", dsn.user.as_str()),
             ("database", &dsn.database),
@@ -144,7 +149,10 @@ impl PostgresClient {
         let parameters = parameters.into_iter().chain(further);
         self.send(|buffer| frontend::startup_message(parameters, buffer))
             .await?;
-        self.authenticate(dsn).await?;
+        self.receive_authentication().await
+    }
+
+    async fn finish_login(&mut self) -> Result<(), PollError> {
         loop {
             let Message { tag, body } = self.receive().await?;
             match tag {
@@ -165,9 +173,12 @@ impl PostgresClient {
     }
 
     /// Proves the identity of the user in the way that the server requests.
-    async fn authenticate(&mut self, dsn: &PostgresDsn) -> Result<(), PollError> {
+    async fn authenticate(
+        &mut self,
+        dsn: &PostgresDsn,
+        (method, data): (u32, Vec<u8>),
+    ) -> Result<(), PollError> {
         let (user, password) = (&dsn.user, dsn.password.as_deref().unwrap_or_default());
-        let (method, data) = self.receive_authentication().await?;
         let offers = |mechanism: &str| {
             method == SASL && names(&data).any(|name| name == mechanism.as_bytes())
         };
@@ -254,7 +265,7 @@ impl PostgresClient {
         let mut value = None;
         let complete = self.read_result(&mut value).await;
         // If there are more rows than are allowed, only the connection is lost.
-        if value.is_none() {
+        if value.is_none() || !matches!(complete, Err(PollError::TooLarge { .. })) {
             complete?;
         }
         FirstValue::text(value, &self.stream)
@@ -283,7 +294,10 @@ impl PostgresClient {
                 b'E' => result = Err(self.stream.refused(describe_fields(&body))),
                 b'G' => return Err(self.stream.invalid("the query copies data to the server")),
                 b'Z' => {
-                    self.stream.end_response();
+                    // An open transaction would show its snapshot or its failure to later polls.
+                    if body == b"I" {
+                        self.stream.end_response();
+                    }
                     return result;
                 }
                 _ => {}

@@ -1,5 +1,7 @@
 //! The `postgresql` trigger: a query of PostgreSQL that returns one number.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use neap_connect::Connector;
 use neap_triggers::driver::{BuildResult, external_kind};
@@ -14,6 +16,10 @@ use crate::postgres_login::PostgresLogin;
 use crate::query::{PoolTable, Server, SqlQuery, connect_within};
 
 pub(crate) const NAME: &str = "postgresql";
+/// The time for each of several hosts, unless there is a `connect_timeout`.
+const HOST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The SQLSTATE of a wrong password.
+const WRONG_PASSWORD: &str = "28P01";
 const AUTH_OR_ENV: &[Origin] = &[Origin::Auth, Origin::Env];
 const AUTH_OR_METADATA: &[Origin] = &[Origin::Auth, Origin::Metadata];
 
@@ -142,9 +148,19 @@ impl Connector for Server<PostgresLogin> {
             source_name: NAME,
             reason: "the connection string has no server".to_owned(),
         };
-        for (host, port) in &self.dsn.base.servers {
-            match self.connect_to(host, *port).await {
+        let base = &self.dsn.base;
+        let timeout = if base.servers.len() > 1 && base.timeout.is_zero() {
+            HOST_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
+        for (host, port) in &base.servers {
+            match connect_within(NAME, timeout, Box::pin(self.connect_to(host, *port))).await {
                 Ok(client) => return Ok(client),
+                // More attempts could lock the account.
+                Err(PollError::Refused { reason, .. }) if reason.ends_with(WRONG_PASSWORD) => {
+                    return Err(PollError::login(NAME, reason));
+                }
                 Err(error) => last_error = error,
             }
         }

@@ -124,7 +124,7 @@ async fn damaged_responses_end_the_poll() {
     for (trigger_type, response) in [
         (
             "mysql",
-            [MYSQL_GREETING, MYSQL_LOGGED_IN, MYSQL_THREE, MYSQL_THREE].concat(),
+            [MYSQL_GREETING, MYSQL_LOGGED_IN, &MYSQL_THREE.repeat(3)].concat(),
         ),
         ("postgresql", [POSTGRES_LOGGED_IN, POSTGRES_THREE].concat()),
     ] {
@@ -266,5 +266,76 @@ async fn postgresql_goes_on_after_a_failed_handshake_only_if_tls_is_optional() {
         );
         let result = poll(&built).await;
         assert_eq!(result.is_ok(), is_optional, "{result:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_row_of_a_query_that_does_not_complete_is_no_reading() {
+    let mysql = [MYSQL_GREETING, MYSQL_LOGGED_IN, &MYSQL_THREE.repeat(3)].concat();
+    let postgres = [POSTGRES_LOGGED_IN, POSTGRES_THREE].concat();
+    for (name, row, failure) in [
+        (
+            "mysql",
+            &mysql[..mysql.len() - 9],
+            &b"\x09\0\0\x05\xff\x25\x05#70100"[..],
+        ),
+        (
+            "postgresql",
+            &postgres[..postgres.len() - 12],
+            b"E\0\0\0\x0cC57014\0\0Z\0\0\0\x05I",
+        ),
+    ] {
+        for (end, reason) in [(failure, "SQLSTATE"), (b"", "connect: ")] {
+            let port = serve_recorded([row, end].concat()).await;
+            let error = poll_at(name, port).await.expect_err(name);
+            assert!(error.to_string().contains(reason), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn mysql_logs_in_again_if_a_proxy_closes_after_the_query_for_the_session() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let port = listener.local_addr().expect("address").port();
+    tokio::spawn(async move {
+        let mut open = Vec::new();
+        for result in [b"", MYSQL_THREE] {
+            let (mut client, _) = listener.accept().await?;
+            // Like Vitess, it confirms a login that the client takes for complete.
+            client
+                .write_all(
+                    &[
+                        MYSQL_GREETING,
+                        b"\x02\0\0\x02\x01\x03",
+                        MYSQL_LOGGED_IN,
+                        result,
+                    ]
+                    .concat(),
+                )
+                .await?;
+            client.shutdown().await?;
+            open.push(client);
+        }
+        open[1].read_to_end(&mut Vec::new()).await
+    });
+    let reading = poll_at("mysql", port).await.expect("a reading");
+    assert_eq!(reading.values, [MilliValue::from_units(3)]);
+}
+
+#[tokio::test]
+async fn postgresql_passes_over_a_frozen_host_but_not_a_wrong_password() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let frozen = listener.local_addr().expect("address");
+    let refusing = serve_recorded(b"E\0\0\0\x0cC28P01\0\0".to_vec()).await;
+    let working = serve_recorded([POSTGRES_LOGGED_IN, POSTGRES_THREE].concat()).await;
+    for (first, reason) in [
+        (format!("{frozen},127.0.0.1:{refusing},"), "28P01"),
+        (format!("{frozen},").repeat(16), "at most 16 hosts"),
+    ] {
+        let url = format!("postgres://u:p@{first}127.0.0.1:{working}/db?sslmode=disable");
+        let metadata = [("query", "SELECT 3"), ("targetQueryValue", "1")];
+        let built = trigger(&drivers(), "postgresql", &metadata, &[("connection", &url)]);
+        let error = poll(&built).await.expect_err(reason);
+        assert!(error.to_string().contains(reason), "{error}");
     }
 }

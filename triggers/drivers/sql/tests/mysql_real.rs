@@ -336,3 +336,23 @@ async fn closed_connections_are_replaced(context: &TriggerContext, database: &mu
         [MilliValue::from_units(8)]
     );
 }
+
+#[tokio::test]
+#[ignore = "needs mariadbd: tests/run unit"]
+async fn polls_without_autocommit_see_new_rows() {
+    let database = MariaDb::start().await;
+    database
+        .run(
+            "CREATE DATABASE test_db; CREATE USER neap IDENTIFIED BY 's3cret/@:x'; GRANT ALL ON test_db.* TO neap; \
+             CREATE TABLE test_db.test (id INT)",
+        )
+        .await;
+    let built = trigger_from_string(&testing::context(), &database, QUERY, "?autocommit=0");
+    for rows in 1..=2 {
+        database.run("INSERT INTO test_db.test VALUES (1)").await;
+        assert_eq!(
+            poll(&built).await.expect("rows").values,
+            [MilliValue::from_units(rows)]
+        );
+    }
+}

@@ -228,3 +228,16 @@ async fn errors_name_the_reason(context: &TriggerContext, server: &Postgres) {
     );
     assert!(!error.to_string().contains("s3cret"), "{error}");
 }
+
+#[tokio::test]
+#[ignore = "needs postgresql: tests/run unit"]
+async fn a_failed_transaction_does_not_fail_later_polls() {
+    let (server, context) = (Postgres::start().await, testing::context());
+    let [failing, working] = ["BEGIN; SELECT 1 / 0; COMMIT", "SELECT 1"]
+        .map(|query| trigger_from_fields(&context, &server, query, PASSWORD));
+    poll(&failing).await.expect_err("a division by zero");
+    assert_eq!(
+        poll(&working).await.expect("one").values,
+        [MilliValue::from_units(1)]
+    );
+}

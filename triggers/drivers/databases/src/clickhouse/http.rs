@@ -1,7 +1,6 @@
 //! The HTTP interface, for connection strings that begin with `http://` or `https://`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use neap_connect::encoding::form;
@@ -17,7 +16,6 @@ use crate::connection_url::ConnectionUrl;
 const NULL: &str = r"\N";
 /// Every version sends one of these. They tell a result without rows from the empty answer of another server.
 const OWN_HEADERS: [&str; 2] = ["x-clickhouse-query-id", "x-clickhouse-server-display-name"];
-const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct HttpStatement {
     http: Arc<Http>,
@@ -61,7 +59,11 @@ impl HttpStatement {
             id: Some(id),
         };
         let result = self.http.send(request.body(self.query.clone())).await;
-        if !matches!(result, Err(PollError::Timeout { .. })) {
+        // After a broken connection or the error of a proxy, the query may still run.
+        if result
+            .as_ref()
+            .is_ok_and(|response| !response.status().is_server_error())
+        {
             running.id = None;
         }
         result
@@ -86,9 +88,7 @@ impl Drop for Running<'_> {
             let kill = http
                 .post(self.url)
                 .body(format!("KILL QUERY WHERE query_id = '{id}'"));
-            neap_tasks::spawn("cancellation of a query", async move {
-                let _ = tokio::time::timeout(KILL_TIMEOUT, http.send(kill)).await;
-            });
+            http.cancel_with(kill);
         }
     }
 }

@@ -4,7 +4,7 @@ mod http;
 mod protocol;
 
 use futures::future::BoxFuture;
-use neap_connect::{Connector, FieldError, PollError, Server, TlsOptions, first_available};
+use neap_connect::{Connector, FieldError, PollError, Server, TlsOptions};
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{
     BuildResult, CERTIFICATE_FIELDS, Measured, Metric, Pools, TriggerBuilder,
@@ -15,6 +15,7 @@ use self::http::HttpStatement;
 use self::protocol::Session;
 use crate::cell;
 use crate::connection_url::{ConnectionUrl, FIELD};
+use crate::failover::first_responding;
 
 pub(crate) const NAME: &str = "clickhouse";
 
@@ -114,9 +115,15 @@ impl Connector for Statement {
 
     async fn connect(&self) -> Result<Session, PollError> {
         let [database, user, password] = login(&self.url);
-        let mut session = Session(first_available(&self.servers, Server::connect).await?);
-        session.log_in(database, user, password).await?;
-        Ok(session)
+        first_responding(&self.servers, |server| async move {
+            let mut session = Session(server.connect().await?);
+            session
+                .log_in(database, user, password)
+                .await
+                .map_err(PollError::at_login)?;
+            Ok(session)
+        })
+        .await
     }
 
     async fn query(&self, session: &mut Session) -> Result<Measured, PollError> {

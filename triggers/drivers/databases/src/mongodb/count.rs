@@ -1,6 +1,6 @@
 //! Counts as `countDocuments` does. The command `count` may answer from metadata, which can be wrong.
 
-use bson::{RawDocumentBuf, rawdoc};
+use bson::{RawBsonRef, RawDocumentBuf, rawdoc};
 use neap_connect::{PollError, ServerStream};
 
 use super::client::run;
@@ -20,6 +20,16 @@ pub(super) struct Count {
 impl Count {
     pub(super) async fn run(&self, stream: &mut ServerStream) -> Result<f64, PollError> {
         let no_count = || PollError::invalid(NAME, "it has no count");
+        if needs_count(RawBsonRef::Document(&self.filter)) {
+            let command = rawdoc! {
+                "count": self.collection.as_str(),
+                "query": self.filter.clone(),
+                "maxTimeMS": MAX_MILLISECONDS,
+                "$readPreference": {"mode": self.read_preference.as_str()},
+            };
+            let reply = run(stream, &self.database, command).await?;
+            return reply::number(&reply, "n").ok_or_else(no_count);
+        }
         let mut command = rawdoc! {
             "aggregate": self.collection.as_str(),
             "pipeline": [{"$match": self.filter.clone()}, {"$group": {"_id": 1, "n": {"$sum": 1}}}],
@@ -49,5 +59,21 @@ impl Count {
             }
         }
         Err(no_count())
+    }
+}
+
+/// Returns whether a filter has an operator that an aggregation refuses. Its depth was limited when it was parsed.
+fn needs_count(filter: RawBsonRef<'_>) -> bool {
+    match filter {
+        RawBsonRef::Document(fields) => {
+            fields
+                .into_iter()
+                .map_while(Result::ok)
+                .any(|(key, value)| {
+                    matches!(key.as_str(), "$where" | "$near" | "$nearSphere") || needs_count(value)
+                })
+        }
+        RawBsonRef::Array(items) => items.into_iter().map_while(Result::ok).any(needs_count),
+        _ => false,
     }
 }

@@ -13,7 +13,6 @@ mod seed_list_test;
 use neap_connect::dns::Resolver;
 use neap_connect::{
     Connector, FieldError, PollError, Scram, Server, ServerStream, TlsFiles, TlsOptions,
-    first_available,
 };
 use neap_triggers::TriggerConfig;
 use neap_triggers::driver::{
@@ -26,6 +25,7 @@ use self::client::{Login, Mechanism};
 use self::count::Count;
 use self::seed_list::SeedList;
 use crate::connection_url::{ConnectionUrl, FIELD};
+use crate::failover::first_responding;
 
 pub(crate) const NAME: &str = "mongodb";
 
@@ -242,7 +242,16 @@ impl Connector for Collection {
             seeds => (seeds.to_vec(), SeedList::default()),
         };
         let login = self.login(&list);
-        first_available(&seeds, |seed| self.connect_to(seed, &login)).await
+        let connected = first_responding(&seeds, |seed| self.connect_to(seed, &login)).await;
+        connected.map_err(|error| match (&error, &list.options_error) {
+            // The login may have gone to the wrong database.
+            (PollError::Login { .. }, Some(cause))
+                if self.url.option(&["authsource"]).is_none() =>
+            {
+                cause.clone()
+            }
+            _ => error,
+        })
     }
 
     async fn query(&self, stream: &mut ServerStream) -> Result<Measured, PollError> {

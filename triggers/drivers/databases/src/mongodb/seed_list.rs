@@ -11,6 +11,8 @@ const UNRESOLVED: PollError = PollError::Unresolved { source_name: NAME };
 pub(super) struct SeedList {
     pub(super) addresses: Vec<String>,
     options: String,
+    /// Why the TXT record is unknown. As in KEDA, the login is tried without it.
+    pub(super) options_error: Option<PollError>,
 }
 
 impl SeedList {
@@ -27,13 +29,14 @@ impl SeedList {
         if servers.is_empty() {
             return Err(UNRESOLVED);
         }
-        let options = resolver.text(host).await?;
+        let options = resolver.text(host).await;
         Ok(Self {
             addresses: servers
                 .iter()
                 .map(|(host, port)| format!("{host}:{port}"))
                 .collect(),
-            options,
+            options_error: options.as_ref().err().cloned(),
+            options: options.unwrap_or_default(),
         })
     }
 

@@ -12,6 +12,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use super::*;
 
 const SRV: u8 = 33;
+const FORMERR: u8 = 1;
 const SERVFAIL: u8 = 2;
 const NXDOMAIN: u8 = 3;
 
@@ -43,6 +44,8 @@ impl Zone {
             .concat()
         };
         let data = match (kind, self.text) {
+            // It does not know EDNS.
+            _ if query[11] != 0 => return start(0x81, FORMERR, 0),
             _ if self.is_truncated => return start(0x83, 0, 0),
             (SRV, _) => [b"\0\0\0\0\x69\x89", self.target].concat(),
             (_, Ok(text)) => [&[text.len() as u8], text.as_bytes()].concat(),
@@ -99,7 +102,10 @@ async fn any_server_and_transport_that_works_is_enough() {
         is_truncated: true,
         ..ZONE
     };
+    let drops_udp = name_server(None, Some(ZONE)).await;
+    let _silent = UdpSocket::bind(drops_udp).await.unwrap();
     for servers in [
+        vec![drops_udp],
         vec![only_udp],
         vec![name_server(None, Some(ZONE)).await],
         vec![name_server(Some(truncating), Some(ZONE)).await],
@@ -126,7 +132,7 @@ async fn a_failure_of_dns_is_not_a_missing_record() {
         with_code(NXDOMAIN).await.unwrap().option("authSource"),
         None
     );
-    let error = with_code(SERVFAIL).await.err().unwrap();
+    let error = with_code(SERVFAIL).await.unwrap().options_error.unwrap();
     assert!(error.to_string().contains("RCODE 2"), "{error}");
 }
 
