@@ -35,8 +35,12 @@ impl Drop for Input {
 
 /// Runs a target on each input of its corpus, and on variants.
 pub(crate) fn run(target: &str, run: fn(&[u8])) {
-    let folder = folder().join(target);
-    let files = fs::read_dir(&folder).expect("the corpus");
+    run_folder(&folder().join(target), VARIANTS, run);
+}
+
+/// Runs a target on each input in `folder`, and on so many variants.
+pub(crate) fn run_folder(folder: &Path, variants: u64, run: impl Fn(&[u8])) {
+    let files = fs::read_dir(folder).expect("the corpus");
     let mut paths: Vec<_> = files.map(|file| file.expect("entry").path()).collect();
     paths.sort();
     let inputs: Vec<_> = paths
@@ -48,7 +52,7 @@ pub(crate) fn run(target: &str, run: fn(&[u8])) {
     for input in &inputs {
         run(&Input(input.clone()).0);
     }
-    for seed in 0..VARIANTS {
+    for seed in 0..variants {
         run(&Input(variant(&inputs, &mut Rng::with_seed(seed))).0);
     }
 }

@@ -68,6 +68,11 @@ impl Trigger {
     }
 
     pub(crate) async fn poll(&self) -> Result<Reading, PollError> {
+        if let Some(folder) = std::env::var_os("NEAP_RECORD") {
+            let config = self.config.clone();
+            let record = move || neap_replay::record(&config, folder.as_ref());
+            tokio::task::spawn_blocking(record).await.unwrap();
+        }
         loop {
             let source = polled(&self.built.lock());
             let result = source

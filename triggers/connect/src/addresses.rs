@@ -86,6 +86,10 @@ impl AddressFilter {
     /// # Errors
     /// If the name cannot be resolved or has no allowed address.
     pub async fn resolve(self, host: &str, port: u16) -> Result<Vec<SocketAddr>, AddressError> {
+        #[cfg(feature = "fuzzing")]
+        if crate::fuzzing::is_active() {
+            return Err(AddressError::Unresolved);
+        }
         let host = without_brackets(host);
         let mut addresses = if let Ok(address) = host.parse() {
             vec![SocketAddr::new(address, port)]

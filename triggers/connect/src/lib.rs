@@ -35,6 +35,8 @@ mod tls;
 #[cfg(feature = "dns")]
 pub mod dns;
 pub mod encoding;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 pub mod identity;
 pub mod json;
 pub mod traffic;

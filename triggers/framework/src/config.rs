@@ -251,6 +251,12 @@ impl AuthParams {
         self.0.get(key).map(String::as_str)
     }
 
+    /// Returns all keys with their values, for recordings.
+    #[cfg(feature = "fuzzing")]
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.0.iter()
+    }
+
     /// Sets `key` to `value`.
     pub fn insert(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.0.insert(key.into(), value.into());

@@ -51,26 +51,7 @@ impl ServerStream {
         host: &str,
         port: u16,
     ) -> Result<Self, PollError> {
-        let failed = |error: &(dyn Error + 'static)| connection_error(source_name, error);
-        let (peer, io): (_, Box<dyn Duplex>) = if host.starts_with('/') {
-            if !network.addresses.allows_local() {
-                return Err(failed(&AddressError::Local));
-            }
-            #[cfg(unix)]
-            let socket = tokio::net::UnixStream::connect(host).await;
-            #[cfg(not(unix))]
-            let socket =
-                Err::<tokio::net::TcpStream, _>(io::Error::from(io::ErrorKind::Unsupported));
-            let socket = socket.map_err(|error| failed(&error))?;
-            (Peer::LOCAL_SOCKET, Box::new(socket))
-        } else {
-            Step::Dns.begin();
-            let addresses = network.addresses.resolve(host, port).await;
-            let addresses = addresses.map_err(|error| failed(&error))?;
-            Step::Connect.begin();
-            let socket = dial(&addresses).await.map_err(|error| failed(&error))?;
-            (Peer::new(host, socket.peer_addr().ok()), Box::new(socket))
-        };
+        let (peer, io) = open(source_name, network, host, port).await?;
         Step::Login.begin();
         Ok(Self {
             source_name,
@@ -300,4 +281,31 @@ impl ServerStream {
             reason: reason.into(),
         }
     }
+}
+
+async fn open(source_name: &'static str, network: NetworkSettings, host: &str, port: u16) -> Result<(Peer, Box<dyn Duplex>), PollError> {
+    #[cfg(feature = "fuzzing")]
+    if let Some(stream) = crate::fuzzing::connect(host, port) {
+        return Ok((Peer::LOCAL_SOCKET, Box::new(stream)));
+    }
+        let failed = |error: &(dyn Error + 'static)| connection_error(source_name, error);
+        Ok(if host.starts_with('/') {
+            if !network.addresses.allows_local() {
+                return Err(failed(&AddressError::Local));
+            }
+            #[cfg(unix)]
+            let socket = tokio::net::UnixStream::connect(host).await;
+            #[cfg(not(unix))]
+            let socket =
+                Err::<tokio::net::TcpStream, _>(io::Error::from(io::ErrorKind::Unsupported));
+            let socket = socket.map_err(|error| failed(&error))?;
+            (Peer::LOCAL_SOCKET, Box::new(socket))
+        } else {
+            Step::Dns.begin();
+            let addresses = network.addresses.resolve(host, port).await;
+            let addresses = addresses.map_err(|error| failed(&error))?;
+            Step::Connect.begin();
+            let socket = dial(&addresses).await.map_err(|error| failed(&error))?;
+            (Peer::new(host, socket.peer_addr().ok()), Box::new(socket))
+        })
 }
