@@ -37,8 +37,13 @@ pub fn play(recording: Recording<'_>) -> Result<(), PollError> {
         client
     };
     // Without a driver for I/O, no input can lead to a real server.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    with_servers(connect, || runtime.expect("a runtime").block_on(exercise(&config)))
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    with_servers(connect, || {
+        runtime.expect("a runtime").block_on(exercise(&config))
+    })
 }
 
 async fn answer(mut client: DuplexStream, answers: Vec<Vec<u8>>) -> std::io::Result<()> {
@@ -57,7 +62,10 @@ pub(crate) async fn exercise(config: &TriggerConfig) -> Result<(), PollError> {
     };
     let poll = || {
         let wall = "2026-01-02T03:04:05Z".parse().expect("a time");
-        trigger.poll(PollCall { wall, timeout: Duration::from_secs(10) })
+        trigger.poll(PollCall {
+            wall,
+            timeout: Duration::from_secs(10),
+        })
     };
     let mut result = poll().await.map(drop);
     if result.is_ok() {
@@ -71,5 +79,9 @@ pub(crate) async fn exercise(config: &TriggerConfig) -> Result<(), PollError> {
         let on_change = || has_subscribed.store(true, Ordering::Relaxed);
         let _ = timeout(WATCH_TIME, source.watch(&on_change)).await;
     }
-    if has_subscribed.into_inner() { Ok(()) } else { result }
+    if has_subscribed.into_inner() {
+        Ok(())
+    } else {
+        result
+    }
 }

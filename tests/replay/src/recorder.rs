@@ -38,9 +38,16 @@ pub fn record(config: &TriggerConfig, folder: &Path) {
         tapes.send(tape).expect("a receiver");
         client
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let _ = with_servers(connect, || runtime.expect("a runtime").block_on(exercise(&config)));
-    let answers: Vec<u8> = opened.try_iter().flat_map(|tape| tape.lock().clone()).collect();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let _ = with_servers(connect, || {
+        runtime.expect("a runtime").block_on(exercise(&config))
+    });
+    let answers: Vec<u8> = opened
+        .try_iter()
+        .flat_map(|tape| tape.lock().clone())
+        .collect();
     if !answers.is_empty() {
         input.extend(answers);
         let outcome = play(Recording::parse(&input)).map_or("error", |()| "value");

@@ -34,13 +34,24 @@ impl<'a> Recording<'a> {
     pub(crate) fn describe(config: &TriggerConfig) -> Vec<u8> {
         let [parameters, variables] = [&config.auth_params, &config.resolved_env]
             .map(|fields| fields.iter().collect::<BTreeMap<_, _>>());
-        let parts = (&config.trigger_type, &config.metadata, parameters, variables, config.wants_counters);
+        let parts = (
+            &config.trigger_type,
+            &config.metadata,
+            parameters,
+            variables,
+            config.wants_counters,
+        );
         serde_json::to_vec(&parts).expect("JSON")
     }
 
     pub(crate) fn config(&self, context: TriggerContext) -> TriggerConfig {
-        let (kind, metadata, parameters, variables, wants_counters): (String, _, Fields, Fields, _) =
-            serde_json::from_slice(self.trigger).expect("a trigger");
+        let (kind, metadata, parameters, variables, wants_counters): (
+            String,
+            _,
+            Fields,
+            Fields,
+            _,
+        ) = serde_json::from_slice(self.trigger).expect("a trigger");
         TriggerConfig {
             metadata,
             auth_params: parameters.into_iter().collect(),
@@ -53,9 +64,11 @@ impl<'a> Recording<'a> {
 
 fn split<'a>(bytes: &'a [u8], mark: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
     let mut start = 0;
-    memchr::memmem::find_iter(bytes, mark).chain([bytes.len()]).map(move |end| {
-        let part = &bytes[start..end];
-        start = end + mark.len();
-        part
-    })
+    memchr::memmem::find_iter(bytes, mark)
+        .chain([bytes.len()])
+        .map(move |end| {
+            let part = &bytes[start..end];
+            start = end + mark.len();
+            part
+        })
 }

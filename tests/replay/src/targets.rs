@@ -34,8 +34,13 @@ impl Target {
             }),
             _ => {
                 let seeds = fs::read_dir(corpus).expect("a corpus");
-                let seeds = seeds.map(|file| fs::read(file.expect("an entry").path()).expect("a seed"));
-                Self::Client(seeds.map(|seed| Recording::parse(&seed).trigger.to_vec()).collect())
+                let seeds =
+                    seeds.map(|file| fs::read(file.expect("an entry").path()).expect("a seed"));
+                Self::Client(
+                    seeds
+                        .map(|seed| Recording::parse(&seed).trigger.to_vec())
+                        .collect(),
+                )
             }
         }
     }

@@ -29,7 +29,8 @@ fn no_input_causes_a_panic_or_exhausts_the_memory() {
     }));
     let found = tempfile::tempdir().expect("a folder");
     let mut tar = Command::new("tar");
-    tar.args(["-xf", "../fuzz/found.tar.xz", "-C"]).arg(found.path());
+    tar.args(["-xf", "../fuzz/found.tar.xz", "-C"])
+        .arg(found.path());
     assert!(tar.args(TARGETS.lines()).status().expect("tar").success());
     for name in TARGETS.lines() {
         let seeds = corpus::folder().join(name);
@@ -51,12 +52,20 @@ fn each_client_has_seeds_that_still_replay_to_a_value() {
         if matches!(Target::of(&folder), Target::Decoder(_)) {
             continue;
         }
-        let files = std::fs::read_dir(folder).expect(name).map(|file| file.expect(name));
-        let whole: Vec<_> = files.filter(|file| file.file_name().to_string_lossy().contains("-value-")).collect();
+        let files = std::fs::read_dir(folder)
+            .expect(name)
+            .map(|file| file.expect(name));
+        let whole: Vec<_> = files
+            .filter(|file| file.file_name().to_string_lossy().contains("-value-"))
+            .collect();
         assert!(!whole.is_empty(), "{name}");
         for file in whole {
             let seed = std::fs::read(file.path()).expect(name);
-            assert_eq!(play(Recording::parse(&seed)), Ok(()), "record {file:?} again");
+            assert_eq!(
+                play(Recording::parse(&seed)),
+                Ok(()),
+                "record {file:?} again"
+            );
         }
     }
 }

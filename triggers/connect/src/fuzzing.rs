@@ -11,7 +11,10 @@ thread_local! {
 }
 
 /// Runs `work`, in which each [`ServerStream`](crate::ServerStream) comes from `connect`, and no name is looked up.
-pub fn with_servers<T>(connect: impl FnMut(&str, u16) -> DuplexStream + 'static, work: impl FnOnce() -> T) -> T {
+pub fn with_servers<T>(
+    connect: impl FnMut(&str, u16) -> DuplexStream + 'static,
+    work: impl FnOnce() -> T,
+) -> T {
     CONNECT.set(Some(Box::new(connect)));
     let result = work();
     CONNECT.set(None);

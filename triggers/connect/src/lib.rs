@@ -45,8 +45,8 @@ pub mod xml;
 pub use addresses::{AddressError, AddressFilter, split_host_port};
 pub use allowed_hosts::AllowedHosts;
 pub use connections::{
-    ConnectionPool, Connector, CountedStream, Decoder, Duplex, IdleQueue, IdleQueues, MAX_RESPONSE,
-    Meter, Server, ServerStream,
+    ConnectionPool, Connector, Decoder, Duplex, IdleQueue, IdleQueues, MAX_RESPONSE, Server,
+    ServerStream,
 };
 pub use credentials::{Expiring, signing_time};
 pub use digest::Digest;

@@ -3,7 +3,6 @@
 //! Whoever may write a ScaledObject chooses the server, which may be hostile. So these connections reserve no memory
 //! that a server asks for before they have compared it with a limit.
 
-mod counted;
 mod decoder;
 mod dial;
 mod idle_queues;
@@ -11,7 +10,6 @@ mod pool;
 mod server;
 mod stream;
 
-pub use counted::{CountedStream, Meter};
 pub use decoder::Decoder;
 pub(crate) use dial::dial;
 pub use idle_queues::{IdleQueue, IdleQueues};

@@ -2,12 +2,12 @@
 
 use std::error::Error;
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio_rustls::TlsConnector;
 
-use super::counted::{CountedStream, Meter, ResponseSize};
 use super::dial::dial;
 use crate::addresses::{AddressError, without_brackets};
 use crate::failure::connection_error;
@@ -32,9 +32,12 @@ pub struct ServerStream {
     source_name: &'static str,
     io: BufReader<Box<dyn Duplex>>,
     peer: Peer,
+    address: Option<IpAddr>,
     min_tls_version: TlsVersion,
     channel_binding: Option<Box<[u8]>>,
-    response: ResponseSize,
+    max_response: usize,
+    /// Number of bytes of the response that were read.
+    received: usize,
     /// Whether a response is expected that was not read to its end.
     is_busy: bool,
 }
@@ -51,19 +54,17 @@ impl ServerStream {
         host: &str,
         port: u16,
     ) -> Result<Self, PollError> {
-        let (peer, io) = open(source_name, network, host, port).await?;
+        let (address, io) = open(source_name, network, host, port).await?;
         Step::Login.begin();
         Ok(Self {
             source_name,
-            peer,
+            peer: address.map_or(Peer::LOCAL_SOCKET, |_| Peer::new(host, address)),
+            address: address.map(|address| address.ip()),
             min_tls_version: network.min_tls_version,
             channel_binding: None,
             io: BufReader::with_capacity(BUFFER, io),
-            response: ResponseSize {
-                source_name,
-                received: 0,
-                limit: MAX_RESPONSE,
-            },
+            max_response: MAX_RESPONSE,
+            received: 0,
             is_busy: true,
         })
     }
@@ -119,12 +120,6 @@ impl ServerStream {
         Ok(self.io.into_inner())
     }
 
-    /// Hands the connection over to a library, with the same limit on responses.
-    #[must_use]
-    pub fn into_counted(self) -> (CountedStream, Meter) {
-        CountedStream::new(Box::new(self.io), self.response)
-    }
-
     async fn shake_hands(
         self,
         host: &str,
@@ -149,6 +144,12 @@ impl ServerStream {
             io: BufReader::with_capacity(BUFFER, Box::new(io)),
             ..self
         })
+    }
+
+    /// Returns the address that was reached, or `None` for a socket in the file system.
+    #[must_use]
+    pub fn address(&self) -> Option<IpAddr> {
+        self.address
     }
 
     /// Returns the hash of the server's certificate for `tls-server-end-point`, or `None` without TLS.
@@ -176,12 +177,12 @@ impl ServerStream {
 
     /// Replaces the limit [`MAX_RESPONSE`].
     pub fn set_max_response(&mut self, bytes: usize) {
-        self.response.limit = bytes;
+        self.max_response = bytes;
     }
 
     /// Marks the beginning of a request, whose response may have [`MAX_RESPONSE`] bytes.
     pub fn begin_response(&mut self) {
-        self.response.received = 0;
+        self.received = 0;
         self.is_busy = true;
     }
 
@@ -225,7 +226,7 @@ impl ServerStream {
     /// # Errors
     /// If the response becomes longer than [`MAX_RESPONSE`] or the connection is closed.
     pub async fn read(&mut self, length: usize) -> Result<Vec<u8>, PollError> {
-        self.response.add(length)?;
+        self.count(length)?;
         let mut bytes = vec![0; length];
         let read = self.io.read_exact(&mut bytes).await;
         read.map_err(|error| connection_error(self.source_name, &error))?;
@@ -237,7 +238,7 @@ impl ServerStream {
     /// # Errors
     /// As [`ServerStream::read`].
     pub async fn read_array<const N: usize>(&mut self) -> Result<[u8; N], PollError> {
-        self.response.add(N)?;
+        self.count(N)?;
         let mut bytes = [0; N];
         let read = self.io.read_exact(&mut bytes).await;
         read.map_err(|error| connection_error(self.source_name, &error))?;
@@ -250,18 +251,31 @@ impl ServerStream {
     /// As [`ServerStream::read`].
     pub async fn read_line(&mut self) -> Result<Vec<u8>, PollError> {
         // One byte more than is allowed, to distinguish a line that is too long from the end of the connection.
-        let allowed = self.response.limit.saturating_sub(self.response.received) + 1;
+        let allowed = self.max_response.saturating_sub(self.received) + 1;
         let mut line = Vec::new();
         let mut limited = (&mut self.io).take(allowed as u64);
         let read = limited.read_until(b'\n', &mut line).await;
         read.map_err(|error| connection_error(self.source_name, &error))?;
-        self.response.add(line.len())?;
+        self.count(line.len())?;
         let Some(length) = line.strip_suffix(b"\r\n").map(<[u8]>::len) else {
             let error = io::Error::from(io::ErrorKind::UnexpectedEof);
             return Err(connection_error(self.source_name, &error));
         };
         line.truncate(length);
         Ok(line)
+    }
+
+    /// Counts bytes of the response before they are read.
+    fn count(&mut self, length: usize) -> Result<(), PollError> {
+        self.received = self.received.saturating_add(length);
+        if self.received > self.max_response {
+            return Err(PollError::TooLarge {
+                source_name: self.source_name,
+                received: self.received,
+                limit: self.max_response,
+            });
+        }
+        Ok(())
     }
 
     /// Creates the error for an unusable response.
@@ -283,29 +297,37 @@ impl ServerStream {
     }
 }
 
-async fn open(source_name: &'static str, network: NetworkSettings, host: &str, port: u16) -> Result<(Peer, Box<dyn Duplex>), PollError> {
+/// Also returns the address that was reached, unless the socket is in the file system.
+async fn open(
+    source_name: &'static str,
+    network: NetworkSettings,
+    host: &str,
+    port: u16,
+) -> Result<(Option<SocketAddr>, Box<dyn Duplex>), PollError> {
     #[cfg(feature = "fuzzing")]
     if let Some(stream) = crate::fuzzing::connect(host, port) {
-        return Ok((Peer::LOCAL_SOCKET, Box::new(stream)));
+        return Ok((None, Box::new(stream)));
     }
-        let failed = |error: &(dyn Error + 'static)| connection_error(source_name, error);
-        Ok(if host.starts_with('/') {
-            if !network.addresses.allows_local() {
-                return Err(failed(&AddressError::Local));
-            }
-            #[cfg(unix)]
-            let socket = tokio::net::UnixStream::connect(host).await;
-            #[cfg(not(unix))]
-            let socket =
-                Err::<tokio::net::TcpStream, _>(io::Error::from(io::ErrorKind::Unsupported));
-            let socket = socket.map_err(|error| failed(&error))?;
-            (Peer::LOCAL_SOCKET, Box::new(socket))
-        } else {
-            Step::Dns.begin();
-            let addresses = network.addresses.resolve(host, port).await;
-            let addresses = addresses.map_err(|error| failed(&error))?;
-            Step::Connect.begin();
-            let socket = dial(&addresses).await.map_err(|error| failed(&error))?;
-            (Peer::new(host, socket.peer_addr().ok()), Box::new(socket))
-        })
+    let failed = |error: &(dyn Error + 'static)| connection_error(source_name, error);
+    Ok(if host.starts_with('/') {
+        if !network.addresses.allows_local() {
+            return Err(failed(&AddressError::Local));
+        }
+        #[cfg(unix)]
+        let socket = tokio::net::UnixStream::connect(host).await;
+        #[cfg(not(unix))]
+        let socket = Err::<tokio::net::TcpStream, _>(io::Error::from(io::ErrorKind::Unsupported));
+        let socket = socket.map_err(|error| failed(&error))?;
+        (None, Box::new(socket))
+    } else {
+        Step::Dns.begin();
+        let addresses = network.addresses.resolve(host, port).await;
+        let addresses = addresses.map_err(|error| failed(&error))?;
+        Step::Connect.begin();
+        let socket = dial(&addresses).await.map_err(|error| failed(&error))?;
+        (
+            Some(socket.peer_addr().map_err(|error| failed(&error))?),
+            Box::new(socket),
+        )
+    })
 }
