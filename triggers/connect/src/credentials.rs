@@ -23,8 +23,6 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum duration of a renewal in a task of its own.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum time that a poll spends on the renewal of a credential that is still valid.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// Name of the server in errors.
 const ISSUER: &str = "the issuer of the credentials";
 
@@ -86,35 +84,15 @@ impl<T> Default for Expiring<T> {
 }
 
 impl<T: Clone> Expiring<T> {
-    /// Returns the cached credential, or awaits `issue` for a new one and its lifetime. If the caller is cancelled, the
-    /// next one starts anew. So prefer [`Expiring::get_detached_for`], unless `issue` has to borrow.
+    /// Returns the cached credential, or the new one of `issue`, which also gives its lifetime.
     ///
-    /// # Errors
-    /// That of the renewal, if there is no valid credential.
-    pub async fn get(
-        &self,
-        issue: impl Future<Output = Result<(T, Duration), PollError>>,
-    ) -> Result<T, PollError> {
-        let (valid, renewal) = match self.find() {
-            Found::Usable(credential) => return Ok(credential),
-            Found::Due { valid, renewals } => (valid, Box::pin(self.renew(renewals, issue))),
-        };
-        match valid {
-            Some(valid) => Ok(within(ISSUER, PATIENCE, renewal)
-                .await
-                .inspect_err(report_failure)
-                .unwrap_or(valid)),
-            None => renewal.await,
-        }
-    }
-
-    /// Like [`Expiring::get`], but `issue` runs in a task that outlives the caller. Nobody waits for it while the
+    /// `issue` runs in a task that outlives the caller. Nobody waits for it while the
     /// cached credential is valid. While `namespace` has used its share of tasks, only an expired credential is
     /// renewed, by the caller.
     ///
     /// # Errors
     /// That of the renewal, if there is no valid credential.
-    pub async fn get_detached_for(
+    pub async fn get(
         self: &Arc<Self>,
         namespace: NamespaceId,
         issue: impl Future<Output = Result<(T, Duration), PollError>> + Send + 'static,
@@ -144,20 +122,6 @@ impl<T: Clone> Expiring<T> {
             ended.map_err(|_| PollError::invalid(ISSUER, "the renewal ended without a result"))?;
         traffic::update(|traffic| traffic.requests.extend(sent.requests));
         result
-    }
-
-    /// Like [`Expiring::get_detached_for`], with the share of the coordinator itself.
-    ///
-    /// # Errors
-    /// That of the renewal, if there is no valid credential.
-    pub async fn get_detached(
-        self: &Arc<Self>,
-        issue: impl Future<Output = Result<(T, Duration), PollError>> + Send + 'static,
-    ) -> Result<T, PollError>
-    where
-        T: Send + 'static,
-    {
-        self.get_detached_for(NamespaceId::default(), issue).await
     }
 
     /// Forgets a credential that a server has refused.
@@ -231,13 +195,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_credential_is_replaced_before_it_expires() {
-        let cache = Expiring::default();
-        let get = |next: u32| cache.get(async move { Ok((next, Duration::from_secs(100))) });
+        let cache = Arc::new(Expiring::default());
+        let get = |next: u32| {
+            cache.get(NamespaceId::default(), async move {
+                Ok((next, Duration::from_secs(100)))
+            })
+        };
         assert_eq!(get(1).await, Ok(1));
         tokio::time::advance(Duration::from_secs(74)).await;
         assert_eq!(get(2).await, Ok(1));
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert_eq!(get(3).await, Ok(3));
+        assert_eq!(get(3).await, Ok(1));
+        tokio::task::yield_now().await;
+        assert_eq!(get(4).await, Ok(3));
     }
 
     const HOUR: Duration = Duration::from_secs(3_600);
@@ -249,23 +219,43 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_credential_outlasts_renewals_that_fail_or_hang_until_it_expires() {
-        let (cache, error) = (Expiring::default(), PollError::login("issuer", "away"));
+        let (cache, error) = (
+            Arc::new(Expiring::default()),
+            PollError::login("issuer", "away"),
+        );
         let failing = || std::future::ready(Err(error.clone()));
-        assert_eq!(cache.get(slowly(Ok(1))).await, Ok(1));
+        assert_eq!(
+            cache.get(NamespaceId::default(), slowly(Ok(1))).await,
+            Ok(1)
+        );
         tokio::time::advance(HOUR * 3 / 4).await;
-        assert_eq!(cache.get(failing()).await, Ok(1));
-        assert_eq!(cache.get(async { Ok((2, HOUR)) }).await, Ok(1), "too soon");
-        tokio::time::advance(RENEWAL_INTERVAL).await;
-        assert_eq!(cache.get(std::future::pending()).await, Ok(1));
-        tokio::time::advance(HOUR / 4).await;
-        assert_eq!(cache.get(failing()).await, Err(error));
+        assert_eq!(cache.get(NamespaceId::default(), failing()).await, Ok(1));
+        assert_eq!(
+            cache
+                .get(NamespaceId::default(), async { Ok((2, HOUR)) })
+                .await,
+            Ok(1),
+            "too soon"
+        );
+        tokio::time::sleep(RENEWAL_INTERVAL).await;
+        assert_eq!(
+            cache
+                .get(NamespaceId::default(), std::future::pending())
+                .await,
+            Ok(1)
+        );
+        tokio::time::sleep(HOUR / 4).await;
+        assert_eq!(
+            cache.get(NamespaceId::default(), failing()).await,
+            Err(error)
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn one_renewal_serves_all_who_wait_after_its_caller_is_cancelled() {
         for result in [Ok(1), Err(PollError::login("issuer", "away"))] {
             let cache = Arc::new(Expiring::default());
-            let get = |result| cache.get_detached_for(NamespaceId::default(), slowly(result));
+            let get = |result| cache.get(NamespaceId::default(), slowly(result));
             let cancelled = within("source", Duration::from_secs(1), get(result.clone())).await;
             assert_eq!(cancelled.unwrap_err().step(), Some(Step::Login));
             let waiting = futures::join!(get(Ok(2)), get(Ok(3)));
@@ -279,14 +269,14 @@ mod tests {
         let [greedy, other] = ["greedy", "other"].map(NamespaceId::of);
         let caches = [(); MAX_TASKS].map(|()| Arc::new(Expiring::default()));
         for cache in &caches {
-            cache.get(async { Ok((1, HOUR)) }).await.unwrap();
+            cache
+                .get(NamespaceId::default(), async { Ok((1, HOUR)) })
+                .await
+                .unwrap();
         }
         tokio::time::advance(HOUR * 3 / 4).await;
         for cache in &caches[1..] {
-            assert_eq!(
-                cache.get_detached_for(greedy, std::future::pending()).await,
-                Ok(1)
-            );
+            assert_eq!(cache.get(greedy, std::future::pending()).await, Ok(1));
         }
         let running = caches
             .iter()
@@ -296,13 +286,10 @@ mod tests {
         assert!(exported(r#"{limit="renewal of credentials"}"#) > 0);
 
         let empty = Arc::new(Expiring::default());
-        assert_eq!(empty.get_detached_for(greedy, slowly(Ok(3))).await, Ok(3));
+        assert_eq!(empty.get(greedy, slowly(Ok(3))).await, Ok(3));
         for (cache, namespace) in caches.iter().zip([other, greedy]) {
             for expected in [1, 2] {
-                assert_eq!(
-                    cache.get_detached_for(namespace, slowly(Ok(2))).await,
-                    Ok(expected)
-                );
+                assert_eq!(cache.get(namespace, slowly(Ok(2))).await, Ok(expected));
                 tokio::time::sleep(RENEWAL_TIMEOUT).await;
             }
         }
@@ -314,9 +301,7 @@ mod tests {
         let cache = Arc::new(Expiring::default());
         for (next, expected, rest) in [(1, 1, 2_700), (2, 1, 6), (3, 2, 0)] {
             assert_eq!(
-                cache
-                    .get_detached_for(NamespaceId::default(), slowly(Ok(next)))
-                    .await,
+                cache.get(NamespaceId::default(), slowly(Ok(next))).await,
                 Ok(expected)
             );
             tokio::time::sleep(Duration::from_secs(rest)).await;

@@ -346,7 +346,6 @@ async fn a_pause_concerns_one_credential_of_one_namespace_at_one_server() {
     let (network, _kept) = network();
     let user = |namespace, password| {
         client(&network.for_namespace(namespace))
-            .with_shared_pauses()
             .with_password("", password)
             .unwrap()
     };
@@ -368,22 +367,31 @@ async fn a_pause_concerns_one_credential_of_one_namespace_at_one_server() {
 }
 
 #[tokio::test]
-async fn queries_share_a_pause_only_if_their_type_asks_for_it() {
+async fn queries_share_a_pause_only_with_the_same_type_and_credential() {
     let (network, _kept) = network();
-    let user = |name| {
-        let http = network.http(name, &TlsOptions::default()).unwrap();
-        http.with_timeout(TIMEOUT).with_password("", "a").unwrap()
-    };
-    for limited in [user("server"), user("other type").with_shared_pauses()] {
+    for (limited, header, is_shared) in [
+        ("server", "api-key", true),
+        ("other type", "api-key", false),
+        ("server", "x-scope-orgid", false),
+    ] {
+        let user = |name| {
+            let http = network.http(name, &TlsOptions::default()).unwrap();
+            http.with_timeout(TIMEOUT)
+                .with_header(header, crate::secret_header(header, "a").unwrap())
+        };
         let server = FakeServer::start(&["429|retry-after: 300", "200"], b"").await;
-        poll(&limited, &server.url).await.unwrap_err();
-        poll(&user("server"), &server.url).await.unwrap();
+        poll(&user(limited), &server.url).await.unwrap_err();
+        assert_eq!(
+            poll(&user("server"), &server.url).await.is_err(),
+            is_shared,
+            "{limited}, {header}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_pause_holds_when_the_token_changes() {
-    let http = network().1.with_shared_pauses();
+    let http = network().1;
     let server = FakeServer::start(&["429|retry-after: 300", "200"], b"").await;
     for token in ["a", "b"] {
         let sent = http.send(http.get(&server.url).bearer_auth(token)).await;

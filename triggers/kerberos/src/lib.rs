@@ -22,7 +22,7 @@ mod ticket;
 
 use std::sync::Arc;
 
-use neap_connect::{Expiring, FieldError, PollError, SharedFile};
+use neap_connect::{Expiring, FieldError, NamespaceId, PollError, SharedFile};
 use neap_triggers::TriggerConfig;
 use neap_triggers::metadata::Settings;
 use tokio::sync::Semaphore;
@@ -45,6 +45,7 @@ pub struct Kerberos {
     credentials: Credentials,
     /// The first part of the brokers' names.
     service: String,
+    namespace: NamespaceId,
     granting_ticket: Arc<Expiring<Ticket>>,
 }
 
@@ -99,6 +100,7 @@ impl Kerberos {
             client,
             credentials,
             service: settings.text_or("kerberosServiceName", "kafka").to_owned(),
+            namespace: network.namespace_id(),
             granting_ticket: Arc::default(),
         })
     }
@@ -113,7 +115,7 @@ impl Kerberos {
             Credentials::Secret(secret) => {
                 let (kdc, client, secret) = (self.kdc.clone(), self.client.clone(), secret.clone());
                 let login = async move { kdc.log_in(&client, &secret).await };
-                self.granting_ticket.get_detached(login).await?
+                self.granting_ticket.get(self.namespace, login).await?
             }
         };
         let ticket = self.kdc.service_ticket(granting, &self.service, host).await;
@@ -159,9 +161,14 @@ mod tests {
                 client: ticket.client.clone(),
                 credentials: Credentials::Secret(Secret::Keys(Vec::new()).into()),
                 service: "kafka".to_owned(),
+                namespace: NamespaceId::default(),
                 granting_ticket: Arc::default(),
             };
-            let get = |issued| kerberos.granting_ticket.get_detached(async { issued });
+            let get = |issued| {
+                kerberos
+                    .granting_ticket
+                    .get(kerberos.namespace, async { issued })
+            };
             get(Ok((ticket, Duration::from_secs(3_600)))).await.unwrap();
             assert!(kerberos.begin("broker").await.is_err());
             assert_eq!(get(Err(error::malformed())).await.is_ok(), is_kept);

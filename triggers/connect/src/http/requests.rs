@@ -38,6 +38,14 @@ const MAX_REDIRECTS: usize = 10;
 const MAX_BODY: usize = 4 << 20;
 /// Maximum duration of a cancellation, with its retries.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Headers with a credential. Others are hidden too, but anybody can guess a value such as the name of a tenant.
+const LOGIN_HEADERS: [&str; 5] = [
+    "authorization",
+    "api-key",
+    "dd-api-key",
+    "x-api-key",
+    "x-sf-token",
+];
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
@@ -58,7 +66,6 @@ pub struct Http {
     /// Whom a rate limit in the latest response concerns.
     limited: Mutex<Option<[PauseKey; 2]>>,
     read_rate_limit: fn(&Response, Timestamp) -> Option<Duration>,
-    shares_pauses: bool,
 }
 
 impl Http {
@@ -84,7 +91,6 @@ impl Http {
             pauses,
             limited: Mutex::default(),
             read_rate_limit: |_, _| None,
-            shares_pauses: false,
         }
     }
 
@@ -170,16 +176,6 @@ impl Http {
         self
     }
 
-    /// Extends each pause to the namespace's queries of this type with the same server and credential.
-    ///
-    /// Only for a service whose limit belongs to the credential. Namespaces share the polls of equal queries, so at any
-    /// other server one of them could pause the others' polls with a second query.
-    #[must_use]
-    pub fn with_shared_pauses(mut self) -> Self {
-        self.shares_pauses = true;
-        self
-    }
-
     /// Takes over the pauses of the namespace's earlier clients with this name, for a client that lasts one call.
     pub(crate) fn remembered_as(mut self, name: &[&str]) -> Self {
         self.id = Digest::of(name);
@@ -224,7 +220,7 @@ impl Http {
     }
 
     /// Holds back the requests with the server and the credential of the latest response, because a rate limit is
-    /// reached. Lasts at most five minutes. The condition of [`Http::with_shared_pauses`] applies.
+    /// reached. Lasts at most five minutes.
     pub fn pause(&self, duration: Duration) {
         if let Some(keys) = *self.limited.lock() {
             self.pauses.begin(&keys, duration, &self.rate_limited());
@@ -339,12 +335,12 @@ impl Http {
     /// polls. It must not be able to pause them with another query.
     fn pause_keys(&self, request: &Request) -> [PauseKey; 2] {
         let in_headers = || {
-            let mut secrets = request
-                .headers()
-                .values()
-                .filter(|value| value.is_sensitive())
-                .peekable();
-            secrets.peek().is_some().then(|| Digest::of(secrets))
+            let headers = request.headers();
+            let secrets = headers.values().filter(|value| value.is_sensitive());
+            LOGIN_HEADERS
+                .iter()
+                .any(|name| headers.get(*name).is_some_and(HeaderValue::is_sensitive))
+                .then(|| Digest::of(secrets))
         };
         let credential = match &self.authorizer {
             Some(authorizer) if authorizer.recipients().is_some() => None,
@@ -404,12 +400,7 @@ impl Http {
         let now = signing_time();
         let pause = retry_after(&response, now).or_else(|| (self.read_rate_limit)(&response, now));
         if let Some(pause) = pause {
-            let keys: &[_] = if self.shares_pauses {
-                &[own, key]
-            } else {
-                &[own]
-            };
-            self.pauses.begin(keys, pause, &error);
+            self.pauses.begin(&[own, key], pause, &error);
         }
         Ok((response, pause))
     }

@@ -282,7 +282,7 @@ async fn own_project(network: &Network) -> Result<String, PollError> {
         let project = read_metadata_text(&network, "project/project-id").await?;
         Ok((project, Duration::MAX))
     };
-    cache.get_detached_for(namespace, reading).await
+    cache.get(namespace, reading).await
 }
 
 async fn read_metadata_text(network: &Network, path: &str) -> Result<String, PollError> {

@@ -102,7 +102,7 @@ impl Tokens {
             .namespace()
             .or(SENDER.try_with(|sender| *sender).ok());
         self.cache
-            .get_detached_for(namespace.unwrap_or_default(), async move {
+            .get(namespace.unwrap_or_default(), async move {
                 issuer.issue(now).await
             })
             .await

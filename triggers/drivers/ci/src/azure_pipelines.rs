@@ -99,9 +99,7 @@ fn build(config: &TriggerConfig, known_id: Arc<KnownId>) -> BuildResult {
         activation: Some("activationTargetPipelinesQueueLength"),
     };
     trigger.polled(metric, |settings| {
-        let mut http = config
-            .http(NAME, &settings.tls_options())?
-            .with_shared_pauses();
+        let mut http = config.http(NAME, &settings.tls_options())?;
         if settings
             .text("organizationURL")
             .starts_with("https://dev.azure.com/")

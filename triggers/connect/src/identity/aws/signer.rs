@@ -126,7 +126,7 @@ impl AwsSigner {
             KeySource::Coordinator { login, cache, .. } => {
                 let login = login.clone();
                 cache
-                    .get_detached_for(login.network.namespace_id(), async move {
+                    .get(login.network.namespace_id(), async move {
                         Box::pin(login.keys()).await
                     })
                     .await

@@ -73,7 +73,7 @@ fn client(config: &TriggerConfig, settings: &Settings, api: &str) -> Result<Http
     let anonymous = || {
         config
             .http_for_slow_queries(NAME, &TlsOptions::default())
-            .map(|http| http.with_rate_limit(rate_limit).with_shared_pauses())
+            .map(|http| http.with_rate_limit(rate_limit))
     };
     let http = anonymous()?
         .with_header(
