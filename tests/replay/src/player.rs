@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use neap_connect::fuzzing::with_servers;
-use neap_connect::{Http, TlsOptions};
+use neap_connect::{Http, TlsOptions, within};
 use neap_triggers::{PollCall, PollError, Source, TriggerConfig, TriggerContext, build};
 use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::time::{sleep, timeout};
@@ -27,7 +27,7 @@ static SHARED: LazyLock<(TriggerContext, Http)> = LazyLock::new(|| {
 /// Lets the trigger of `recording` read its answers.
 ///
 /// # Errors
-/// If neither a poll nor a subscription succeeds.
+/// That of its subscription, or without one, of its polls.
 pub fn play(recording: Recording<'_>) -> Result<(), PollError> {
     let config = recording.config(SHARED.0.clone());
     let mut connections = recording.connections.into_iter();
@@ -41,9 +41,13 @@ pub fn play(recording: Recording<'_>) -> Result<(), PollError> {
         .enable_time()
         .start_paused(true)
         .build();
-    with_servers(connect, || {
+    match with_servers(connect, || {
         runtime.expect("a runtime").block_on(exercise(&config))
-    })
+    }) {
+        // The client has got as far as an HTTP request, which recordings lack.
+        Err(PollError::Unresolved { .. }) => Ok(()),
+        result => result,
+    }
 }
 
 async fn answer(mut client: DuplexStream, answers: Vec<Vec<u8>>) -> std::io::Result<()> {
@@ -74,14 +78,15 @@ pub(crate) async fn exercise(config: &TriggerConfig) -> Result<(), PollError> {
     if let Some(check) = trigger.quick_check() {
         let _ = timeout(WATCH_TIME, check.is_unchanged(Duration::ZERO)).await;
     }
+    let Some(source) = trigger.push_source() else {
+        return result;
+    };
     let has_subscribed = AtomicBool::new(false);
-    if let Some(source) = trigger.push_source() {
-        let on_change = || has_subscribed.store(true, Ordering::Relaxed);
-        let _ = timeout(WATCH_TIME, source.watch(&on_change)).await;
-    }
+    let on_change = || has_subscribed.store(true, Ordering::Relaxed);
+    let watched = within("the stream", WATCH_TIME, source.watch(&on_change)).await;
     if has_subscribed.into_inner() {
         Ok(())
     } else {
-        result
+        watched
     }
 }

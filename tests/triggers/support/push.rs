@@ -39,6 +39,7 @@ impl Trigger {
             changed: Arc::default(),
             watching: JoinSet::new(),
         };
+        following.trigger.record().await;
         let source = following.trigger.push_source().unwrap();
         let changed = following.changed.clone();
         following

@@ -68,11 +68,6 @@ impl Trigger {
     }
 
     pub(crate) async fn poll(&self) -> Result<Reading, PollError> {
-        if let Some(folder) = std::env::var_os("NEAP_RECORD") {
-            let config = self.config.clone();
-            let record = move || neap_replay::record(&config, folder.as_ref());
-            tokio::task::spawn_blocking(record).await.unwrap();
-        }
         loop {
             let source = polled(&self.built.lock());
             let result = source
@@ -85,6 +80,15 @@ impl Trigger {
                 return result;
             }
             *self.built.lock() = build(&self.config).unwrap();
+        }
+    }
+
+    /// With `NEAP_RECORD`, writes a seed for the fuzzer into that folder.
+    pub(super) async fn record(&self) {
+        if let Some(folder) = std::env::var_os("NEAP_RECORD") {
+            let config = self.config.clone();
+            let record = move || neap_replay::record(&config, folder.as_ref());
+            tokio::task::spawn_blocking(record).await.unwrap();
         }
     }
 
@@ -109,11 +113,9 @@ impl Trigger {
 
     /// Checks the value of the trigger with further fields.
     pub(crate) async fn reads(&self, fields: Value, expected: f64) {
-        assert_eq!(
-            self.with(fields.clone()).value().await,
-            expected,
-            "{fields}"
-        );
+        let trigger = self.with(fields.clone());
+        assert_eq!(trigger.value().await, expected, "{fields}");
+        trigger.record().await;
     }
 
     /// Checks that the trigger with further fields reads 0, and reports that its result is empty.

@@ -274,6 +274,10 @@ async fn row_of_mssql() {
             .await;
     }
     let windows = json!({"@username": r"Office\ann"});
+    let without_tls = format!("sqlserver://Office%5Cann:s3cret@{address}?encrypt=disable");
+    trigger
+        .reads(json!({"@connectionString": without_tls}), 7.0)
+        .await;
     trigger
         .with(windows.clone())
         .fails(json!({"@password": "wrong"}), "error 18452")

@@ -135,13 +135,14 @@ impl Subscriber for SubjectTap {
     type Connection = (ServerStream, Vec<String>);
 
     async fn open(&self) -> Result<Self::Connection, PollError> {
+        let stream = self.log_in().await?;
         let subjects = self.consumer.subjects().await?;
         if !(1..=MAX_SUBJECTS).contains(&subjects.len()) {
             return Err(self.unusable(&format!(
                 "the stream must have 1 to {MAX_SUBJECTS} subjects, and a mirror has none"
             )));
         }
-        Ok((self.log_in().await?, subjects))
+        Ok((stream, subjects))
     }
 
     async fn request(
