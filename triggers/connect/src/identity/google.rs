@@ -10,6 +10,7 @@ use serde_json::json;
 use super::google_federation::ExternalAccount;
 use super::oauth::access_token;
 use super::{Issued, JwtSigner, TokenIssuer, Tokens};
+use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::field_error::FieldError;
 use crate::http::{Http, Response};
@@ -204,6 +205,10 @@ impl TokenIssuer for KeyLogin {
                     .await?,
             )
         })
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        Some(Digest::of([&self.url, &self.email, &self.signer.key]))
     }
 
     fn namespace(&self) -> Option<NamespaceId> {

@@ -8,6 +8,7 @@ use reqwest::StatusCode;
 use serde_json::Value;
 
 use super::{Issued, TokenIssuer};
+use crate::digest::Digest;
 use crate::encoding::escape;
 use crate::http::{Http, Response};
 use crate::lookups::NamespaceId;
@@ -68,6 +69,10 @@ impl ClientCredentials {
 impl TokenIssuer for ClientCredentials {
     fn issue(&self, _: Timestamp) -> BoxFuture<'_, Issued> {
         Box::pin(self.request_token())
+    }
+
+    fn credential(&self) -> Option<Digest> {
+        Some(Digest::of([&self.url, &self.id, &self.secret]))
     }
 
     fn namespace(&self) -> Option<NamespaceId> {

@@ -22,7 +22,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
 /// Less than the timeout of a fast poll, which would close the connection to the master.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for the other sentinels, once one has named a master.
+/// Time that each further sentinel has for its vote.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of nodes of a cluster to which a client stays connected.
 const MAX_NODES: usize = 8;
@@ -361,22 +361,20 @@ async fn agreed_master(
         return Ok(None);
     };
     let mut named = vec![(master, vec![vote])];
-    let voting = async {
-        for position in ranking.order() {
-            let half = sentinels.len().div_ceil(2);
-            if position == first || named.iter().any(|(_, votes)| votes.len() >= half) {
-                continue;
-            }
-            let vote = ranking.attempt(position);
-            if let Ok(Some(master)) = find_master(settings, &sentinels[position]).await {
-                match named.iter_mut().find(|(known, _)| *known == master) {
-                    Some((_, votes)) => votes.push(vote),
-                    None => named.push((master, vec![vote])),
-                }
+    for position in ranking.order() {
+        let half = sentinels.len().div_ceil(2);
+        if position == first || named.iter().any(|(_, votes)| votes.len() >= half) {
+            continue;
+        }
+        let vote = ranking.attempt(position);
+        let asking = Box::pin(find_master(settings, &sentinels[position]));
+        if let Ok(Ok(Some(master))) = tokio::time::timeout(VOTE_TIMEOUT, asking).await {
+            match named.iter_mut().find(|(known, _)| *known == master) {
+                Some((_, votes)) => votes.push(vote),
+                None => named.push((master, vec![vote])),
             }
         }
-    };
-    let _ = tokio::time::timeout(VOTE_TIMEOUT, Box::pin(voting)).await;
+    }
     Ok(named.into_iter().rev().max_by_key(|(_, votes)| votes.len()))
 }
 
