@@ -1,6 +1,6 @@
 //! Records of the types SRV and TXT. The resolver of the system finds only addresses.
 //!
-//! Configuration, transports and decoding are hickory's. Its pool of servers is not used: that never tries TCP if UDP
+//! Transports and decoding are hickory's. Its pool of servers is not used: that never tries TCP if UDP
 //! is blocked, and copies each address of a referral once for each of its NS records.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,7 +13,6 @@ use hickory_resolver::net::xfer::FirstAnswer;
 use hickory_resolver::net::{DnsHandle, NetError};
 use hickory_resolver::proto::op::{DnsRequestOptions, DnsResponse, Message, Query, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
-use hickory_resolver::system_conf::parse_resolv_conf;
 use hickory_resolver::{ConnectionProvider, PoolContext, TlsConfig};
 
 use crate::failure::connection_error;
@@ -40,18 +39,19 @@ impl Resolver {
         Ok(Self::configured(&String::from_utf8_lossy(&file)))
     }
 
+    /// hickory's parser refuses the whole file for an odd search domain, and is missing on macOS and Windows.
     fn configured(file: &str) -> Self {
-        // hickory refuses the whole file for an odd search domain.
-        let lines: String = file
-            .split_inclusive('\n')
-            .filter(|line| line.trim_start().starts_with("nameserver"))
-            .collect();
-        let Ok((config, _)) = parse_resolv_conf(lines) else {
-            // As in glibc.
-            return Self(vec![(Ipv4Addr::LOCALHOST, PORT).into()]);
+        let server = |line: &str| {
+            let rest = line.trim_start().strip_prefix("nameserver")?.trim_start();
+            let address = rest.split([' ', '\t', '%', '#', ';']).next()?;
+            Some(SocketAddr::new(address.parse().ok()?, PORT))
         };
-        let servers = config.name_servers().iter();
-        Self(servers.map(|server| (server.ip, PORT).into()).collect())
+        let mut servers: Vec<_> = file.lines().filter_map(server).collect();
+        if servers.is_empty() {
+            // As in glibc.
+            servers.push((Ipv4Addr::LOCALHOST, PORT).into());
+        }
+        Self(servers)
     }
 
     /// Uses these servers, and prefers the first.
@@ -194,5 +194,18 @@ fn no_server() -> PollError {
     PollError::Unreachable {
         source_name: SOURCE_NAME,
         reason: "/etc/resolv.conf is invalid or names none".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_valid_server_of_the_file_counts() {
+        let servers = |file| format!("{:?}", Resolver::configured(file).0);
+        let file = "search a..b\n#nameserver ::2\nnameserver x\nnameserver\t127.0.0.53 # stub\r\n nameserver ::1%lo";
+        assert_eq!(servers(file), "[127.0.0.53:53, [::1]:53]");
+        assert_eq!(servers("options ndots:5"), "[127.0.0.1:53]");
     }
 }
