@@ -101,6 +101,7 @@ async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
         ("", "open\u{1f511}"),
         ("", "open"),
         ("-legacy", "open"),
+        ("-legacy", "open\u{1f511}"),
         ("-legacy -descert", ""),
     ] {
         let file = pkcs12(options, password);
@@ -112,10 +113,6 @@ async fn a_service_principal_logs_in_with_pem_and_pkcs12() {
     // Only the MAC has a password, and it is ignored with all its rounds.
     let plain = pkcs12("-keypbe NONE -certpbe NONE -iter 100000", "open");
     trigger.reads(login(&plain, "other"), 7.0).await;
-    let emoji = "\u{1f511}";
-    trigger
-        .fails(login(&pkcs12("-legacy", emoji), emoji), "above U+FFFF")
-        .await;
     // No single part exceeds the limit.
     trigger
         .fails(

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::JwtSigner;
 use crate::field_error::FieldError;
-use crate::tls::{LEGACY_CIPHERS, MAX_TOTAL_ROUNDS, unpack_pkcs12};
+use crate::tls::{MAX_TOTAL_ROUNDS, unpack_pkcs12};
 
 const FIELD: &str = "clientCertificate";
 const MAX_BYTES: usize = 64 << 10;
@@ -35,7 +35,7 @@ impl ClientCertificate {
         now: Timestamp,
     ) -> Result<String, FieldError> {
         let allowed = format!(
-            "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens with at most {MAX_TOTAL_ROUNDS} rounds for all parts; {LEGACY_CIPHERS}"
+            "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens with at most {MAX_TOTAL_ROUNDS} rounds for all parts"
         );
         // The file chooses how much work that takes.
         let copy = self.clone();

@@ -3,7 +3,8 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 
-use super::{MAX_ROUNDS, long_salt, pkcs12, to_pem};
+use super::der::fields;
+use super::{MAX_ROUNDS, legacy_cipher, long_salt, to_pem};
 
 /// The largest RSA key, of 8,192 bits, has less than 5 KiB.
 const MAX_BYTES: usize = 8 << 10;
@@ -23,9 +24,10 @@ pub fn decrypt_key(der: &[u8], password: &str) -> Option<String> {
         return None;
     }
     let Ok(key) = EncryptedPrivateKeyInfoRef::try_from(der) else {
-        return long_salt::decrypt_key(der, password)
-            .map(|key| to_pem("PRIVATE KEY", &key))
-            .or_else(|| pkcs12::decrypt_legacy_key(der, password));
+        let [algorithm, data] = fields(der)?;
+        return long_salt::decrypt(algorithm, data, password)
+            .or_else(|| legacy_cipher::decrypt(algorithm, data, password))
+            .map(|key| to_pem("PRIVATE KEY", &key));
     };
     if key
         .encryption_algorithm

@@ -14,12 +14,6 @@ use super::der::{content, fields, items, octets, sequence};
 
 const MAX_SHORT_SALT: usize = 32;
 
-/// Decrypts a key in PKCS #8.
-pub(super) fn decrypt_key(key: &[u8], password: &str) -> Option<Vec<u8>> {
-    let [algorithm, data] = fields(key)?;
-    decrypt(algorithm, data, password)
-}
-
 /// `algorithm`, `data` and the result are DER. Returns `None` at once for what the libraries can read.
 pub(super) fn decrypt(algorithm: &[u8], data: &[u8], password: &str) -> Option<Vec<u8>> {
     let [_pbes2, parameters] = fields(algorithm)?;

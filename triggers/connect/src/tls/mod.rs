@@ -4,6 +4,7 @@ mod channel_binding;
 mod config;
 mod der;
 mod encrypted_key;
+mod legacy_cipher;
 mod long_salt;
 mod options;
 mod pkcs12;
@@ -11,12 +12,12 @@ mod verifier;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 
+pub(crate) use self::pkcs12::MAX_TOTAL_ROUNDS;
+pub use self::pkcs12::unpack_pkcs12;
 pub(crate) use channel_binding::server_end_point;
 pub(crate) use config::{Handshake, client_config, http_config};
 pub use encrypted_key::decrypt_key;
 pub use options::{TlsFiles, TlsOptions, TlsVersion};
-pub use pkcs12::unpack_pkcs12;
-pub(crate) use pkcs12::{LEGACY_CIPHERS, MAX_TOTAL_ROUNDS};
 
 /// A key states how much work its decryption takes, and that work blocks a thread that polls for all namespaces. OpenSSL
 /// uses 2,048 rounds, and Java 10,000. scrypt is refused: OpenSSL's parameters for it cost about 400,000 rounds.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::str::FromStr;
 
 use super::encrypted_key::decrypt_pem;
-use super::{LEGACY_CIPHERS, MAX_ROUNDS, to_pem};
+use super::{MAX_ROUNDS, to_pem};
 use crate::digest::Digest;
 use crate::field_error::FieldError;
 use crate::shared_file::SharedFile;
@@ -104,7 +104,7 @@ impl TlsOptions {
             return Ok(self.key.clone());
         }
         decrypt_pem(&self.key, &self.key_password).ok_or_else(|| {
-            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES or Triple DES and at most {MAX_ROUNDS} rounds of PBKDF2, as from openssl pkcs8 -topk8; {LEGACY_CIPHERS}");
+            let allowed = format!("it must decrypt the key, which must be PKCS #8 with AES or Triple DES and at most {MAX_ROUNDS} rounds of PBKDF2, as from openssl pkcs8 -topk8");
             FieldError::redacted("keyPassword", allowed)
         })
     }

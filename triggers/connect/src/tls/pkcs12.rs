@@ -1,16 +1,10 @@
 //! Certificates with their key in PKCS #12 (RFC 7292), known as PFX.
 
+use p12_keystore::{Pkcs12Archive, Pkcs12Limits};
 use yasna::{Tag, construct_der, encode_der};
 
 use super::der::{content, fields, identifier, items, kind, octets, sequence};
-use super::{MAX_ROUNDS, long_salt};
-
-/// For errors: what the ciphers of PKCS #12 need.
-pub(crate) const LEGACY_CIPHERS: &str = if cfg!(feature = "pkcs12") {
-    "PBE-SHA1-3DES and PBE-SHA1-RC2-40 take no password with a character above U+FFFF"
-} else {
-    "PBE-SHA1-3DES and PBE-SHA1-RC2-40 need a program that is built with the feature drivers"
-};
+use super::{legacy_cipher, long_salt};
 
 /// Maximum work for all parts of a file, in rounds of PBKDF2. It allows Java's 10,000 rounds with each cipher.
 pub(crate) const MAX_TOTAL_ROUNDS: u32 = 60_000;
@@ -26,13 +20,13 @@ const ENCRYPTED_KEY_BAG: &[u64] = &[1, 2, 840, 113_549, 1, 12, 10, 1, 2];
 const CERTIFICATE_BAG: &[u64] = &[1, 2, 840, 113_549, 1, 12, 10, 1, 3];
 
 /// Returns the first key and the certificates in PEM. Returns `None` for a wrong password, another format, or too much
-/// work, and always without the cargo feature `pkcs12`.
+/// work.
 #[must_use]
 pub fn unpack_pkcs12(file: &[u8], password: &str) -> Option<String> {
     if file.len() > MAX_BYTES || password.len() > MAX_PASSWORD_BYTES {
         return None;
     }
-    unpack(&essentials(file, password)?, password, MAX_TOTAL_ROUNDS)
+    unpack(&essentials(file, password)?, password)
 }
 
 /// Writes the file again without what we do not need and p12-keystore may refuse: the MAC, further keys, and long salts.
@@ -55,7 +49,8 @@ fn essentials(file: &[u8], password: &str) -> Option<Vec<u8>> {
                 KEY_BAG | CERTIFICATE_BAG => bags.push(typed(&kind, value)),
                 ENCRYPTED_KEY_BAG if !has_key => {
                     has_key = true;
-                    bags.push(match long_salt::decrypt_key(value, password) {
+                    let [algorithm, data] = fields(value)?;
+                    bags.push(match decrypt_unusual(algorithm, data, password) {
                         Some(key) => typed(KEY_BAG, &key),
                         None => typed(&kind, value),
                     });
@@ -75,15 +70,15 @@ fn bags_of(part: &[u8], password: &str) -> Option<Vec<u8>> {
     }
     let [_version, encrypted] = fields(value_of(part)?)?;
     let [_kind, algorithm, data] = fields(encrypted)?;
-    long_salt::decrypt(algorithm, data, password)
+    decrypt_unusual(algorithm, data, password)
 }
 
-/// Decrypts a single key with a cipher of PKCS #12, such as `PBE-SHA1-3DES`. pkcs8 lacks these ciphers, and p12-keystore
-/// reads only whole files. So the key is put into one.
-pub(super) fn decrypt_legacy_key(key: &[u8], password: &str) -> Option<String> {
-    let file = file_of(&[plain_list(&[typed(ENCRYPTED_KEY_BAG, key)])]);
-    // The library counts a round for Triple DES as one and a half.
-    unpack(&file, password, MAX_ROUNDS * 3 / 2)
+/// Decrypts only what p12-keystore would refuse.
+fn decrypt_unusual(algorithm: &[u8], data: &[u8], password: &str) -> Option<Vec<u8>> {
+    let has_wide_character = password.chars().any(|character| character > '\u{ffff}');
+    long_salt::decrypt(algorithm, data, password).or_else(|| {
+        has_wide_character.then(|| legacy_cipher::decrypt(algorithm, data, password))?
+    })
 }
 
 fn file_of(parts: &[Vec<u8>]) -> Vec<u8> {
@@ -106,13 +101,10 @@ fn value_of(typed: &[u8]) -> Option<&[u8]> {
     content(value)
 }
 
-#[cfg(feature = "pkcs12")]
-fn unpack(file: &[u8], password: &str, max_rounds: u32) -> Option<String> {
-    use p12_keystore::{Pkcs12Archive, Pkcs12Limits};
-
+fn unpack(file: &[u8], password: &str) -> Option<String> {
     // A cost of 0 for scrypt would pass the limit, and then panic in pkcs5.
     let limits = Pkcs12Limits::default()
-        .max_kdf_cost(max_rounds.into())
+        .max_kdf_cost(MAX_TOTAL_ROUNDS.into())
         .allow_scrypt(false);
     let archive = Pkcs12Archive::from_pkcs12_with_limits(file, password, &limits).ok()?;
     let mut pem = super::to_pem("PRIVATE KEY", archive.keys.first()?.key.as_der());
@@ -122,13 +114,7 @@ fn unpack(file: &[u8], password: &str, max_rounds: u32) -> Option<String> {
     Some(pem)
 }
 
-#[cfg(not(feature = "pkcs12"))]
-fn unpack(_file: &[u8], _password: &str, _max_rounds: u32) -> Option<String> {
-    None
-}
-
 #[cfg(test)]
-#[cfg(feature = "pkcs12")]
 mod tests {
     use aws_lc_rs::cipher::{AES_256, PaddedBlockEncryptingKey, UnboundCipherKey};
     use aws_lc_rs::pbkdf2::{PBKDF2_HMAC_SHA1, derive};
