@@ -16,6 +16,9 @@ use crate::postgres_login::PostgresLogin;
 use crate::query::{PoolTable, Server, SqlQuery, connect_within};
 
 pub(crate) const NAME: &str = "postgresql";
+/// Each host may cost a login with SCRAM. After this many, a pause before each bounds the work of a poll.
+const HOSTS_WITHOUT_PAUSE: usize = 16;
+const HOST_PAUSE: Duration = Duration::from_millis(500);
 /// The time for each of several hosts, unless there is a `connect_timeout`.
 const HOST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The SQLSTATE of a wrong password.
@@ -154,7 +157,10 @@ impl Connector for Server<PostgresLogin> {
         } else {
             Duration::ZERO
         };
-        for (host, port) in &base.servers {
+        for (tried, (host, port)) in base.servers.iter().enumerate() {
+            if tried >= HOSTS_WITHOUT_PAUSE {
+                tokio::time::sleep(HOST_PAUSE).await;
+            }
             match connect_within(NAME, timeout, Box::pin(self.connect_to(host, *port))).await {
                 Ok(client) => return Ok(client),
                 // More attempts could lock the account.

@@ -328,14 +328,19 @@ async fn postgresql_passes_over_a_frozen_host_but_not_a_wrong_password() {
     let frozen = listener.local_addr().expect("address");
     let refusing = serve_recorded(b"E\0\0\0\x0cC28P01\0\0".to_vec()).await;
     let working = serve_recorded([POSTGRES_LOGGED_IN, POSTGRES_THREE].concat()).await;
-    for (first, reason) in [
-        (format!("{frozen},127.0.0.1:{refusing},"), "28P01"),
-        (format!("{frozen},").repeat(16), "at most 16 hosts"),
-    ] {
+    let through = |first: String| {
         let url = format!("postgres://u:p@{first}127.0.0.1:{working}/db?sslmode=disable");
         let metadata = [("query", "SELECT 3"), ("targetQueryValue", "1")];
-        let built = trigger(&drivers(), "postgresql", &metadata, &[("connection", &url)]);
-        let error = poll(&built).await.expect_err(reason);
-        assert!(error.to_string().contains(reason), "{error}");
-    }
+        trigger(&drivers(), "postgresql", &metadata, &[("connection", &url)])
+    };
+    let refused = poll(&through(format!("{frozen},127.0.0.1:{refusing},"))).await;
+    let error = refused.expect_err("a refusal");
+    assert!(error.to_string().contains("28P01"), "{error}");
+
+    drop(listener);
+    let reading = poll(&through(format!("{frozen},").repeat(17))).await;
+    assert_eq!(
+        reading.expect("a reading").values,
+        [MilliValue::from_units(3)]
+    );
 }
