@@ -1,7 +1,9 @@
 """A real server. The scenarios publish and consume through its management API."""
 
 import json
+import os
 from base64 import b64encode
+from pathlib import Path
 from urllib.request import Request, urlopen
 
 from cluster import HOST
@@ -20,7 +22,7 @@ def call(method, path, **body):
 
 
 def start():
-    start_server(4369, "epmd")
+    start_server(4369, Path(os.environ["NEAP_RABBITMQ"]).with_name("epmd"))
     start_server(PORTS["amqp"], SCRIPTS / "rabbitmq", folder())
     call("PUT", "vhosts/shop")
 
