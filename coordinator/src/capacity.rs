@@ -9,10 +9,10 @@ use neap_kube::{
     KubePolicyStatusWriter, KubeStatusWriter, Scope,
 };
 use neap_reporting::metrics::CapacityCollector;
+use neap_service::Service;
 use neap_units::clock::Clock;
 
 use crate::config::Config;
-use crate::service::Service;
 
 /// The controller and its watches, before they run.
 pub(crate) struct Capacity {

@@ -11,8 +11,7 @@ use neap_admission::ObjectBudget;
 use neap_cluster::{ClusterCache, RouteSize};
 use neap_membership::{dns_label, ordinal_name};
 use neap_process::LogFormat;
-
-use crate::event_sources::EventSourceFlags;
+use neap_service::EventSourceFlags;
 
 /// Maximum number of members that form a new cluster. Further ones join it.
 const MAX_FOUNDERS: usize = 9;

@@ -16,13 +16,12 @@ use neap_kube::{
 };
 use neap_poller::StreamSlots;
 use neap_resource_metrics::{ResourceMetricsServer, Usage};
+use neap_service::{INTERCEPTORS, Service};
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::agent_server::INTERCEPTORS;
 use crate::config::Config;
-use crate::service::Service;
 
 pub(crate) struct Controllers<'a> {
     pub(crate) config: &'a Config,

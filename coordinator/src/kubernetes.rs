@@ -20,17 +20,16 @@ use neap_membership::{
 use neap_poller::PollLimits;
 use neap_reporting::metrics::CertificateCollector;
 use neap_reporting::{HistoryCopier, HttpAccess};
+use neap_service::{Ports, Service, ServiceConfig, ServiceError, follow_routes, serve_agents};
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent_server::{follow_routes, serve_agents};
 use crate::capacity::Capacity;
 use crate::config::Config;
 use crate::controllers::Controllers;
-use crate::service::{Ports, Service, ServiceConfig, ServiceError};
 use crate::startup_health::serve_health_during;
 
 /// Time after which a new cluster is formed although a minority of its members does not respond.

@@ -7,10 +7,9 @@ use std::net::SocketAddr;
 
 use axum::Router;
 use axum::http::{StatusCode, Uri};
+use neap_service::http_server;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-
-use crate::http_server;
 
 /// Serves health checks at `address` until `future` is ready, and returns its output. If the address cannot be bound,
 /// nothing is served: the HTTP server that starts afterwards reports the error.

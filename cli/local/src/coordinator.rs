@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use neap_cluster::ClusterCache;
-use neap_coordinator::{
-    EventSourceSettings, Ports, Service, ServiceConfig, follow_routes, serve_agents,
-};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_identity::{Identity, LocalCredentials};
 use neap_poller::PollLimits;
 use neap_reporting::{DecisionLog, HttpAccess};
+use neap_service::{
+    EventSourceSettings, Ports, Service, ServiceConfig, follow_routes, serve_agents,
+};
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;
 use neap_units::ObjectKey;

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use neap_coordinator::ServiceError;
 use neap_identity::IdentityError;
+use neap_service::ServiceError;
 
 use crate::cluster::LocalError;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use neap_api::ScaledObject;
 use neap_cluster::{ClusterCache, ScaleError, TargetInfo, TargetState};
-use neap_coordinator::{Ports, Service, ServiceConfig, trigger_context};
 use neap_decider::DeciderSettings;
 use neap_poller::PollLimits;
 use neap_reporting::{HttpState, router};
+use neap_service::{Ports, Service, ServiceConfig, trigger_context};
 use neap_signals::{
     NodeTime, SamplingPlan, SamplingRequest, SeriesKey, Signal, SignalLimits, SignalSet,
     SignalStore, Spool, StreamWriter,
@@ -105,7 +105,7 @@ impl TestCoordinator {
             decide: DeciderSettings::default(),
             signals: SignalLimits::default(),
             polls: PollLimits::default(),
-            event_sources: neap_coordinator::EventSourceSettings::local(),
+            event_sources: neap_service::EventSourceSettings::local(),
             cluster_object_namespace: "neap".into(),
             history: Some(data.path().join("history")),
         };

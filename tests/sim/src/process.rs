@@ -9,10 +9,10 @@ use std::time::Duration;
 use neap_cluster::ClusterCache;
 use neap_consensus::ports::{MemoryDisk, Ports as LogPorts, Storage};
 use neap_consensus::{Bootstrap, Config, Consensus, LeaderId, PeerConfig, PeerTls};
-use neap_coordinator::{Ports, Service, ServiceConfig};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_kube::{Discovery, KubeSource, Scope};
 use neap_poller::PollLimits;
+use neap_service::{Ports, Service, ServiceConfig};
 use neap_signals::{SignalLimits, SignalStore};
 use neap_triggers::TriggerContext;
 use neap_units::clock::BootClock;
@@ -158,7 +158,7 @@ fn config(host: Host) -> ServiceConfig {
             timeout: POLL_TIMEOUT,
             ..PollLimits::default()
         },
-        event_sources: neap_coordinator::EventSourceSettings::default(),
+        event_sources: neap_service::EventSourceSettings::default(),
         cluster_object_namespace: "neap".into(),
         history: None,
     }

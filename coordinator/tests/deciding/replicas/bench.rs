@@ -12,11 +12,11 @@ use axum::http::Request;
 use neap_api::ScaledObject;
 use neap_cluster::ClusterCache;
 use neap_consensus::{Consensus, HandOverError, LeaderView};
-use neap_coordinator::{Ports, Service, ServiceConfig};
 use neap_decider::DeciderSettings;
 use neap_poller::PollLimits;
 use neap_reporting::metrics::Metrics;
 use neap_reporting::{HistoryCopier, HttpState, router};
+use neap_service::{Ports, Service, ServiceConfig};
 use neap_signals::{SignalLimits, SignalSet, SignalStore};
 use neap_units::NodeId;
 use neap_units::clock::{BootTime, ManualClock};
@@ -374,7 +374,7 @@ impl Replica {
             decide: DeciderSettings::default(),
             signals: SignalLimits::default(),
             polls: PollLimits::default(),
-            event_sources: neap_coordinator::EventSourceSettings::local(),
+            event_sources: neap_service::EventSourceSettings::local(),
             cluster_object_namespace: "neap".into(),
         };
         let mut service = Service::start(config, ports, cache.clone()).await.unwrap();

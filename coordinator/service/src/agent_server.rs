@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use crate::service::Service;
 
 /// Selects the interceptors' pods.
-pub(crate) const INTERCEPTORS: &str = "app.kubernetes.io/name=neap-interceptor";
+pub const INTERCEPTORS: &str = "app.kubernetes.io/name=neap-interceptor";
 
 /// Starts the server of `service` on `listener`. Agents and interceptors use `addresses` to find the leader. Without
 /// `routes`, no interceptor can connect.

@@ -26,7 +26,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers requests until `stop` is cancelled, and then completes those in progress. Dropping the future closes all
 /// connections.
-pub(crate) async fn serve(listener: TcpListener, routes: Router, stop: CancellationToken) {
+pub async fn serve(listener: TcpListener, routes: Router, stop: CancellationToken) {
     let limit = ConnectionLimit::new(MAX_CONNECTIONS, MAX_CONNECTIONS_PER_SOURCE);
     let mut connections = JoinSet::new();
     while let Some(accepted) = stop.run_until_cancelled(limit.accept(&listener)).await {

@@ -34,9 +34,13 @@ impl EventSourceSettings {
     }
 }
 
-// The flags for `EventSourceSettings`. A doc comment would replace the description of the program.
+// The flags for `EventSourceSettings`.
+#[expect(
+    missing_docs,
+    reason = "clap would take it for the description of the program"
+)]
 #[derive(Debug, Clone, PartialEq, clap::Args)]
-pub(crate) struct EventSourceFlags {
+pub struct EventSourceFlags {
     /// Allows triggers to use event sources with loopback and link-local addresses, and metadata services of cloud
     /// providers.
     #[arg(long, env = "NEAP_ALLOW_LOCAL_ADDRESSES")]
@@ -77,7 +81,8 @@ pub(crate) struct EventSourceFlags {
 }
 
 impl EventSourceFlags {
-    pub(crate) fn settings(&self) -> EventSourceSettings {
+    /// Returns what the flags say.
+    pub fn settings(&self) -> EventSourceSettings {
         EventSourceSettings {
             network: NetworkConfig {
                 settings: NetworkSettings {
