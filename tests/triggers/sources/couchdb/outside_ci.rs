@@ -22,8 +22,13 @@ async fn real_couchdb() {
     let trigger = world
         .example("couchdb")
         .with(json!({"connectionString": server.url}));
+    let done = json!({"state": "done"});
+    let unlimited = trigger.with(json!({"query": {"selector": done}}));
+    let reading = unlimited.poll().await.unwrap();
+    assert_eq!(reading.values[0].as_f64(), 25.0);
+    assert!(reading.incomplete.is_some());
     trigger
-        .reads(json!({"query": {"selector": {"state": "done"}}}), 25.0)
+        .reads(json!({"query": {"selector": done, "limit": 100}}), 30.0)
         .await;
     let url = format!("http://neap:{SECRET}@{}", server.address);
     Row {
