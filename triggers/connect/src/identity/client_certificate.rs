@@ -35,7 +35,7 @@ impl ClientCertificate {
         now: Timestamp,
     ) -> Result<String, FieldError> {
         let allowed = format!(
-            "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens with at most {MAX_TOTAL_ROUNDS} rounds for all parts"
+            "it must have a certificate and its RSA key: in PEM, or in PKCS #12 that clientCertificatePassword opens with at most {MAX_TOTAL_ROUNDS} rounds for all parts, as from openssl pkcs12 -export -iter 10000"
         );
         // The file chooses how much work that takes.
         let copy = self.clone();

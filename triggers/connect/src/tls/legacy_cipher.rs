@@ -1,5 +1,5 @@
 //! The ciphers of PKCS #12 (RFC 7292, appendix C), where p12-keystore cannot be used: it reads no single key, and takes
-//! no password with a character above U+FFFF.
+//! no password with a character from U+FFFF on.
 
 use cbc::Decryptor;
 use cbc::cipher::block_padding::Pkcs7;

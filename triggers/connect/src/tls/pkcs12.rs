@@ -7,6 +7,7 @@ use super::der::{content, fields, identifier, items, kind, octets, sequence};
 use super::{legacy_cipher, long_salt};
 
 /// Maximum work for all parts of a file, in rounds of PBKDF2. It allows Java's 10,000 rounds with each cipher.
+/// What the library cannot decrypt is not counted: that has the limit of a single key.
 pub(crate) const MAX_TOTAL_ROUNDS: u32 = 60_000;
 /// One part has the key, and another one the certificates.
 const MAX_PARTS: usize = 2;
@@ -75,7 +76,7 @@ fn bags_of(part: &[u8], password: &str) -> Option<Vec<u8>> {
 
 /// Decrypts only what p12-keystore would refuse.
 fn decrypt_unusual(algorithm: &[u8], data: &[u8], password: &str) -> Option<Vec<u8>> {
-    let has_wide_character = password.chars().any(|character| character > '\u{ffff}');
+    let has_wide_character = password.chars().any(|character| character >= '\u{ffff}');
     long_salt::decrypt(algorithm, data, password).or_else(|| {
         has_wide_character.then(|| legacy_cipher::decrypt(algorithm, data, password))?
     })

@@ -210,6 +210,11 @@ fn parse_role(text: &str) -> Result<Role, String> {
 
 /// Parses a list of hosts with one port for all or one port for each.
 fn parse_servers(hosts: &str, ports: &str) -> Result<Vec<(String, u16)>, String> {
+    // The list is copied for each host that is tried.
+    const MAX_HOSTS: usize = 256;
+    if hosts.split(',').count() > MAX_HOSTS {
+        return Err(format!("it must have at most {MAX_HOSTS} hosts"));
+    }
     let ports: Result<Vec<u16>, _> = ports.split(',').map(str::parse).collect();
     let ports = ports
         .ok()

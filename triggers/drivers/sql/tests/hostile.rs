@@ -336,6 +336,9 @@ async fn postgresql_passes_over_a_frozen_host_but_not_a_wrong_password() {
     let refused = poll(&through(format!("{frozen},127.0.0.1:{refusing},"))).await;
     let error = refused.expect_err("a refusal");
     assert!(error.to_string().contains("28P01"), "{error}");
+    let refused = poll(&through(format!("{frozen},").repeat(256))).await;
+    let error = refused.expect_err("too many hosts");
+    assert!(error.to_string().contains("at most 256 hosts"), "{error}");
 
     drop(listener);
     let reading = poll(&through(format!("{frozen},").repeat(17))).await;
