@@ -114,13 +114,17 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::config::Config;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        flags: EventSourceFlags,
+    }
 
     fn parse(flags: &str) -> Result<EventSourceSettings, clap::Error> {
-        let line = format!("coordinator --namespace neap --pod-name neap-0 {flags}");
-        Ok(Config::try_parse_from(line.split_whitespace())?
-            .event_sources
-            .settings())
+        let line = format!("coordinator {flags}");
+        let command = Command::try_parse_from(line.split_whitespace())?;
+        Ok(command.flags.settings())
     }
 
     #[test]
