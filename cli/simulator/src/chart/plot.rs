@@ -232,7 +232,7 @@ fn largest_value(series: &Series) -> f64 {
 
 /// Returns the lines of a step function. A gap starts a new line. If several steps fall on the same pixel column,
 /// only their minimum and maximum are drawn.
-fn staircase(
+pub(super) fn staircase(
     steps: &[(Timestamp, Option<f64>)],
     time: &TimeAxis,
     scale: &Scale,
@@ -293,7 +293,7 @@ fn extend(part: &mut Vec<(f64, f64)>, x: f64, y: f64) {
 }
 
 /// Closes a line to the area between it and zero.
-fn area_under(mut line: Vec<(f64, f64)>, scale: &Scale) -> Vec<(f64, f64)> {
+pub(super) fn area_under(mut line: Vec<(f64, f64)>, scale: &Scale) -> Vec<(f64, f64)> {
     let floor = scale.y(0.0);
     if let (Some(first), Some(last)) = (line.first().copied(), line.last().copied()) {
         line.push((last.0, floor));

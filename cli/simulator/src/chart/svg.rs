@@ -77,27 +77,10 @@ impl Svg {
 
     /// Adds a path through `points`. Does nothing if there are none.
     pub(super) fn path(&mut self, points: &[(f64, f64)], closed: bool, style: &str) {
-        let Some(((x, y), rest)) = points.split_first() else {
-            return;
-        };
-        let mut path = format!("M{} {}", number(*x), number(*y));
-        let mut last = (number(*x), number(*y));
-        for (x, y) in rest {
-            let next = (number(*x), number(*y));
-            // Most segments are horizontal or vertical. Short commands for them keep the file small.
-            if next == last {
-                continue;
-            } else if next.0 == last.0 {
-                let _ = write!(path, "V{}", next.1);
-            } else if next.1 == last.1 {
-                let _ = write!(path, "H{}", next.0);
-            } else {
-                let _ = write!(path, "L{} {}", next.0, next.1);
-            }
-            last = next;
+        if !points.is_empty() {
+            let path = path_data(points, closed);
+            self.line(format_args!("<path d=\"{path}\" {style}/>"));
         }
-        let end = if closed { "Z" } else { "" };
-        self.line(format_args!("<path d=\"{path}{end}\" {style}/>"));
     }
 
     /// Returns the complete document.
@@ -105,6 +88,33 @@ impl Svg {
         self.text.push_str("</svg>\n");
         self.text
     }
+}
+
+/// Returns the commands of a path through `points`.
+pub(super) fn path_data(points: &[(f64, f64)], closed: bool) -> String {
+    let Some(((x, y), rest)) = points.split_first() else {
+        return String::new();
+    };
+    let mut path = format!("M{} {}", number(*x), number(*y));
+    let mut last = (number(*x), number(*y));
+    for (x, y) in rest {
+        let next = (number(*x), number(*y));
+        // Most segments are horizontal or vertical. Short commands for them keep the file small.
+        if next == last {
+            continue;
+        } else if next.0 == last.0 {
+            let _ = write!(path, "V{}", next.1);
+        } else if next.1 == last.1 {
+            let _ = write!(path, "H{}", next.0);
+        } else {
+            let _ = write!(path, "L{} {}", next.0, next.1);
+        }
+        last = next;
+    }
+    if closed {
+        path.push('Z');
+    }
+    path
 }
 
 /// Formats a number with at most two decimals and without trailing zeros.
