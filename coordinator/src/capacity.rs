@@ -69,6 +69,7 @@ impl Capacity {
 
     /// Starts the controller and its watches as tasks of `service`.
     pub(crate) fn start(self, service: &mut Service) {
+        service.http.catalog.add_capacity(self.objects());
         let statuses = self.controller.statuses();
         let collector = CapacityCollector { statuses };
         service.metrics.add_workload_collector(Box::new(collector));

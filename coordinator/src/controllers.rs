@@ -9,7 +9,7 @@ use neap_bypass::BypassController;
 use neap_cloudevents::{DeliveryContext, Subscribers};
 use neap_cluster::CapacityObjects;
 use neap_identity::Identity;
-use neap_jobs::JobContext;
+use neap_jobs::{JobContext, JobRows};
 use neap_kube::{
     AuthenticationController, Client, Discovery, KubeReader, KubeStatusWriter, LifecycleEvents,
     ObjectWatcher, ScaledJobs, Scope, WatchedKind, WatchedObjects,
@@ -74,6 +74,7 @@ impl Controllers<'_> {
             signals: service.store.clone(),
             capacity,
             polling: self.config.polling(),
+            rows: JobRows::new(service.http.catalog.clone()),
             metrics: service.metrics.clone(),
             clock: self.clock.clone(),
         };

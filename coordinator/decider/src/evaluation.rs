@@ -20,7 +20,7 @@ use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 use super::target_set::TargetSet;
 use super::usage_reads::UsageReads;
-use super::{busy_pods, cleanup, limits_only};
+use super::{busy_pods, cleanup, limits_only, values};
 
 /// Minimum time until a target is evaluated for a deadline. A time that has passed must not cause a busy loop.
 const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
@@ -83,6 +83,9 @@ impl Evaluator {
             SpecState::Invalid(invalid) => Some(invalid.to_string()),
             SpecState::Ready(_) => target.problem.as_ref().map(ToString::to_string),
         };
+        if error.is_some() || target.compiled().is_none() {
+            values::record(&context.parts.decision_log, target, None);
+        }
         let evaluation = if let Some(error) = error {
             context.parts.decision_log.record_fault(key, &error);
             context.report_status(target, Verdict::Invalid(error.clone()), term.clock.at(now));
@@ -237,6 +240,7 @@ impl Evaluator {
             server_delay: self.client.delayed_until(now),
         };
         let log = &context.parts.decision_log;
+        values::record(log, target, Some(&evaluation));
         match action(evaluation.write, &restraints) {
             Action::Observe => record_decision(log, target, &evaluation, false),
             Action::Keep => record_decision(log, target, &evaluation, true),

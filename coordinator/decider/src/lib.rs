@@ -79,6 +79,7 @@ mod target_throttle;
 mod tasks;
 mod trigger_specs;
 mod usage_reads;
+mod values;
 mod wait_goal;
 
 pub use compiled_spec::{CompileInput, CompiledSpec, compile};

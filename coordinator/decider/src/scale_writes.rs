@@ -261,6 +261,8 @@ fn on_write_failed(
     // The throttle has no write in flight any more: an unconfirmed write can now count.
     target.confirm_write();
     if !is_outdated {
+        let fault = format!("cannot write the replicas: {error}");
+        context.parts.decision_log.record_fault(&write.key, &fault);
         for event in &refused.events {
             context
                 .parts

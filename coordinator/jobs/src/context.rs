@@ -8,8 +8,11 @@ use neap_poller::{AuthContext, PollingDefaults, StreamSlots};
 use neap_reporting::metrics::Metrics;
 use neap_signals::SignalStore;
 use neap_triggers::TriggerContext;
+use neap_units::ObjectKey;
 use neap_units::clock::Clock;
 use tokio::sync::Semaphore;
+
+use crate::rows::{JobRows, Outcome};
 
 /// What ScaledJobs need from the rest of the coordinator.
 pub struct JobContext {
@@ -27,6 +30,8 @@ pub struct JobContext {
     pub capacity: Arc<CapacityObjects>,
     /// Intervals for ScaledJobs without `pollingInterval`.
     pub polling: PollingDefaults,
+    /// What the overview shows.
+    pub rows: JobRows,
     /// Metrics.
     pub metrics: Arc<Metrics>,
     /// The clock.
@@ -37,6 +42,15 @@ impl JobContext {
     /// Returns why `neap pause` has stopped scaling in a namespace.
     pub(crate) fn pause_in(&self, namespace: &str) -> Option<Arc<str>> {
         self.auth.cache.pauses().borrow().of(namespace).cloned()
+    }
+
+    /// Adds the outcome of a round to the row and the chart of a ScaledJob. `None` if the round was left to KEDA.
+    pub(crate) fn show(&self, key: &ObjectKey, outcome: Option<Outcome>) {
+        let round = outcome.as_ref().and_then(|outcome| outcome.round.as_ref());
+        self.rows
+            .catalog
+            .record_job_round(key, round, self.clock.wall());
+        self.rows.set_outcome(key, outcome);
     }
 
     /// Whether KEDA runs the ScaledJobs of a namespace, or may do so.

@@ -12,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{JobContext, NamespaceSlots};
 use crate::lease::{self, Leases, Term};
+use crate::rows;
 use crate::runner::Runner;
 
 /// Minimum time between two passes over all ScaledJobs.
@@ -29,6 +30,7 @@ pub async fn run(context: JobContext, consensus: Consensus, objects: watch::Rece
     let (sender, leases) = watch::channel(None);
     tokio::join!(
         lease::publish(&consensus, context.clock.as_ref(), sender),
+        rows::follow(&context, objects.clone()),
         run_in_each_term(&context, leases, objects),
     );
 }

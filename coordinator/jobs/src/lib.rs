@@ -22,6 +22,7 @@ mod new_job;
 mod pod_metrics;
 mod provisioning;
 mod push;
+mod rows;
 mod runner;
 #[cfg(test)]
 mod runner_test;
@@ -31,3 +32,4 @@ mod triggers;
 
 pub use context::JobContext;
 pub use controller::run;
+pub use rows::JobRows;

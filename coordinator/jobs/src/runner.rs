@@ -7,6 +7,7 @@ use neap_api::{ScaledJob, keys, validate};
 use neap_cluster::StatusError;
 use neap_engine::jobs::JobDecision;
 use neap_kube::WatchedScaledJob;
+use neap_reporting::JobRound;
 use neap_reporting::metrics::JobPoll;
 use neap_tasks::{Panic, isolate_future};
 use neap_units::ObjectKey;
@@ -153,6 +154,7 @@ impl Runner {
         let mut report = Report::new(self.context.clone(), self.key.clone(), &watched.object);
         if self.context.is_left_to_keda(&self.key.namespace) {
             self.stop_watching();
+            self.context.show(&self.key, None);
             self.may_be_early = true;
             // KEDA would never start the Jobs that Neap has suspended. The status is KEDA's, so nothing is published.
             if self.has_waiting_jobs {
@@ -176,6 +178,7 @@ impl Runner {
                 self.publish_metrics(&[], Duration::ZERO);
                 self.stop_watching();
             }
+            report.show();
             self.due = now + next_round;
         }
         if self.has_waiting_jobs {
@@ -254,6 +257,13 @@ impl Runner {
             (decision.create, *interval) = (0, left);
         }
         report.set_activity(decision.active, &polls);
+        report.round = Some(JobRound {
+            triggers: polls.iter().map(Poll::named_reading).collect(),
+            decision,
+            needed: strategy::needed(&object.spec, &readings),
+            running: jobs.iter().map(|job| i64::from(job.is_running())).sum(),
+            created: 0,
+        });
         let mut errors = self.triggers.errors.clone();
         errors.extend(polls.into_iter().filter_map(|poll| poll.reading.err()));
 
@@ -365,6 +375,9 @@ impl Runner {
                 break;
             }
             self.last_number = number;
+            if let Some(round) = &mut report.round {
+                round.created += 1;
+            }
         }
         if self.last_number > first {
             let JobDecision {
@@ -526,6 +539,7 @@ fn distinct_key(key: &ObjectKey) -> ObjectKey {
 
 impl Drop for Runner {
     fn drop(&mut self) {
+        self.context.rows.set_outcome(&self.key, None);
         let metrics = &self.context.metrics;
         metrics.compat.forget_scaled_job(&self.key);
         metrics

@@ -25,6 +25,7 @@ use crate::runner::Runner;
 
 mod faults;
 mod pod_metrics;
+mod rows;
 
 const JOBS: &str = "/apis/batch/v1/namespaces/shop/jobs";
 const PODS: &str = "/api/v1/namespaces/shop/pods";
@@ -181,6 +182,10 @@ impl Test {
         cache.set_keda_presence(KedaPresence::Absent);
         let (queue, panics) = (PushingQueue::default(), Arc::<AtomicU32>::default());
         let context = Arc::new(JobContext {
+            rows: crate::JobRows::new(Arc::new(neap_reporting::Catalog::new(
+                &cache,
+                Arc::default(),
+            ))),
             api: KubeStatusWriter::new(client.clone(), clock.clone(), "neap-0"),
             auth: AuthContext {
                 cache,

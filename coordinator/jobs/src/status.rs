@@ -9,11 +9,12 @@ use neap_api::{
     Condition, ScaledJob, ScaledJobStatus, TriggerActivityStatus, types_and_authentications,
 };
 use neap_cluster::{EventRecord, EventSeverity};
-use neap_reporting::join_errors;
+use neap_reporting::{JobRound, join_errors};
 use neap_units::ObjectKey;
 use serde_json::{Value, json};
 
 use crate::context::JobContext;
+use crate::rows::Outcome;
 use crate::triggers::Poll;
 
 /// Seconds after which `lastActiveTime` is written again.
@@ -32,6 +33,8 @@ pub(crate) struct Report {
     written: ScaledJobStatus,
     status: ScaledJobStatus,
     events: Vec<EventRecord>,
+    /// `None` if the round has not come to a decision.
+    pub(crate) round: Option<JobRound>,
 }
 
 impl Report {
@@ -51,6 +54,7 @@ impl Report {
             written,
             status,
             events: Vec::new(),
+            round: None,
         }
     }
 
@@ -157,6 +161,15 @@ impl Report {
         {
             self.status.last_active_time = Some(now.into());
         }
+    }
+
+    /// Shows the outcome of a round in the overview.
+    pub(crate) fn show(&mut self) {
+        let outcome = Outcome {
+            conditions: self.status.conditions.clone(),
+            round: self.round.take(),
+        };
+        self.context.show(&self.key, Some(outcome));
     }
 
     /// Writes what has changed. After a failure, the next round finds the same difference.

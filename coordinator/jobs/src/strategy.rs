@@ -48,6 +48,16 @@ pub(crate) fn decide(
     decision
 }
 
+/// Returns the number of Jobs that the triggers ask for, before any limit.
+pub(crate) fn needed(spec: &ScaledJobSpec, triggers: &[JobTrigger]) -> i64 {
+    let unlimited = JobScaling {
+        max_replicas: Some(i32::MAX),
+        calculation: scaling(spec).calculation,
+        ..JobScaling::default()
+    };
+    unlimited.decide(triggers, JobCounts::default()).max_scale
+}
+
 fn count(spec: &ScaledJobSpec, jobs: &[Job], pods: &[Pod]) -> JobCounts {
     let required = spec
         .scaling_strategy
@@ -82,7 +92,7 @@ fn count(spec: &ScaledJobSpec, jobs: &[Job], pods: &[Pod]) -> JobCounts {
     counts
 }
 
-fn scaling(spec: &ScaledJobSpec) -> JobScaling {
+pub(crate) fn scaling(spec: &ScaledJobSpec) -> JobScaling {
     let settings = spec.scaling_strategy.clone().unwrap_or_default();
     let share = settings
         .custom_scaling_running_job_percentage

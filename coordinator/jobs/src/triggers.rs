@@ -46,6 +46,14 @@ pub(crate) struct Poll<'a> {
     pub(crate) traffic: Traffic,
 }
 
+impl Poll<'_> {
+    /// Returns the name of the metric, the type of the trigger and the reading.
+    pub(crate) fn named_reading(&self) -> (String, &'static str, Result<JobTrigger, String>) {
+        let name = self.trigger.metrics[0].name.clone();
+        (name, self.trigger.trigger_type, self.reading.clone())
+    }
+}
+
 impl Triggers {
     /// Reads the credentials of the triggers and builds them again.
     pub(crate) async fn rebuild(&mut self, context: &JobContext, object: &ScaledJob) {

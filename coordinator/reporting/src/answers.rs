@@ -2,12 +2,18 @@
 //!
 //! The two may have different versions: unknown fields are ignored, and nearly all fields may be absent.
 
+pub mod overview;
+mod values;
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use neap_engine::{Condition, Event, Explanation};
 use neap_units::ObjectKey;
 use serde::{Deserialize, Serialize};
+
+use overview::Health;
+pub use values::*;
 
 /// Which leader the decisions in an answer come from, and how old they are.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,6 +162,9 @@ pub struct TargetSummary {
     pub owner: Option<String>,
     /// Why the target is not evaluated, or why the last decision is not applied.
     pub fault: Option<String>,
+    /// What the fault or the last decision amounts to. Earlier releases do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// Triggers in the order of the spec, followed by the formula if there is one.
     pub triggers: Vec<TriggerSummary>,
     /// The last cold start that the leader has observed.
@@ -199,6 +208,17 @@ impl TargetSummary {
             name: key.name.to_string(),
             ..Self::default()
         }
+    }
+
+    /// Returns the health, or an estimate if the leader is of an earlier release.
+    pub(crate) fn reported_health(&self) -> Health {
+        self.health.unwrap_or_else(|| match self.desired {
+            _ if self.fault.is_some() => Health::Failing,
+            _ if self.triggers.iter().any(|trigger| trigger.error.is_some()) => Health::Warning,
+            Some(0) => Health::Idle,
+            Some(_) => Health::Healthy,
+            None => Health::Unknown,
+        })
     }
 
     pub(crate) fn key(&self) -> ObjectKey {

@@ -1,6 +1,6 @@
 //! The last decision about each target, kept in memory by the replica that made it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +13,10 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use crate::answers::{ColdStart, TargetDetails, TargetSummary};
+use crate::answers::overview::{Health, Kind};
+use crate::answers::{ColdStart, Sample, TargetDetails, TargetSummary};
 use crate::history::{DecisionRow, History, LoggedDecision};
+use crate::overview::health_of;
 use crate::report_replica::TargetRow;
 use crate::trigger_summary::summarize_triggers;
 
@@ -35,6 +37,8 @@ pub struct DecisionLog {
 #[derive(Debug, Default)]
 struct State {
     targets: HashMap<ObjectKey, TargetEntry>,
+    /// Targets whose health has changed since the overview last took them.
+    changed_health: HashSet<ObjectKey>,
     /// Wall clock time of the first report to other replicas.
     first_report: Option<Timestamp>,
 }
@@ -45,6 +49,7 @@ struct TargetEntry {
     /// Target values of the triggers in the latest decision.
     metric_targets: Arc<MetricTargets>,
     fault: Option<String>,
+    health: Health,
     owner: Option<Owner>,
     cold_start: Option<Arc<ColdStart>>,
 }
@@ -82,12 +87,13 @@ impl DecisionLog {
         let now = self.clock.wall();
         let decision = Arc::new(LoggedDecision::new(now, evaluation, is_scaled));
         let mut state = self.state.lock();
-        let entry = state.targets.entry(key.clone()).or_default();
+        let entry = state.set_health(key, health_of(&evaluation.explanation));
         let previous = entry.latest.as_ref().map(|latest| latest.desired);
         *entry = TargetEntry {
             latest: Some(decision.clone()),
             metric_targets: targets.clone(),
             fault: None,
+            health: entry.health,
             owner: Some(owner.clone()),
             cold_start: entry.cold_start.take(),
         };
@@ -100,10 +106,16 @@ impl DecisionLog {
         self.notify();
     }
 
+    /// Adds the values of a target to their history.
+    pub fn record_values(&self, key: &ObjectKey, sample: Sample) {
+        let values = self.history.values();
+        values.record(Kind::ScaledObject, key, self.clock.wall(), sample);
+    }
+
     /// Records why a target is not evaluated, or why its last decision is not applied.
     pub fn record_fault(&self, key: &ObjectKey, fault: &str) {
         let mut state = self.state.lock();
-        state.targets.entry(key.clone()).or_default().fault = Some(fault.to_owned());
+        state.set_health(key, Health::Failing).fault = Some(fault.to_owned());
         drop(state);
         self.notify();
     }
@@ -118,7 +130,10 @@ impl DecisionLog {
 
     /// Drops everything about a deleted target.
     pub fn forget(&self, key: &ObjectKey) {
-        self.state.lock().targets.remove(key);
+        let mut state = self.state.lock();
+        state.targets.remove(key);
+        state.changed_health.insert(key.clone());
+        drop(state);
         self.history.forget(key);
     }
 
@@ -169,10 +184,47 @@ impl DecisionLog {
         summaries.collect()
     }
 
+    /// Returns the targets whose health has changed since the last call.
+    pub(crate) fn take_changed_health(&self) -> HashSet<ObjectKey> {
+        std::mem::take(&mut self.state.lock().changed_health)
+    }
+
+    pub(crate) fn health(&self, key: &ObjectKey) -> Health {
+        let state = self.state.lock();
+        state
+            .targets
+            .get(key)
+            .map(|entry| entry.health)
+            .unwrap_or_default()
+    }
+
+    /// Returns the health, the fault and the last decision of a target.
+    pub(crate) fn outcome(
+        &self,
+        key: &ObjectKey,
+    ) -> Option<(Health, Option<String>, Option<Arc<LoggedDecision>>)> {
+        let state = self.state.lock();
+        let entry = state.targets.get(key)?;
+        Some((entry.health, entry.shown_fault(), entry.latest.clone()))
+    }
+
+    pub(crate) fn summary(&self, key: &ObjectKey) -> Option<TargetSummary> {
+        let entry = self.state.lock().targets.get(key).cloned()?;
+        Some(entry.summary(key))
+    }
+
     /// Returns everything about one target; `None` if it is not known.
     pub(crate) fn details(&self, key: &ObjectKey) -> Option<TargetDetails<Value>> {
-        let entry = self.state.lock().targets.get(key).cloned()?;
         let (changes, gaps) = self.history.changes(key);
+        Some(TargetDetails {
+            changes,
+            gaps,
+            ..self.details_without_history(key)?
+        })
+    }
+
+    pub(crate) fn details_without_history(&self, key: &ObjectKey) -> Option<TargetDetails<Value>> {
+        let entry = self.state.lock().targets.get(key).cloned()?;
         let latest = entry.latest.as_ref();
         let latest = latest.and_then(|latest| latest.to_value(key));
         Some(TargetDetails {
@@ -182,8 +234,8 @@ impl DecisionLog {
             owner: entry.owner.as_ref().map(ToString::to_string),
             cold_start: entry.cold_start.as_deref().cloned(),
             latest,
-            changes,
-            gaps,
+            changes: Vec::new(),
+            gaps: Vec::new(),
             pod_metrics: Vec::new(),
             as_of: None,
         })
@@ -222,6 +274,16 @@ impl DecisionLog {
     }
 }
 
+impl State {
+    fn set_health(&mut self, key: &ObjectKey, health: Health) -> &mut TargetEntry {
+        let entry = self.targets.entry(key.clone()).or_default();
+        if std::mem::replace(&mut entry.health, health) != health {
+            self.changed_health.insert(key.clone());
+        }
+        entry
+    }
+}
+
 impl TargetEntry {
     /// Returns the fault, or else why the latest decision could not be rendered.
     fn shown_fault(&self) -> Option<String> {
@@ -241,6 +303,7 @@ impl TargetEntry {
             scaled: latest.is_some_and(|latest| latest.is_scaled),
             owner: self.owner.as_ref().map(ToString::to_string),
             fault: self.shown_fault(),
+            health: Some(self.health),
             cold_start: self.cold_start.as_deref().cloned(),
             triggers: triggers.unwrap_or_default(),
             ..TargetSummary::new(key)

@@ -3,11 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::history::copy;
+use crate::history::{Reader, copy};
 use crate::http::HttpState;
+use crate::values;
 
 /// Interval between checks whether this replica has joined the cluster.
 const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Minimum time between two copies of the values. Reports may be missed because the leader is overloaded.
+const COPY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Gets the history from the other replicas.
 pub struct HistoryCopier {
@@ -26,18 +29,28 @@ impl std::fmt::Debug for HistoryCopier {
 }
 
 impl HistoryCopier {
-    /// Returns a task that copies the history once, and then waits for ever. From this call until the copy has ended, a
-    /// replica that has found no history on its disk is not ready.
+    /// Returns a task that copies the history, and later the values again whenever reports were missed. From this call
+    /// on, the replica is not ready until it has the values, and the changes from its disk or from the copy.
     pub fn start(self) -> impl Future<Output = ()> {
-        self.state.replica.history().start_copy();
+        let history = self.state.replica.history();
+        history.start_copy();
+        history.values().set_awaits_copy(true);
         async move {
             let state = &self.state;
             state.cache.wait_until_synced().await;
             let addresses = self.other_members().await;
             let (history, targets) = (state.replica.history(), state.cache.scaled_object_keys());
-            let token_file = &self.token_file;
-            copy(history, &targets, addresses, token_file, &*state.clock).await;
-            std::future::pending().await
+            let (clock, values) = (&*state.clock, history.values());
+            let reader = Reader::new(&self.token_file, clock);
+            tokio::join!(
+                copy(history, &targets, addresses.clone(), &reader),
+                values::copy(values, &addresses, &reader),
+            );
+            loop {
+                values.missed_reports.notified().await;
+                values::copy(values, &self.other_members().await, &reader).await;
+                clock.sleep_until(clock.boottime() + COPY_INTERVAL).await;
+            }
         }
     }
 

@@ -10,20 +10,23 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
+use jiff::Timestamp;
 use neap_cluster::ClusterCache;
-use neap_consensus::{Consensus, LeaderId, LeaderView, MemberStatus};
+use neap_consensus::{Consensus, LeaderId, LeaderView, Leadership, MemberStatus};
 use neap_signals::SignalStore;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use serde_json::Value;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use crate::answers::{
-    AsOf, DroppedPoints, Leader, Member, NodeCounts, Status, TargetList, WatchState,
+    AsOf, DroppedPoints, Leader, Member, NodeCounts, Status, TargetDetails, TargetList, WatchState,
 };
 use crate::decision_log::DecisionLog;
 use crate::http_access::{HttpAccess, Refusal};
 use crate::metrics::Metrics;
+use crate::overview::Catalog;
 use crate::report_replica::ReportReplica;
 use crate::target_list::target_list;
 use crate::top;
@@ -38,6 +41,8 @@ pub struct HttpState {
     pub decision_log: Arc<DecisionLog>,
     /// Decisions received from the leader, used while this replica follows.
     pub replica: Arc<ReportReplica>,
+    /// The rows of the overview.
+    pub catalog: Arc<Catalog>,
     /// State of the Raft log.
     pub consensus: Consensus,
     /// The current leader.
@@ -66,6 +71,8 @@ pub fn router(state: HttpState) -> Router {
         .route("/api/v1/targets", get(targets))
         .route("/api/v1/targets/{namespace}/{name}", get(target))
         .route("/api/v1/top/{resource}", get(top))
+        .merge(crate::overview::routes())
+        .merge(crate::values::routes())
         .with_state(state)
 }
 
@@ -153,12 +160,12 @@ impl HttpState {
         Ok(text)
     }
 
-    fn is_leading(&self) -> bool {
+    pub(crate) fn is_leading(&self) -> bool {
         self.leader_view.borrow().leadership.is_self
     }
 
     /// Returns the leader whose decisions this replica answers with; `None` if it has not received any.
-    fn as_of(&self) -> Option<AsOf> {
+    pub(crate) fn as_of(&self) -> Option<AsOf> {
         let own = self.leader_view.borrow().own_leadership();
         let (leader, age) = match own {
             Some(own) => (own, Duration::ZERO),
@@ -175,6 +182,39 @@ impl HttpState {
         let members = self.consensus.status().members.into_iter();
         let mut leaders = members.filter(|member| member.node == leader.node);
         leaders.next().map(|member| member.name)
+    }
+
+    /// Returns everything about one target. With `change`, which is a time or `none`, no other change is rendered.
+    fn details(
+        &self,
+        key: &ObjectKey,
+        change: Option<&String>,
+    ) -> Result<Option<TargetDetails<Value>>, Refusal> {
+        let details = match (self.is_leading(), change) {
+            (true, None) => self.decision_log.details(key),
+            (true, Some(_)) => self.decision_log.details_without_history(key),
+            (false, _) => self.replica.details(key),
+        };
+        let Some(change) = change else {
+            return Ok(details);
+        };
+        let at = change.parse::<Timestamp>().ok();
+        if at.is_none() && change != "none" {
+            let reason = format!(
+                "change: {change:?} is not allowed; allowed: none, or a time as in RFC 3339"
+            );
+            return Err(Refusal(StatusCode::BAD_REQUEST, reason));
+        }
+        let (decisions, gaps) = self.replica.history().decisions(key);
+        let selected = decisions.iter().filter(|decision| Some(decision.at) == at);
+        let changes = selected
+            .filter_map(|decision| decision.to_value(key))
+            .collect();
+        Ok(details.map(|details| TargetDetails {
+            changes,
+            gaps,
+            ..details
+        }))
     }
 
     /// Returns the status as this replica knows it, without the leader's report.
@@ -203,10 +243,7 @@ impl HttpState {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: own_member.map(|member| member.name.clone()),
             leads: leadership.is_self,
-            leader: leadership.leader.map(|leader| Leader {
-                id: leader.id.to_string(),
-                name: Some(leader.name),
-            }),
+            leader: leader(&leadership),
             as_of: self.as_of(),
             role: consensus.role.as_str().to_owned(),
             term: consensus.term,
@@ -239,7 +276,14 @@ impl HttpState {
     }
 }
 
-fn member(member: &MemberStatus) -> Member {
+pub(crate) fn leader(leadership: &Leadership) -> Option<Leader> {
+    leadership.leader.as_ref().map(|leader| Leader {
+        id: leader.id.to_string(),
+        name: Some(leader.name.clone()),
+    })
+}
+
+pub(crate) fn member(member: &MemberStatus) -> Member {
     Member {
         id: member.node.0,
         name: member.name.clone(),
@@ -302,6 +346,7 @@ async fn targets(
 async fn target(
     State(state): State<HttpState>,
     Path((namespace, name)): Path<(String, String)>,
+    Query(parameters): Query<HashMap<String, String>>,
     headers: HeaderMap,
 ) -> Response {
     let _slot = match state.access.admit(&headers, Some(&namespace)).await {
@@ -309,10 +354,9 @@ async fn target(
         Err(refusal) => return refusal.into_response(),
     };
     let key = ObjectKey::new(namespace.as_str(), name.as_str());
-    let details = if state.is_leading() {
-        state.decision_log.details(&key)
-    } else {
-        state.replica.details(&key)
+    let details = match state.details(&key, parameters.get("change")) {
+        Ok(details) => details,
+        Err(refusal) => return refusal.into_response(),
     };
     match details {
         Some(mut details) => {
@@ -366,7 +410,9 @@ async fn top(
     if wants_nodes && let Err(error) = query.check_for_nodes() {
         return error_response(StatusCode::BAD_REQUEST, error);
     }
-    let slot = match state.access.admit(&headers, query.namespace()).await {
+    // The values of a node include the pods of all namespaces.
+    let namespace = query.namespace().filter(|_| !wants_nodes);
+    let slot = match state.access.admit(&headers, namespace).await {
         Ok(slot) => slot,
         Err(refusal) => return refusal.into_response(),
     };
@@ -382,17 +428,26 @@ async fn top(
         };
         return error_response(StatusCode::SERVICE_UNAVAILABLE, error);
     }
-    // Reads the signals of all nodes, which would block other requests on this thread.
+    let answer = move || {
+        let now = state.clock.boottime();
+        if wants_nodes {
+            Json(state.catalog.memos.nodes.top(&state.store, now, &query)).into_response()
+        } else {
+            Json(top::pods(&state.cache, &state.store, now, &query)).into_response()
+        }
+    };
+    answer_on_own_thread("top", slot, answer).await
+}
+
+/// Computes an answer that may visit many objects, which would block other requests on this thread.
+pub(crate) async fn answer_on_own_thread<T: IntoResponse>(
+    task: &'static str,
+    slot: OwnedSemaphorePermit,
+    answer: impl FnOnce() -> T + Send + 'static,
+) -> Response {
     let answer = tokio::task::spawn_blocking(move || {
         let _slot = slot;
-        let now = state.clock.boottime();
-        let answer = neap_tasks::isolate("top", || {
-            if wants_nodes {
-                Json(top::nodes(&state.store, now, &query)).into_response()
-            } else {
-                Json(top::pods(&state.cache, &state.store, now, &query)).into_response()
-            }
-        });
+        let answer = neap_tasks::isolate(task, || answer().into_response());
         answer.unwrap_or_else(|panic| {
             error_response(StatusCode::INTERNAL_SERVER_ERROR, panic.to_string())
         })

@@ -47,6 +47,11 @@ fn today_s_report_has_the_layout_and_the_fields_of_each_release() {
         let bytes = golden::read(release, "report/report");
         let report = LeaderReport::decode(&bytes).unwrap();
         assert_eq!(report.encode(), bytes, "{release}");
+        // This is how the releases decode it.
+        let with_values = report.encode_with(&History::default().values().report());
+        assert!(with_values.starts_with(&bytes) && with_values.len() > bytes.len());
+        let read: LeaderReport = postcard::from_bytes(&with_values[1..]).unwrap();
+        assert_eq!(read, report, "{release}");
         golden::assert_preserved::<Status>(&parse(&report.status));
         for target in &report.targets {
             golden::assert_preserved::<TargetSummary>(&parse(&target.summary));

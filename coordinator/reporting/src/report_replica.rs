@@ -45,15 +45,26 @@ pub(super) struct TargetRow {
 
 impl LeaderReport {
     pub(super) fn encode(&self) -> Bytes {
+        self.encode_with(&[])
+    }
+
+    /// Appends the history's `values`. Releases without them ignore what follows a report.
+    pub(super) fn encode_with(&self, values: &[u8]) -> Bytes {
         // Cannot fail: the report is plain data and the buffer grows.
-        postcard::to_extend(self, vec![FORMAT])
-            .unwrap_or_default()
-            .into()
+        let mut bytes = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
+        bytes.extend_from_slice(values);
+        bytes.into()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        Self::decode_with_values(bytes).map(|(report, _)| report)
+    }
+
+    fn decode_with_values(bytes: &[u8]) -> Result<(Self, &[u8]), String> {
         match bytes.split_first() {
-            Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
+            Some((&FORMAT, rest)) => {
+                postcard::take_from_bytes(rest).map_err(|error| error.to_string())
+            }
             Some((format, _)) => Err(format!(
                 "the report has format {format}; this version reads format {FORMAT}"
             )),
@@ -99,9 +110,9 @@ impl ReportReplica {
     /// Processes a report received from `leader`.
     ///
     /// # Errors
-    /// Fails if the report cannot be decoded. The last report is then kept.
+    /// Fails if the report cannot be decoded. The last report is then kept, unless only the values are unreadable.
     pub(super) fn receive(&self, leader: LeaderId, bytes: &[u8]) -> Result<(), String> {
-        let mut report = LeaderReport::decode(bytes)?;
+        let (mut report, values) = LeaderReport::decode_with_values(bytes)?;
         let changes = std::mem::take(&mut report.changes);
         let former_leader = self.replace(leader, report)?;
         let now = self.clock.wall();
@@ -114,7 +125,7 @@ impl ReportReplica {
             self.history.record_received(change);
         }
         self.drop_deleted_targets();
-        Ok(())
+        self.history.values().receive(leader, values, now)
     }
 
     /// Drops the history of deleted targets. They may have been deleted while this replica was not running.
@@ -177,14 +188,24 @@ impl ReportReplica {
             .collect()
     }
 
-    /// Returns everything about one target; `None` if it is not in the last report.
-    pub(super) fn details(&self, key: &ObjectKey) -> Option<TargetDetails<Value>> {
+    /// Returns when the last report was received.
+    pub(super) fn received_at(&self) -> Option<BootTime> {
+        self.last.lock().source.map(|(_, received)| received)
+    }
+
+    /// Returns the summary of a target and its last decision as JSON; `None` if it is not in the last report.
+    pub(super) fn target(&self, key: &ObjectKey) -> Option<(TargetSummary, Option<String>)> {
         let (summary, latest) = {
             let last = self.last.lock();
             let row = last.targets.get(key)?;
             (row.summary.clone(), row.latest.clone())
         };
-        let summary: TargetSummary = serde_json::from_str(&summary).unwrap_or_default();
+        Some((serde_json::from_str(&summary).unwrap_or_default(), latest))
+    }
+
+    /// Returns everything about one target; `None` if it is not in the last report.
+    pub(super) fn details(&self, key: &ObjectKey) -> Option<TargetDetails<Value>> {
+        let (summary, latest) = self.target(key)?;
         let (changes, gaps) = self.history.changes(key);
         Some(TargetDetails {
             namespace: key.namespace.to_string(),

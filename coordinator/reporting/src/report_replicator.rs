@@ -79,6 +79,10 @@ impl ReportReplicator {
                         return;
                     }
                     let leadership = leader_view.borrow_and_update().own_leadership();
+                    match leadership {
+                        Some(_) => self.history.values().lead(self.clock.wall()),
+                        None => self.history.values().step_down(self.clock.wall()),
+                    }
                     if let Some(ended) = last_leadership.filter(|last| leadership != Some(*last)) {
                         self.keep_own_report(ended);
                         last_leadership = None;
@@ -104,9 +108,11 @@ impl ReportReplicator {
             self.history.record_leader_change(now);
         }
         self.history.record_report(now, is_only_member);
+        self.history.values().lead(now);
         self.replica.drop_deleted_targets();
         if !is_only_member {
-            self.consensus.broadcast(self.report().encode());
+            let values = self.history.values().report();
+            self.consensus.broadcast(self.report().encode_with(&values));
         }
     }
 

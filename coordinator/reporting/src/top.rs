@@ -54,10 +54,46 @@ pub(super) fn pods(
 
 /// Returns the resource usage of the nodes that match a query.
 pub(super) fn nodes(store: &SignalStore, now: BootTime, query: &TopQuery) -> Top<NodeUsage> {
-    let names = store.nodes().into_iter();
-    let names = names.filter(|node| query.matches_name(node.as_str()));
-    let rows = names.map(|node| {
-        let measured = store.read(&node, now, |view| node_usage(&node, view));
+    let mut names = store.nodes();
+    names.retain(|node| query.matches_name(node.as_str()));
+    these_nodes(store, now, query, &names)
+}
+
+/// Returns all nodes, busiest first. It reads only the value that they are sorted by.
+pub(super) fn rank_nodes(store: &SignalStore, now: BootTime, order: Order) -> Vec<NodeName> {
+    let value = |node: &NodeName, view: &NodeView<'_>| match order {
+        Order::Cpu => node_cpu(node, view),
+        Order::Memory => view
+            .last(&node_key(node, Signal::NodeMemoryWorkingSet))
+            .map(|bytes| bytes as f64),
+        Order::Queue => node_usage(node, view).queue.map(|waiting| waiting as f64),
+        Order::Pressure => max_pressure(&pressure(view, &Subject::Node(node.clone()))),
+    };
+    let nodes = store.nodes().into_iter();
+    let nodes = nodes.map(|node| {
+        (
+            store.read(&node, now, |view| value(&node, view)).flatten(),
+            node,
+        )
+    });
+    let ranked = sort_and_limit(
+        nodes.collect(),
+        usize::MAX,
+        |(value, _)| *value,
+        |(_, node)| node.clone(),
+    );
+    ranked.items.into_iter().map(|(_, node)| node).collect()
+}
+
+/// Returns the resource usage of some nodes, in the order of a query.
+pub(super) fn these_nodes(
+    store: &SignalStore,
+    now: BootTime,
+    query: &TopQuery,
+    names: &[NodeName],
+) -> Top<NodeUsage> {
+    let rows = names.iter().map(|node| {
+        let measured = store.read(node, now, |view| node_usage(node, view));
         measured.unwrap_or_else(|| NodeUsage {
             name: node.to_string(),
             ..NodeUsage::default()
@@ -97,7 +133,7 @@ fn sort_and_limit<T, N: Ord>(
     }
 }
 
-fn pod_usage(pod: &PodInfo, node: &NodeName, view: Option<&NodeView<'_>>) -> PodUsage {
+pub(super) fn pod_usage(pod: &PodInfo, node: &NodeName, view: Option<&NodeView<'_>>) -> PodUsage {
     let resource = |resource| {
         let source = ResourceSource {
             resource,
@@ -128,14 +164,21 @@ fn pod_usage(pod: &PodInfo, node: &NodeName, view: Option<&NodeView<'_>>) -> Pod
     }
 }
 
+fn node_key(node: &NodeName, signal: Signal) -> SeriesKey {
+    SeriesKey {
+        subject: Subject::Node(node.clone()),
+        signal,
+    }
+}
+
+fn node_cpu(node: &NodeName, view: &NodeView<'_>) -> Option<f64> {
+    let reading = view.window(&node_key(node, Signal::NodeCpuUsage), RESOURCE_WINDOW)?;
+    Some(round(reading.value / 1e6))
+}
+
 fn node_usage(node: &NodeName, view: &NodeView<'_>) -> NodeUsage {
     let subject = Subject::Node(node.clone());
-    let key = |signal| SeriesKey {
-        subject: subject.clone(),
-        signal,
-    };
-    let last = |signal| view.last(&key(signal));
-    let cpu = view.window(&key(Signal::NodeCpuUsage), RESOURCE_WINDOW);
+    let last = |signal| view.last(&node_key(node, signal));
     let mut pods = 0;
     let mut queue = None;
     for pod in view.pods() {
@@ -150,7 +193,7 @@ fn node_usage(node: &NodeName, view: &NodeView<'_>) -> NodeUsage {
     NodeUsage {
         name: node.to_string(),
         is_reporting: true,
-        cpu_cores: cpu.map(|reading| round(reading.value / 1e6)),
+        cpu_cores: node_cpu(node, view),
         memory_bytes: last(Signal::NodeMemoryWorkingSet),
         load: last(Signal::NodeLoad).map(|thousandths| thousandths as f64 / 1e3),
         pressure: pressure(view, &subject),

@@ -10,7 +10,7 @@ const DEFAULT_LIMIT: usize = 1_000;
 const MAX_LIMIT: usize = 10_000;
 
 /// The value that rows are sorted by.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Order {
     Cpu,
     Memory,
@@ -87,6 +87,10 @@ impl TopQuery {
             order,
             limit,
         })
+    }
+
+    pub(super) fn has_names(&self) -> bool {
+        !self.names.is_empty()
     }
 
     pub(super) fn matches_name(&self, name: &str) -> bool {

@@ -312,3 +312,27 @@ fn a_node_has_its_own_metrics_and_the_queues_of_its_pods() {
     let named = json!(nodes(&store, at(40), &query(&[("names", "n0")])));
     assert_eq!(names(&named), ["n0"]);
 }
+
+#[test]
+fn a_short_list_of_nodes_is_reused_for_a_while() {
+    let store = SignalStore::new(SignalLimits::default());
+    let add = |name: &str, bytes| {
+        let mut agent = Agent::connect(&store, name);
+        agent.gauge(
+            node_key(&NodeName::new(name).unwrap(), Signal::NodeMemoryWorkingSet),
+            bytes,
+        );
+        agent.heartbeat(1);
+        agent
+    };
+    let _agents = [add("a", 1), add("b", 3), add("c", 2)];
+    let ranking = crate::top_nodes::NodeRanking::default();
+    let query = query(&[("sort", "memory"), ("limit", "2")]);
+    let first = ranking.top(&store, at(1), &query);
+    assert_eq!(first, nodes(&store, at(1), &query));
+    assert_eq!((&*first.items[0].name, first.omitted), ("b", 1));
+
+    let _busiest = add("d", 9);
+    assert_eq!(ranking.top(&store, at(1), &query), first);
+    assert_eq!(ranking.top(&store, at(2), &query).items[0].name, "d");
+}

@@ -18,8 +18,8 @@ use neap_decider::{Decider, DeciderParts, DeciderSettings, DecisionTable, LogOpe
 use neap_poller::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReader};
 use neap_reporting::metrics::{ClusterCollector, Metrics, RaftCollector};
 use neap_reporting::{
-    DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica, ReportReplicator,
-    StatusReporter, relay_history, router,
+    Catalog, DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica,
+    ReportReplicator, StatusReporter, relay_history, router,
 };
 use neap_secret_stores::SecretStores;
 use neap_signals::{SamplingPlan, SignalLimits, SignalStore};
@@ -191,6 +191,7 @@ impl Service {
             metrics.clone(),
         );
         let history = Arc::new(History::default());
+        metrics.add_collector(Box::new(history.clone()));
         let history_store = HistoryStore::open(config.history, &history).await;
         let decision_log = Arc::new(DecisionLog::new(clock.clone(), history.clone()));
         let network = Network::new(config.event_sources.network);
@@ -248,6 +249,7 @@ impl Service {
         let http_state = HttpState {
             metrics: metrics.clone(),
             decision_log: decision_log.clone(),
+            catalog: Arc::new(Catalog::new(&cache, history.clone())),
             replica: Arc::new(ReportReplica::new(
                 clock.clone(),
                 history.clone(),
@@ -330,6 +332,7 @@ impl Service {
                 history_store.run(history, clock, stop).await;
             }
         });
+        service.spawn_until_stopped("overview", Catalog::follow(service.http.clone()));
         let sweeping = sweep_signals(store, service.cache.clone(), clock, stop);
         service.spawn("signal sweeper", sweeping);
         Ok(service)

@@ -87,9 +87,22 @@ async fn workloads_are_shown_only_to_users_who_may_read_them() {
 
     let one = format!("/api/v1/targets/{NS}/web");
     let list = format!("/api/v1/targets?namespace={NS}");
+    let page = format!("/api/v1/overview?namespace={NS}");
+    let row = format!("/api/v1/overview/ScaledObject/{NS}/web");
+    let policies = format!("/api/v1/capacity?namespace={NS}");
+    let foreign = neap_units::ObjectKey::new("foreign", "web");
+    coordinator.cache.apply_decode_error(&foreign, "no spec");
     for path in [
         &one,
         &list,
+        &page,
+        &row,
+        &policies,
+        &format!("/api/v1/top/nodes?namespace={NS}"),
+        "/api/v1/overview?namespace=",
+        "/api/v1/overview?namespace=foreign",
+        "/api/v1/overview/ScaledObject/foreign/web",
+        "/api/v1/capacity",
         "/api/v1/targets",
         "/api/v1/status",
         "/api/v1/top/pods",
@@ -99,10 +112,17 @@ async fn workloads_are_shown_only_to_users_who_may_read_them() {
             assert_eq!(code, 401, "{path}: {body}");
         }
         assert_eq!(get(&state, path, &viewer).await.0, 200, "{path}");
-        let allowed = [&one, &list].contains(&&path.to_owned());
+        let allowed = [&one, &list, &page, &row, &policies].contains(&&path.to_owned());
         let expected = if allowed { 200 } else { 403 };
         assert_eq!(get(&state, path, &ann).await.0, expected, "{path}");
     }
+    let search = format!("{page}&search=web");
+    assert!(get(&state, &search, &viewer).await.1.contains("foreign"));
+    let (_, own) = get(&state, &search, &ann).await;
+    assert!(
+        !own.contains("foreign") && own.contains(r#""all":1,"#),
+        "{own}"
+    );
     let endless = format!("/api/v1/targets?namespace={}", "x".repeat(64));
     assert_eq!(get(&state, &endless, &ann).await.0, 400);
     assert_eq!(get(&state, "/healthz", "").await.0, 200);

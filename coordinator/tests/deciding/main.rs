@@ -16,6 +16,7 @@ mod invalid_objects;
 mod mass_scale_down;
 mod objects;
 mod outdated_objects;
+mod overview;
 mod ownership;
 mod pause;
 mod pod_metric;

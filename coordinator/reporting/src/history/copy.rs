@@ -4,24 +4,19 @@
 //! them, because each may have missed other changes.
 
 use std::collections::VecDeque;
-use std::error::Error;
-use std::path::Path;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
 use futures::future::join_all;
-use http::{Request, StatusCode, header};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use http::StatusCode;
 use neap_units::ObjectKey;
-use neap_units::clock::{BootTime, Clock};
+use neap_units::clock::BootTime;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::decision::DecisionRow;
 use super::gaps::Gaps;
 use super::memory::{History, MAX_BYTES};
+use super::reader::{BoxError, Reader, unexpected};
 use crate::answers::{Decision, TargetDetails};
 
 /// Time without progress after which the copy is given up if no replica answers. A closed port must not stop a rolling
@@ -34,10 +29,7 @@ const MAX_TIME: Duration = Duration::from_secs(120);
 /// Time after which a round sends no further request, so that a slow replica does not hold up the next round of the others.
 const ROUND_TIME: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit for one answer. The other replica may wait 9 s for the API server to check the token.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
-type BoxError = Box<dyn Error + Send + Sync>;
 /// Decisions are kept as they are, because another version may have made them.
 type Details = TargetDetails<Box<RawValue>>;
 
@@ -60,29 +52,14 @@ struct Peer {
     error: Option<BoxError>,
 }
 
-/// Sends requests to other replicas.
-struct Reader<'a> {
-    client: Client<HttpConnector, Body>,
-    token_file: &'a Path,
-    clock: &'a dyn Clock,
-}
-
 /// Adds the changes of `targets` that the replicas at `addresses` have to `history`, and ends its wait for them.
 pub(crate) async fn copy(
     history: &History,
     targets: &[ObjectKey],
     addresses: Vec<String>,
-    token_file: &Path,
-    clock: &dyn Clock,
+    reader: &Reader<'_>,
 ) {
-    let reader = Reader {
-        // The HTTP port serves one request on each connection.
-        client: Client::builder(TokioExecutor::new())
-            .pool_max_idle_per_host(0)
-            .build_http(),
-        token_file,
-        clock,
-    };
+    let clock = reader.clock;
     let peers = addresses.into_iter().map(|address| Peer {
         address,
         missing: targets.iter().cloned().collect(),
@@ -100,7 +77,7 @@ pub(crate) async fn copy(
         let until = end.min(clock.boottime() + ROUND_TIME);
         let rounds = peers
             .iter_mut()
-            .map(|peer| peer.round(&reader, history, until));
+            .map(|peer| peer.round(reader, history, until));
         join_all(rounds).await;
         let now = clock.boottime();
         if missing(&peers) < before {
@@ -166,8 +143,7 @@ impl Peer {
         history: &History,
         key: &ObjectKey,
     ) -> Result<bool, BoxError> {
-        let reading = tokio::time::timeout(TIMEOUT, reader.details(&self.address, key));
-        let Some(details) = reading.await?? else {
+        let Some(details) = self.details(reader, key).await? else {
             return Ok(false);
         };
         for change in &details.changes {
@@ -185,29 +161,22 @@ impl Peer {
         }
         Ok(true)
     }
-}
 
-impl Reader<'_> {
-    async fn details(&self, address: &str, key: &ObjectKey) -> Result<Option<Details>, BoxError> {
-        let (namespace, name) = (&key.namespace, &key.name);
-        let token = tokio::fs::read_to_string(self.token_file).await;
-        let token = token.map_err(|error| format!("{}: {error}", self.token_file.display()))?;
-        let request = Request::get(format!(
-            "http://{address}/api/v1/targets/{namespace}/{name}"
-        ))
-        .header(header::AUTHORIZATION, format!("Bearer {}", token.trim()))
-        .body(Body::empty())?;
-        let answer = self.client.request(request).await?;
-        let status = answer.status();
-        let body = to_bytes(Body::new(answer.into_body()), MAX_BYTES).await?;
+    async fn details(
+        &self,
+        reader: &Reader<'_>,
+        key: &ObjectKey,
+    ) -> Result<Option<Details>, BoxError> {
+        let path = format!("/api/v1/targets/{key}");
+        let (status, body) = reader.get(&self.address, &path, MAX_BYTES).await?;
         match status {
             StatusCode::OK => Ok(Some(serde_json::from_slice(&body)?)),
             StatusCode::NOT_FOUND | StatusCode::UNPROCESSABLE_ENTITY => Ok(None),
-            _ => Err(format!("{status}: {:.200}", String::from_utf8_lossy(&body)).into()),
+            _ => Err(unexpected(status, &body)),
         }
     }
 }
 
 #[cfg(test)]
 #[path = "copy_test.rs"]
-mod tests;
+pub(super) mod tests;

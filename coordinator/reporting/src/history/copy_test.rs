@@ -7,8 +7,8 @@ use axum::Router;
 use axum::extract::Path as Parameters;
 use axum::response::{IntoResponse, Json};
 use axum::routing::get;
-use http::HeaderMap;
-use neap_units::clock::{BootClock, BootTime, ManualClock};
+use http::{HeaderMap, header};
+use neap_units::clock::{BootClock, BootTime, Clock, ManualClock};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -16,6 +16,7 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::answers::Gap;
 use crate::golden;
+use crate::history::reader::TIMEOUT;
 
 /// Starts a fake replica and returns its address. It first answers with the codes in `failures`, from the last one.
 async fn replica(answers: BTreeMap<String, Value>, failures: Vec<StatusCode>) -> String {
@@ -35,7 +36,7 @@ async fn replica(answers: BTreeMap<String, Value>, failures: Vec<StatusCode>) ->
     serve(Router::new().route("/api/v1/targets/shop/{name}", get(answer))).await
 }
 
-async fn serve(routes: Router) -> String {
+pub(crate) async fn serve(routes: Router) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move { axum::serve(listener, routes).await });
@@ -48,7 +49,7 @@ fn key(name: &str) -> ObjectKey {
 
 /// A clock on which a sleep ends at once, and nothing else takes time.
 #[derive(Debug)]
-struct SkippingClock(ManualClock);
+pub(crate) struct SkippingClock(pub(crate) ManualClock);
 
 impl BootClock for SkippingClock {
     fn boottime(&self) -> BootTime {
@@ -88,7 +89,8 @@ async fn copy_on(
     let history = History::default();
     history.start_copy();
     assert!(history.awaits_copy());
-    copy(&history, targets, addresses, token.path(), &clock).await;
+    let reader = Reader::new(token.path(), &clock);
+    copy(&history, targets, addresses, &reader).await;
     assert!(!history.awaits_copy());
     (history, clock.boottime().since(start))
 }

@@ -12,6 +12,8 @@ use tokio::sync::Notify;
 use super::decision::{DecisionRow, LoggedDecision};
 use super::gaps::Gaps;
 use crate::answers::Gap;
+use crate::answers::overview::Kind;
+use crate::values::ValueHistory;
 
 /// Maximum number of changes kept per target.
 const MAX_CHANGES_PER_TARGET: usize = 50;
@@ -28,6 +30,7 @@ pub struct History {
     max_bytes: usize,
     /// Notified when changes have to be written to disk.
     pub(super) changed: Notify,
+    values: ValueHistory,
 }
 
 #[derive(Debug, Default)]
@@ -55,7 +58,13 @@ impl History {
             state: Mutex::default(),
             max_bytes,
             changed: Notify::new(),
+            values: ValueHistory::default(),
         }
+    }
+
+    /// Returns the history of values, which is not written to disk.
+    pub fn values(&self) -> &ValueHistory {
+        &self.values
     }
 
     /// Adds a change that was received from a leader.
@@ -84,8 +93,9 @@ impl History {
         self.state.lock().gaps.record_leader_change(now);
     }
 
-    /// Drops the changes of a deleted target.
+    /// Drops the changes and values of a deleted target.
     pub(crate) fn forget(&self, key: &ObjectKey) {
+        self.values.forget(Kind::ScaledObject, key);
         self.state.lock().remove_target(key);
         self.changed.notify_one();
     }
@@ -132,16 +142,22 @@ impl History {
     }
 
     /// Returns the changes of a target, newest first, and the gaps since the oldest of them.
+    pub(crate) fn decisions(&self, key: &ObjectKey) -> (Vec<Arc<LoggedDecision>>, Vec<Gap>) {
+        let state = self.state.lock();
+        let changes = state
+            .changes
+            .get(key)
+            .into_iter()
+            .flat_map(BTreeMap::values);
+        let changes: Vec<_> = changes.rev().cloned().collect();
+        let gaps = state.gaps.since(changes.last().map(|oldest| oldest.at));
+        (changes, gaps)
+    }
+
+    /// The same as JSON, which is rendered without the lock.
     pub(crate) fn changes(&self, key: &ObjectKey) -> (Vec<Value>, Vec<Gap>) {
-        let (changes, gaps) = {
-            let state = self.state.lock();
-            let changes = state.changes.get(key).cloned().unwrap_or_default();
-            let gaps = state.gaps.since(changes.keys().next().copied());
-            (changes, gaps)
-        };
-        // The JSON is rendered without the lock.
-        let changes = changes.values().rev();
-        let changes = changes.filter_map(|change| change.to_value(key));
+        let (changes, gaps) = self.decisions(key);
+        let changes = changes.iter().filter_map(|change| change.to_value(key));
         (changes.collect(), gaps)
     }
 
@@ -186,7 +202,7 @@ impl History {
 
     /// Whether this replica has started without a history, and is still copying it.
     pub(crate) fn awaits_copy(&self) -> bool {
-        self.state.lock().awaits_copy
+        self.state.lock().awaits_copy || self.values.awaits_copy()
     }
 
     /// Returns all changes of the targets whose changes differ from those on disk, and the gaps.

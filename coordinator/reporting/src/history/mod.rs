@@ -11,10 +11,14 @@ mod gaps;
 #[cfg(test)]
 mod golden_test;
 mod memory;
+mod reader;
 mod segments;
 mod store;
 
 pub(crate) use copy::copy;
+#[cfg(test)]
+pub(crate) use copy::tests::{SkippingClock, serve};
 pub(crate) use decision::{DecisionRow, LoggedDecision};
 pub use memory::History;
+pub(crate) use reader::{BoxError, Reader, unexpected};
 pub use store::HistoryStore;

@@ -10,6 +10,7 @@ mod compat;
 mod raft;
 mod scaler_name;
 mod scaler_traffic;
+mod values;
 mod writer;
 
 use std::fmt;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::bench::Bench;
 use super::{scale_to_five, spec};
@@ -54,18 +54,27 @@ async fn a_replica_without_a_history_is_ready_once_it_has_copied_it() {
     let copying = bench.history_copier(new).start();
     let reason = "history: not copied from the other replicas yet\n";
     assert_eq!(bench.text(new, "/readyz").await, (503, reason.to_owned()));
-    tokio::spawn(copying);
+    let copying = tokio::spawn(copying);
     bench
         .until("a ready replica", async |bench| {
             (bench.status_code(new, "/readyz").await == 200).then_some(())
         })
         .await;
     assert_eq!(changes(&bench, new).await.unwrap(), made);
+    copying.abort();
 
-    // With a history on its disk, it waits for nobody.
+    // With a history on its disk, it waits only for the values, and not for a target that nobody shows.
     bench.stop_one(new).await;
     bench.open(new).await;
-    let _never_run = bench.history_copier(new).start();
+    let copier = bench.history_copier(new);
+    let unknown = json!({
+        "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
+        "metadata": {"name": "unknown", "namespace": "ns", "uid": "u"},
+        "spec": {"scaleTargetRef": {"name": "unknown"}, "triggers": []},
+    });
+    let cache = &copier.state.cache;
+    cache.apply_scaled_object(serde_json::from_value(unknown).unwrap());
+    tokio::spawn(copier.start());
     bench
         .until("a ready replica after a restart", async |bench| {
             (bench.status_code(new, "/readyz").await == 200).then_some(())

@@ -3,9 +3,11 @@
 
 mod bench;
 mod history;
+mod overview;
 mod peers;
 mod raft_metrics;
 mod status_writes;
+mod values;
 
 use std::time::Duration;
 

@@ -1,0 +1,33 @@
+//! Feeds the history of values.
+
+use neap_cluster::Readiness;
+use neap_engine::{Evaluation, MetricTargets};
+use neap_reporting::DecisionLog;
+use neap_reporting::answers::Sample;
+
+use super::target::Target;
+
+/// Records the values of a target. Without an evaluation, only its replicas are known.
+pub(super) fn record(log: &DecisionLog, target: &Target, evaluation: Option<&Evaluation>) {
+    let ready = ready_replicas(target);
+    let sample = match (evaluation, target.compiled()) {
+        (Some(evaluation), Some(compiled)) => Sample::of(evaluation, &compiled.targets, ready),
+        (Some(evaluation), None) => Sample::of(evaluation, &MetricTargets::default(), ready),
+        (None, _) => Sample {
+            spec: target.scale.as_ref().map(|scale| scale.replicas),
+            ready,
+            ..Sample::default()
+        },
+    };
+    log.record_values(&target.key, sample);
+}
+
+/// Returns `None` if the pods of the workload are not known.
+fn ready_replicas(target: &Target) -> Option<i32> {
+    let has_selector = matches!(target.workload.as_ref()?.selector, Ok(Some(_)));
+    let pods = target.pods.iter().map(|view| &view.info);
+    let ready = pods.filter(|pod| pod.is_active() && pod.ready == Readiness::True);
+    i32::try_from(ready.count())
+        .ok()
+        .filter(|_| has_selector && target.pods_listed)
+}

@@ -1,0 +1,242 @@
+//! `/api/v1/overview` and `/api/v1/capacity`.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{Json, Response};
+use axum::routing::get;
+use jiff::Timestamp;
+use kube_core::ResourceExt;
+use neap_units::ObjectKey;
+use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::index::RowId;
+use super::query::PageQuery;
+use super::{route, scaled_object};
+use crate::HttpState;
+use crate::answers::overview::{
+    Capacity, Change, Installation, Kind, Overview, Policy, Row, RowDetails,
+};
+use crate::answers::{Member, NodeCounts};
+use crate::http::{answer_on_own_thread, leader, member};
+use crate::http_access::Refusal;
+use crate::memo::Memo;
+use crate::top_nodes::NodeRanking;
+
+const MAX_NAMESPACES: usize = 500;
+const MAX_POLICIES: usize = 100;
+/// Time for which a small chart is reused while the replicas stay the same. It is a third of one of its steps.
+const CHART_LIFETIME: Duration = Duration::from_secs(10);
+/// Time per node for which the agents are not counted again.
+const AGENTS_LIFETIME: Duration = Duration::from_millis(1);
+/// Maximum wait for the decision whether the reader of one namespace may read all. A later request finds it cached.
+const ACCESS_WAIT: Duration = Duration::from_millis(250);
+
+/// What an open page would otherwise have computed twice a second.
+#[derive(Debug, Default)]
+pub(crate) struct Memos {
+    /// By row, and by its replicas, wanted and ready.
+    charts: Memo<(RowId, [Option<i32>; 3]), Box<RawValue>, 1_000>,
+    /// By object, its newest change and the number of its changes.
+    pub(super) changes: Memo<(ObjectKey, Option<Timestamp>, usize), Vec<Change>, 32>,
+    agents: Memo<(), NodeCounts, 1>,
+    pub(crate) nodes: NodeRanking,
+}
+
+/// An [`Overview`] whose charts are JSON already.
+#[derive(Serialize)]
+struct Page {
+    rows: Vec<ChartedRow>,
+    #[serde(flatten)]
+    rest: Overview,
+}
+
+#[derive(Serialize)]
+struct ChartedRow {
+    #[serde(flatten)]
+    row: Row,
+    chart: Box<RawValue>,
+}
+
+pub(crate) fn routes() -> Router<HttpState> {
+    Router::new()
+        .route("/api/v1/overview", get(overview))
+        .route("/api/v1/overview/{kind}/{namespace}/{name}", get(details))
+        .route("/api/v1/capacity", get(capacity))
+}
+
+fn bad_request(reason: String) -> Refusal {
+    Refusal(StatusCode::BAD_REQUEST, reason)
+}
+
+async fn overview(
+    State(http): State<HttpState>,
+    Query(parameters): Query<HashMap<String, String>>,
+    headers: HeaderMap,
+) -> Result<Response, Refusal> {
+    let query = PageQuery::parse(&parameters).map_err(bad_request)?;
+    let namespace = query.filter.namespace.as_deref();
+    // No slot is held while the API server is asked.
+    let of_all = tokio::time::timeout(ACCESS_WAIT, http.access.admit(&headers, None)).await;
+    let (slot, reads_all) = match of_all {
+        Ok(Ok(slot)) => (slot, true),
+        _ => (
+            http.access.admit(&headers, namespace).await?,
+            namespace.is_none(),
+        ),
+    };
+    Ok(answer_on_own_thread("overview", slot, move || {
+        Json(page(&http, &query, reads_all))
+    })
+    .await)
+}
+
+fn page(http: &HttpState, query: &PageQuery, reads_all: bool) -> Page {
+    let namespace = &query.filter.namespace;
+    let mut index = http.catalog.index(http);
+    let (ids, matching) = index.page(query);
+    let totals = index.totals(namespace.as_deref());
+    let namespaces = if reads_all {
+        index
+            .namespaces()
+            .take(MAX_NAMESPACES)
+            .map(str::to_owned)
+            .collect()
+    } else {
+        namespace.iter().cloned().collect()
+    };
+    drop(index);
+    Page {
+        rows: ids.iter().filter_map(|id| charted_row(http, id)).collect(),
+        rest: Overview {
+            rows: Vec::new(),
+            matching,
+            totals,
+            namespaces,
+            installation: installation(http),
+            as_of: http.as_of(),
+        },
+    }
+}
+
+/// Returns `None` if the object has just been deleted.
+fn charted_row(http: &HttpState, id @ (key, kind): &RowId) -> Option<ChartedRow> {
+    let row = match kind {
+        Kind::ScaledObject => scaled_object::row(http, key)?,
+        Kind::ScaledJob => http.catalog.job(key)?.row,
+        _ => route::row(http, &route::id(*kind, key)?)?,
+    };
+    let version = (id.clone(), [row.replicas, row.wanted, row.ready]);
+    let chart = http
+        .catalog
+        .memos
+        .charts
+        .get(version, http.clock.boottime(), || {
+            let (kind, key) = http.catalog.source_of_values(*kind, key.clone());
+            let values = http
+                .replica
+                .history()
+                .values()
+                .chart(kind, &key, http.clock.wall());
+            (to_raw_value(&values).unwrap_or_default(), CHART_LIFETIME)
+        });
+    Some(ChartedRow { row, chart })
+}
+
+async fn details(
+    State(http): State<HttpState>,
+    Path((kind, namespace, name)): Path<(String, String, String)>,
+    headers: HeaderMap,
+) -> Result<Response, Refusal> {
+    let kind: Kind = kind.parse().map_err(bad_request)?;
+    let slot = http.access.admit(&headers, Some(&namespace)).await?;
+    let key = ObjectKey::new(namespace, name);
+    let answer = move || {
+        let found = match kind {
+            Kind::ScaledObject => scaled_object::details(&http, &key),
+            Kind::ScaledJob => http.catalog.job(&key),
+            _ => route::id(kind, &key).and_then(|id| route::details(&http, &id)),
+        };
+        match found {
+            Some(details) => Ok(Json(RowDetails {
+                installation: installation(&http),
+                as_of: http.as_of(),
+                ..details
+            })),
+            None => Err(Refusal(
+                StatusCode::NOT_FOUND,
+                format!("no {kind} {key} is known to this replica"),
+            )),
+        }
+    };
+    Ok(answer_on_own_thread("overview", slot, answer).await)
+}
+
+async fn capacity(
+    State(http): State<HttpState>,
+    Query(parameters): Query<HashMap<String, String>>,
+    headers: HeaderMap,
+) -> Result<Json<Capacity>, Refusal> {
+    let namespace = parameters
+        .get("namespace")
+        .map(String::as_str)
+        .filter(|namespace| !namespace.is_empty());
+    let _slot = http.access.admit(&headers, namespace).await?;
+    let mut objects = http
+        .catalog
+        .capacity
+        .get()
+        .and_then(|objects| objects.policies())
+        .unwrap_or_default();
+    objects
+        .retain(|policy| namespace.is_none() || policy.metadata.namespace.as_deref() == namespace);
+    let policies = objects.iter().take(MAX_POLICIES).map(|policy| Policy {
+        namespace: policy.namespace().unwrap_or_default(),
+        name: policy.name_any(),
+        status: policy.status.clone().unwrap_or_default(),
+    });
+    Ok(Json(Capacity {
+        policies: policies.collect(),
+        total: objects.len(),
+        installation: installation(&http),
+        as_of: http.as_of(),
+    }))
+}
+
+fn installation(http: &HttpState) -> Installation {
+    let leads = http.is_leading();
+    let (members, agents) = match http.replica.status().filter(|_| !leads) {
+        Some(leader) => (leader.members, leader.nodes),
+        None => (
+            http.consensus.status().members.iter().map(member).collect(),
+            count_agents(http),
+        ),
+    };
+    let members = members.into_iter().map(|member| Member {
+        address: String::new(),
+        ..member
+    });
+    Installation {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        leads,
+        leader: leader(&http.leader_view.borrow().leadership),
+        members: members.collect(),
+        agents,
+    }
+}
+
+fn count_agents(http: &HttpState) -> NodeCounts {
+    let now = http.clock.boottime();
+    http.catalog.memos.agents.get((), now, || {
+        let signals = http.store.stats(now);
+        let counts = NodeCounts {
+            known: signals.nodes,
+            fresh: signals.fresh_nodes,
+        };
+        (counts, AGENTS_LIFETIME.mul_f64(counts.known as f64))
+    })
+}

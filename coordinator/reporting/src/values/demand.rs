@@ -1,0 +1,175 @@
+//! The values of an evaluation.
+
+use neap_engine::{Evaluation, MetricTargets, MetricValue, Proposal, TriggerOutcome};
+use neap_units::MilliValue;
+
+use crate::answers::Sample;
+
+/// What one trigger asks for.
+#[derive(Debug, PartialEq)]
+struct Demand {
+    replicas: f64,
+    /// In the unit of the trigger's target.
+    value: f64,
+}
+
+/// The replicas by which ratios are multiplied. Both are at least 1.
+#[derive(Clone, Copy)]
+struct Replicas {
+    current: f64,
+    ready: f64,
+}
+
+impl Sample {
+    /// Returns the values of a decision about a workload with `ready` replicas.
+    pub fn of(evaluation: &Evaluation, targets: &MetricTargets, ready: Option<i32>) -> Self {
+        let why = &evaluation.explanation;
+        let replicas = Replicas {
+            current: why.current.max(1).into(),
+            ready: ready.unwrap_or(why.current).max(1).into(),
+        };
+        let triggers = why.triggers.iter().zip(&targets.triggers);
+        let triggers = triggers.filter_map(|(trigger, target)| match &trigger.outcome {
+            TriggerOutcome::Proposed(proposal) => Some(of_proposal(proposal, replicas)),
+            TriggerOutcome::NotComputed { value } if targets.formula.is_none() => {
+                of_total((*value)?, *target, replicas)
+            }
+            // A fallback is no reading.
+            _ => None,
+        });
+        let formula = evaluation.composite_metric.zip(targets.formula);
+        let formula = formula.and_then(|(value, target)| of_total(value, target, replicas));
+        let leading = triggers
+            .chain(formula)
+            .max_by(|a, b| a.replicas.total_cmp(&b.replicas));
+        Self {
+            demand: leading.as_ref().map(|demand| demand.replicas.max(0.0)),
+            wanted: Some(evaluation.desired),
+            spec: Some(why.current),
+            ready,
+            value: leading.map(|demand| demand.value),
+        }
+    }
+}
+
+fn of_proposal(proposal: &Proposal, replicas: Replicas) -> Demand {
+    let (value, measured) = match proposal.value {
+        MetricValue::Utilization(percent) => (percent.into(), replicas.ready),
+        MetricValue::Average(value) => (value.as_f64(), replicas.current),
+        MetricValue::Value(value) => (value.as_f64(), replicas.ready),
+    };
+    let exact = proposal.ratio * proposal.pods.map_or(measured, |pods| pods.ready.into());
+    let proposed = f64::from(proposal.replicas);
+    // Floors and pods without a value make a proposal that the ratio does not explain.
+    let is_tolerated = proposal.within_tolerance && proposal.raised_by_floor.is_none();
+    let is_explained = is_tolerated || exact.ceil() == proposed;
+    Demand {
+        replicas: if is_explained { exact } else { proposed },
+        value,
+    }
+}
+
+/// Returns the demand of a value from which the engine has made no proposal, as at zero.
+fn of_total(total: MilliValue, target: MetricValue, replicas: Replicas) -> Option<Demand> {
+    let total = total.as_f64();
+    let (replicas, value) = match target {
+        MetricValue::Utilization(_) => return None,
+        MetricValue::Average(target) => (total / target.as_f64(), total / replicas.current),
+        MetricValue::Value(target) => (total / target.as_f64() * replicas.ready, total),
+    };
+    replicas.is_finite().then_some(Demand { replicas, value })
+}
+
+#[cfg(test)]
+mod tests {
+    use neap_engine::TriggerExplanation;
+
+    use super::*;
+    use crate::decision_log::tests::evaluation;
+
+    fn average(units: i64) -> MetricValue {
+        MetricValue::Average(MilliValue::from_units(units))
+    }
+
+    /// Returns demand and value. All targets are an average of 10.
+    fn shown(
+        current: i32,
+        outcomes: &[TriggerOutcome],
+        formula: Option<i64>,
+    ) -> Option<(f64, f64)> {
+        let mut evaluation = evaluation(1);
+        let triggers = outcomes.iter().cloned().map(|outcome| TriggerExplanation {
+            metric_name: String::new(),
+            kind: String::new(),
+            active: None,
+            outcome,
+        });
+        evaluation.explanation.triggers = triggers.collect();
+        evaluation.explanation.current = current;
+        evaluation.composite_metric = formula.map(MilliValue::from_units);
+        let targets = MetricTargets {
+            triggers: vec![average(10); outcomes.len()].into(),
+            formula: formula.map(|_| average(10)),
+        };
+        let sample = Sample::of(&evaluation, &targets, Some(current));
+        sample.demand.zip(sample.value)
+    }
+
+    fn proposed(value: i64, replicas: i32) -> TriggerOutcome {
+        TriggerOutcome::Proposed(Proposal {
+            replicas,
+            value: average(value),
+            target: average(10),
+            ratio: value as f64 / 10.0,
+            pods: None,
+            within_tolerance: value == 11,
+            raised_by_floor: None,
+            saturated: false,
+        })
+    }
+
+    #[test]
+    fn the_demand_is_the_largest_proposal_before_rounding() {
+        assert_eq!(
+            shown(3, &[proposed(25, 8), proposed(5, 2)], None),
+            Some((7.5, 25.0))
+        );
+        assert_eq!(
+            shown(2, &[proposed(11, 2)], None),
+            Some((2.2, 11.0)),
+            "tolerated"
+        );
+        assert_eq!(
+            shown(3, &[proposed(5, 9)], None),
+            Some((9.0, 5.0)),
+            "raised"
+        );
+    }
+
+    #[test]
+    fn a_target_at_zero_has_the_demand_of_its_trigger_or_formula() {
+        let unused = [TriggerOutcome::NotComputed {
+            value: Some(MilliValue::from_units(35)),
+        }];
+        assert_eq!(shown(0, &unused, None), Some((3.5, 35.0)));
+        assert_eq!(shown(0, &unused, Some(5)), Some((0.5, 5.0)));
+    }
+
+    #[test]
+    fn a_trigger_without_a_reading_has_no_demand() {
+        let fallback = TriggerOutcome::Fallback {
+            message: String::new(),
+            failures: 3,
+            replicas: 6,
+            proposal: 6,
+        };
+        assert_eq!(
+            shown(
+                2,
+                &[fallback, TriggerOutcome::NotComputed { value: None }],
+                None
+            ),
+            None
+        );
+    }
+}

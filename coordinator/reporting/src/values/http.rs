@@ -1,0 +1,86 @@
+//! The values in the HTTP API.
+
+use std::collections::HashMap;
+
+use axum::Router;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Json;
+use axum::routing::get;
+use neap_units::ObjectKey;
+
+use super::DAY;
+use super::store::CHART_SECONDS;
+use crate::answers::Values;
+use crate::http::HttpState;
+use crate::http_access::Refusal;
+
+/// Where other replicas get the pages of a copy.
+pub(super) const PAGES: &str = "/api/v1/values";
+
+/// Returns the routes below `/api/v1/values`.
+pub(crate) fn routes() -> Router<HttpState> {
+    Router::new()
+        .route(PAGES, get(page))
+        .route("/api/v1/values/{kind}/{namespace}/{name}", get(values))
+}
+
+/// An unknown object has no points.
+async fn values(
+    State(state): State<HttpState>,
+    Path((kind, namespace, name)): Path<(String, String, String)>,
+    Query(parameters): Query<HashMap<String, String>>,
+    headers: HeaderMap,
+) -> Result<Json<Values>, Refusal> {
+    let _slot = state.access.admit(&headers, Some(&namespace)).await?;
+    let kind = kind.parse().map_err(bad_request)?;
+    let seconds = parameters
+        .get("seconds")
+        .map_or(Ok(CHART_SECONDS), |text| parse_seconds(text))?;
+    let key = ObjectKey::new(namespace.as_str(), name.as_str());
+    let (kind, key) = state.catalog.source_of_values(kind, key);
+    let history = state.replica.history().values();
+    Ok(Json(history.last(kind, &key, state.clock.wall(), seconds)))
+}
+
+async fn page(
+    State(state): State<HttpState>,
+    Query(parameters): Query<HashMap<String, String>>,
+    headers: HeaderMap,
+) -> Result<Vec<u8>, Refusal> {
+    let namespace = parameters.get("namespace").map(String::as_str);
+    let _slot = state.access.admit(&headers, namespace).await?;
+    let after = parameters
+        .get("after")
+        .map(|text| parse_after(text))
+        .transpose()?;
+    let history = state.replica.history().values();
+    Ok(history.page(namespace, after, state.clock.wall()).encode())
+}
+
+fn parse_seconds(text: &str) -> Result<u32, Refusal> {
+    let seconds = text
+        .parse()
+        .ok()
+        .filter(|seconds| (1..=DAY).contains(seconds));
+    seconds.ok_or_else(|| {
+        bad_request(format!(
+            "seconds: {text:?} is not allowed; allowed: 1 to {DAY}"
+        ))
+    })
+}
+
+pub(super) fn parse_after(text: &str) -> Result<ObjectKey, Refusal> {
+    let key = text
+        .split_once('/')
+        .map(|(namespace, name)| ObjectKey::new(namespace, name));
+    key.ok_or_else(|| {
+        bad_request(format!(
+            "after: {text:?} is not allowed; allowed: NAMESPACE/NAME"
+        ))
+    })
+}
+
+fn bad_request(reason: String) -> Refusal {
+    Refusal(StatusCode::BAD_REQUEST, reason)
+}
