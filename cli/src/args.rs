@@ -19,6 +19,7 @@ use crate::pause::{PauseArgs, ResumeArgs};
 use crate::pressure::PressureArgs;
 use crate::status::StatusArgs;
 use crate::top::TopArgs;
+use crate::ui::UiArgs;
 use crate::up::UpArgs;
 
 /// Arguments of the `neap` command.
@@ -43,6 +44,8 @@ pub(crate) enum Command {
     Up(UpArgs),
     /// Write the manifests of the quickstart to a folder, as a starting point for neap up
     Init(InitArgs),
+    /// Open a web page that shows what scales, and why
+    Ui(UiArgs),
     /// Explain the replica count of a ScaledObject and its last changes
     Explain(ExplainArgs),
     /// List ScaledObjects in the columns of an HPA

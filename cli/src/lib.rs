@@ -32,6 +32,7 @@ mod run;
 mod status;
 mod top;
 mod trigger_values;
+mod ui;
 #[cfg_attr(not(target_os = "linux"), path = "up/unsupported.rs")]
 mod up;
 

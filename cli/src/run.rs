@@ -12,7 +12,7 @@ use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::{
     completion, demo, diff, doctor, explain, get, handback, init, lint, metrics, migrate, pause,
-    pressure, status, top, up,
+    pressure, status, top, ui, up,
 };
 
 /// Runs the command with `args`, which start with the name of the program. Results go to standard output, errors to
@@ -69,6 +69,7 @@ fn run(
         Command::Up(args) => up::run(&args, clock, out),
         Command::Init(args) => init::run(&args, name, out),
         Command::Demo(args) => demo::run(args),
+        Command::Ui(args) => ui::run(&args, out),
         Command::Explain(args) => explain::run(&args, clock, out),
         Command::Get(args) => get::run(&args, clock, out),
         Command::Top(args) => top::run(&args, out),

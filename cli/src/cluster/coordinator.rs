@@ -1,6 +1,7 @@
 //! Client for the read-only HTTP API of the coordinator, through the API server or at an address.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -55,6 +56,8 @@ pub(crate) enum Coordinator {
         client: Client,
         /// The pods. Never empty.
         pods: Vec<PodPort>,
+        /// Index of the pod to start with.
+        first: AtomicUsize,
         /// How they are reached.
         route: Route,
         /// The user's token.
@@ -115,9 +118,26 @@ impl Coordinator {
         Ok(Self::Pods {
             client: cluster.single_try.clone(),
             pods,
+            first: AtomicUsize::new(0),
             route: Route::default(),
             token,
         })
+    }
+
+    /// Starts further requests with the leader that a replica has named. If it has named none, they start with the next
+    /// pod, because that replica may be cut off. Returns false if the leader is not among the pods.
+    pub(crate) fn follow(&self, leader: Option<&str>) -> bool {
+        let Self::Pods { pods, first, .. } = self else {
+            return true;
+        };
+        let index = match leader {
+            Some(leader) => pods.iter().position(|pod| pod.name == leader),
+            None => Some((first.load(Ordering::Relaxed) + 1) % pods.len()),
+        };
+        if let Some(index) = index {
+            first.store(index, Ordering::Relaxed);
+        }
+        index.is_some()
     }
 
     /// Queries `path`, which starts with a slash. Returns `None` if the coordinator answers that it does not exist.
@@ -137,7 +157,7 @@ impl Coordinator {
     }
 
     async fn fetch(&self, path: &str) -> Result<Option<Vec<u8>>, CliError> {
-        let (client, pods, route, token) = match self {
+        let (client, pods, first, route, token) = match self {
             Self::Direct {
                 base,
                 client,
@@ -146,13 +166,15 @@ impl Coordinator {
             Self::Pods {
                 client,
                 pods,
+                first,
                 route,
                 token,
-            } => (client, pods, route, token.get().await),
+            } => (client, pods, first, route, token.get().await),
         };
         let mut first_error = None;
         let header = token.as_deref().unwrap_or_default();
-        for (at, pod) in pods.iter().enumerate() {
+        let (later, sooner) = pods.split_at(first.load(Ordering::Relaxed));
+        for (at, pod) in sooner.iter().chain(later).enumerate() {
             // A node that has failed does not answer at all, so the timeout is short if there are other replicas.
             let timeout = if at + 1 < pods.len() {
                 RETRY_TIMEOUT

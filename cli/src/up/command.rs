@@ -141,6 +141,7 @@ async fn up(
         folder: folder.path.display().to_string(),
         state: state_dir.display().to_string(),
         http,
+        ui: crate::ui::serve_in_background(coordinator.http).await?,
         stopped_orphans: coordinator.stopped_orphans(),
     };
     let targets = TargetStates::new(coordinator, reports);

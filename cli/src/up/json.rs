@@ -57,6 +57,7 @@ impl View for JsonView<'_> {
             "folder": startup.folder,
             "state": startup.state,
             "http": startup.http,
+            "ui": startup.ui,
             "pid": std::process::id(),
             "orphansStopped": startup.stopped_orphans,
         });

@@ -139,6 +139,7 @@ impl View for PlainView<'_> {
         } = startup;
         let text = format!("running {folder} (state folder {state}, HTTP API {http})");
         self.print(Duration::ZERO, &text)?;
+        self.print(Duration::ZERO, &format!("web page: {}", startup.ui))?;
         match orphans_line(startup) {
             Some(text) => self.print(Duration::ZERO, &text),
             None => Ok(()),

@@ -171,7 +171,7 @@ impl FrameContent<'_> {
     fn draw(&self, frame: &mut Frame<'_>) {
         let targets_height: u16 = self.rows.iter().map(target_height).sum();
         let [header, targets, messages] = Layout::vertical([
-            Constraint::Length(2),
+            Constraint::Length(3),
             Constraint::Length(targets_height),
             Constraint::Min(MIN_MESSAGES_HEIGHT),
         ])
@@ -212,8 +212,12 @@ impl FrameContent<'_> {
         } else {
             "press q to stop".to_owned()
         });
+        let link = self
+            .startup
+            .map(|startup| format!("web page: {}", startup.ui));
         let text = vec![
             Line::from(title),
+            Line::from(link.unwrap_or_default()),
             Line::styled(details.join(" · "), Style::new().fg(Color::DarkGray)),
         ];
         frame.render_widget(Paragraph::new(text), area);
@@ -340,8 +344,15 @@ mod tests {
             is_problem: false,
         };
         let messages = VecDeque::from([(Duration::from_secs(1), message)]);
+        let startup = Startup {
+            folder: "shop".into(),
+            state: "shop/.neap".into(),
+            http: "http://127.0.0.1:40000".into(),
+            ui: format!("http://127.0.0.1:40001/{}/", "f".repeat(32)),
+            stopped_orphans: 0,
+        };
         let content = FrameContent {
-            startup: None,
+            startup: Some(&startup),
             first_decision: Some(Duration::from_millis(321)),
             rows: &rows,
             history: &history,
@@ -353,6 +364,7 @@ mod tests {
         terminal.draw(|frame| content.draw(frame)).unwrap();
         let text = terminal.backend().to_string();
         for expected in [
+            startup.ui.as_str(),
             "first decision after 321 ms",
             "3 replicas  2 of 3 ready, min 1, max 8",
             "s0-queue: 15 (target 3)",

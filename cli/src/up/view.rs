@@ -16,6 +16,8 @@ pub(super) struct Startup {
     pub(super) state: String,
     /// URL of the HTTP API.
     pub(super) http: String,
+    /// Link to the web page.
+    pub(super) ui: String,
     /// Number of processes that an earlier, killed run had left behind, and that were stopped.
     pub(super) stopped_orphans: usize,
 }

@@ -1,0 +1,228 @@
+//! Which answers of the coordinator each view needs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use neap_reporting::answers::overview::Kind;
+use neap_units::clock::{BootTime, Clock};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use serde::de::DeserializeOwned;
+
+use crate::cache::{Answer, Cache, lacks_report, no_report};
+use crate::location::{Filter, Location, Object, PAGE_SIZE};
+use crate::page::{Data, Failure, NodesData, ObjectData, Outdated};
+use crate::source::Source;
+
+/// Interval of requests. A little less than that of the script, so that each refresh of one tab gets a new answer.
+const LIVE: Duration = Duration::from_millis(450);
+/// Interval for nodes and long charts, which cost more and change slowly.
+const SLOW: Duration = Duration::from_secs(5);
+/// Longest range of a chart that is live, in seconds. In longer ones a pixel stands for several seconds.
+const MAX_LIVE_RANGE: u32 = 900;
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The data of a view, and why it is not current.
+pub(crate) type Loaded = Result<(Data, Option<Outdated>), Failure>;
+
+pub(crate) struct Loader {
+    cache: Cache,
+    clock: Arc<dyn Clock>,
+    own_namespace: Option<String>,
+}
+
+impl Loader {
+    pub(crate) fn new(source: Arc<dyn Source>, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            own_namespace: source.own_namespace().map(str::to_owned),
+            cache: Cache::new(source, clock.clone()),
+            clock,
+        }
+    }
+
+    /// Loads a view. If the user may not see all namespaces, `location` is narrowed to their own.
+    pub(crate) async fn load(&self, location: &mut Location) -> Loaded {
+        let loaded = self.view(location).await;
+        if let (Err(Failure::Forbidden(_)), Some(own)) = (&loaded, &self.own_namespace)
+            && let Location::Overview(filter)
+            | Location::BesideKeda(filter)
+            | Location::Nodes(filter) = location
+            && filter.namespace.is_empty()
+        {
+            filter.namespace.clone_from(own);
+            return self.view(location).await;
+        }
+        loaded
+    }
+
+    async fn view(&self, location: &Location) -> Loaded {
+        match location {
+            Location::Overview(filter) => self.list(filter, false).await,
+            Location::BesideKeda(filter) => self.list(filter, true).await,
+            Location::Nodes(filter) => self.nodes(filter).await,
+            Location::Object(object) => self.object(object).await,
+        }
+    }
+
+    async fn list(&self, filter: &Filter, only_observed: bool) -> Loaded {
+        let query = query(&[
+            ("namespace", &filter.namespace),
+            ("search", &filter.search),
+            ("observed", if only_observed { "true" } else { "" }),
+            ("offset", &filter.offset.to_string()),
+            ("limit", &PAGE_SIZE.to_string()),
+        ]);
+        let overview = self
+            .required(&format!("/api/v1/overview{query}"), LIVE)
+            .await;
+        let mut reader = self.reader();
+        Ok((Data::List(reader.read(overview)?), reader.outdated))
+    }
+
+    async fn nodes(&self, filter: &Filter) -> Loaded {
+        let nodes = format!("/api/v1/top/nodes?limit={PAGE_SIZE}");
+        let capacity = format!(
+            "/api/v1/capacity{}",
+            query(&[("namespace", &filter.namespace)])
+        );
+        let (nodes, capacity) =
+            tokio::join!(self.required(&nodes, SLOW), self.required(&capacity, LIVE));
+        let mut reader = self.reader();
+        let data = NodesData {
+            capacity: reader.read(capacity)?,
+            nodes: reader.read(nodes),
+        };
+        Ok((Data::Nodes(Box::new(data)), reader.outdated))
+    }
+
+    async fn object(&self, object: &Object) -> Loaded {
+        let (kind, seconds) = (object.kind, object.range.seconds);
+        let key = format!(
+            "{}/{}",
+            segment("namespace", &object.namespace)?,
+            segment("name", &object.name)?
+        );
+        let change = object.change.map_or("none".to_owned(), |at| at.to_string());
+        let details = format!("/api/v1/overview/{kind}/{key}");
+        let values = format!("/api/v1/values/{kind}/{key}?seconds={seconds}");
+        let target = format!("/api/v1/targets/{key}?change={}", encode(&change));
+        let (mut details, values, mut target) = tokio::join!(
+            self.cache.get(&details, LIVE),
+            self.required(
+                &values,
+                if seconds <= MAX_LIVE_RANGE {
+                    LIVE
+                } else {
+                    SLOW
+                }
+            ),
+            OptionFuture::from((kind == Kind::ScaledObject).then(|| self.cache.get(&target, LIVE))),
+        );
+        if let Some(Failure::NotFound(_)) = details.failure {
+            details.failure = Some(self.why_missing(object).await);
+            if let Some(target) = &mut target {
+                target.failure.clone_from(&details.failure);
+            }
+        }
+        let mut reader = self.reader();
+        let data = ObjectData {
+            details: reader.read(details)?,
+            values: reader.read(values)?,
+            // An invalid object has no decision, and `details` says so.
+            target: target.and_then(|target| reader.read(target).ok()),
+        };
+        Ok((Data::Object(Box::new(data)), reader.outdated))
+    }
+
+    /// An older coordinator, and one that has just started, answer as if the object did not exist.
+    async fn why_missing(&self, object: &Object) -> Failure {
+        let Object {
+            kind,
+            namespace,
+            name,
+            ..
+        } = object;
+        let path = format!("/api/v1/overview?namespace={}&limit=0", encode(namespace));
+        let overview = self.required(&path, LIVE).await;
+        match (overview.failure, overview.last) {
+            (Some(failure), _) => failure,
+            (None, Some((body, _))) if lacks_report(&body) => no_report(),
+            (None, _) => Failure::NotFound(format!(
+                "there is no {kind} {name:?} in the namespace {namespace:?}"
+            )),
+        }
+    }
+
+    /// Requests a path that every coordinator of this version has.
+    async fn required(&self, path: &str, interval: Duration) -> Answer {
+        let mut answer = self.cache.get(path, interval).await;
+        if let Some(Failure::NotFound(_)) = answer.failure {
+            answer.failure = Some(Failure::Unavailable(format!(
+                "the coordinator is older than this command ({VERSION}) and has no data for this page; upgrade Neap, or use neap get and neap explain"
+            )));
+        }
+        answer
+    }
+
+    fn reader(&self) -> Reader {
+        Reader {
+            now: self.clock.boottime(),
+            outdated: None,
+        }
+    }
+}
+
+/// Reads the answers for one view, which is as old as the oldest of them.
+struct Reader {
+    now: BootTime,
+    outdated: Option<Outdated>,
+}
+
+impl Reader {
+    fn read<T: DeserializeOwned>(&mut self, answer: Answer) -> Result<T, Failure> {
+        let body = match (answer.last, answer.failure) {
+            (Some((body, _)), None) => body,
+            (Some((body, received)), Some(Failure::Unavailable(error))) => {
+                let age = self.now.since(received);
+                if self.outdated.as_ref().is_none_or(|other| other.age < age) {
+                    self.outdated = Some(Outdated { age, error });
+                }
+                body
+            }
+            (_, failure) => return Err(failure.unwrap_or_else(no_report)),
+        };
+        T::deserialize(&*body).map_err(|error| {
+            Failure::Unavailable(format!(
+                "the coordinator's answer cannot be read: {error}; it may have another version than this command ({VERSION})"
+            ))
+        })
+    }
+}
+
+/// Encodes a segment of a path. The API server's proxy decodes it again, so it must not lead to another path even then.
+fn segment<'a>(field: &str, text: &'a str) -> Result<PercentEncode<'a>, Failure> {
+    if text.contains('%') || text.split('/').any(|part| matches!(part, "." | "..")) {
+        return Err(Failure::Invalid(format!(
+            "{field}: {text:?} is not valid; allowed: the name of a Kubernetes object"
+        )));
+    }
+    Ok(encode(text))
+}
+
+/// Returns a query with the parameters that are not empty.
+fn query(parameters: &[(&str, &str)]) -> String {
+    let given = parameters.iter().filter(|(_, value)| !value.is_empty());
+    let pairs: Vec<String> = given
+        .map(|(name, value)| format!("{name}={}", encode(value)))
+        .collect();
+    format!("?{}", pairs.join("&"))
+}
+
+fn encode(text: &str) -> PercentEncode<'_> {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
+    utf8_percent_encode(text, RESERVED)
+}
+
+#[cfg(test)]
+#[path = "load_test.rs"]
+mod tests;

@@ -1,0 +1,149 @@
+//! The view of one ScaledObject, ScaledJob or route.
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+use neap_engine::Direction;
+use neap_reporting::answers::overview::{Fact, Kind, Problem, Row, RowDetails};
+use neap_reporting::answers::{Decision, TriggerSummary};
+
+use super::text::{self, or_dash};
+use super::why_not::why_not;
+use super::{chart, explanation, parts, pods};
+use crate::location::{Filter, Location, Object};
+use crate::page::{ObjectData, Page};
+
+pub(super) fn view(page: &Page<'_>, object: &Object, data: &ObjectData) -> Markup {
+    let (details, target) = (&data.details, data.target.as_ref());
+    let metrics = target.map_or(&[][..], |target| &target.pod_metrics);
+    html! {
+        div.heading id="heading" { (heading(page, details)) (counts(data)) }
+        @if !details.problems.is_empty() { (problems(&details.problems)) }
+        div.columns id="present" {
+            (chart::card(page, object, data))
+            @if let Some(latest) = target.and_then(|target| target.latest.as_ref()) {
+                div.stack {
+                    @for direction in [Direction::Up, Direction::Down] { (reasons(direction, latest, &details.row, page.now)) }
+                }
+            } @else if !details.facts.is_empty() {
+                (facts(&details.facts))
+            }
+        }
+        @if let Some(target) = target {
+            div.columns id="decisions" {
+                (explanation::card(page, object, target))
+                (explanation::changes(page, object, &details.changes, target))
+            }
+        } @else if !details.triggers.is_empty() {
+            (triggers(&details.triggers))
+        }
+        div.columns id="workload" {
+            @if let Some(list) = &details.pods { (pods::card(list, metrics, &details.triggers)) }
+            @if let Some(start) = target.and_then(|target| target.cold_start.as_ref()) { (pods::cold_start(start, page.now)) }
+        }
+    }
+}
+
+fn heading(page: &Page<'_>, details: &RowDetails) -> Markup {
+    let row = &details.row;
+    html! {
+        div {
+            div.title {
+                a href=(page.link(&Location::Overview(Filter::of(&row.namespace)))) { (row.namespace) }
+                h1 { (row.name) }
+                (parts::state(row.health, parts::health_name(row.health)))
+            }
+            p.sentence { (row.sentence) }
+            ul.about {
+                li { (row.kind) @if let Some(workload) = &details.workload { " for " (workload) } }
+                @if let Some(owner) = &row.owner { li { "Scaled by " (owner) } }
+                @for other in &details.related {
+                    li { a href=(page.link(&Object::new(other.kind, &row.namespace, &other.name))) { (other.kind) " " (other.name) } }
+                }
+            }
+        }
+    }
+}
+
+fn counts(data: &ObjectData) -> Markup {
+    let row = &data.details.row;
+    let demand = data
+        .values
+        .points
+        .last()
+        .and_then(|point| point.sample.demand);
+    let count = |id: &str, label: &str, value: String| html! { div { dt { (label) } dd id=(id) { (value) } } };
+    html! {
+        dl.figures {
+            @if !row.kind.is_route() {
+                (count("demand", "Demand", or_dash(demand.map(|demand| format!("{demand:.1}")))))
+                (count("wanted", if row.observed { "Neap" } else { "Wanted" }, or_dash(row.wanted)))
+            }
+            @if row.observed { (count("actual", "Actual", or_dash(row.replicas))) }
+            (count("ready", if row.kind == Kind::ScaledJob { "Running" } else { "Ready" }, or_dash(row.ready)))
+            @if let (Some(min), Some(max)) = (row.min, row.max) { (count("limits", "Limits", format!("{min}–{max}"))) }
+        }
+    }
+}
+
+fn problems(problems: &[Problem]) -> Markup {
+    html! {
+        ul id="problems" aria-label="Problems" {
+            @for problem in problems {
+                li {
+                    @if let Some(trigger) = &problem.trigger { strong { "The trigger " (trigger) " fails" } }
+                    samp { (problem.message) }
+                    @if !problem.remedy.is_empty() { p { b { "What to do: " } (problem.remedy) } }
+                }
+            }
+        }
+    }
+}
+
+fn reasons(direction: Direction, decision: &Decision, row: &Row, now: Timestamp) -> Markup {
+    let (id, title) = match direction {
+        Direction::Up => ("why-not-more", "Why not more?"),
+        Direction::Down => ("why-not-fewer", "Why not fewer?"),
+    };
+    let body = html! {
+        ul.reasons {
+            @for reason in why_not(direction, decision, row) {
+                li {
+                    strong { (reason.title) }
+                    @if let Some(until) = reason.until { time datetime=(until) { "may change " (text::countdown(until, now)) } }
+                    p { (reason.sentence) }
+                }
+            }
+        }
+    };
+    parts::card(
+        id,
+        title,
+        html! { @if row.observed { "if Neap scaled it" } },
+        body,
+    )
+}
+
+fn facts(facts: &[Fact]) -> Markup {
+    let body =
+        html! { dl.facts { @for fact in facts { dt { (fact.label) } dd { (fact.value) } } } };
+    parts::card("facts", "Details", html! {}, body)
+}
+
+fn triggers(triggers: &[TriggerSummary]) -> Markup {
+    let head = html! { th { "Trigger" } th.number { "Value" } th.number { "Target" } };
+    let rows = html! {
+        @for trigger in triggers {
+            tr {
+                (explanation::trigger_name(&trigger.name, &trigger.kind, trigger.active))
+                @if let Some(error) = &trigger.error { td.error { (error) } } @else { td.number { (or_dash(trigger.value.as_ref())) } }
+                td.number { (or_dash(trigger.target.as_ref())) }
+            }
+        }
+    };
+    parts::card(
+        "triggers",
+        "Triggers",
+        html! {},
+        parts::table("Triggers", head, rows),
+    )
+}

@@ -1,0 +1,86 @@
+//! Numbers and times as text.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use neap_console::duration;
+use neap_engine::MetricValue;
+use neap_units::MilliValue;
+
+/// Formats a value, or a dash: missing is not zero.
+pub(super) fn or_dash(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "–".to_owned(), |value| value.to_string())
+}
+
+/// Formats a number with about three digits, or all of those before the point.
+pub(super) fn number(value: f64) -> String {
+    let factor = match value.abs() {
+        ..0.1 => 1_000.0,
+        ..10.0 => 100.0,
+        ..100.0 => 10.0,
+        _ => 1.0,
+    };
+    ((value * factor).round() / factor).to_string()
+}
+
+/// Formats the value or target of a trigger. An average over no replicas has none.
+pub(super) fn metric(value: MetricValue) -> Option<String> {
+    match value {
+        MetricValue::Average(MilliValue::MAX) => None,
+        MetricValue::Average(value) => Some(format!("{value} per replica")),
+        MetricValue::Utilization(percent) => Some(format!("{percent}%")),
+        MetricValue::Value(value) => Some(value.to_string()),
+    }
+}
+
+/// Formats a position or length in an SVG.
+pub(super) fn percent(value: f64) -> String {
+    format!("{value:.2}%")
+}
+
+pub(super) fn cores(cores: f64) -> String {
+    format!("{:.0}m", cores * 1_000.0)
+}
+
+pub(super) fn bytes(bytes: f64) -> String {
+    match bytes / 1_048_576.0 {
+        mebibytes @ ..1_024.0 => format!("{mebibytes:.0} MiB"),
+        mebibytes => format!("{:.1} GiB", mebibytes / 1_024.0),
+    }
+}
+
+/// Formats a duration in whole seconds, and a long one in minutes, so that the page stays calm.
+pub(super) fn span(length: Duration) -> String {
+    let seconds = length.as_secs();
+    let unit = if seconds < 600 { 1 } else { 60 };
+    duration::format(Duration::from_secs(seconds / unit * unit))
+}
+
+pub(super) fn ago(then: Timestamp, now: Timestamp) -> String {
+    match now.duration_since(then).as_secs() {
+        ..1 => "just now".to_owned(),
+        seconds @ ..60 => format!("{seconds}s ago"),
+        seconds => format!(
+            "{} ago",
+            span(Duration::from_secs(seconds.unsigned_abs() / 60 * 60))
+        ),
+    }
+}
+
+pub(super) fn countdown(then: Timestamp, now: Timestamp) -> String {
+    match then.duration_since(now) {
+        left if left.as_secs() < 1 => "now".to_owned(),
+        left => format!("in {}", span(left.unsigned_abs())),
+    }
+}
+
+/// Formats the time of day in UTC.
+pub(super) fn clock(at: Timestamp) -> String {
+    at.strftime("%H:%M:%S").to_string()
+}
+
+/// Formats a count with a noun whose plural ends in `s`.
+pub(super) fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}

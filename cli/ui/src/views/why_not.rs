@@ -1,0 +1,362 @@
+//! Why a target has no more replicas, why no fewer, and when that will change.
+
+use jiff::Timestamp;
+use neap_engine::{Direction, Explanation, GoalStatus, Proposal, Step, TriggerOutcome};
+use neap_reporting::answers::Decision;
+use neap_reporting::answers::overview::Row;
+
+use super::step::{Effect, proposer};
+use super::text::{metric, span};
+
+/// One reason why the replicas go no further.
+#[derive(Debug, PartialEq)]
+pub(super) struct Reason {
+    pub(super) title: &'static str,
+    pub(super) sentence: String,
+    /// When it ends or eases although no reading changes.
+    pub(super) until: Option<Timestamp>,
+}
+
+impl Reason {
+    fn new(title: &'static str, sentence: impl Into<String>) -> Self {
+        Self {
+            title,
+            sentence: sentence.into(),
+            until: None,
+        }
+    }
+}
+
+/// Returns each limit that held `decision` back in `direction`, or else why nothing asks to go there.
+pub(super) fn why_not(direction: Direction, decision: &Decision, row: &Row) -> Vec<Reason> {
+    let why = &decision.evaluation.why;
+    if direction == Direction::Down && why.desired == 0 {
+        return vec![Reason::new("At zero", "There is no replica to remove.")];
+    }
+    let limits: Vec<Reason> = why
+        .steps
+        .iter()
+        .filter(|step| !ends_with_cooldown(step, why))
+        .map(|step| Effect::of(step, decision))
+        .filter(|effect| effect.holds.contains(&direction))
+        .map(|effect| Reason {
+            until: effect.until,
+            ..Reason::new(effect.title, effect.sentence)
+        })
+        .collect();
+    if !limits.is_empty() {
+        return limits;
+    }
+    vec![bound(direction, why.desired, row).unwrap_or_else(|| demand(direction, why))]
+}
+
+/// After the cooldown, a target is deactivated in spite of its stabilization window and its minimum while active.
+fn ends_with_cooldown(step: &Step, why: &Explanation) -> bool {
+    why.steps.iter().any(|cooldown| match (cooldown, step) {
+        (Step::CoolingDown { .. }, Step::Clamped { from, to, .. }) => from < to,
+        (
+            Step::CoolingDown { until, .. },
+            Step::Stabilized {
+                from,
+                to,
+                recorded,
+                window,
+                ..
+            },
+        ) => from < to && *recorded + *window >= *until,
+        _ => false,
+    })
+}
+
+/// A bound that is reached exactly leaves no step, but no reading would get past it.
+fn bound(direction: Direction, desired: i32, row: &Row) -> Option<Reason> {
+    let (title, field, bound) = match direction {
+        Direction::Up => ("Maximum", "maxReplicaCount", row.max?),
+        Direction::Down => ("Minimum", "minReplicaCount", row.min?),
+    };
+    (desired == bound).then(|| Reason::new(title, format!("{field} is {bound}.")))
+}
+
+fn demand(direction: Direction, why: &Explanation) -> Reason {
+    let largest = why.steps.iter().find_map(|step| match *step {
+        Step::Aggregated { replicas, trigger } => Some((replicas, trigger)),
+        _ => None,
+    });
+    let Some((replicas, index)) = largest else {
+        return without_proposal(direction, why);
+    };
+    let trigger = index.and_then(|index| why.triggers.get(index));
+    let name = proposer(why, index);
+    let queue = why
+        .queues
+        .iter()
+        .find(|queue| Some(queue.trigger) == index && queue.calculation.is_some());
+    let (title, outlook) = match direction {
+        Direction::Up => ("No more demand", "It takes a higher value to add replicas."),
+        Direction::Down if replicas < why.desired => {
+            return Reason::new(
+                "Active",
+                format!("An active target has at least {}.", why.desired),
+            );
+        }
+        Direction::Down => ("Needed", "It takes a lower value to remove replicas."),
+    };
+    match (trigger.map(|trigger| &trigger.outcome), queue) {
+        (Some(TriggerOutcome::Fallback { .. }), _) => Reason::new(
+            "Fallback",
+            format!("{name} fails, so its fallback asks for {replicas} until it works again."),
+        ),
+        (_, Some(queue)) => {
+            let is_capped = matches!(
+                queue.status,
+                GoalStatus::TooFewPartitions | GoalStatus::NoThroughputGain
+            );
+            let sentence = match direction {
+                Direction::Up if is_capped => format!(
+                    "{name} stops at {replicas}: {}.",
+                    queue.status.condition().2
+                ),
+                Direction::Down if queue.is_held => {
+                    format!("{name} keeps {replicas} until its counters can be trusted.")
+                }
+                _ => format!(
+                    "{name} asks for {replicas}, for a wait of at most {}.",
+                    span(queue.max_wait)
+                ),
+            };
+            Reason::new("Goal for the wait", sentence)
+        }
+        (Some(TriggerOutcome::Proposed(proposal)), _) => {
+            Reason::new(title, format!("{name} {} {outlook}", reading(proposal)))
+        }
+        _ => Reason::new(title, format!("{name} asks for {replicas}. {outlook}")),
+    }
+}
+
+fn reading(proposal: &Proposal) -> String {
+    let Proposal {
+        value,
+        target,
+        replicas,
+        ..
+    } = proposal;
+    let (Some(value), Some(target)) = (metric(*value), metric(*target)) else {
+        return format!("asks for {replicas}.");
+    };
+    if proposal.raised_by_floor.is_some() {
+        format!("asks for {replicas}, for the recent arrival rate.")
+    } else if proposal.within_tolerance {
+        format!("is at {value}, within the tolerance around {target}.")
+    } else {
+        format!("is at {value} with a target of {target}, and asks for {replicas}.")
+    }
+}
+
+fn without_proposal(direction: Direction, why: &Explanation) -> Reason {
+    let is_inactive = why.steps.iter().any(|step| {
+        matches!(
+            step,
+            Step::Inactive | Step::Deactivated { .. } | Step::RaisedToMin { .. }
+        )
+    });
+    // Triggers that measure pods cannot wake a target, and have nothing to measure at zero.
+    let mut waking = why
+        .triggers
+        .iter()
+        .filter(|trigger| trigger.active.is_some());
+    let failed = waking.find(|trigger| matches!(trigger.outcome, TriggerOutcome::Failed { .. }));
+    match (direction, failed) {
+        (Direction::Down, _) if is_inactive => Reason::new(
+            "Idle",
+            format!("It rests at {} while no trigger is active.", why.desired),
+        ),
+        (_, Some(trigger)) => Reason::new(
+            "Missing values",
+            format!(
+                "The demand is unknown until {} has a value.",
+                trigger.metric_name
+            ),
+        ),
+        _ if is_inactive => Reason::new(
+            "Inactive",
+            "No trigger is active. It scales up as soon as one passes its activation threshold.",
+        ),
+        _ => Reason::new(
+            "No proposal",
+            "This decision did not depend on the triggers' values.",
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use Direction::{Down, Up};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// A decision at second 1,000 of the engine's clock, in which `cpu` proposes `proposed`.
+    fn decision(proposed: i32, desired: i32, limits: &[Value]) -> Decision {
+        let mut steps = vec![json!({"Aggregated": {"replicas": proposed, "trigger": 0}})];
+        steps.extend_from_slice(limits);
+        let proposal = json!({"replicas": proposed, "value": {"Utilization": 50}, "target": {"Utilization": 60},
+            "ratio": 0.8, "within_tolerance": false, "saturated": false});
+        let why = json!({"at": 1_000_000, "current": desired, "desired": desired, "steps": steps,
+            "triggers": [{"metric_name": "cpu", "kind": "cpu", "outcome": {"Proposed": proposal}}]});
+        serde_json::from_value(json!({"at": "2026-11-22T02:00:00Z", "evaluation": {"why": why}}))
+            .unwrap()
+    }
+
+    fn reasons(direction: Direction, decision: &Decision) -> Vec<Reason> {
+        why_not(
+            direction,
+            decision,
+            &Row {
+                min: Some(0),
+                max: Some(10),
+                ..Row::default()
+            },
+        )
+    }
+
+    /// Returns the title of each reason, and the seconds until it ends.
+    fn ends(direction: Direction, decision: &Decision) -> Vec<(&'static str, Option<i64>)> {
+        let seconds = |until: Timestamp| until.duration_since(decision.at).as_secs();
+        reasons(direction, decision)
+            .iter()
+            .map(|reason| (reason.title, reason.until.map(seconds)))
+            .collect()
+    }
+
+    #[test]
+    fn without_a_limit_the_leading_trigger_is_the_reason() {
+        let steady = decision(4, 4, &[]);
+        assert_eq!(
+            reasons(Up, &steady)[0].sentence,
+            "The trigger is at 50% with a target of 60%, and asks for 4. It takes a higher value to add replicas."
+        );
+        assert_eq!(ends(Down, &steady), [("Needed", None)]);
+    }
+
+    #[test]
+    fn the_maximum_is_a_reason_whether_it_is_reached_or_exceeded() {
+        assert_eq!(
+            reasons(Up, &decision(10, 10, &[]))[0].sentence,
+            "maxReplicaCount is 10."
+        );
+        let clamped = decision(
+            14,
+            10,
+            &[json!({"Clamped": {"from": 14, "to": 10, "side": "Max"}})],
+        );
+        assert_eq!(
+            reasons(Up, &clamped)[0].sentence,
+            "It would take 14, but the maximum is 10."
+        );
+        assert_eq!(ends(Down, &clamped), [("Needed", None)]);
+    }
+
+    #[test]
+    fn each_limit_has_its_own_end_on_the_wall_clock() {
+        let window = json!({"Stabilized": {"direction": "Down", "from": 2, "to": 5, "held_by": 5,
+            "recorded": 940_000, "window": {"secs": 300, "nanos": 0}}});
+        let policy = json!({"Limited": {"direction": "Down", "from": 5, "to": 7, "used": []}});
+        let mut held = decision(2, 7, &[window, policy]);
+        held.evaluation.why.next =
+            serde_json::from_value(json!({"at": 1_015_000, "cause": "Policy"})).unwrap();
+        assert_eq!(
+            ends(Down, &held),
+            [
+                ("Stabilization window", Some(240)),
+                ("Scaling policy", Some(15))
+            ]
+        );
+        assert_eq!(ends(Up, &held), [("No more demand", None)]);
+    }
+
+    #[test]
+    fn the_last_replica_waits_for_the_cooldown_alone() {
+        let cooldown = json!({"CoolingDown": {"until": 1_030_000, "initial": false}});
+        let minimum = json!({"Clamped": {"from": 0, "to": 1, "side": "Min"}});
+        assert_eq!(
+            ends(Down, &decision(0, 1, &[cooldown, minimum])),
+            [("Cooldown", Some(30))]
+        );
+    }
+
+    #[test]
+    fn a_window_counts_during_a_cooldown_only_if_it_ends_sooner() {
+        let held = |seconds: u64| {
+            let cooldown = json!({"CoolingDown": {"until": 1_030_000, "initial": false}});
+            let window = json!({"Stabilized": {"direction": "Down", "from": 0, "to": 3, "held_by": 3,
+                "recorded": 1_000_000, "window": {"secs": seconds, "nanos": 0}}});
+            ends(Down, &decision(0, 3, &[cooldown, window]))
+        };
+        assert_eq!(held(300), [("Cooldown", Some(30))]);
+        assert_eq!(held(10)[1], ("Stabilization window", Some(10)));
+    }
+
+    #[test]
+    fn an_average_over_no_replicas_is_left_out() {
+        let mut woken = decision(1, 1, &[]);
+        if let TriggerOutcome::Proposed(proposal) = &mut woken.evaluation.why.triggers[0].outcome {
+            proposal.value = neap_engine::MetricValue::Average(neap_units::MilliValue::MAX);
+        }
+        assert!(
+            reasons(Up, &woken)[0]
+                .sentence
+                .starts_with("The trigger asks for 1.")
+        );
+    }
+
+    #[test]
+    fn one_failing_trigger_blocks_scaling_down_and_all_block_both_directions() {
+        let one = decision(
+            2,
+            4,
+            &[json!({"Blocked": {"failed": 1, "of": 2, "proposal": 2}})],
+        );
+        assert_eq!(ends(Down, &one), [("Missing values", None)]);
+        assert_eq!(ends(Up, &one), [("No more demand", None)]);
+        let all = decision(2, 4, &[json!({"Blocked": {"failed": 2, "of": 2}})]);
+        for direction in [Up, Down] {
+            assert_eq!(ends(direction, &all), [("No values", None)]);
+        }
+    }
+
+    #[test]
+    fn at_zero_a_failure_is_not_taken_for_a_lack_of_demand() {
+        let mut idle = decision(0, 0, &[]);
+        idle.evaluation.why.steps = vec![Step::Inactive];
+        assert_eq!(ends(Up, &idle), [("Inactive", None)]);
+        assert_eq!(ends(Down, &idle), [("At zero", None)]);
+        let trigger = &mut idle.evaluation.why.triggers[0];
+        trigger.active = Some(false);
+        trigger.outcome = TriggerOutcome::Failed {
+            message: "refused".to_owned(),
+            failures: 1,
+        };
+        assert_eq!(ends(Up, &idle), [("Missing values", None)]);
+    }
+
+    #[test]
+    fn a_hold_of_the_decider_is_not_called_a_pause() {
+        let mut held = decision(
+            2,
+            4,
+            &[json!({"DirectionPaused": {"direction": "Down", "from": 2}})],
+        );
+        assert!(
+            reasons(Down, &held)[0]
+                .sentence
+                .contains("paused by an annotation")
+        );
+        let conditions = json!([{"kind": "AbleToScale", "status": "False", "reason": "ScaleDownBlocked",
+            "message": "no scale down to 2: 4 pods are busy"}]);
+        held.evaluation.conditions = serde_json::from_value(conditions).unwrap();
+        assert_eq!(
+            reasons(Down, &held)[0].sentence,
+            "2 would be enough, but: 4 pods are busy."
+        );
+    }
+}
