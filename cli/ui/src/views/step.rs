@@ -70,7 +70,6 @@ fn sentence(step: &Step, decision: &Decision) -> String {
     match step {
         Step::Paused { .. } => "Scaling is paused until the annotation is removed.".to_owned(),
         Step::Aggregated { replicas, trigger } => {
-            
             format!("{} asks for {replicas}.", proposer(why, *trigger))
         }
         Step::Formula { error: Some(error), .. } => format!("It fails: {error}"),

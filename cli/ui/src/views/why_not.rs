@@ -33,10 +33,13 @@ pub(super) fn why_not(direction: Direction, decision: &Decision, row: &Row) -> V
     if direction == Direction::Down && why.desired == 0 {
         return vec![Reason::new("At zero", "There is no replica to remove.")];
     }
+    let bound = bound(direction, why.desired, row);
     let limits: Vec<Reason> = why
         .steps
         .iter()
         .filter(|step| !ends_with_cooldown(step, why))
+        // At a bound, the end of a window changes nothing.
+        .filter(|step| bound.is_none() || !matches!(step, Step::Stabilized { .. }))
         .map(|step| Effect::of(step, decision))
         .filter(|effect| effect.holds.contains(&direction))
         .map(|effect| Reason {
@@ -47,7 +50,7 @@ pub(super) fn why_not(direction: Direction, decision: &Decision, row: &Row) -> V
     if !limits.is_empty() {
         return limits;
     }
-    vec![bound(direction, why.desired, row).unwrap_or_else(|| demand(direction, why))]
+    vec![bound.unwrap_or_else(|| demand(direction, why))]
 }
 
 /// After the cooldown, a target is deactivated in spite of its stabilization window and its minimum while active.
@@ -86,7 +89,11 @@ fn demand(direction: Direction, why: &Explanation) -> Reason {
         return without_proposal(direction, why);
     };
     let trigger = index.and_then(|index| why.triggers.get(index));
-    let name = proposer(why, index);
+    let name = match (direction, trigger) {
+        // Who needs the replicas is the answer, so it is always named.
+        (Direction::Down, Some(trigger)) => trigger.metric_name.as_str(),
+        _ => proposer(why, index),
+    };
     let queue = why
         .queues
         .iter()
@@ -306,6 +313,20 @@ mod tests {
             reasons(Up, &woken)[0]
                 .sentence
                 .starts_with("The trigger asks for 1.")
+        );
+    }
+
+    #[test]
+    fn at_the_minimum_a_window_promises_no_change() {
+        let window = json!({"Stabilized": {"direction": "Down", "from": 0, "to": 1, "held_by": 1,
+            "recorded": 940_000, "window": {"secs": 300, "nanos": 0}}});
+        let row = Row {
+            min: Some(1),
+            ..Row::default()
+        };
+        assert_eq!(
+            why_not(Down, &decision(0, 1, &[window]), &row),
+            [Reason::new("Minimum", "minReplicaCount is 1.")]
         );
     }
 
