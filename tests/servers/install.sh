@@ -52,6 +52,17 @@ from_npm() {
   from_debian npm:npm && install_once "$folder" npm install --silent --prefix "$folder" "$1@$2"
 }
 
+# node_packages NAME PACKAGE@VERSION...: installs libraries of npm, and puts their folder into NODE_PATH.
+node_packages() {
+  local folder
+  folder=$downloads/$1-$(cksum <<<"${*:2}" | cut -d' ' -f1)
+  export NODE_PATH=$folder/node_modules
+  from_debian npm:npm && install_once "$folder" npm install --silent --ignore-scripts --prefix "$folder" "${@:2}"
+}
+
+# install_browser: installs what the scripts in tests/ui need.
+install_browser() { from_debian chromium:chromium && node_packages browser playwright-core@1.66.1 axe-core@4.14.1; }
+
 # from_pypi FOLDER ARGUMENT...: creates a virtual environment, and calls "pip install" in it.
 from_pypi() {
   python3 -c 'import ensurepip' 2>/dev/null || need_packages ensurepip:python3-venv
