@@ -202,9 +202,17 @@ impl Coordinators {
     /// # Errors
     /// The coordinator is not running.
     pub fn usage(&self, ordinal: u8) -> Result<Usage> {
+        usage(self.pid(ordinal)?)
+    }
+
+    /// Returns the process id of the coordinator `ordinal`.
+    ///
+    /// # Errors
+    /// The coordinator is not running.
+    pub fn pid(&self, ordinal: u8) -> Result<u32> {
         let child = self.running.get(usize::from(ordinal));
         let child = child.and_then(Option::as_ref).and_then(Child::id);
-        usage(child.context("the coordinator is not running")?)
+        child.context("the coordinator is not running")
     }
 
     /// Returns the total CPU time of the running coordinators.

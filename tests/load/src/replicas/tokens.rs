@@ -74,6 +74,7 @@ impl Tokens {
 }
 
 /// Returns the path of a token.
-pub(super) fn file(root: &Path, index: usize) -> PathBuf {
+#[must_use]
+pub fn file(root: &Path, index: usize) -> PathBuf {
     root.join(format!("token-{index}"))
 }

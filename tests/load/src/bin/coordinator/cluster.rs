@@ -112,6 +112,8 @@ pub(crate) fn has_queue(target: usize) -> bool {
 /// The state that changes, by target.
 pub(crate) struct Cluster {
     pub(crate) nodes: usize,
+    /// Number of nodes with an agent. The nodes after them run only replicas, whose targets follow a schedule.
+    pub(crate) agents: usize,
     /// Whether the targets have polled triggers instead. Then there are no other pods than theirs.
     pub(crate) is_polled: bool,
     /// Whether some targets have a `pod-metric` trigger.
@@ -141,6 +143,7 @@ impl Cluster {
         let targets = nodes * TARGETS_PER_NODE;
         Self {
             nodes,
+            agents: nodes,
             is_polled: false,
             has_pod_metrics: false,
             lacks_data: (0..targets).map(|_| false.into()).collect(),
@@ -155,6 +158,12 @@ impl Cluster {
 
     pub(crate) fn targets(&self) -> usize {
         self.replicas.len()
+    }
+
+    /// Whether all nodes on which a target may run have an agent.
+    pub(crate) fn has_agents(&self, target: usize) -> bool {
+        (0..MAX_REPLICAS)
+            .all(|replica| Pod::Replica { target, replica }.node(self.nodes) < self.agents)
     }
 
     pub(crate) fn has_pod_metric(&self, target: usize) -> bool {
@@ -187,7 +196,7 @@ impl Cluster {
     pub(crate) fn exists(&self, pod: Pod) -> bool {
         match pod {
             Pod::Replica { target, replica } => replica < self.replicas(target),
-            Pod::Other { .. } => !self.is_polled,
+            Pod::Other { node, .. } => !self.is_polled && node < self.agents,
         }
     }
 

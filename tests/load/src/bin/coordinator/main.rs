@@ -10,6 +10,7 @@
 //!
 //! `load-coordinator run ROOT COORDINATOR triggers SCALEDOBJECTS` measures polled triggers instead; see [`triggers`].
 //! With `pod-metrics NODES [SECONDS]`, a tenth of the targets read the metrics of their pods; see [`scrapes`].
+//! `ui AGENTS` measures the web page; see [`ui`].
 
 mod agents;
 mod api;
@@ -17,6 +18,7 @@ mod cluster;
 mod objects;
 mod scrapes;
 mod triggers;
+mod ui;
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -91,6 +93,9 @@ async fn main() -> Result<()> {
             print_figures(&triggers::measure(Path::new(root), Path::new(program), targets).await?);
             Ok(())
         }
+        ["run", root, program, "ui", agents] => {
+            ui::measure(Path::new(root), Path::new(program), parse_count(agents)?).await
+        }
         ["run", root, program, "pod-metrics", nodes, rest @ ..] if rest.len() < 2 => {
             let mut cluster = Cluster::new(parse_count(nodes)?);
             cluster.has_pod_metrics = true;
@@ -112,7 +117,7 @@ async fn main() -> Result<()> {
             Ok(())
         }
         _ => bail!(
-            "usage: load-coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS]"
+            "usage: load-coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS]"
         ),
     }
 }
@@ -160,7 +165,7 @@ fn print_figures(figures: &[Figure]) {
     }
 }
 
-/// The agents of all nodes.
+/// The agents of the cluster.
 struct Agents {
     mailboxes: Vec<Arc<Mailbox>>,
     sampling: std::thread::JoinHandle<Result<()>>,
@@ -170,7 +175,7 @@ struct Agents {
 impl Agents {
     /// Creates all agents and starts to read their series.
     fn start(cluster: &Arc<Cluster>) -> Result<Self> {
-        let samplers = (0..cluster.nodes).map(|node| Sampler::new(cluster.clone(), node));
+        let samplers = (0..cluster.agents).map(|node| Sampler::new(cluster.clone(), node));
         let samplers: Vec<Sampler> = samplers.collect::<Result<_>>()?;
         let mailboxes = samplers
             .iter()
@@ -323,26 +328,28 @@ async fn change_queues(cluster: Arc<Cluster>, mailboxes: Vec<Arc<Mailbox>>) {
     let full_queues = per_second * FULL_TIME.as_secs() as usize;
     let mut interval = tokio::time::interval(Duration::from_secs(1) / per_second as u32);
     let mut full = VecDeque::new();
-    let wake_agent = |target| {
-        let node = Pod::Replica { target, replica: 0 }.node(cluster.nodes);
-        if let Some(mailbox) = mailboxes.get(node) {
-            mailbox.wake();
-        }
-    };
     for target in (0..cluster.targets())
         .filter(|target| has_queue(*target))
         .cycle()
     {
         interval.tick().await;
         cluster.fill_queue(target);
-        wake_agent(target);
+        wake_agent(&cluster, &mailboxes, target);
         full.push_back(target);
         if full.len() > full_queues
             && let Some(target) = full.pop_front()
         {
             cluster.empty_queue(target);
-            wake_agent(target);
+            wake_agent(&cluster, &mailboxes, target);
         }
+    }
+}
+
+/// Lets the agent read the queue of a target now.
+fn wake_agent(cluster: &Cluster, mailboxes: &[Arc<Mailbox>], target: usize) {
+    let node = Pod::Replica { target, replica: 0 }.node(cluster.nodes);
+    if let Some(mailbox) = mailboxes.get(node) {
+        mailbox.wake();
     }
 }
 

@@ -130,6 +130,11 @@ pub(crate) fn scaled_object(
     let name = target_name(target);
     let trigger = if cluster.is_polled {
         polled_trigger(target)
+    } else if !cluster.has_agents(target) {
+        // Not active, because the writes of lastActiveTime would hide the CPU time that is measured.
+        json!({"type": "cron", "metadata": {
+            "timezone": "UTC", "start": "0 0 1 1 *", "end": "1 0 1 1 *", "desiredReplicas": MIN_REPLICAS.to_string(),
+        }})
     } else if cluster.has_pod_metric(target) {
         scrapes::trigger(target)
     } else if has_queue(target) {
