@@ -67,5 +67,6 @@ spec: {scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: legacy}, ma
 YAML
   check "three coordinators have one leader" soon leader_is_published "$HEALTHY_COORDINATORS" || return
   count_suite browse_cluster "$tenant"
+  check "the killed coordinator joins again" soon leader_is_published "$HEALTHY_COORDINATORS"
   check "the policy and the workloads are deleted" k -n "$ns" delete capacitypolicy,scaledobject,hpa,deployment --all --timeout 120s
 }
