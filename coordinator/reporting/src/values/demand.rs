@@ -10,7 +10,7 @@ use crate::answers::Sample;
 struct Demand {
     replicas: f64,
     /// In the unit of the trigger's target.
-    value: f64,
+    value: Option<f64>,
 }
 
 /// The replicas by which ratios are multiplied. Both are at least 1.
@@ -47,16 +47,18 @@ impl Sample {
             wanted: Some(evaluation.desired),
             spec: Some(why.current),
             ready,
-            value: leading.map(|demand| demand.value),
+            value: leading.and_then(|demand| demand.value),
         }
     }
 }
 
 fn of_proposal(proposal: &Proposal, replicas: Replicas) -> Demand {
     let (value, measured) = match proposal.value {
-        MetricValue::Utilization(percent) => (percent.into(), replicas.ready),
-        MetricValue::Average(value) => (value.as_f64(), replicas.current),
-        MetricValue::Value(value) => (value.as_f64(), replicas.ready),
+        MetricValue::Utilization(percent) => (Some(percent.into()), replicas.ready),
+        // The engine's average over no replicas. As a point, it would flatten the chart.
+        MetricValue::Average(MilliValue::MAX) => (None, replicas.current),
+        MetricValue::Average(value) => (Some(value.as_f64()), replicas.current),
+        MetricValue::Value(value) => (Some(value.as_f64()), replicas.ready),
     };
     let exact = proposal.ratio * proposal.pods.map_or(measured, |pods| pods.ready.into());
     let proposed = f64::from(proposal.replicas);
@@ -77,7 +79,10 @@ fn of_total(total: MilliValue, target: MetricValue, replicas: Replicas) -> Optio
         MetricValue::Average(target) => (total / target.as_f64(), total / replicas.current),
         MetricValue::Value(target) => (total / target.as_f64() * replicas.ready, total),
     };
-    replicas.is_finite().then_some(Demand { replicas, value })
+    replicas.is_finite().then_some(Demand {
+        replicas,
+        value: Some(value),
+    })
 }
 
 #[cfg(test)]
@@ -153,6 +158,15 @@ mod tests {
         }];
         assert_eq!(shown(0, &unused, None), Some((3.5, 35.0)));
         assert_eq!(shown(0, &unused, Some(5)), Some((0.5, 5.0)));
+    }
+
+    #[test]
+    fn an_average_over_no_replicas_is_no_value() {
+        let mut outcome = proposed(25, 3);
+        if let TriggerOutcome::Proposed(proposal) = &mut outcome {
+            proposal.value = MetricValue::Average(MilliValue::MAX);
+        }
+        assert_eq!(shown(1, &[outcome], None), None);
     }
 
     #[test]
