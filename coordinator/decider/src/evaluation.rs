@@ -68,6 +68,7 @@ impl Evaluator {
                     Verdict::Invalid(format!("the deletion cannot be completed: {error}"));
                 context.report_status(target, verdict, term.clock.at(now));
             }
+            values::record(target, None, now, context);
             return None;
         }
         // The end of a write in flight schedules another evaluation.
@@ -83,8 +84,8 @@ impl Evaluator {
             SpecState::Invalid(invalid) => Some(invalid.to_string()),
             SpecState::Ready(_) => target.problem.as_ref().map(ToString::to_string),
         };
-        if error.is_some() || target.compiled().is_none() {
-            values::record(&context.parts.decision_log, target, None);
+        if error.is_some() || target.compiled().is_none() || target.scale.is_none() {
+            values::record(target, None, now, context);
         }
         let evaluation = if let Some(error) = error {
             context.parts.decision_log.record_fault(key, &error);
@@ -240,7 +241,7 @@ impl Evaluator {
             server_delay: self.client.delayed_until(now),
         };
         let log = &context.parts.decision_log;
-        values::record(log, target, Some(&evaluation));
+        values::record(target, Some(&evaluation), now, context);
         match action(evaluation.write, &restraints) {
             Action::Observe => record_decision(log, target, &evaluation, false),
             Action::Keep => record_decision(log, target, &evaluation, true),
@@ -331,7 +332,7 @@ fn evaluate_limits(
 }
 
 /// Returns a reason if the cached objects of the target may be outdated.
-fn why_outdated(target: &Target, cache: &ClusterCache, now: BootTime) -> Option<String> {
+pub(super) fn why_outdated(target: &Target, cache: &ClusterCache, now: BootTime) -> Option<String> {
     let workload = target.workload.as_ref()?;
     let resource = cache.outdated_resource(&target.key.namespace, &workload.resource, now)?;
     Some(describe_outdated(&resource))

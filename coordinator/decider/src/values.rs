@@ -2,15 +2,22 @@
 
 use neap_cluster::Readiness;
 use neap_engine::{Evaluation, MetricTargets};
-use neap_reporting::DecisionLog;
 use neap_reporting::answers::Sample;
+use neap_units::clock::BootTime;
 
+use super::context::Context;
+use super::evaluation::why_outdated;
 use super::target::Target;
 
 /// Records the values of a target. Without an evaluation, only its replicas are known.
-pub(super) fn record(log: &DecisionLog, target: &Target, evaluation: Option<&Evaluation>) {
+pub(super) fn record(
+    target: &Target,
+    evaluation: Option<&Evaluation>,
+    now: BootTime,
+    context: &Context,
+) {
     let ready = ready_replicas(target);
-    let sample = match (evaluation, target.compiled()) {
+    let mut sample = match (evaluation, target.compiled()) {
         (Some(evaluation), Some(compiled)) => Sample::of(evaluation, &compiled.targets, ready),
         (Some(evaluation), None) => Sample::of(evaluation, &MetricTargets::default(), ready),
         (None, _) => Sample {
@@ -19,7 +26,13 @@ pub(super) fn record(log: &DecisionLog, target: &Target, evaluation: Option<&Eva
             ..Sample::default()
         },
     };
-    log.record_values(&target.key, sample);
+    if why_outdated(target, &context.parts.cache, now).is_some() {
+        (sample.spec, sample.ready) = (None, None);
+    }
+    context
+        .parts
+        .decision_log
+        .record_values(&target.key, sample);
 }
 
 /// Returns `None` if the pods of the workload are not known.

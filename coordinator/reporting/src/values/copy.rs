@@ -27,17 +27,23 @@ struct Cursor {
 }
 
 /// Fills the gaps of `history` with the values of the replicas at `addresses`, and ends its wait for them.
+/// If none answers, it asks for another copy.
 pub(crate) async fn copy(history: &ValueHistory, addresses: &[String], reader: &Reader<'_>) {
     let copies = addresses.iter().map(|address| async move {
-        if let Err(error) = copy_from(history, address, reader).await {
-            tracing::warn!(
-                address,
-                error,
-                "cannot copy the history of values from this replica"
-            );
-        }
+        copy_from(history, address, reader)
+            .await
+            .inspect_err(|error| {
+                tracing::warn!(
+                    address,
+                    error,
+                    "cannot copy the history of values from this replica"
+                );
+            })
     });
-    join_all(copies).await;
+    let results = join_all(copies).await;
+    if !results.is_empty() && results.iter().all(Result::is_err) {
+        history.missed_reports.notify_one();
+    }
     history.set_awaits_copy(false);
 }
 

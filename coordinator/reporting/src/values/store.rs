@@ -131,7 +131,9 @@ impl ValueHistory {
             .entries()
             .iter()
             .filter(|(_, entry)| entry.is_open);
-        let series = open.map(|(id, entry)| (id, entry.series.since(from)));
+        // A step from before the clock was set would overwrite the wrong period on the followers.
+        let since_start = |at: Second| at.max(state.source_since);
+        let series = open.map(|(id, entry)| (id, entry.series.since(from).retimed(since_start)));
         let batch = Batch::new(state.known_until, series, REPORT_BYTES);
         drop(state);
         batch.encode()
@@ -155,7 +157,7 @@ impl ValueHistory {
             state.switch_to(Source::Leader(leader), now);
         }
         if let Some(batch) = batch.transpose()? {
-            if state.known_until > 0 && state.is_silent(batch.at) {
+            if state.known_until > 0 && batch.at.abs_diff(state.known_until) > MAX_SILENCE {
                 self.missed_reports.notify_one();
             }
             state.follow(batch, now);
@@ -221,7 +223,8 @@ impl ValueHistory {
 
 impl State {
     fn is_silent(&self, now: Second) -> bool {
-        now > self.known_until + MAX_SILENCE
+        // The leader's clock may be behind, so the arrival of its report counts too.
+        now > self.known_until.max(self.followed_at) + MAX_SILENCE
     }
 
     /// Ends all series where the former source left them.

@@ -48,6 +48,17 @@ fn replicas<const N: usize>() -> [ValueHistory; N] {
 }
 
 #[test]
+fn a_leader_whose_clock_is_behind_leaves_no_gap_at_the_end() {
+    let [first, second] = replicas();
+    record(&first, 0, 3);
+    second
+        .receive(leader(1), &first.report(), time(20))
+        .unwrap();
+    assert_eq!(shown(&second, 22), [(0, Some(3))]);
+    assert_eq!(shown(&second, 40).last().unwrap().1, None);
+}
+
+#[test]
 fn a_small_chart_has_few_points_with_the_peak_and_the_current_value() {
     let [history] = replicas();
     for second in 0..=1_000 {
