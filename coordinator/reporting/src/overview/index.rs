@@ -161,10 +161,13 @@ impl Index {
             return &self.searches[known].1;
         }
         let mut found = Listing::default();
-        for (id, standing) in &self.standings {
-            if filter.selects(&id.0, *standing) {
-                found.update(id, None, Some(*standing));
-            }
+        for id in self.all.rows(filter.namespace.as_deref()) {
+            let standing = self.standings.get(id).copied();
+            found.update(
+                id,
+                None,
+                standing.filter(|standing| filter.selects(&id.0, *standing)),
+            );
         }
         if self.searches.len() == MAX_SEARCHES {
             self.searches.remove(0);

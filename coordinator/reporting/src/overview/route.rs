@@ -72,6 +72,8 @@ impl RouteState {
             Health::Failing
         } else if self.is_scaled && !self.pods.iter().any(|pod| pod.is_active()) {
             Health::Idle
+        } else if self.is_scaled && pods::count_ready(&self.pods) == 0 {
+            Health::Warning
         } else {
             Health::Healthy
         }

@@ -45,7 +45,8 @@ fn narrow(jobs: i64) -> Option<i32> {
 
 impl JobRound {
     pub(super) fn sample(&self) -> Sample {
-        let is_read = self.triggers.iter().any(|(_, _, reading)| reading.is_ok());
+        let is_read = !self.triggers.is_empty()
+            && self.triggers.iter().all(|(_, _, reading)| reading.is_ok());
         Sample {
             demand: is_read.then_some(self.needed as f64),
             wanted: narrow(self.running + self.decision.create),
