@@ -187,6 +187,11 @@ impl Coordinator {
             let answer = route.fetch(pod, proxied, forwarded, timeout).await;
             match answer.and_then(|(status, body)| parse_pod_response(status, body, &token)) {
                 Ok(body) => return Ok(body),
+                // It says more than the silence of another replica.
+                Err(error) if matches!(&error, CliError::Server { reason, .. } if reason == "Forbidden") =>
+                {
+                    first_error = Some(error);
+                }
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }

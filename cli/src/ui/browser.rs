@@ -45,20 +45,27 @@ pub(super) async fn open(link: &str) -> io::Result<()> {
 
 fn program() -> Option<OsString> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-    variable("BROWSER").or_else(|| match std::env::consts::OS {
-        "macos" => Some("open".into()),
-        "windows" => Some("explorer".into()),
-        _ => variable("DISPLAY")
-            .or(variable("WAYLAND_DISPLAY"))
-            .map(|_| "xdg-open".into()),
-    })
+    // A list or a template is left to xdg-open.
+    let is_program =
+        |value: &OsString| cfg!(windows) || !value.to_string_lossy().contains([':', '%']);
+    variable("BROWSER")
+        .filter(is_program)
+        .or_else(|| match std::env::consts::OS {
+            "macos" => Some("open".into()),
+            "windows" => Some("explorer".into()),
+            _ => variable("DISPLAY")
+                .or(variable("WAYLAND_DISPLAY"))
+                .map(|_| "xdg-open".into()),
+        })
 }
 
 fn redirect_file(link: &str) -> io::Result<TempPath> {
+    // Ubuntu's browsers are snaps, which have a /tmp of their own.
+    let home = std::env::home_dir().filter(|home| home.join("snap").is_dir());
     let mut file = tempfile::Builder::new()
         .prefix("neap-ui-")
         .suffix(".html")
-        .tempfile()?;
+        .tempfile_in(home.unwrap_or_else(std::env::temp_dir))?;
     writeln!(
         file,
         r#"<!DOCTYPE html><title>Neap</title><meta http-equiv="refresh" content="0;url={link}"><a href="{link}">Open Neap</a>"#

@@ -45,6 +45,12 @@ function show(markup) {
   const template = document.createElement("template");
   template.innerHTML = markup;
   const focused = document.activeElement;
+  const failure = template.content.querySelector("#failure samp");
+  // The view of a failure would take the field away while the user types.
+  if (failure && focused?.id === "search") {
+    showOffline(`No result: ${failure.textContent}.`);
+    return;
+  }
   patchChildren(live, template.content);
   // An element loses the focus when it is moved.
   if (focused !== document.activeElement && (focused instanceof HTMLElement || focused instanceof SVGElement)) {

@@ -80,7 +80,7 @@ impl Loader {
     }
 
     async fn nodes(&self, filter: &Filter) -> Loaded {
-        let nodes = format!("/api/v1/top/nodes?limit={PAGE_SIZE}");
+        let nodes = format!("/api/v1/top/nodes?limit={PAGE_SIZE}&cached=true");
         let capacity = format!(
             "/api/v1/capacity{}",
             query(&[("namespace", &filter.namespace)])
@@ -129,7 +129,7 @@ impl Loader {
             details: reader.read(details)?,
             values: reader.read(values)?,
             // An invalid object has no decision, and `details` says so.
-            target: target.and_then(|target| reader.read(target).ok()),
+            target: target.and_then(|target| reader.read_part(target)),
         };
         Ok((Data::Object(Box::new(data)), reader.outdated))
     }
@@ -179,6 +179,18 @@ struct Reader {
 }
 
 impl Reader {
+    /// Reads an answer without which the view is still of use. If it is unavailable, the page says so.
+    fn read_part<T: DeserializeOwned>(&mut self, answer: Answer) -> Option<T> {
+        match self.read(answer) {
+            Err(Failure::Unavailable(error)) => {
+                let age = Duration::ZERO;
+                self.outdated.get_or_insert(Outdated { age, error });
+                None
+            }
+            result => result.ok(),
+        }
+    }
+
     fn read<T: DeserializeOwned>(&mut self, answer: Answer) -> Result<T, Failure> {
         let body = match (answer.last, answer.failure) {
             (Some((body, _)), None) => body,

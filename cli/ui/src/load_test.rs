@@ -9,7 +9,9 @@ use crate::source::fake::FakeSource;
 type Response = Result<Option<Value>, CliError>;
 
 fn working(_: &str) -> Response {
-    Ok(Some(json!({"matching": 7})))
+    Ok(Some(
+        json!({"matching": 7, "namespace": "shop", "name": "web"}),
+    ))
 }
 
 fn restarted(path: &str) -> Response {
@@ -74,6 +76,19 @@ impl Setup {
             .filter(|path| path.contains(part))
             .count()
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_without_its_decision_is_shown_with_the_reason() {
+    let setup = Setup::new(|path| {
+        if path.contains("/targets/") {
+            unreachable(path)
+        } else {
+            working(path)
+        }
+    });
+    let outdated = setup.load(object("web")).await.unwrap().unwrap();
+    assert!(outdated.error.contains("refused"), "{}", outdated.error);
 }
 
 #[tokio::test(start_paused = true)]

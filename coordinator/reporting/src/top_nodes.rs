@@ -35,7 +35,7 @@ impl NodeRanking {
         now: BootTime,
         query: &TopQuery,
     ) -> Top<NodeUsage> {
-        if query.has_names() || query.limit > MAX_ROWS {
+        if !query.cached || query.has_names() || query.limit > MAX_ROWS {
             return top::nodes(store, now, query);
         }
         self.answers.get((query.order, query.limit), now, || {

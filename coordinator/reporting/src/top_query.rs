@@ -29,6 +29,8 @@ pub(super) struct TopQuery {
     selector: Selector,
     pub(super) order: Order,
     pub(super) limit: usize,
+    /// Whether a recent answer is good enough.
+    pub(super) cached: bool,
 }
 
 impl TopQuery {
@@ -37,13 +39,13 @@ impl TopQuery {
         self.namespace.as_deref()
     }
 
-    /// Parses the parameters `namespace`, `names` (separated by commas), `selector`, `sort` and `limit`.
+    /// Parses the parameters `namespace`, `names` (separated by commas), `selector`, `sort`, `limit` and `cached`.
     ///
     /// # Errors
     /// The message names the parameter, its value and what is allowed.
     pub(super) fn parse(parameters: &HashMap<String, String>) -> Result<Self, String> {
         let get = |name: &str| parameters.get(name).map(String::as_str);
-        const KNOWN: [&str; 5] = ["namespace", "names", "selector", "sort", "limit"];
+        const KNOWN: [&str; 6] = ["namespace", "names", "selector", "sort", "limit", "cached"];
         if let Some(unknown) = parameters
             .keys()
             .find(|name| !KNOWN.contains(&name.as_str()))
@@ -74,6 +76,10 @@ impl TopQuery {
                     format!("limit: {text:?} is not allowed; allowed: 1 to {MAX_LIMIT}")
                 })?,
         };
+        let cached = get("cached").unwrap_or("false");
+        let cached = cached
+            .parse()
+            .map_err(|_| format!("cached: {cached:?} is not allowed; allowed: true, false"))?;
         let selector = get("selector").unwrap_or_default();
         let names = get("names").unwrap_or_default();
         Ok(Self {
@@ -86,6 +92,7 @@ impl TopQuery {
             selector: selector.parse().map_err(|error| format!("{error}"))?,
             order,
             limit,
+            cached,
         })
     }
 

@@ -327,12 +327,14 @@ fn a_short_list_of_nodes_is_reused_for_a_while() {
     };
     let _agents = [add("a", 1), add("b", 3), add("c", 2)];
     let ranking = crate::top_nodes::NodeRanking::default();
-    let query = query(&[("sort", "memory"), ("limit", "2")]);
+    let fresh = query(&[("sort", "memory"), ("limit", "2")]);
+    let query = query(&[("sort", "memory"), ("limit", "2"), ("cached", "true")]);
     let first = ranking.top(&store, at(1), &query);
     assert_eq!(first, nodes(&store, at(1), &query));
     assert_eq!((&*first.items[0].name, first.omitted), ("b", 1));
 
     let _busiest = add("d", 9);
+    assert_eq!(ranking.top(&store, at(1), &fresh).items[0].name, "d");
     assert_eq!(ranking.top(&store, at(1), &query), first);
     assert_eq!(ranking.top(&store, at(2), &query).items[0].name, "d");
 }

@@ -116,6 +116,8 @@ impl List<'_> {
                         thead { tr { th { "Health" } th { "Name" } th { "Now" } (counts_head) th { "Last 15 minutes" } } }
                         tbody { @for row in &self.data.rows { (self.row(row, counts(row))) } }
                     }
+                } @else if self.data.as_of.is_none() {
+                    (parts::not_reported())
                 } @else if *self.filter == unfiltered {
                     (nothing)
                 } @else {

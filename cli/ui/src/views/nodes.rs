@@ -97,7 +97,9 @@ fn capacity(capacity: &Capacity) -> Markup {
     let head = html! { th { "Pods that request" } @for (name, meaning) in COLUMNS { th.number title=(meaning) { (name) } } };
     let listed = capacity.policies.len();
     let body = html! {
-        @if listed == 0 {
+        @if listed == 0 && capacity.as_of.is_none() {
+            (parts::not_reported())
+        } @else if listed == 0 {
             (parts::empty("No CapacityPolicies", html! { "With one, Neap requests nodes before replicas need them." }))
         } @else {
             (parts::table("CapacityPolicies", head, html! { @for one in &capacity.policies { (policy(one)) } }))

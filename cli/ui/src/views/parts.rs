@@ -91,3 +91,11 @@ pub(super) fn pressure(percent: Option<f64>) -> Markup {
         }
     }
 }
+
+/// Stands for a list that may be empty only because its replica has just started.
+pub(super) fn not_reported() -> Markup {
+    empty(
+        "Not known yet",
+        html! { "Waiting for a report of the leader." },
+    )
+}

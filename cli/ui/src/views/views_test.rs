@@ -128,7 +128,11 @@ fn equal_replicas_of_a_failing_target_are_no_agreement() {
 
 #[test]
 fn an_empty_view_says_why_it_is_empty() {
-    let nothing = list(json!({}));
+    assert_has(
+        &render("/", &[], Ok(&list(json!({}))), None),
+        "Not known yet",
+    );
+    let nothing = list(json!({"asOf": {"leader": "1.1", "ageMillis": 0}}));
     assert_has(
         &render("/", &[], Ok(&nothing), None),
         "Nothing scales here yet",
