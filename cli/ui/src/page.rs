@@ -4,12 +4,10 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use maud::Markup;
 use neap_reporting::answers::overview::{Capacity, Overview, RowDetails};
 use neap_reporting::answers::{NodeUsage, TargetDetails, Top, Values};
 
 use crate::location::Location;
-use crate::views::layout;
 
 /// One view at one time.
 pub(crate) struct Page<'a> {
@@ -68,16 +66,6 @@ pub(crate) struct Outdated {
 }
 
 impl Page<'_> {
-    /// Returns the whole document.
-    pub(crate) fn document(&self) -> Markup {
-        layout::document(self)
-    }
-
-    /// Returns the children of `#live`, which the script refreshes.
-    pub(crate) fn live(&self) -> Markup {
-        layout::live(self)
-    }
-
     /// Returns the link to a location.
     pub(crate) fn link(&self, to: &impl Display) -> String {
         format!("{}{to}", self.base.trim_end_matches('/'))

@@ -15,8 +15,8 @@ use tokio::sync::watch;
 
 use crate::answers::overview::{Health, Kind};
 use crate::answers::{ColdStart, Sample, TargetDetails, TargetSummary};
+use crate::health;
 use crate::history::{DecisionRow, History, LoggedDecision};
-use crate::overview::health_of;
 use crate::report_replica::TargetRow;
 use crate::trigger_summary::summarize_triggers;
 
@@ -87,7 +87,7 @@ impl DecisionLog {
         let now = self.clock.wall();
         let decision = Arc::new(LoggedDecision::new(now, evaluation, is_scaled));
         let mut state = self.state.lock();
-        let entry = state.set_health(key, health_of(&evaluation.explanation));
+        let entry = state.set_health(key, health::of_decision(&evaluation.explanation));
         let previous = entry.latest.as_ref().map(|latest| latest.desired);
         *entry = TargetEntry {
             latest: Some(decision.clone()),

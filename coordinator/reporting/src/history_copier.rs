@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::history::{Reader, copy};
+use crate::history::copy;
 use crate::http::HttpState;
+use crate::peer_reader::Reader;
 use crate::values;
 
 /// Interval between checks whether this replica has joined the cluster.

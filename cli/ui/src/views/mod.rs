@@ -4,7 +4,7 @@
 
 mod chart;
 mod explanation;
-pub(crate) mod layout;
+mod layout;
 mod list;
 mod nodes;
 mod object;
@@ -13,6 +13,22 @@ mod pods;
 mod step;
 mod text;
 mod why_not;
+
+use maud::Markup;
+
+use crate::page::Page;
+
+impl Page<'_> {
+    /// Returns the whole document.
+    pub(crate) fn document(&self) -> Markup {
+        layout::document(self)
+    }
+
+    /// Returns the children of `#live`, which the script refreshes.
+    pub(crate) fn live(&self) -> Markup {
+        layout::live(self)
+    }
+}
 
 #[cfg(test)]
 mod views_test;

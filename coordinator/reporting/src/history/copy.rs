@@ -16,8 +16,8 @@ use serde_json::value::RawValue;
 use super::decision::DecisionRow;
 use super::gaps::Gaps;
 use super::memory::{History, MAX_BYTES};
-use super::reader::{BoxError, Reader, unexpected};
 use crate::answers::{Decision, TargetDetails};
+use crate::peer_reader::{BoxError, Reader, unexpected};
 
 /// Time without progress after which the copy is given up if no replica answers. A closed port must not stop a rolling
 /// update for ever.

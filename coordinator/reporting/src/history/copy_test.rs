@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::answers::Gap;
 use crate::golden;
-use crate::history::reader::TIMEOUT;
+use crate::peer_reader::TIMEOUT;
 
 /// Starts a fake replica and returns its address. It first answers with the codes in `failures`, from the last one.
 async fn replica(answers: BTreeMap<String, Value>, failures: Vec<StatusCode>) -> String {

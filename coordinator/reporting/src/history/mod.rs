@@ -11,7 +11,6 @@ mod gaps;
 #[cfg(test)]
 mod golden_test;
 mod memory;
-mod reader;
 mod segments;
 mod store;
 
@@ -20,5 +19,4 @@ pub(crate) use copy::copy;
 pub(crate) use copy::tests::{SkippingClock, serve};
 pub(crate) use decision::{DecisionRow, LoggedDecision};
 pub use memory::History;
-pub(crate) use reader::{BoxError, Reader, unexpected};
 pub use store::HistoryStore;

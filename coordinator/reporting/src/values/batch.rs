@@ -14,7 +14,7 @@ const MAX_DELAY: u64 = 30;
 
 /// The series of several objects.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Batch {
+pub(crate) struct Batch {
     /// The sender's time.
     pub(super) at: Second,
     /// Whether further rows were left out because of the size.
@@ -57,7 +57,7 @@ impl Batch {
         batch
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         // Cannot fail: the batch is plain data and the buffer grows.
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }

@@ -7,11 +7,12 @@ use http::StatusCode;
 use neap_units::ObjectKey;
 
 use super::batch::Batch;
-use super::http::PAGES;
 use super::store::PAGE_BYTES;
 use super::{ValueHistory, second_of};
-use crate::history::{BoxError, Reader, unexpected};
+use crate::peer_reader::{BoxError, Reader, unexpected};
 
+/// Where other replicas get the pages of a copy.
+pub(crate) const PAGES: &str = "/api/v1/values";
 /// Time without progress after which a replica is given up. It may be down.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time after which no further page is read, whatever the progress.

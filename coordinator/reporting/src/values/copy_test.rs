@@ -9,12 +9,12 @@ use axum::extract::Query;
 use axum::routing::get;
 use neap_units::clock::{BootClock, BootTime, ManualClock};
 
-use super::super::http::parse_after;
 use super::super::series::tests::sample;
 use super::super::store::tests::{leader, time};
 use super::*;
 use crate::answers::overview::Kind;
 use crate::history::{SkippingClock, serve};
+use crate::http::values::parse_after;
 
 const NOW: u32 = 200;
 

@@ -6,21 +6,20 @@
 mod batch;
 mod copy;
 mod demand;
-mod http;
 mod reading;
 mod series;
 mod store;
 mod table;
 
-pub(crate) use copy::copy;
-pub(crate) use http::routes;
+pub(crate) use copy::{PAGES, copy};
+pub(crate) use store::CHART_SECONDS;
 pub use store::ValueHistory;
 
 /// Wall clock time, in seconds since the epoch.
 type Second = u32;
 
 /// Time for which values are kept, in seconds.
-const DAY: u32 = 24 * 3_600;
+pub(crate) const DAY: u32 = 24 * 3_600;
 
 fn second_of(time: jiff::Timestamp) -> Second {
     // Leaves room to add any width of a step.

@@ -28,7 +28,7 @@ const REPORT_BYTES: usize = 8 << 20;
 /// Size of one page of a copy, in bytes.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// Period of a small chart, in seconds.
-pub(super) const CHART_SECONDS: u32 = 900;
+pub(crate) const CHART_SECONDS: u32 = 900;
 /// Width of its steps, in seconds.
 const CHART_RESOLUTION: u32 = 30;
 
@@ -166,7 +166,7 @@ impl ValueHistory {
     }
 
     /// Returns the whole series of the objects that follow `after`, in one namespace or in all.
-    pub(super) fn page(
+    pub(crate) fn page(
         &self,
         namespace: Option<&str>,
         after: Option<ObjectKey>,

@@ -11,11 +11,11 @@ use neap_units::ObjectKey;
 use super::remedy::{advice, problem};
 use super::sentence::{Reasons, other_owner};
 use super::words::{brief, count};
-use super::{health, pods, route};
-use crate::HttpState;
+use super::{pods, route};
 use crate::answers::Decision;
 use crate::answers::overview::{Change, Health, Kind, Problem, Related, Row, RowDetails};
 use crate::history::{DecisionRow, LoggedDecision};
+use crate::{HttpState, health};
 
 /// Time for which the changes of an object are not described again, unless there is a new one.
 const CHANGES_LIFETIME: Duration = Duration::from_secs(600);

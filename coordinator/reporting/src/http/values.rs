@@ -9,14 +9,10 @@ use axum::response::Json;
 use axum::routing::get;
 use neap_units::ObjectKey;
 
-use super::DAY;
-use super::store::CHART_SECONDS;
 use crate::answers::Values;
 use crate::http::HttpState;
 use crate::http_access::Refusal;
-
-/// Where other replicas get the pages of a copy.
-pub(super) const PAGES: &str = "/api/v1/values";
+use crate::values::{CHART_SECONDS, DAY, PAGES};
 
 /// Returns the routes below `/api/v1/values`.
 pub(crate) fn routes() -> Router<HttpState> {
@@ -70,7 +66,7 @@ fn parse_seconds(text: &str) -> Result<u32, Refusal> {
     })
 }
 
-pub(super) fn parse_after(text: &str) -> Result<ObjectKey, Refusal> {
+pub(crate) fn parse_after(text: &str) -> Result<ObjectKey, Refusal> {
     let key = text
         .split_once('/')
         .map(|(namespace, name)| ObjectKey::new(namespace, name));

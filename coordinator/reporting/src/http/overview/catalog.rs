@@ -13,10 +13,10 @@ use tokio::sync::watch;
 
 use super::handlers::Memos;
 use super::index::{Index, Standing};
+use super::route;
 use super::scaled_job::{JobRound, JobState};
-use super::{health, route};
 use crate::answers::overview::{Health, Kind, RowDetails};
-use crate::{History, HttpState};
+use crate::{History, HttpState, health};
 
 /// Interval at which changes are applied while nobody asks, so that the first request finds few.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use hyper_util::rt::TokioExecutor;
 use neap_units::clock::Clock;
 
 /// Time limit for one answer. The other replica may wait 9 s for the API server to check the token.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) type BoxError = Box<dyn Error + Send + Sync>;
 

@@ -5,7 +5,6 @@
 
 mod catalog;
 mod handlers;
-mod health;
 mod index;
 mod pods;
 mod query;
@@ -18,5 +17,4 @@ mod words;
 
 pub use catalog::Catalog;
 pub(crate) use handlers::routes;
-pub(crate) use health::of_decision as health_of;
 pub use scaled_job::{JobRound, JobState};

@@ -1,5 +1,8 @@
 //! The HTTP port: metrics, probes and the read-only API.
 
+pub(crate) mod overview;
+pub(crate) mod values;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,13 +23,13 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
+use self::overview::Catalog;
 use crate::answers::{
     AsOf, DroppedPoints, Leader, Member, NodeCounts, Status, TargetDetails, TargetList, WatchState,
 };
 use crate::decision_log::DecisionLog;
 use crate::http_access::{HttpAccess, Refusal};
 use crate::metrics::Metrics;
-use crate::overview::Catalog;
 use crate::report_replica::ReportReplica;
 use crate::target_list::target_list;
 use crate::top;
@@ -71,8 +74,8 @@ pub fn router(state: HttpState) -> Router {
         .route("/api/v1/targets", get(targets))
         .route("/api/v1/targets/{namespace}/{name}", get(target))
         .route("/api/v1/top/{resource}", get(top))
-        .merge(crate::overview::routes())
-        .merge(crate::values::routes())
+        .merge(overview::routes())
+        .merge(values::routes())
         .with_state(state)
 }
 

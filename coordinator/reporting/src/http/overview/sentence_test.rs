@@ -9,7 +9,7 @@ use neap_units::MilliValue;
 
 use super::*;
 use crate::answers::overview::Health;
-use crate::overview::health_of;
+use crate::health;
 
 /// A workload with one replica for every 10 messages, and at most 8.
 struct Worker {
@@ -82,7 +82,7 @@ fn sentence(evaluation: &Evaluation, owner: &Owner, age: u64) -> String {
 fn row(evaluation: &Evaluation) -> String {
     format!(
         "{:?} {}",
-        health_of(&evaluation.explanation),
+        health::of_decision(&evaluation.explanation),
         sentence(evaluation, &Owner::Neap, 0)
     )
 }
@@ -171,7 +171,7 @@ fn a_failing_trigger_is_a_problem_and_an_unread_one_is_not() {
         "Failing Runs 3 replicas: the rabbitmq trigger fails (connection refused), which blocks scaling down."
     );
     let asleep = Worker::new(0).read(Reading::Failed(refused));
-    assert_eq!(health_of(&asleep.explanation), Health::Failing);
+    assert_eq!(health::of_decision(&asleep.explanation), Health::Failing);
 }
 
 #[test]

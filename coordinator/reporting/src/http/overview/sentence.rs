@@ -10,8 +10,8 @@ use neap_engine::{
 };
 use neap_units::Timestamp;
 
-use super::health::{demand, demand_beyond_maximum, error_of, is_unread, missed_goal};
 use super::words::{brief, count, number, time_left, without_hpa_context};
+use crate::health::{demand, demand_beyond_maximum, error_of, is_unread, missed_goal};
 
 const NO_DEMAND: &str = "no trigger is active";
 

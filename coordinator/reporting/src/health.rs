@@ -39,7 +39,7 @@ pub(crate) fn of_decision(why: &Explanation) -> Health {
 }
 
 /// Corrects the health of a decision by who owns the target.
-pub(super) fn with_owner(decided: Health, owner: &Owner) -> Health {
+pub(crate) fn with_owner(decided: Health, owner: &Owner) -> Health {
     match owner {
         Owner::Paused { .. } if decided != Health::Failing => Health::Paused,
         Owner::LeftoverHpa(_) | Owner::ScaledObject { .. } => decided.min(Health::Warning),
@@ -48,7 +48,7 @@ pub(super) fn with_owner(decided: Health, owner: &Owner) -> Health {
 }
 
 /// Returns whether another autoscaler sets the replicas.
-pub(super) fn is_observed(owner: &Owner) -> bool {
+pub(crate) fn is_observed(owner: &Owner) -> bool {
     matches!(
         owner,
         Owner::Keda(_) | Owner::Hpa { .. } | Owner::LeftoverHpa(_)
@@ -56,7 +56,7 @@ pub(super) fn is_observed(owner: &Owner) -> bool {
 }
 
 /// Returns why a trigger fails.
-pub(super) fn error_of(trigger: &TriggerExplanation) -> Option<&str> {
+pub(crate) fn error_of(trigger: &TriggerExplanation) -> Option<&str> {
     match &trigger.outcome {
         _ if is_unread(trigger) => None,
         TriggerOutcome::Failed { message, .. } | TriggerOutcome::Fallback { message, .. } => {
@@ -68,7 +68,7 @@ pub(super) fn error_of(trigger: &TriggerExplanation) -> Option<&str> {
 }
 
 /// Returns whether a trigger only waits for its first reading, as all do after a failover.
-pub(super) fn is_unread(trigger: &TriggerExplanation) -> bool {
+pub(crate) fn is_unread(trigger: &TriggerExplanation) -> bool {
     let TriggerOutcome::Failed { message, .. } = &trigger.outcome else {
         return false;
     };
@@ -83,13 +83,13 @@ pub(super) fn is_unread(trigger: &TriggerExplanation) -> bool {
 }
 
 /// Returns why the goal for the wait in a queue cannot be met.
-pub(super) fn missed_goal(why: &Explanation) -> Option<&'static str> {
+pub(crate) fn missed_goal(why: &Explanation) -> Option<&'static str> {
     let (status, _, message) = why.goal_status()?.condition();
     (status == ConditionStatus::False).then_some(message)
 }
 
 /// Returns the replicas that the triggers ask for, and the index of the leading one unless that is the formula.
-pub(super) fn demand(why: &Explanation) -> Option<(i32, Option<usize>)> {
+pub(crate) fn demand(why: &Explanation) -> Option<(i32, Option<usize>)> {
     why.steps.iter().find_map(|step| match step {
         Step::Aggregated { replicas, trigger } => Some((*replicas, *trigger)),
         _ => None,
@@ -97,7 +97,7 @@ pub(super) fn demand(why: &Explanation) -> Option<(i32, Option<usize>)> {
 }
 
 /// Returns the demand if the maximum cuts it. A peak that only the stabilization window remembers does not count.
-pub(super) fn demand_beyond_maximum(why: &Explanation) -> Option<i32> {
+pub(crate) fn demand_beyond_maximum(why: &Explanation) -> Option<i32> {
     let (needed, _) = demand(why)?;
     let is_cut =
         |step: &Step| matches!(step, Step::Clamped { side: Bound::Max, to, .. } if needed > *to);
