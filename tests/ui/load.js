@@ -7,7 +7,9 @@ const { inBrowser, row, rows, shows, soon, startNeap } = require("./lib");
 const { LEADER_PID, NEAP_SERVER, NEAP_TOKEN, QUEUES, TARGETS } = process.env;
 const FIRST_VIEWS = 5;
 const CHANGES_PER_VIEW = 10;
-const CPU_ROUNDS = 7;
+const CPU_ROUNDS = 31;
+// Of 31 values, the 21st smallest is above the true median with a probability of 96 %.
+const CPU_BOUND_RANK = 21;
 // A round takes over 10 s, so the leader draws the small charts again in each window of the overview.
 const CPU_WINDOW_MS = 3500;
 
@@ -96,9 +98,12 @@ async function measureCpu(page, link) {
     rounds.push(round);
   }
   // The median leaves out the windows in which all schedules are evaluated, once a minute.
-  const cpu = (view) => median(rounds.map((round) => round[view]));
-  figure("leader_cpu", cpu("none"), "percent");
-  for (const view of ["overview", "target"]) figure(`ui_leader_cpu_${view}`, cpu(view) - cpu("none"), "percent", 2);
+  figure("leader_cpu", median(rounds.map((round) => round.none)), "percent");
+  for (const view of ["overview", "target"]) {
+    const added = rounds.map((round) => round[view] - round.none).toSorted((a, b) => a - b);
+    figure(`ui_leader_cpu_${view}`, median(added), "percent", 2);
+    figure(`ui_leader_cpu_${view}_bound`, added[CPU_BOUND_RANK - 1], "percent", 2);
+  }
 }
 
 inBrowser(async (page) => {
