@@ -101,6 +101,8 @@ const tests = {
       await shows(page, "#cold-start", /\d\s?m?s/);
     });
     await audit(page, "woken");
+    await page.locator("#changes a", { hasText: /0\D+1/ }).first().click();
+    await shows(page, "#explanation", /\d\s*in total/);
   },
 
   async "a click on a change explains it, and the explanation has a link"(page, shop) {

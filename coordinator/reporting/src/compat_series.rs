@@ -1,7 +1,9 @@
 //! Values of the metrics that KEDA and kube-state-metrics would have, from one report.
 
 use neap_cluster::Owner;
-use neap_engine::{ConditionStatus, ConditionType, Evaluation, TriggerExplanation, TriggerOutcome};
+use neap_engine::{
+    ConditionStatus, ConditionType, Evaluation, MetricValue, TriggerExplanation, TriggerOutcome,
+};
 
 use crate::metrics::{HPA_CONDITIONS, TargetSeries, TriggerSeries, scaler_name, typed_number};
 use crate::status::{Report, Verdict};
@@ -33,7 +35,11 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
                 .active
                 .or(spec.scaling_modifiers.is_none().then_some(true)),
             compared: match &why.outcome {
-                TriggerOutcome::Proposed(proposal) => Some((proposal.value, proposal.target)),
+                TriggerOutcome::Proposed(proposal) => {
+                    // Queries join value and target by the label with their type.
+                    let at_zero = proposal.total_at_zero().map(MetricValue::Average);
+                    Some((at_zero.unwrap_or(proposal.value), proposal.target))
+                }
                 _ => None,
             },
         });

@@ -93,7 +93,7 @@ pub enum TriggerOutcome {
 pub struct Proposal {
     /// Proposed replicas.
     pub replicas: i32,
-    /// Current value of the metric.
+    /// Current value of the metric. Without replicas to average over, it is the total.
     pub value: MetricValue,
     /// Target value.
     pub target: MetricValue,
@@ -108,6 +108,23 @@ pub struct Proposal {
     /// Whether a number overflowed and was replaced by the largest or smallest possible one. The HPA's
     /// arithmetic wraps instead.
     pub saturated: bool,
+}
+
+impl Proposal {
+    /// Returns the total, if there were no replicas to average it over.
+    #[must_use]
+    pub fn total_at_zero(&self) -> Option<MilliValue> {
+        match (self.value, self.target) {
+            (MetricValue::Value(total), MetricValue::Average(_)) => Some(total),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the value or the replicas overflowed. An average over no replicas always does, but is not shown.
+    #[must_use]
+    pub fn shows_overflow(&self) -> bool {
+        self.saturated && (self.total_at_zero().is_none() || self.replicas == i32::MAX)
+    }
 }
 
 /// A metric's current or target value.

@@ -169,7 +169,7 @@ impl fmt::Display for Proposal {
         if self.raised_by_floor.is_some() {
             f.write_str(" (minimum for the arrival rate)")?;
         }
-        if self.saturated {
+        if self.shows_overflow() {
             f.write_str(" (a number overflowed and was limited)")?;
         }
         Ok(())

@@ -135,6 +135,7 @@ fn proposed(proposal: &Proposal) -> Markup {
     html! {
         td.number {
             @if let Some(value) = &value { (value) } @else { "–" small { "no replicas to average" } }
+            @if proposal.total_at_zero().is_some() { small { "in total" } }
             @for (count, group) in groups { @if count > 0 { small { (text::count(count as usize, "pod")) " " (group) } } }
         }
         td.number { (or_dash(text::metric(proposal.target))) }
@@ -142,7 +143,7 @@ fn proposed(proposal: &Proposal) -> Markup {
             b { (proposal.replicas) }
             @if proposal.within_tolerance { small { "within the tolerance" } }
             @if proposal.raised_by_floor.is_some() { small { "for the arrival rate" } }
-            @if proposal.saturated && value.is_some() { small { "a number overflowed" } }
+            @if proposal.shows_overflow() && value.is_some() { small { "a number overflowed" } }
         }
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn number(value: f64) -> String {
     ((value * factor).round() / factor).to_string()
 }
 
-/// Formats the value or target of a trigger. An average over no replicas has none.
+/// Formats the value or target of a trigger. In the history of earlier releases, an average over no replicas has none.
 pub(super) fn metric(value: MetricValue) -> Option<String> {
     match value {
         MetricValue::Average(MilliValue::MAX) => None,

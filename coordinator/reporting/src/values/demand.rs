@@ -55,7 +55,7 @@ impl Sample {
 fn of_proposal(proposal: &Proposal, replicas: Replicas) -> Demand {
     let (value, measured) = match proposal.value {
         MetricValue::Utilization(percent) => (Some(percent.into()), replicas.ready),
-        // The engine's average over no replicas. As a point, it would flatten the chart.
+        // An overflow. As a point, it would flatten the chart.
         MetricValue::Average(MilliValue::MAX) => (None, replicas.current),
         MetricValue::Average(value) => (Some(value.as_f64()), replicas.current),
         MetricValue::Value(value) => (Some(value.as_f64()), replicas.ready),
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_average_over_no_replicas_is_no_value() {
+    fn an_overflow_is_no_value() {
         let mut outcome = proposed(25, 3);
         if let TriggerOutcome::Proposed(proposal) = &mut outcome {
             proposal.value = MetricValue::Average(MilliValue::MAX);

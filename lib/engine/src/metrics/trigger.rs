@@ -220,11 +220,11 @@ fn compute_value(
         }
         ValueTarget::AverageValue(target) => {
             let calculation = average_replicas(replicas.status, value, target, tolerances);
-            (
-                calculation,
-                MetricValue::Average(calculation.usage),
-                MetricValue::Average(target),
-            )
+            let value = match replicas.status {
+                0 => MetricValue::Value(value),
+                _ => MetricValue::Average(calculation.usage),
+            };
+            (calculation, value, MetricValue::Average(target))
         }
     };
     Ok(ComputedTrigger {

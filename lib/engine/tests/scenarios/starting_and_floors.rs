@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::{at, cpu, of_pods, per_pod, pod, samples, spec, units, value};
+use crate::support::{at, cpu, external, of_pods, per_pod, pod, samples, spec, units, value};
 use neap_engine::{
-    CapacityFloor, DecisionState, Evaluation, MetricSpec, NextCause, Observation, Pod, PodPhase,
-    PodReadings, Proposal, Reading, Ready, ReadyStatus, Resource, Sample, ScalingSpec,
+    CapacityFloor, DecisionState, Evaluation, FirstStep, MetricSpec, NextCause, Observation, Pod,
+    PodPhase, PodReadings, Proposal, Reading, Ready, ReadyStatus, Resource, Sample, ScalingSpec,
     TriggerOutcome, evaluate,
 };
 use neap_units::{MilliValue, Timestamp};
@@ -229,5 +229,19 @@ fn a_reading_of_the_wrong_kind_counts_as_failed() {
     assert_eq!(
         message,
         "failed to get cpu utilization: the reading does not fit the metric"
+    );
+}
+
+#[test]
+fn a_wake_from_zero_is_explained_with_the_total() {
+    let spec = ScalingSpec {
+        first_step: FirstStep::Value,
+        ..spec(vec![external("queue", 10)])
+    };
+    let (state, total) = (DecisionState::default(), [units(35)]);
+    let woken = evaluate_pods(&spec, &state, &[], value(&total, at(0)), at(0));
+    assert_eq!(
+        proposal(&woken).to_string(),
+        "35, target 10 (avg): proposes 4"
     );
 }
