@@ -48,7 +48,7 @@ impl HistoryCopier {
                 values::copy(values, &addresses, &reader),
             );
             loop {
-                values.missed_reports.notified().await;
+                values.needs_copy.notified().await;
                 values::copy(values, &self.other_members().await, &reader).await;
                 clock.sleep_until(clock.boottime() + COPY_INTERVAL).await;
             }

@@ -27,6 +27,12 @@ pub struct HttpAccess {
 #[derive(Debug)]
 pub(crate) struct Refusal(pub(crate) StatusCode, pub(crate) String);
 
+impl Refusal {
+    pub(crate) fn bad_request(reason: String) -> Self {
+        Self(StatusCode::BAD_REQUEST, reason)
+    }
+}
+
 impl HttpAccess {
     /// Admits users of ServiceAccount tokens that may read ScaledObjects. Without `identity`, admits everyone, as in
     /// `neap up`.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use axum::Router;
 use axum::extract::{Path, Query, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::Json;
 use axum::routing::get;
 use neap_units::ObjectKey;
@@ -29,7 +29,7 @@ async fn values(
     headers: HeaderMap,
 ) -> Result<Json<Values>, Refusal> {
     let _slot = state.access.admit(&headers, Some(&namespace)).await?;
-    let kind = kind.parse().map_err(bad_request)?;
+    let kind = kind.parse().map_err(Refusal::bad_request)?;
     let seconds = parameters
         .get("seconds")
         .map_or(Ok(CHART_SECONDS), |text| parse_seconds(text))?;
@@ -60,7 +60,7 @@ fn parse_seconds(text: &str) -> Result<u32, Refusal> {
         .ok()
         .filter(|seconds| (1..=DAY).contains(seconds));
     seconds.ok_or_else(|| {
-        bad_request(format!(
+        Refusal::bad_request(format!(
             "seconds: {text:?} is not allowed; allowed: 1 to {DAY}"
         ))
     })
@@ -71,12 +71,8 @@ pub(crate) fn parse_after(text: &str) -> Result<ObjectKey, Refusal> {
         .split_once('/')
         .map(|(namespace, name)| ObjectKey::new(namespace, name));
     key.ok_or_else(|| {
-        bad_request(format!(
+        Refusal::bad_request(format!(
             "after: {text:?} is not allowed; allowed: NAMESPACE/NAME"
         ))
     })
-}
-
-fn bad_request(reason: String) -> Refusal {
-    Refusal(StatusCode::BAD_REQUEST, reason)
 }

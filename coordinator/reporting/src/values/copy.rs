@@ -43,7 +43,7 @@ pub(crate) async fn copy(history: &ValueHistory, addresses: &[String], reader: &
     });
     let results = join_all(copies).await;
     if !results.is_empty() && results.iter().all(Result::is_err) {
-        history.missed_reports.notify_one();
+        history.needs_copy.notify_one();
     }
     history.set_awaits_copy(false);
 }

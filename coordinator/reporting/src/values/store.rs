@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use super::batch::Batch;
 use super::series::{Series, Step};
 use super::table::{Id, Table, Usage};
-use super::{Second, second_of, time_of};
+use super::{DAY, Second, second_of, time_of};
 use crate::answers::overview::Kind;
 use crate::answers::{Point, Sample, Values};
 
@@ -21,8 +21,6 @@ use crate::answers::{Point, Sample, Values};
 const MAX_SILENCE: u32 = 10;
 /// Seconds by which the last report of a leader may be processed after the first decision of the next.
 const MAX_OVERLAP: u32 = 2;
-/// An object that a leader has not recorded within these seconds was deleted before it led.
-const ORPHAN_AGE: u32 = 300;
 /// Size of the values in a report, in bytes. Further objects have a gap on the followers.
 const REPORT_BYTES: usize = 8 << 20;
 /// Size of one page of a copy, in bytes.
@@ -36,8 +34,8 @@ const CHART_RESOLUTION: u32 = 30;
 #[derive(Debug, Default)]
 pub struct ValueHistory {
     state: Mutex<State>,
-    /// Notified if steps may have been in no report that has arrived.
-    pub(crate) missed_reports: Notify,
+    /// Notified if steps may have been in no report that has arrived, or if a copy has failed.
+    pub(crate) needs_copy: Notify,
     awaits_copy: AtomicBool,
 }
 
@@ -158,7 +156,7 @@ impl ValueHistory {
         }
         if let Some(batch) = batch.transpose()? {
             if state.known_until > 0 && batch.at.abs_diff(state.known_until) > MAX_SILENCE {
-                self.missed_reports.notify_one();
+                self.needs_copy.notify_one();
             }
             state.follow(batch, now);
         }
@@ -279,13 +277,14 @@ impl State {
         }
     }
 
+    /// Drops the series that ended a day ago. Their objects may have been deleted while nobody led. That cannot be told
+    /// sooner, because a leader that cannot list objects records none.
     fn drop_orphans(&mut self, now: Second) {
-        if now >= self.source_since + ORPHAN_AGE {
-            let is_new = |step: Step| step.at + MAX_OVERLAP >= now;
-            self.table.retain(now, |_, entry| {
-                entry.is_open || entry.recorded.is_some_and(is_new)
-            });
-        }
+        let is_shown = |step: &Step| step.at + DAY > now;
+        self.table.retain(now, |_, entry| {
+            let last = entry.series.steps().last();
+            entry.is_open || last.into_iter().chain(&entry.recorded).any(is_shown)
+        });
     }
 }
 

@@ -1,7 +1,6 @@
 use futures::FutureExt;
 use neap_consensus::NodeId;
 
-use super::super::DAY;
 use super::super::series::tests::{START, sample};
 use super::*;
 
@@ -142,7 +141,7 @@ fn missed_reports_leave_a_gap_that_a_copy_fills() {
         record(&leader, second, second as i32 / 20);
         if [0, 8, 60].contains(&second) {
             report(&leader, 1, &follower, second);
-            let asks = follower.missed_reports.notified().now_or_never();
+            let asks = follower.needs_copy.notified().now_or_never();
             assert_eq!(asks.is_some(), second == 60);
         }
     }
@@ -155,7 +154,7 @@ fn missed_reports_leave_a_gap_that_a_copy_fills() {
 }
 
 #[test]
-fn values_are_dropped_with_their_object_even_if_no_leader_sees_the_deletion() {
+fn values_are_dropped_with_their_object_or_a_day_after_their_end() {
     let [first, second, third] = replicas();
     record(&first, 0, 1);
     report(&first, 1, &second, 0);
@@ -166,11 +165,12 @@ fn values_are_dropped_with_their_object_even_if_no_leader_sees_the_deletion() {
     record(&first, 2, 1);
     report(&first, 1, &second, 2);
     report(&first, 1, &third, 2);
-    for age in 0..=ORPHAN_AGE {
+    // The next leader records nothing: the object is gone, or the API server is down.
+    for age in [0, 600, DAY - 10, DAY] {
         report(&second, 2, &third, 5 + age);
         assert_eq!(
             [&second, &third].map(|replica| replica.usage().bytes > 0),
-            [age < ORPHAN_AGE; 2]
+            [age < DAY; 2]
         );
     }
 }

@@ -69,16 +69,12 @@ pub(crate) fn routes() -> Router<HttpState> {
         .route("/api/v1/capacity", get(capacity))
 }
 
-fn bad_request(reason: String) -> Refusal {
-    Refusal(StatusCode::BAD_REQUEST, reason)
-}
-
 async fn overview(
     State(http): State<HttpState>,
     Query(parameters): Query<HashMap<String, String>>,
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
-    let query = PageQuery::parse(&parameters).map_err(bad_request)?;
+    let query = PageQuery::parse(&parameters).map_err(Refusal::bad_request)?;
     let namespace = query.filter.namespace.as_deref();
     // No slot is held while the API server is asked.
     let of_all = tokio::time::timeout(ACCESS_WAIT, http.access.admit(&headers, None)).await;
@@ -152,7 +148,7 @@ async fn details(
     Path((kind, namespace, name)): Path<(String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
-    let kind: Kind = kind.parse().map_err(bad_request)?;
+    let kind: Kind = kind.parse().map_err(Refusal::bad_request)?;
     let slot = http.access.admit(&headers, Some(&namespace)).await?;
     let key = ObjectKey::new(namespace, name);
     let answer = move || {
