@@ -42,6 +42,10 @@ pub const REPLICA_SCHEDULE: &str = "neap.dev/replica-schedule";
 pub const GRADUAL_SCALE_TO_ZERO: &str = "neap.dev/gradual-scale-to-zero";
 /// Annotation of Neap: which pods scaling in removes. See [`ScaleIn`].
 pub const SCALE_IN: &str = "neap.dev/scale-in";
+/// Annotation of Neap: with `true`, the triggers are read and served as external metrics, and the target is not scaled.
+pub const METRICS_ONLY: &str = "neap.dev/metrics-only";
+/// Annotation of Neap on an HPA: Neap scales its target, with these two values of `selectPolicy`.
+pub const ADOPT: &str = "neap.dev/adopt";
 /// Annotation of Neap on a ScaledJob: the class of its ProvisioningRequests, or `none`.
 pub const PROVISIONING_CLASS: &str = "neap.dev/provisioning-class";
 /// Annotation that Neap sets on a ScaledJob: the number in the name of its last Job.

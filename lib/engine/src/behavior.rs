@@ -100,6 +100,23 @@ pub enum SelectPolicy {
     Disabled,
 }
 
+impl SelectPolicy {
+    /// Returns the name in manifests.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Max => "Max",
+            Self::Min => "Min",
+            Self::Disabled => "Disabled",
+        }
+    }
+
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let mut all = [Self::Max, Self::Min, Self::Disabled].into_iter();
+        all.find(|policy| policy.as_str() == name)
+    }
+}
+
 /// A limit of `value` pods or percent per `period`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScalingPolicy {

@@ -3,6 +3,7 @@
 //!
 //! ScaledObjects contain only its `behavior`. The whole spec is used for plain HPAs.
 
+mod adoption;
 mod metrics;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::behavior::{Behavior, PolicyKind, ScalingPolicy, ScalingRules, SelectPolicy};
 use crate::spec::{ScalingSpec, Settings, ZeroHandling};
+
+pub use adoption::{Adoption, SelectPolicies};
 
 /// `spec` of a HorizontalPodAutoscaler.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -287,11 +290,6 @@ impl HpaBehavior {
 impl HpaScalingRules {
     fn from_rules(rules: &ScalingRules) -> Self {
         let seconds = |duration: Duration| i32::try_from(duration.as_secs()).unwrap_or(i32::MAX);
-        let select_policy = match rules.select_policy {
-            SelectPolicy::Max => "Max",
-            SelectPolicy::Min => "Min",
-            SelectPolicy::Disabled => "Disabled",
-        };
         let policies = rules.policies.iter().map(|policy| HpaScalingPolicy {
             kind: match policy.kind {
                 PolicyKind::Pods => "Pods".to_owned(),
@@ -302,7 +300,7 @@ impl HpaScalingRules {
         });
         Self {
             stabilization_window_seconds: rules.stabilization_window.map(seconds),
-            select_policy: Some(select_policy.to_owned()),
+            select_policy: Some(rules.select_policy.as_str().to_owned()),
             policies: Some(policies.collect()),
             tolerance: None,
         }

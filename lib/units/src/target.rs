@@ -3,7 +3,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A ScaledObject by namespace and name. Each ScaledObject is one target of the decider.
+/// Marks the key of a plain HPA. No ScaledObject has a colon in its name, so stored keys need no field for the kind.
+const HPA_PREFIX: &str = "hpa:";
+
+/// An object by namespace and name. Each ScaledObject and each [plain HPA](Self::of_hpa) is one target of the decider.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ObjectKey {
     /// Namespace of the ScaledObject and of its workload.
@@ -20,11 +23,35 @@ impl ObjectKey {
             name: name.into(),
         }
     }
+
+    /// Creates the key that a plain HPA has among the targets.
+    pub fn of_hpa(namespace: impl Into<Arc<str>>, name: &str) -> Self {
+        Self::new(namespace, format!("{HPA_PREFIX}{name}"))
+    }
+
+    /// Returns the name of the HPA, if this is the key of one.
+    #[must_use]
+    pub fn hpa_name(&self) -> Option<&str> {
+        self.name.strip_prefix(HPA_PREFIX)
+    }
+
+    /// Returns whether this is the key of a plain HPA.
+    #[must_use]
+    pub fn is_hpa(&self) -> bool {
+        self.hpa_name().is_some()
+    }
+
+    /// Returns `metadata.name` of the object, whatever its kind.
+    #[must_use]
+    pub fn object_name(&self) -> &str {
+        self.hpa_name().unwrap_or(&self.name)
+    }
 }
 
 impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.namespace, self.name)
+        let kind = if self.is_hpa() { "hpa/" } else { "" };
+        write!(f, "{}/{kind}{}", self.namespace, self.object_name())
     }
 }
 

@@ -26,6 +26,7 @@ const SCALED_OBJECT: Kind = Kind {
         keys::HPA_EXCLUDED_LABELS,
         keys::HPA_OWNERSHIP_VALIDATION,
         keys::MAX_WAIT,
+        keys::METRICS_ONLY,
         keys::PAUSED,
         keys::PAUSED_REPLICAS,
         keys::PAUSED_SCALE_IN,
@@ -71,7 +72,12 @@ const POD: Kind = Kind {
     keys: &[keys::METRICS_LOOPBACK_PORTS, keys::METRICS_PATHS],
 };
 
-const KINDS: [Kind; 5] = [SCALED_OBJECT, SCALED_JOB, ROUTE, AUTHENTICATION, POD];
+const HPA: Kind = Kind {
+    name: "a HorizontalPodAutoscaler",
+    keys: &[keys::ADOPT],
+};
+
+const KINDS: [Kind; 6] = [SCALED_OBJECT, SCALED_JOB, ROUTE, AUTHENTICATION, POD, HPA];
 
 pub(super) fn of_scaled_object(object: &ScaledObject) -> Vec<Warning> {
     let mut owners = object.metadata.owner_references.iter().flatten();
