@@ -42,6 +42,7 @@ pub fn sample(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option<Pod
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
+        | Source::Adapter
         | Source::Invalid(_) => None,
     }
 }
@@ -82,6 +83,7 @@ pub fn covered_at(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
+        | Source::Adapter
         | Source::Invalid(_) => None,
     }
 }
@@ -308,6 +310,7 @@ fn required_signals(source: &Source) -> SignalSet {
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
+        | Source::Adapter
         | Source::Invalid(_) => SignalSet::EMPTY,
     }
 }
@@ -343,6 +346,7 @@ pub fn sampling_requests(source: &Source) -> Vec<(SamplingKind, Duration)> {
         | Source::Spool(_)
         | Source::Workload(_)
         | Source::Requests(_)
+        | Source::Adapter
         | Source::Invalid(_) => Vec::new(),
     }
 }

@@ -225,14 +225,19 @@ impl DecisionState {
         self.scaled_to_zero
     }
 
+    /// Takes over that status from the HPA controller.
+    pub fn set_scaled_to_zero(&mut self, status: bool) {
+        self.scaled_to_zero = Some(status);
+    }
+
     /// Returns the recommendations that stabilization can still need, in no particular order.
     #[must_use]
     pub fn recommendations(&self) -> &[Recommendation] {
         self.history.entries()
     }
 
-    /// Clears the history of recommendations and changes, which an HPA controller loses when it restarts. For
-    /// comparisons with the HPA only.
+    /// Clears the history of recommendations and changes, which an HPA controller loses when it restarts. The
+    /// stabilization windows then start from the current replicas.
     pub fn clear_history(&mut self) {
         self.history = History::default();
         self.noise_detector = None;

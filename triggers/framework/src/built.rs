@@ -203,6 +203,8 @@ pub enum Source {
     Requests(Requests),
     /// Metrics that pods expose, read by the agents.
     PodMetric(Arc<PodMetric>),
+    /// The custom or external metrics API. Only the metrics of a plain HPA have this source.
+    Adapter,
     /// None, because the trigger could not be built. Has the reason.
     Invalid(Arc<str>),
 }

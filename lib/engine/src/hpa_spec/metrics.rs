@@ -7,7 +7,8 @@ use crate::spec::{MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget
 
 impl HpaMetric {
     /// Converts the metric. `None` if its type or resource is not supported.
-    pub(super) fn to_trigger(&self) -> Option<TriggerSpec> {
+    #[must_use]
+    pub fn to_trigger(&self) -> Option<TriggerSpec> {
         let (metric_name, metric) = match self.kind.as_str() {
             "Resource" => resource_metric(self.resource.as_ref()?, false)?,
             "ContainerResource" => resource_metric(self.container_resource.as_ref()?, true)?,
