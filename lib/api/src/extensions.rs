@@ -89,6 +89,8 @@ impl Extensions {
             Ok(seconds) => Ok(Some(Duration::from_secs(seconds.get().into()))),
             Err(_) => Err("a whole number of seconds, 1 or more".to_owned()),
         };
+        // Only checked here: `is_metrics_only` has to answer for an invalid value too.
+        read(object, keys::METRICS_ONLY, flag, refusals);
         let replica_schedule = read(object, keys::REPLICA_SCHEDULE, schedule, refusals);
         refusals.extend(
             replica_schedule

@@ -46,6 +46,8 @@ pub const SCALE_IN: &str = "neap.dev/scale-in";
 pub const METRICS_ONLY: &str = "neap.dev/metrics-only";
 /// Annotation of Neap on an HPA: Neap scales its target, with these two values of `selectPolicy`.
 pub const ADOPT: &str = "neap.dev/adopt";
+/// Label of the HPAs that `neap handback` created for ScaledObjects.
+pub const HANDED_BACK: &str = "neap.dev/handed-back";
 /// Annotation of Neap on a ScaledJob: the class of its ProvisioningRequests, or `none`.
 pub const PROVISIONING_CLASS: &str = "neap.dev/provisioning-class";
 /// Annotation that Neap sets on a ScaledJob: the number in the name of its last Job.

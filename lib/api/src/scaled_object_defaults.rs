@@ -166,6 +166,12 @@ impl ScaledObject {
             .is_some_and(|v| v == "true")
     }
 
+    /// Returns whether the triggers are only served as external metrics. A misspelt value counts as true, so that it
+    /// does not cause scaling.
+    pub fn is_metrics_only(&self) -> bool {
+        self.has_true_annotation(keys::METRICS_ONLY)
+    }
+
     fn has_true_annotation(&self, key: &str) -> bool {
         keys::bool_annotation(self.metadata.annotations.as_ref(), key)
     }

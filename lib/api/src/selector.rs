@@ -146,6 +146,12 @@ impl Selector {
         self.0.iter().all(|requirement| requirement.matches(labels))
     }
 
+    /// Returns the requirements, all of which must be met.
+    #[must_use]
+    pub fn requirements(&self) -> &[Requirement] {
+        &self.0
+    }
+
     /// Returns whether the selector has no requirements.
     #[must_use]
     pub fn selects_everything(&self) -> bool {

@@ -61,7 +61,7 @@ pub fn scaled_object(
     let extensions = crate::Extensions::read(so, &mut refusals);
     scaling_modifiers::check(&so.spec, extensions.resources_in_formula, &mut refusals);
     behavior::check(&so.spec, &mut refusals);
-    pod_metrics::check_object(&so.spec, &mut refusals);
+    pod_metrics::check_object(so, &mut refusals);
     owners::check(so, surroundings, &mut refusals);
     if !request.dry_run {
         requests::check(so, surroundings, &mut refusals);

@@ -7,16 +7,17 @@ use crate::keys::TRANSFER_HPA_OWNERSHIP;
 use crate::scaled_object::ScaledObject;
 
 pub(super) fn check(so: &ScaledObject, surroundings: &Surroundings, refusals: &mut Vec<Refusal>) {
+    if so.is_metrics_only() {
+        return;
+    }
     let name = so.name_any();
     let kind = so.spec.scale_target_ref.group_version_kind();
     let target = so.spec.scale_target_ref.name.as_str();
     let hpa_name = so.hpa_name();
+    let others = surroundings.scaled_objects.iter();
+    let others = others.filter(|other| other.name != name && !other.is_metrics_only);
 
-    for other in surroundings
-        .scaled_objects
-        .iter()
-        .filter(|o| o.name != name)
-    {
+    for other in others.clone() {
         if other.target_name == target && other.target_kind == kind {
             refusals.push(Refusal::new(
                 Reason::OtherScaledObject,
@@ -30,11 +31,7 @@ pub(super) fn check(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
             ));
         }
     }
-    for other in surroundings
-        .scaled_objects
-        .iter()
-        .filter(|o| o.name != name)
-    {
+    for other in others {
         if other.hpa_name == hpa_name {
             refusals.push(Refusal::new(
                 Reason::OtherScaledObjectHpa,

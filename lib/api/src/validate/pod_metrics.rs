@@ -3,7 +3,7 @@
 use neap_formula::Formula;
 
 use super::{Reason, Refusal};
-use crate::scaled_object::ScaledObjectSpec;
+use crate::scaled_object::{ScaledObject, ScaledObjectSpec};
 use crate::trigger::{POD_METRIC, ScaleTrigger};
 
 /// Maximum number of `pod-metric` triggers in one object. Each is evaluated on all of its pods every second.
@@ -25,9 +25,13 @@ pub fn can_activate(spec: &ScaledObjectSpec) -> bool {
         .any(|trigger| !trigger.is_pod_local() && !trigger.reads_own_metrics() && counts(trigger))
 }
 
-pub(super) fn check_object(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
+pub(super) fn check_object(so: &ScaledObject, refusals: &mut Vec<Refusal>) {
+    let spec = &so.spec;
     check_triggers(&spec.triggers, refusals);
-    if !spec.triggers.iter().any(ScaleTrigger::reads_own_metrics) || can_activate(spec) {
+    if !spec.triggers.iter().any(ScaleTrigger::reads_own_metrics)
+        || can_activate(spec)
+        || so.is_metrics_only()
+    {
         return;
     }
     let (field, value, allowed) = if spec.min_replicas() < 1 {
@@ -106,7 +110,8 @@ mod tests {
     fn refused_fields(mut spec: Value) -> Vec<String> {
         spec["scaleTargetRef"] = json!({"name": "shop"});
         let mut refusals = Vec::new();
-        check_object(&serde_json::from_value(spec).unwrap(), &mut refusals);
+        let object = ScaledObject::new("shop", serde_json::from_value(spec).unwrap());
+        check_object(&object, &mut refusals);
         refusals.into_iter().map(|refusal| refusal.field).collect()
     }
 

@@ -85,7 +85,7 @@ fn missing_request(index: usize, trigger: &ScaleTrigger, container: &str) -> Ref
 pub fn never_from_zero(so: &ScaledObject) -> Option<Refusal> {
     let triggers = &so.spec.triggers;
     let can_activate = triggers.iter().any(|trigger| !trigger.is_pod_local());
-    if triggers.is_empty() || can_activate || so.spec.min_replicas() > 0 {
+    if triggers.is_empty() || can_activate || so.spec.min_replicas() > 0 || so.is_metrics_only() {
         return None;
     }
     let message = if so.spec.has_only_cpu_and_memory_triggers() {

@@ -73,6 +73,8 @@ pub struct ScaledObjectSummary {
     pub target_name: String,
     /// Custom or default name of its HPA.
     pub hpa_name: String,
+    /// Whether it only serves metrics, and so claims neither the target nor the HPA.
+    pub is_metrics_only: bool,
 }
 
 impl From<&ScaledObject> for ScaledObjectSummary {
@@ -82,6 +84,7 @@ impl From<&ScaledObject> for ScaledObjectSummary {
             target_kind: so.spec.scale_target_ref.group_version_kind(),
             target_name: so.spec.scale_target_ref.name.clone(),
             hpa_name: so.hpa_name(),
+            is_metrics_only: so.is_metrics_only(),
         }
     }
 }

@@ -74,7 +74,7 @@ const POD: Kind = Kind {
 
 const HPA: Kind = Kind {
     name: "a HorizontalPodAutoscaler",
-    keys: &[keys::ADOPT],
+    keys: &[keys::ADOPT, keys::HANDED_BACK],
 };
 
 const KINDS: [Kind; 6] = [SCALED_OBJECT, SCALED_JOB, ROUTE, AUTHENTICATION, POD, HPA];
