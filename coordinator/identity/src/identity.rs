@@ -20,7 +20,7 @@ use super::error::{CallerError, IdentityError, TokenError};
 use super::files::CertificateFiles;
 use super::jwks::SigningKeys;
 use super::local::{LocalAgent, LocalCredentials};
-use super::readers::{ReadError, Readers};
+use super::readers::{HPAS, ReadError, Readers, SCALED_OBJECTS};
 use super::renewal::{Renewal, Renewed, Source};
 use super::review::{ReviewOutcome, Reviewer};
 use super::token::{self, TokenPolicy};
@@ -250,6 +250,27 @@ impl Identity {
         token: &str,
         namespace: Option<&str>,
     ) -> Result<(), ReadError> {
+        self.check_access(token, SCALED_OBJECTS, namespace).await
+    }
+
+    /// Like [`check_reader`](Self::check_reader), for HorizontalPodAutoscalers.
+    ///
+    /// # Errors
+    /// [`ReadError`]. It never contains the token.
+    pub async fn check_hpa_reader(
+        &self,
+        token: &str,
+        namespace: Option<&str>,
+    ) -> Result<(), ReadError> {
+        self.check_access(token, HPAS, namespace).await
+    }
+
+    async fn check_access(
+        &self,
+        token: &str,
+        resource: &'static str,
+        namespace: Option<&str>,
+    ) -> Result<(), ReadError> {
         let Callers::Cluster(cluster) = &self.callers else {
             return Ok(());
         };
@@ -267,7 +288,10 @@ impl Identity {
                 }
             },
         };
-        cluster.readers.check(token, &user, namespace).await
+        cluster
+            .readers
+            .check(token, &user, resource, namespace)
+            .await
     }
 
     /// Asks the API server whether a verified token is still valid. Waits if too many reviews are pending.

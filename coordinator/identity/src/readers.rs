@@ -1,4 +1,4 @@
-//! Decides who may read the HTTP API: users of ServiceAccount tokens that may read ScaledObjects.
+//! Decides who may read the HTTP API: users of ServiceAccount tokens that may read ScaledObjects or HPAs.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,6 +14,10 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::review::request_review;
+
+/// The resources that the HTTP API shows, with their groups.
+pub(super) const SCALED_OBJECTS: &str = "scaledobjects.keda.sh";
+pub(super) const HPAS: &str = "horizontalpodautoscalers.autoscaling";
 
 /// Time for which a decision applies.
 const ALLOWED_FOR: Duration = Duration::from_secs(60);
@@ -38,11 +42,13 @@ pub enum ReadError {
     /// The token is missing or invalid.
     #[error("{0}")]
     Unauthenticated(String),
-    /// The user may not read ScaledObjects there.
-    #[error("{user} may not get scaledobjects.keda.sh in {place}")]
+    /// The user may not read these objects there.
+    #[error("{user} may not get {resource} in {place}")]
     Forbidden {
         /// The user.
         user: String,
+        /// The resource with its group.
+        resource: &'static str,
         /// The namespace, or all namespaces.
         place: String,
     },
@@ -70,6 +76,7 @@ struct Question {
     token: String,
     /// Namespace of the user's ServiceAccount.
     tenant: String,
+    resource: &'static str,
     /// The namespace that the user wants to read; `None` stands for all namespaces.
     namespace: Option<String>,
 }
@@ -105,7 +112,7 @@ impl Readers {
         }
     }
 
-    /// Checks that `user`, whose token this is, may read the ScaledObjects of `namespace`, or of all namespaces.
+    /// Checks that `user`, whose token this is, may read `resource` in `namespace`, or in all namespaces.
     ///
     /// The check continues if the caller gives up. Otherwise a client with a short timeout, such as Prometheus, would never
     /// be admitted while the API server is slower than that.
@@ -113,11 +120,13 @@ impl Readers {
         self: &Arc<Self>,
         token: &str,
         user: &str,
+        resource: &'static str,
         namespace: Option<&str>,
     ) -> Result<(), ReadError> {
         let question = Question {
             token: token.to_owned(),
             tenant: tenant_of(user).to_owned(),
+            resource,
             namespace: namespace.map(str::to_owned),
         };
         let known = self.decisions.lock().get(&question).cloned();
@@ -190,6 +199,8 @@ impl Readers {
         let user = self.user_of(&question.token).await?;
         let namespace = question.namespace.as_deref();
         let name = user.username.clone().unwrap_or_default();
+        let resource = question.resource;
+        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
         let review = SubjectAccessReview {
             spec: SubjectAccessReviewSpec {
                 user: user.username,
@@ -198,8 +209,8 @@ impl Readers {
                 extra: user.extra,
                 resource_attributes: Some(ResourceAttributes {
                     verb: Some("get".to_owned()),
-                    group: Some("keda.sh".to_owned()),
-                    resource: Some("scaledobjects".to_owned()),
+                    group: Some(group.to_owned()),
+                    resource: Some(plural.to_owned()),
                     // No namespace stands for all of them.
                     namespace: namespace.map(str::to_owned),
                     ..ResourceAttributes::default()
@@ -215,6 +226,7 @@ impl Readers {
         }
         Err(ReadError::Forbidden {
             user: name,
+            resource,
             place: match namespace {
                 Some(namespace) => format!("namespace {namespace}"),
                 None => "all namespaces".to_owned(),
@@ -310,51 +322,103 @@ mod tests {
     #[tokio::test]
     async fn a_check_continues_if_the_client_gives_up() {
         let (api, readers) = readers();
-        let check = readers.check("ann", USER, Some("shop"));
+        let check = readers.check("ann", USER, SCALED_OBJECTS, Some("shop"));
         assert_eq!(check.now_or_never(), None);
         api.asked(ACCESS, 1).await;
         while readers.decisions.lock().is_empty() {
             tokio::task::yield_now().await;
         }
-        assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+        assert_eq!(
+            readers
+                .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                .await,
+            Ok(())
+        );
         assert_eq!(api.count(ACCESS), 1);
     }
 
     #[tokio::test]
     async fn a_user_reads_where_it_may_get_scaled_objects() {
         let (_api, readers) = readers();
-        assert_eq!(readers.check("prometheus", USER, None).await, Ok(()));
-        assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+        assert_eq!(
+            readers
+                .check("prometheus", USER, SCALED_OBJECTS, None)
+                .await,
+            Ok(())
+        );
+        assert_eq!(
+            readers
+                .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                .await,
+            Ok(())
+        );
         for (namespace, place) in [(Some("bank"), "namespace bank"), (None, "all namespaces")] {
-            let error = readers.check("ann", USER, namespace).await.unwrap_err();
+            let error = readers
+                .check("ann", USER, SCALED_OBJECTS, namespace)
+                .await
+                .unwrap_err();
             let expected = format!("ann may not get scaledobjects.keda.sh in {place}");
             assert_eq!(error.to_string(), expected);
         }
-        let unknown = readers.check("stranger", USER, Some("shop")).await;
+        let unknown = readers
+            .check("stranger", USER, SCALED_OBJECTS, Some("shop"))
+            .await;
         assert!(matches!(unknown, Err(ReadError::Unauthenticated(_))));
+    }
+
+    #[tokio::test]
+    async fn the_right_to_read_scaled_objects_does_not_cover_hpas() {
+        let (api, readers) = readers();
+        let check = |resource| readers.check("ann", USER, resource, Some("shop"));
+        assert_eq!(check(SCALED_OBJECTS).await, Ok(()));
+        assert_eq!(
+            check(HPAS).await.unwrap_err().to_string(),
+            "ann may not get horizontalpodautoscalers.autoscaling in namespace shop"
+        );
+        assert_eq!(
+            api.last(ACCESS).body["spec"]["resourceAttributes"],
+            json!({"verb": "get", "group": "autoscaling", "resource": "horizontalpodautoscalers", "namespace": "shop"})
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_decision_is_repeated_after_a_minute_and_kept_while_the_api_server_is_down() {
         let (api, readers) = readers();
         for _ in 0..3 {
-            assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+            assert_eq!(
+                readers
+                    .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                    .await,
+                Ok(())
+            );
         }
         assert_eq!(api.count(ACCESS), 1);
         tokio::time::advance(ALLOWED_FOR).await;
-        assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+        assert_eq!(
+            readers
+                .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                .await,
+            Ok(())
+        );
         assert_eq!(api.count(ACCESS), 2);
         api.fail(TOKENS, 500);
         tokio::time::advance(ALLOWED_FOR).await;
         for _ in 0..3 {
-            assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+            assert_eq!(
+                readers
+                    .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                    .await,
+                Ok(())
+            );
         }
         assert_eq!(
             api.count(TOKENS),
             3,
             "an unreachable server delays one request"
         );
-        let unknown = readers.check("ann", USER, Some("bank")).await;
+        let unknown = readers
+            .check("ann", USER, SCALED_OBJECTS, Some("bank"))
+            .await;
         assert!(matches!(unknown, Err(ReadError::Unavailable(_))));
     }
 
@@ -368,7 +432,7 @@ mod tests {
             let readers = readers.clone();
             async move {
                 readers
-                    .check("stranger", HOSTILE, Some(&n.to_string()))
+                    .check("stranger", HOSTILE, SCALED_OBJECTS, Some(&n.to_string()))
                     .await
             }
         };
@@ -379,7 +443,12 @@ mod tests {
             tokio::task::yield_now().await;
         }
         let begin = Instant::now();
-        assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+        assert_eq!(
+            readers
+                .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                .await,
+            Ok(())
+        );
         let error = ask(0).await.unwrap_err().to_string();
         assert!(
             error.contains("at most 64 tokens of namespace hostile"),
@@ -395,14 +464,24 @@ mod tests {
     #[tokio::test]
     async fn users_of_one_namespace_do_not_replace_the_decisions_about_others() {
         let (api, readers) = readers();
-        assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+        assert_eq!(
+            readers
+                .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                .await,
+            Ok(())
+        );
         for n in 0..=MAX_DECISIONS {
             let namespace = n.to_string();
-            let refused = readers.check("stranger", HOSTILE, Some(&namespace));
+            let refused = readers.check("stranger", HOSTILE, SCALED_OBJECTS, Some(&namespace));
             assert!(refused.await.is_err());
         }
         assert_eq!(readers.decisions.lock().len(), MAX_DECISIONS);
-        assert_eq!(readers.check("ann", USER, Some("shop")).await, Ok(()));
+        assert_eq!(
+            readers
+                .check("ann", USER, SCALED_OBJECTS, Some("shop"))
+                .await,
+            Ok(())
+        );
         assert_eq!(api.count(ACCESS), 1);
     }
 }
