@@ -72,6 +72,7 @@ pub(crate) fn coverage(
     for key in cache.scaled_object_keys() {
         if let Some((_, candidates)) = namespaces.get_mut(&*key.namespace)
             && let Some(entry) = cache.scaled_object(&key)
+            && !entry.object.is_metrics_only()
         {
             candidates.push((key, entry, None));
         }

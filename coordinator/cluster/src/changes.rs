@@ -1,4 +1,4 @@
-//! Notifications about changed objects, per ScaledObject.
+//! Notifications about changed objects, per ScaledObject or plain HPA.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -20,7 +20,8 @@ impl ChangeSet {
     pub const TARGET: Self = Self(1 << 2);
     /// A pod changed that the target's selector or a registered selector matches.
     pub const PODS: Self = Self(1 << 3);
-    /// The owner of the target may have changed: an HPA, another ScaledObject or KEDA.
+    /// The owner of the target may have changed: an HPA, another ScaledObject or KEDA. For a plain HPA, also what
+    /// its conditions say.
     pub const OWNER: Self = Self(1 << 4);
     /// A TriggerAuthentication of the ScaledObject changed.
     pub const AUTH: Self = Self(1 << 5);

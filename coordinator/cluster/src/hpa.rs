@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::TargetId;
+use crate::{ScaledObjectEntry, TargetId};
 
 /// The cached fields of a HorizontalPodAutoscaler.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct HpaInfo {
     /// Namespace.
     pub namespace: Arc<str>,
@@ -25,6 +25,8 @@ pub struct HpaInfo {
     pub external_metrics_active: bool,
     /// It has a deletion timestamp.
     pub deleting: bool,
+    /// The HPA as a target of the decider. `None` if its ScaledObject explains it already.
+    pub plain: Option<ScaledObjectEntry>,
 }
 
 impl HpaInfo {
@@ -36,6 +38,14 @@ impl HpaInfo {
             && self.ownership_ignored == other.ownership_ignored
             && self.external_metrics_active == other.external_metrics_active
             && self.deleting == other.deleting
+            && self.plain == other.plain
+    }
+
+    /// Returns whether it has the annotation `neap.dev/adopt`, valid or not.
+    pub(crate) fn requests_adoption(&self) -> bool {
+        self.plain
+            .as_ref()
+            .is_some_and(|plain| !plain.is_observed())
     }
 }
 

@@ -4,7 +4,7 @@
 //! does in client-go. Reads are synchronous and return shared copies.
 //!
 //! The other interfaces are the [`Scaler`] (reads and writes replicas), the [`StatusWriter`] (writes status and events),
-//! the [`ConfigReader`] (reads Secrets and ConfigMaps), the [`UsageReader`] (reads `metrics.k8s.io`) and the
+//! the [`ConfigReader`] (reads Secrets and ConfigMaps), the [`UsageReader`] (reads the metrics APIs) and the
 //! [`BufferWriter`] (requests room for pods). This crate does not contain a Kubernetes client: `neap-kube` implements the
 //! interfaces for an API server, and `neap-local` for a folder of manifests.
 
@@ -13,6 +13,7 @@ mod capacity;
 mod changes;
 mod config_changes;
 mod config_reader;
+mod entry;
 mod expansion;
 mod fair_queue;
 mod fair_slots;
@@ -21,12 +22,14 @@ mod host_owners;
 mod hpa;
 mod interner;
 mod labels;
+mod metric_query;
 mod metrics_consent;
 mod node;
 mod object_source;
 mod owner;
 pub mod partial;
 mod pauses;
+mod plain_hpa;
 mod pod;
 mod pod_shape;
 mod pod_template;
@@ -49,9 +52,7 @@ mod watch_age;
 /// Field manager of all writes.
 pub const FIELD_MANAGER: &str = "neap";
 
-pub use cache::{
-    CachedAuthentication, ChangedRoutes, ClusterCache, ObjectCounts, ScaledObjectEntry, WatchAccess,
-};
+pub use cache::{CachedAuthentication, ChangedRoutes, ClusterCache, ObjectCounts, WatchAccess};
 pub use capacity::{
     AutoscalerReader, AutoscalerStatus, BufferId, BufferKind, BufferState, BufferWriter,
     CapacityBounds, CapacityObjects, DeletionCostWriter, DeletionCosts, NodeProtector, Nodes,
@@ -60,6 +61,7 @@ pub use capacity::{
 pub use changes::{ChangeReceiver, ChangeSet};
 pub use config_changes::{ConfigChanges, ConfigKey, ConfigKind};
 pub use config_reader::{ConfigData, ConfigReader, ReadError};
+pub use entry::ScaledObjectEntry;
 pub use expansion::expand_references;
 pub use fair_queue::FairQueue;
 pub use fair_slots::{FairSlot, FairSlots};
@@ -67,12 +69,14 @@ pub use heartbeat::Heartbeat;
 pub use host_owners::{HostOwners, RouteHosts};
 pub use hpa::{HpaInfo, RemovableHpa};
 pub use labels::Labels;
+pub use metric_query::{MetricItem, MetricQuery, MetricSubject};
 pub use metrics_consent::MetricsConsent;
 pub use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS};
 pub use node::{NodeInfo, PROTECTED_LABEL, PROTECTION_ANNOTATIONS};
 pub use object_source::{ObjectSource, SourceError};
 pub use owner::{KedaEvidence, KedaPresence, Owner};
 pub use pauses::ScalingPauses;
+pub use plain_hpa::PlainHpa;
 pub use pod::{
     Container, ContainerRole, PodInfo, PodOwner, PodPhase, PodSpec, Readiness, Requests,
     StartedContainer,

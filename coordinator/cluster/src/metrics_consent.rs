@@ -1,4 +1,4 @@
-//! What the annotations of a pod allow `pod-metric` triggers to read.
+//! What the annotations of a pod allow agents to read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,13 +8,17 @@ use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS};
 /// Maximum length of one of these annotations, bytes. A longer one allows nothing.
 const MAX_LENGTH: usize = 2_048;
 
-/// The values of [`METRICS_PATHS`] and [`METRICS_LOOPBACK_PORTS`].
+/// The values of [`METRICS_PATHS`] and [`METRICS_LOOPBACK_PORTS`], and of the annotations for Prometheus.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct MetricsConsent {
     /// The paths.
     pub paths: Box<[Arc<str>]>,
     /// The ports. Items that are not a number allow nothing.
     pub loopback_ports: Box<[u16]>,
+    /// The value of `prometheus.io/port`. It says where the metrics are, and allows nothing.
+    pub prometheus_port: Option<Arc<str>>,
+    /// The same for `prometheus.io/path`.
+    pub prometheus_path: Option<Arc<str>>,
 }
 
 impl MetricsConsent {
@@ -27,11 +31,17 @@ impl MetricsConsent {
             let items = list.into_iter().flat_map(|list| list.split(','));
             items.map(str::trim).filter(|item| !item.is_empty())
         };
+        let text = |name: &str| {
+            let text = annotations.get(name)?.trim();
+            (!text.is_empty()).then(|| Arc::from(&text[..text.floor_char_boundary(MAX_LENGTH)]))
+        };
         Self {
             paths: items(METRICS_PATHS).map(Arc::from).collect(),
             loopback_ports: items(METRICS_LOOPBACK_PORTS)
                 .filter_map(|port| port.parse().ok())
                 .collect(),
+            prometheus_port: text("prometheus.io/port"),
+            prometheus_path: text("prometheus.io/path"),
         }
     }
 }

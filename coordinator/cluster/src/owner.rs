@@ -1,4 +1,4 @@
-//! Determines who scales a target: Neap, KEDA, an HPA, another ScaledObject or, during a pause, nobody.
+//! Determines who scales a target: Neap, KEDA, an HPA, another ScaledObject or nobody.
 
 use std::fmt;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub enum KedaEvidence {
     },
 }
 
-/// Who scales the target of a ScaledObject.
+/// Who scales the target of a ScaledObject or of a plain HPA.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
     /// Neap.
@@ -62,7 +62,7 @@ pub enum Owner {
     /// An HPA that has to be deleted first. Then the owner is Neap. Either KEDA created the HPA for this ScaledObject
     /// and no longer runs, or an annotation of the ScaledObject transfers the ownership.
     LeftoverHpa(RemovableHpa),
-    /// Another HPA. Neap evaluates the ScaledObject and does not scale the target.
+    /// An HPA: another one, or the plain HPA itself if Neap has not adopted it. Neap evaluates and does not scale.
     Hpa {
         /// Name of the HPA.
         name: Arc<str>,
@@ -78,6 +78,8 @@ pub enum Owner {
         /// A sentence with the reason.
         reason: Arc<str>,
     },
+    /// Not this ScaledObject: it only serves metrics, and leaves the target to others.
+    MetricsOnly,
 }
 
 impl Owner {
@@ -86,7 +88,8 @@ impl Owner {
         matches!(self, Self::Neap)
     }
 
-    /// Returns the kind of owner for the HTTP API: `neap`, `keda`, `leftoverHpa`, `hpa`, `scaledObject` or `paused`.
+    /// Returns the kind of owner for the HTTP API: `neap`, `keda`, `leftoverHpa`, `hpa`, `scaledObject`, `paused` or
+    /// `metricsOnly`.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Neap => "neap",
@@ -95,13 +98,14 @@ impl Owner {
             Self::Hpa { .. } => "hpa",
             Self::ScaledObject { .. } => "scaledObject",
             Self::Paused { .. } => "paused",
+            Self::MetricsOnly => "metricsOnly",
         }
     }
 
     /// Returns the name of the HPA or ScaledObject that owns the target. Returns `None` for the other owners.
     pub fn name(&self) -> Option<&Arc<str>> {
         match self {
-            Self::Neap | Self::Keda(_) | Self::Paused { .. } => None,
+            Self::Neap | Self::Keda(_) | Self::Paused { .. } | Self::MetricsOnly => None,
             Self::LeftoverHpa(hpa) => Some(&hpa.name),
             Self::Hpa { name } | Self::ScaledObject { name } => Some(name),
         }
@@ -130,6 +134,7 @@ impl fmt::Display for Owner {
             Self::Hpa { name } => write!(f, "the HPA '{name}'"),
             Self::ScaledObject { name } => write!(f, "the ScaledObject '{name}'"),
             Self::Paused { reason } => write!(f, "nobody: {reason}"),
+            Self::MetricsOnly => f.write_str("nobody: the ScaledObject only serves metrics"),
         }
     }
 }
@@ -141,8 +146,17 @@ pub(crate) struct Claim {
     pub(crate) uid: Arc<str>,
     pub(crate) created: Option<jiff::Timestamp>,
     pub(crate) deleting: bool,
+    pub(crate) is_metrics_only: bool,
     /// Name of the HPA whose ownership an annotation transfers to the ScaledObject.
     pub(crate) transferred_hpa: Option<Arc<str>>,
+}
+
+impl Claim {
+    /// Returns whether KEDA created `hpa` for this ScaledObject.
+    fn is_parent_of(&self, hpa: &HpaInfo) -> bool {
+        let parent = hpa.scaled_object.as_ref();
+        parent.is_some_and(|(_, uid)| *uid == self.uid)
+    }
 }
 
 /// Determines who owns the target of `claim`, apart from pauses. `claims` and `hpas` are all ScaledObjects and HPAs
@@ -154,12 +168,22 @@ pub(crate) fn owner_of<'a>(
     claims: impl Iterator<Item = &'a Claim>,
     hpas: impl Iterator<Item = &'a HpaInfo>,
     keda: &KedaPresence,
+    serves_external_metrics: bool,
 ) -> Owner {
     if let KedaPresence::Running { namespace } = keda {
         return Owner::Keda(KedaEvidence::Lease {
             namespace: namespace.clone(),
         });
     }
+    let evidence_of = |hpa| keda_evidence(hpa, keda, serves_external_metrics);
+    if claim.is_metrics_only {
+        // KEDA does not know the annotation.
+        let evidence = hpas
+            .filter(|hpa| claim.is_parent_of(hpa))
+            .find_map(evidence_of);
+        return evidence.map_or(Owner::MetricsOnly, Owner::Keda);
+    }
+    let claims = claims.filter(|other| !other.is_metrics_only);
     // A ScaledObject that is being deleted comes last.
     let rank = |claim: &Claim| (claim.deleting, claim.created, claim.key.name.clone());
     let oldest = claims.min_by_key(|other| rank(other));
@@ -174,26 +198,19 @@ pub(crate) fn owner_of<'a>(
     let keda_may_run = *keda == KedaPresence::Unknown;
     let mut removable = None;
     for hpa in hpas {
-        let created_for_claim = hpa
-            .scaled_object
-            .as_ref()
-            .is_some_and(|(_, uid)| *uid == claim.uid);
-        // Without leader election, a running KEDA has no Lease. If it has stopped, the status of its HPAs can be outdated for
-        // hours: each query of a metric takes a minute, and the HPA controller has few workers.
-        if created_for_claim && hpa.external_metrics_active && *keda != KedaPresence::Stopped {
-            return Owner::Keda(KedaEvidence::ExternalMetrics {
-                hpa: hpa.name.clone(),
-            });
+        let created_for_claim = claim.is_parent_of(hpa);
+        if created_for_claim && let Some(evidence) = evidence_of(hpa) {
+            return Owner::Keda(evidence);
         }
-        if created_for_claim && keda_may_run {
-            return Owner::Keda(KedaEvidence::Hpa {
-                hpa: hpa.name.clone(),
-            });
-        }
-        let is_transferred = claim.transferred_hpa.as_ref() == Some(&hpa.name);
-        if created_for_claim || (is_transferred && !keda_may_run) {
+        let is_removable = if created_for_claim {
+            // Whoever has annotated it wants to keep it.
+            !hpa.requests_adoption()
+        } else {
+            claim.transferred_hpa.as_ref() == Some(&hpa.name) && !keda_may_run
+        };
+        if is_removable {
             removable = Some(hpa);
-        } else if !hpa.ownership_ignored {
+        } else if created_for_claim || !hpa.ownership_ignored {
             return Owner::Hpa {
                 name: hpa.name.clone(),
             };
@@ -209,6 +226,22 @@ pub(crate) fn owner_of<'a>(
     }
 }
 
+/// Returns how an HPA that KEDA created shows that KEDA may still run.
+fn keda_evidence(
+    hpa: &HpaInfo,
+    keda: &KedaPresence,
+    serves_external_metrics: bool,
+) -> Option<KedaEvidence> {
+    let is_served_by_keda = hpa.external_metrics_active && !serves_external_metrics;
+    let hpa = hpa.name.clone();
+    // Without leader election, a running KEDA has no Lease. If it has stopped, the status of its HPAs can be outdated for
+    // hours: each query of a metric takes a minute, and the HPA controller has few workers.
+    if is_served_by_keda && *keda != KedaPresence::Stopped {
+        return Some(KedaEvidence::ExternalMetrics { hpa });
+    }
+    (*keda == KedaPresence::Unknown).then_some(KedaEvidence::Hpa { hpa })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -221,6 +254,7 @@ mod tests {
             uid: format!("uid-{name}").into(),
             created: Some(jiff::Timestamp::from_second(second).unwrap()),
             deleting: false,
+            is_metrics_only: false,
             transferred_hpa: None,
         }
     }
@@ -236,11 +270,18 @@ mod tests {
             ownership_ignored: false,
             external_metrics_active: false,
             deleting: false,
+            plain: None,
         }
     }
 
     fn owner(of: &Claim, claims: &[&Claim], hpas: &[&HpaInfo], keda: &KedaPresence) -> Owner {
-        owner_of(of, claims.iter().copied(), hpas.iter().copied(), keda)
+        owner_of(
+            of,
+            claims.iter().copied(),
+            hpas.iter().copied(),
+            keda,
+            false,
+        )
     }
 
     #[test]

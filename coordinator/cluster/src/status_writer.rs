@@ -17,12 +17,12 @@ pub enum EventSeverity {
     Warning,
 }
 
-/// An event about a ScaledObject.
+/// An event about a ScaledObject or a plain HPA.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventRecord {
-    /// The ScaledObject.
+    /// The object. For an HPA, this is [`ObjectKey::of_hpa`].
     pub regarding: ObjectKey,
-    /// UID of the ScaledObject. `kubectl describe` finds events by it.
+    /// UID of the object. `kubectl describe` finds events by it.
     pub uid: String,
     /// Type of the event.
     pub severity: EventSeverity,

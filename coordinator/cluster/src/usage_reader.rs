@@ -1,13 +1,13 @@
-//! The interface that reads the usage of pods from the resource metrics API, `metrics.k8s.io`.
+//! The interface that reads the metrics APIs: the usage of pods from `metrics.k8s.io`, and the metrics of adapters.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_units::MilliValue;
 
-use crate::Selector;
+use crate::{MetricItem, MetricQuery, Selector};
 
-/// Reads what another server, such as metrics-server, has measured. It replaces the agent of pods that have none.
+/// Reads what another server, such as metrics-server or an adapter, has measured.
 pub trait UsageReader: Send + Sync {
     /// Returns the usage of the pods of `namespace` that `selector` matches. Pods whose usage is unknown are absent.
     ///
@@ -20,6 +20,18 @@ pub trait UsageReader: Send + Sync {
         namespace: &'a str,
         selector: &'a Selector,
     ) -> BoxFuture<'a, Result<Vec<PodUsage>, UsageError>>;
+
+    /// Returns the values of a custom or external metric in `namespace`, under the same limits. `pods` selects those of the
+    /// HPA's target.
+    ///
+    /// # Errors
+    /// A text that says what failed and what to do.
+    fn metric<'a>(
+        &'a self,
+        namespace: &'a str,
+        pods: &'a Selector,
+        query: &'a MetricQuery,
+    ) -> BoxFuture<'a, Result<Vec<MetricItem>, String>>;
 }
 
 /// The usage of one pod.

@@ -5,6 +5,7 @@
 //!
 //! Only this crate, `neap-identity` and the `neap` command use the Kubernetes client.
 
+mod adapter_reader;
 mod api_server_probe;
 mod authentication_controller;
 mod bypass_slices;
@@ -15,6 +16,7 @@ mod event;
 mod finalizer_remover;
 mod leader_labeler;
 mod lifecycle_events;
+mod metrics_request;
 mod node_labels;
 mod object_page;
 mod retry_after;

@@ -42,7 +42,7 @@ const MERGE_PATCH: &str = "application/merge-patch+json";
 const APPLY_PATCH: &str = "application/apply-patch+yaml";
 const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
-/// Receives each Event, whether or not the API server accepts it.
+/// Receives each Event that is not about an HPA, whether or not the API server accepts it.
 pub trait EventObserver: Send + Sync {
     /// Called with an Event about an object of this kind. It must not block.
     fn observe(&self, kind: &str, event: &EventRecord, time: jiff::Timestamp);
@@ -251,7 +251,7 @@ impl KubeStatusWriter {
                 api_version,
                 kind,
                 namespace: &record.regarding.namespace,
-                name: &record.regarding.name,
+                name: record.regarding.object_name(),
                 uid: Some(&record.uid),
             },
             pod_name: &self.pod_name,
@@ -261,7 +261,9 @@ impl KubeStatusWriter {
             note: &record.note,
             warning: record.severity == EventSeverity::Warning,
         };
-        if let Some(observer) = &self.observer {
+        if let Some(observer) = &self.observer
+            && !record.regarding.is_hpa()
+        {
             observer.observe(kind, record, event.time);
         }
         let request = Request::post(event.path()).header(CONTENT_TYPE, JSON);
@@ -353,6 +355,9 @@ impl StatusWriter for KubeStatusWriter {
         status: &'a Value,
     ) -> BoxFuture<'a, Result<(), StatusError>> {
         Box::pin(async move {
+            if key.is_hpa() {
+                return Ok(());
+            }
             let path = format!("{}/status", scaled_object_path(key));
             self.patch(&path, json!({"status": status})).await?;
             Ok(())
@@ -363,11 +368,21 @@ impl StatusWriter for KubeStatusWriter {
         &'a self,
         record: &'a EventRecord,
     ) -> BoxFuture<'a, Result<(), StatusError>> {
-        Box::pin(self.create_event_about("keda.sh/v1alpha1", "ScaledObject", record))
+        let (api_version, kind) = if record.regarding.is_hpa() {
+            ("autoscaling/v2", "HorizontalPodAutoscaler")
+        } else {
+            ("keda.sh/v1alpha1", "ScaledObject")
+        };
+        Box::pin(self.create_event_about(api_version, kind, record))
     }
 
     fn set_finalizer<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), StatusError>> {
-        Box::pin(async move { self.set_keda_finalizer(&scaled_object_path(key)).await })
+        Box::pin(async move {
+            if key.is_hpa() {
+                return Ok(());
+            }
+            self.set_keda_finalizer(&scaled_object_path(key)).await
+        })
     }
 
     fn check_deletion<'a>(&'a self, _: &'a ObjectKey) -> BoxFuture<'a, Result<(), StatusError>> {
@@ -379,6 +394,9 @@ impl StatusWriter for KubeStatusWriter {
         key: &'a ObjectKey,
     ) -> BoxFuture<'a, Result<(), StatusError>> {
         Box::pin(async move {
+            if key.is_hpa() {
+                return Ok(());
+            }
             self.check_definition("scaledobjects.keda.sh").await?;
             self.remove_keda_finalizer(&scaled_object_path(key)).await
         })

@@ -260,3 +260,30 @@ async fn the_finalizer_is_added_to_those_of_other_controllers() {
     let patches = server.all(&Method::PATCH).len();
     assert_eq!(patches, 1, "not while the object is being deleted");
 }
+
+#[tokio::test]
+async fn an_hpa_gets_events_and_nothing_else() {
+    const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/shop/events";
+    let (server, status_writer) = status_writer();
+    let key = ObjectKey::of_hpa("shop", "web");
+    status_writer.patch_status(&key, &json!({})).await.unwrap();
+    status_writer.set_finalizer(&key).await.unwrap();
+    status_writer.remove_finalizer(&key).await.unwrap();
+    assert!(server.all(&Method::GET).is_empty() && server.all(&Method::PATCH).is_empty());
+
+    server.post(EVENTS, json!({}));
+    let event = EventRecord {
+        regarding: key,
+        uid: "u-1".into(),
+        severity: EventSeverity::Normal,
+        reason: "SuccessfulRescale".into(),
+        note: "New size: 2".into(),
+    };
+    status_writer.create_event(&event).await.unwrap();
+    let body = server.last(EVENTS).body;
+    assert_eq!(body["metadata"]["generateName"], "web-");
+    assert_eq!(
+        body["regarding"],
+        json!({"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "namespace": "shop", "name": "web", "uid": "u-1"})
+    );
+}

@@ -4,32 +4,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::StatusCode;
-use http_body_util::{BodyExt, Limited};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Client;
-use kube::api::{ListParams, Request};
-use kube::client::Body;
-use neap_cluster::{ContainerUsage, PodUsage, Selector, UsageError, UsageReader};
+use neap_cluster::{
+    ContainerUsage, MetricItem, MetricQuery, PodUsage, Selector, UsageError, UsageReader,
+};
 use neap_units::clock::{BootTime, Clock};
 use neap_units::{Quantity, parse_go_duration};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Mutex;
+
+use crate::adapter_reader::AdapterReader;
+use crate::metrics_request::{RequestError, escape, get, in_time};
 
 /// The version that the HPA reads.
 const API: &str = "/apis/metrics.k8s.io/v1beta1";
 const API_SERVICE: &str = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.metrics.k8s.io";
-/// Time limit of one call, with all its requests.
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum size of a response. A pod has about 700 bytes, most of them labels.
-const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// Time for which it is remembered who serves the API.
 const SERVER_KNOWN_FOR: Duration = Duration::from_secs(30);
 
-/// Reads `metrics.k8s.io` through the API server.
+/// Reads the metrics APIs through the API server.
 pub struct KubeUsageReader {
+    adapters: AdapterReader,
     client: Client,
     clock: Arc<dyn Clock>,
     own_service: Option<(String, String)>,
@@ -75,6 +72,7 @@ impl KubeUsageReader {
         own_service: Option<(String, String)>,
     ) -> Self {
         Self {
+            adapters: AdapterReader::new(client.clone(), clock.clone()),
             client,
             clock,
             own_service,
@@ -90,9 +88,12 @@ impl KubeUsageReader {
         if self.is_served_by_neap().await? {
             return Err(UsageError::ServedByNeap);
         }
-        let params = ListParams::default().labels(&selector.to_string());
-        let request = Request::new(format!("{API}/namespaces/{namespace}/pods")).list(&params);
-        let list: PodMetricsList = self.send(request.map_err(unavailable)?).await?;
+        let selector = selector.to_string();
+        let url = format!(
+            "{API}/namespaces/{namespace}/pods?labelSelector={}",
+            escape(&selector)
+        );
+        let list: PodMetricsList = get(&self.client, &url).await?;
         Ok(list
             .items
             .into_iter()
@@ -114,37 +115,15 @@ impl KubeUsageReader {
         {
             return Ok(is_own);
         }
-        let request = http::Request::get(API_SERVICE).body(Vec::new());
-        let object: Value = match self.send(request.map_err(unavailable)?).await {
+        let object: Value = match get(&self.client, API_SERVICE).await {
             // The missing right is not that to list pods.
-            Err(UsageError::Forbidden(reason)) => return Err(unavailable(reason)),
+            Err(RequestError::Forbidden(reason)) => return Err(UsageError::Unavailable(reason)),
             result => result?,
         };
         let service = &object["spec"]["service"];
         let is_own = service["namespace"] == *namespace && service["name"] == *name;
         *known = Some((is_own, now));
         Ok(is_own)
-    }
-
-    async fn send<T: DeserializeOwned>(
-        &self,
-        request: http::Request<Vec<u8>>,
-    ) -> Result<T, UsageError> {
-        let response = self.client.send(request.map(Body::from)).await;
-        let (parts, body) = response.map_err(unavailable)?.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-        let body = body.map_err(unavailable)?.to_bytes();
-        if parts.status.is_success() {
-            return serde_json::from_slice(&body).map_err(unavailable);
-        }
-        let status: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let message = status["message"].as_str();
-        let message = message.map_or_else(|| parts.status.to_string(), str::to_owned);
-        Err(match parts.status {
-            StatusCode::NOT_FOUND => UsageError::NotServed,
-            StatusCode::FORBIDDEN => UsageError::Forbidden(message),
-            _ => UsageError::Unavailable(message),
-        })
     }
 }
 
@@ -154,16 +133,27 @@ impl UsageReader for KubeUsageReader {
         namespace: &'a str,
         selector: &'a Selector,
     ) -> BoxFuture<'a, Result<Vec<PodUsage>, UsageError>> {
-        Box::pin(async move {
-            let result = tokio::time::timeout(TIMEOUT, self.read(namespace, selector)).await;
-            result
-                .map_err(|_| unavailable(format!("no response within {} s", TIMEOUT.as_secs())))?
-        })
+        Box::pin(async move { in_time(self.read(namespace, selector)).await? })
+    }
+
+    fn metric<'a>(
+        &'a self,
+        namespace: &'a str,
+        pods: &'a Selector,
+        query: &'a MetricQuery,
+    ) -> BoxFuture<'a, Result<Vec<MetricItem>, String>> {
+        Box::pin(self.adapters.read(namespace, pods, query))
     }
 }
 
-fn unavailable(reason: impl std::fmt::Display) -> UsageError {
-    UsageError::Unavailable(reason.to_string())
+impl From<RequestError> for UsageError {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::NotFound(_) => Self::NotServed,
+            RequestError::Forbidden(message) => Self::Forbidden(message),
+            RequestError::Other(message) => Self::Unavailable(message),
+        }
+    }
 }
 
 /// Returns `None` if it is unknown which time the values cover.

@@ -1,11 +1,13 @@
-//! Tests the reader of `metrics.k8s.io` against a fake API server.
+//! Tests the reader of the metrics APIs against a fake API server.
 
+use neap_cluster::MetricSubject;
 use neap_fakes::ApiServer;
 use neap_units::MilliValue;
 use neap_units::clock::ManualClock;
 use serde_json::json;
 
 use super::*;
+use crate::metrics_request::MAX_RESPONSE_BYTES;
 
 const PODS: &str = "/apis/metrics.k8s.io/v1beta1/namespaces/shop/pods";
 
@@ -95,4 +97,149 @@ async fn neap_never_asks_itself() {
     served_by("kube-system", "metrics-server");
     clock.advance(SERVER_KNOWN_FOR);
     assert_eq!(read(&reader).await, Ok(Vec::new()));
+}
+
+const CUSTOM: &str = "/apis/custom.metrics.k8s.io/v1beta2/namespaces/shop";
+const EXTERNAL: &str = "/apis/external.metrics.k8s.io/v1beta1/namespaces/shop";
+
+async fn read_metric(
+    reader: &KubeUsageReader,
+    name: &str,
+    subject: MetricSubject,
+) -> Result<Vec<MetricItem>, String> {
+    let query = MetricQuery {
+        name: name.into(),
+        selector: "verb=GET".parse().unwrap(),
+        subject,
+    };
+    reader
+        .metric("shop", &"app=web".parse().unwrap(), &query)
+        .await
+}
+
+fn object(api_version: &str, kind: &str, name: &str) -> MetricSubject {
+    MetricSubject::Object {
+        api_version: api_version.into(),
+        kind: kind.into(),
+        name: name.into(),
+    }
+}
+
+#[tokio::test]
+async fn each_kind_of_metric_is_read_at_the_path_of_the_controller() {
+    let (api, _, reader) = start(None);
+    for (path, plural, kind) in [
+        ("/api/v1", "services", "Service"),
+        ("/apis/net.io/v1", "ingresses", "Ingress"),
+    ] {
+        let resource = json!({"name": plural, "singularName": "", "kind": kind, "namespaced": true, "verbs": []});
+        api.get(path, json!({"groupVersion": "v1", "resources": [resource]}));
+    }
+    let preferred = json!({"groupVersion": "net.io/v1", "version": "v1"});
+    api.get(
+        "/apis/net.io",
+        json!({"name": "net.io", "versions": [], "preferredVersion": preferred}),
+    );
+    let series = "metricLabelSelector=verb%3DGET";
+    let of_pods = format!("labelSelector=app%3Dweb&{series}");
+    for (subject, base, path, query) in [
+        (
+            MetricSubject::External,
+            EXTERNAL,
+            "",
+            "labelSelector=verb%3DGET",
+        ),
+        (MetricSubject::Pods, CUSTOM, "/pods/*", of_pods.as_str()),
+        (
+            object("", "Service", "web"),
+            CUSTOM,
+            "/services/web",
+            series,
+        ),
+        (
+            object("net.io/v1beta1", "Ingress", "web"),
+            CUSTOM,
+            "/ingresses.net.io/web",
+            series,
+        ),
+        (
+            object("v1", "Namespace", "bank"),
+            CUSTOM,
+            "/metrics",
+            series,
+        ),
+    ] {
+        let path = format!("{base}{path}/a%7Cb%3F");
+        api.get(
+            &path,
+            json!({"items": [{"describedObject": {"name": "web"}, "value": "1500m"}]}),
+        );
+        let expected = MetricItem {
+            object: "web".into(),
+            value: MilliValue::new(1_500),
+        };
+        assert_eq!(
+            read_metric(&reader, "a|b?", subject).await,
+            Ok(vec![expected])
+        );
+        assert_eq!(api.last(&path).query, query);
+    }
+}
+
+#[tokio::test]
+async fn an_adapter_without_v1beta2_is_asked_for_it_once() {
+    let (api, _, reader) = start(None);
+    let path = format!("{CUSTOM}/pods/*/load");
+    api.get(&path.replace("v1beta2", "v1beta1"), json!({"items": []}));
+    for _ in 0..3 {
+        assert_eq!(
+            read_metric(&reader, "load", MetricSubject::Pods).await,
+            Ok(Vec::new())
+        );
+    }
+    assert_eq!(api.count(&path), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_names_and_bad_answers_of_an_adapter_are_errors() {
+    let (api, _, reader) = start(None);
+    for (name, subject, field) in [
+        ("../bank/load", MetricSubject::External, "metric.name"),
+        (
+            "load",
+            object("v1", "Service", ".."),
+            "describedObject.name",
+        ),
+        (
+            "load",
+            object("../v1", "Service", "web"),
+            "describedObject.apiVersion",
+        ),
+        (
+            "load",
+            object("v1", "Servise", "web"),
+            "describedObject.kind",
+        ),
+    ] {
+        let error = read_metric(&reader, name, subject).await.unwrap_err();
+        assert!(error.starts_with(field), "{error}");
+    }
+    let path = format!("{EXTERNAL}/load");
+    let error = async || {
+        read_metric(&reader, "load", MetricSubject::External)
+            .await
+            .unwrap_err()
+    };
+    api.fail(&path, 403);
+    assert!(
+        error()
+            .await
+            .contains("may not read external.metrics.k8s.io")
+    );
+    api.fail(&path, 503);
+    assert!(error().await.contains("kubectl get apiservices"));
+    api.get(&path, json!({"items": [{"value": "1"}, {}]}));
+    assert!(error().await.contains("missing field `value`"));
+    api.silence(&path);
+    assert!(error().await.contains("no response within 10 s"));
 }

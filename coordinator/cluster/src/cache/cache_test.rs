@@ -70,6 +70,7 @@ fn hpa_of_web() -> HpaInfo {
         ownership_ignored: false,
         external_metrics_active: false,
         deleting: false,
+        plain: None,
     }
 }
 

@@ -3,12 +3,17 @@
 //! [`ObjectKey`] is a namespace and a name. It identifies a ScaledObject, and is also the key of HPAs and
 //! TriggerAuthentications. [`TargetId`] identifies a workload that ScaledObjects scale: a target.
 //!
+//! A plain HPA also has an entry among the ScaledObjects, with the key [`ObjectKey::of_hpa`]. So its target and pods are
+//! cached, and its changes are sent, in the same way.
+//!
 //! An object source writes with three kinds of methods. `apply_*` adds or replaces an object, and `remove_*` removes
 //! it. `retain_*` follows a complete list, and removes the objects that are not in it.
 
 mod access;
+mod adoptions;
 mod authentications;
 mod capacity_bounds;
+mod hpas;
 mod owners;
 mod pod_index;
 mod pod_set;
@@ -34,14 +39,13 @@ use self::pod_index::PodIndex;
 use self::pods::SelectorId;
 pub use self::routes::ChangedRoutes;
 use self::routes::Routes;
-pub use self::scaled_objects::ScaledObjectEntry;
 use crate::changes::{ChangeReceiver, ChangeSender};
 use crate::interner::Interner;
 use crate::sorted_set::SortedSet;
 use crate::watch_age::WatchAges;
 use crate::{
-    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, ScalingPauses, SyncStatus,
-    TargetId, TargetState,
+    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, ScaledObjectEntry,
+    ScalingPauses, SyncStatus, TargetId, TargetState,
 };
 
 /// Number of cached objects.
@@ -84,6 +88,7 @@ pub struct ClusterCache {
 
 #[derive(Debug, Default)]
 struct State {
+    /// ScaledObjects and plain HPAs.
     scaled_objects: HashMap<ObjectKey, ScaledObjectEntry>,
     /// ScaledObjects of which no version could be decoded, with the error.
     decode_errors: HashMap<ObjectKey, Arc<str>>,
@@ -93,6 +98,10 @@ struct State {
     pods: PodIndex<SelectorId>,
     hpas: HashMap<ObjectKey, HpaInfo>,
     hpas_by_target: HashMap<TargetId, BTreeSet<ObjectKey>>,
+    /// Only HPAs with `neap.dev/adopt` have an entry in `scaled_objects`.
+    skips_observed_hpas: bool,
+    /// The APIService of external metrics points to Neap.
+    serves_external_metrics: bool,
     routes: Routes,
     capacity_bounds: HashMap<ObjectKey, Arc<CapacityBounds>>,
     keda: KedaPresence,
@@ -107,7 +116,7 @@ struct State {
 
 #[derive(Debug)]
 struct CachedTarget {
-    /// ScaledObjects with this target. Never empty.
+    /// ScaledObjects and plain HPAs with this target. Never empty.
     scaled_objects: SortedSet<ObjectKey>,
     state: TargetState,
 }
@@ -144,7 +153,7 @@ impl ClusterCache {
         &self.config_changes
     }
 
-    /// Subscribes to changes. The receiver starts with all existing ScaledObjects.
+    /// Subscribes to changes. The receiver starts with all existing ScaledObjects and plain HPAs.
     pub fn subscribe(&self) -> ChangeReceiver {
         let mut state = self.state.lock();
         let existing: Vec<ObjectKey> = state
@@ -159,14 +168,16 @@ impl ClusterCache {
     /// Returns the number of cached objects.
     pub fn object_counts(&self) -> ObjectCounts {
         let state = self.state.lock();
+        let targets = state.targets.values();
+        let targets = targets.filter(|target| !target.scaled_objects.iter().all(ObjectKey::is_hpa));
         ObjectCounts {
-            scaled_objects: state.scaled_objects.len(),
+            scaled_objects: state.scaled_object_keys().count(),
             deleted_scaled_objects: state
                 .scaled_objects
                 .values()
                 .filter(|entry| entry.object.metadata.deletion_timestamp.is_some())
                 .count(),
-            targets: state.targets.len(),
+            targets: targets.count(),
             pods: state.pods.len(),
             hpas: state.hpas.len(),
             unreadable_namespaces: state.unreadable.len(),

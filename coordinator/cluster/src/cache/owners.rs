@@ -1,6 +1,6 @@
-//! HPAs and the presence of KEDA in the cache, and who owns each target.
+//! Pauses and the presence of KEDA in the cache, and who owns each target.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kube_core::ResourceExt;
@@ -9,12 +9,13 @@ use neap_api::validate::{HpaSummary, Surroundings};
 use neap_units::ObjectKey;
 use tokio::sync::watch;
 
-use super::{ClusterCache, ScaledObjectEntry, State};
+use super::{ClusterCache, State};
 use crate::owner::{Claim, owner_of};
-use crate::{ChangeSet, HpaInfo, KedaPresence, Owner, ScalingPauses, TargetId};
+use crate::{ChangeSet, KedaPresence, Owner, ScaledObjectEntry, ScalingPauses, TargetId};
 
 impl ClusterCache {
-    /// Returns who owns the target of the ScaledObject `key`. Returns [`Owner::Neap`] if the ScaledObject is unknown.
+    /// Returns who owns the target of the ScaledObject or plain HPA `key`. That is [`Owner::Neap`] for an unknown
+    /// ScaledObject, and never for an unknown HPA.
     pub fn owner(&self, key: &ObjectKey) -> Owner {
         let (owner, unreadable) = {
             let state = self.state.lock();
@@ -36,29 +37,23 @@ impl ClusterCache {
     pub fn surroundings(&self, object: &ScaledObject) -> Surroundings {
         let target = super::scaled_objects::target_of(object);
         let state = self.state.lock();
-        let hpas = state
-            .hpas_by_target
-            .get(&TargetId::from(&target))
-            .into_iter()
-            .flatten();
-        let hpas = hpas
-            .filter_map(|key| state.hpas.get(key))
-            .map(|hpa| HpaSummary {
-                name: hpa.name.to_string(),
-                target_kind: object.spec.scale_target_ref.group_version_kind(),
-                target_name: object.spec.scale_target_ref.name.clone(),
-                owners: hpa
-                    .scaled_object
-                    .iter()
-                    .map(|(name, _)| name.to_string())
-                    .collect(),
-                exempt: hpa.ownership_ignored,
-            });
+        let id = TargetId::from(&target);
+        let hpas = state.hpas_of(&id).map(|hpa| HpaSummary {
+            name: hpa.name.to_string(),
+            target_kind: object.spec.scale_target_ref.group_version_kind(),
+            target_name: object.spec.scale_target_ref.name.clone(),
+            owners: hpa
+                .scaled_object
+                .iter()
+                .map(|(name, _)| name.to_string())
+                .collect(),
+            exempt: hpa.ownership_ignored,
+        });
         let hpas = hpas.collect();
         let neighbours = state
             .scaled_objects
             .iter()
-            .filter(|(key, _)| key.namespace == target.namespace);
+            .filter(|(key, _)| key.namespace == target.namespace && !key.is_hpa());
         let neighbours: Vec<_> = neighbours.map(|(_, entry)| entry.object.clone()).collect();
         drop(state);
         Surroundings {
@@ -118,53 +113,11 @@ impl ClusterCache {
         }
     }
 
-    /// Adds or replaces an HPA.
-    pub fn apply_hpa(&self, hpa: HpaInfo) {
-        let key = ObjectKey {
-            namespace: hpa.namespace.clone(),
-            name: hpa.name.clone(),
-        };
+    /// Sets whether the APIService of external metrics points to Neap. An HPA that receives them is then no sign of KEDA.
+    pub fn set_serves_external_metrics(&self, serves: bool) {
         let mut state = self.state.lock();
-        let previous = state.remove_hpa(&key);
-        let target = hpa.target.clone();
-        let is_unchanged = previous
-            .as_ref()
-            .is_some_and(|previous| previous.equals_except_version(&hpa));
-        state
-            .hpas_by_target
-            .entry(target.clone())
-            .or_default()
-            .insert(key.clone());
-        state.hpas.insert(key, hpa);
-        // A leftover HPA can be deleted only with its current resource version.
-        if is_unchanged && !state.has_leftover_hpa(&target) {
-            return;
-        }
-        state.notify_target(&target, ChangeSet::OWNER);
-        if let Some(previous) = previous.filter(|previous| previous.target != target) {
-            state.notify_target(&previous.target, ChangeSet::OWNER);
-        }
-    }
-
-    /// Removes an HPA.
-    pub fn remove_hpa(&self, key: &ObjectKey) {
-        let mut state = self.state.lock();
-        if let Some(removed) = state.remove_hpa(key) {
-            state.notify_target(&removed.target, ChangeSet::OWNER);
-        }
-    }
-
-    /// Removes the HPAs that are not in `listed`. Applies to the namespaces that `in_scope` accepts.
-    pub fn retain_hpas(&self, listed: &HashSet<ObjectKey>, in_scope: &dyn Fn(&str) -> bool) {
-        let removed: Vec<ObjectKey> = {
-            let state = self.state.lock();
-            let keys = state.hpas.keys();
-            keys.filter(|key| in_scope(&key.namespace) && !listed.contains(*key))
-                .cloned()
-                .collect()
-        };
-        for key in removed {
-            self.remove_hpa(&key);
+        if std::mem::replace(&mut state.serves_external_metrics, serves) != serves {
+            state.notify_all(ChangeSet::OWNER);
         }
     }
 }
@@ -193,49 +146,44 @@ impl State {
         }
     }
 
-    fn owner(&self, key: &ObjectKey) -> Owner {
+    pub(super) fn owner(&self, key: &ObjectKey) -> Owner {
+        if key.is_hpa() {
+            return self.owner_of_hpa(key);
+        }
         let Some(entry) = self.scaled_objects.get(key) else {
             return Owner::Neap;
         };
         let id = TargetId::from(&entry.target);
         let claims: Vec<Claim> = self
-            .targets
-            .get(&id)
-            .into_iter()
-            .flat_map(|target| target.scaled_objects.iter())
+            .scaled_objects_of(&id)
             .filter_map(|key| Some(claim_of(key, self.scaled_objects.get(key)?)))
             .collect();
-        let hpas = self
-            .hpas_by_target
-            .get(&id)
-            .into_iter()
-            .flatten()
-            .filter_map(|key| self.hpas.get(key));
         let keda = self.keda_presence_in(&key.namespace);
-        owner_of(&claim_of(key, entry), claims.iter(), hpas, &keda)
+        owner_of(
+            &claim_of(key, entry),
+            claims.iter(),
+            self.hpas_of(&id),
+            &keda,
+            self.serves_external_metrics,
+        )
+    }
+
+    /// Returns the keys of the ScaledObjects with this target.
+    pub(super) fn scaled_objects_of(&self, id: &TargetId) -> impl Iterator<Item = &ObjectKey> {
+        let target = self.targets.get(id).into_iter();
+        target
+            .flat_map(|target| target.scaled_objects.iter())
+            .filter(|key| !key.is_hpa())
     }
 
     /// Returns whether a target has an HPA that has to be deleted before Neap scales it.
-    fn has_leftover_hpa(&self, id: &TargetId) -> bool {
-        self.targets.get(id).is_some_and(|target| {
-            let mut scaled_objects = target.scaled_objects.iter();
-            scaled_objects.any(|key| matches!(self.owner(key), Owner::LeftoverHpa(_)))
-        })
-    }
-
-    fn remove_hpa(&mut self, key: &ObjectKey) -> Option<HpaInfo> {
-        let removed = self.hpas.remove(key)?;
-        if let Some(keys) = self.hpas_by_target.get_mut(&removed.target) {
-            keys.remove(key);
-            if keys.is_empty() {
-                self.hpas_by_target.remove(&removed.target);
-            }
-        }
-        Some(removed)
+    pub(super) fn has_leftover_hpa(&self, id: &TargetId) -> bool {
+        self.scaled_objects_of(id)
+            .any(|key| matches!(self.owner(key), Owner::LeftoverHpa(_)))
     }
 }
 
-fn claim_of(key: &ObjectKey, entry: &ScaledObjectEntry) -> Claim {
+pub(super) fn claim_of(key: &ObjectKey, entry: &ScaledObjectEntry) -> Claim {
     let object = &entry.object;
     Claim {
         key: key.clone(),
@@ -246,6 +194,7 @@ fn claim_of(key: &ObjectKey, entry: &ScaledObjectEntry) -> Claim {
             .as_ref()
             .map(|time| time.0),
         deleting: object.metadata.deletion_timestamp.is_some(),
+        is_metrics_only: object.is_metrics_only(),
         transferred_hpa: object
             .transfers_hpa_ownership()
             .then(|| object.hpa_name().into()),

@@ -4,34 +4,29 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use kube_core::ResourceExt;
-use neap_api::{ScaledObject, validate};
+use neap_api::{ScaledObject, keys, validate};
 use neap_units::{ObjectKey, TargetRef};
 
+use super::owners::claim_of;
 use super::{ClusterCache, State};
-use crate::{ChangeSet, TargetId};
+use crate::{ChangeSet, ScaledObjectEntry, TargetId};
 
 /// Maximum length of a name in Kubernetes.
 const MAX_NAME_BYTES: usize = 253;
 
-/// A cached ScaledObject.
-#[derive(Debug, Clone)]
-pub struct ScaledObjectEntry {
-    /// The last version that could be decoded, without its managed fields.
-    pub object: Arc<ScaledObject>,
-    /// The target of `object`.
-    pub target: TargetRef,
-    /// Why the current version cannot be decoded. `object` is then an older version.
-    pub decode_error: Option<Arc<str>>,
-}
-
 impl ClusterCache {
-    /// Returns the ScaledObject `key`, if at least one version could be decoded.
+    /// Returns the plain HPA `key`, or the ScaledObject `key` if at least one version could be decoded.
     pub fn scaled_object(&self, key: &ObjectKey) -> Option<ScaledObjectEntry> {
         self.state.lock().scaled_objects.get(key).cloned()
     }
 
     /// Returns the keys of all ScaledObjects of which at least one version could be decoded.
     pub fn scaled_object_keys(&self) -> Vec<ObjectKey> {
+        self.state.lock().scaled_object_keys().cloned().collect()
+    }
+
+    /// Returns [`scaled_object_keys`](Self::scaled_object_keys) and [`hpa_keys`](Self::hpa_keys).
+    pub fn target_keys(&self) -> Vec<ObjectKey> {
         self.state.lock().scaled_objects.keys().cloned().collect()
     }
 
@@ -64,7 +59,9 @@ impl ClusterCache {
                     return self.apply_decode_error(&key, &error);
                 }
                 decode_error = Some(error.into());
-                object.metadata.annotations = None;
+                // Without this annotation, it would claim the target.
+                let metrics_only = [(keys::METRICS_ONLY.to_owned(), "true".to_owned())];
+                object.metadata.annotations = object.is_metrics_only().then(|| metrics_only.into());
                 object.spec.advanced = None;
                 object.status = None;
             }
@@ -73,32 +70,26 @@ impl ClusterCache {
         }
         // A parser reserves room for at least four.
         object.spec.triggers.shrink_to_fit();
-        let mut target = target_of(&object);
-        let mut state = self.state.lock();
-        state.share_names(&mut key, &mut target);
-        let id = TargetId::from(&target);
-        let entry = ScaledObjectEntry {
+        let mut entry = ScaledObjectEntry {
+            target: target_of(&object),
             object: Arc::new(object),
-            target,
             decode_error,
+            hpa: None,
         };
+        let mut state = self.state.lock();
+        state.share_names(&mut key, &mut entry.target);
         state.decode_errors.remove(&key);
-        let previous = state.scaled_objects.insert(key.clone(), entry.clone());
-        let previous_target = previous.as_ref().map(|previous| &previous.target);
+        let previous = state.insert_entry(&key, entry.clone());
         // True also if only the API version changed. The object source then has to resolve the kind again.
-        let target_changed = previous_target != Some(&entry.target);
-        if let Some(previous_id) = previous_target.map(TargetId::from)
-            && previous_id != id
-        {
-            state.remove_from_target(&key, &previous_id);
-        }
-        state.add_to_target(&key, &id);
+        let target_changed = previous
+            .as_ref()
+            .is_none_or(|previous| previous.target != entry.target);
         let was_replaced = previous
             .as_ref()
             .is_some_and(|previous| previous.object.uid() != entry.object.uid());
-        let deletion_started = previous.as_ref().is_some_and(|previous| {
-            previous.object.metadata.deletion_timestamp != entry.object.metadata.deletion_timestamp
-        });
+        let claim_changed = previous
+            .as_ref()
+            .is_some_and(|previous| claim_of(&key, previous) != claim_of(&key, &entry));
         let has_changed = previous.is_none_or(|previous| {
             previous.decode_error.is_some()
                 || differs_beyond_status(&previous.object, &entry.object)
@@ -109,12 +100,12 @@ impl ClusterCache {
         } else if has_changed {
             state.changes.send(&key, ChangeSet::SPEC);
         }
-        // Another ScaledObject with the same target may gain or lose the ownership.
-        if target_changed || was_replaced || deletion_started {
-            state.notify_target(&id, ChangeSet::OWNER);
+        // Another ScaledObject or an HPA with the same target may gain or lose the ownership.
+        if target_changed || claim_changed {
+            state.notify_target(&TargetId::from(&entry.target), ChangeSet::OWNER);
         }
         drop(state);
-        if target_changed {
+        if target_changed || claim_changed {
             self.notify_targets_changed();
         }
         if has_changed || was_replaced {
@@ -140,11 +131,7 @@ impl ClusterCache {
     pub fn remove_scaled_object(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         let had_error = state.decode_errors.remove(key).is_some();
-        let removed = state.scaled_objects.remove(key);
-        state.remove_pod_selectors(key, 0);
-        if let Some(removed) = &removed {
-            state.remove_from_target(key, &TargetId::from(&removed.target));
-        }
+        let removed = state.remove_entry(key);
         if removed.is_some() || had_error {
             state.changes.send(key, ChangeSet::DELETED);
         }
@@ -163,7 +150,7 @@ impl ClusterCache {
     ) {
         let removed: Vec<ObjectKey> = {
             let state = self.state.lock();
-            let keys = state.scaled_objects.keys();
+            let keys = state.scaled_object_keys();
             keys.chain(state.decode_errors.keys())
                 .filter(|key| in_scope(&key.namespace) && !listed.contains(*key))
                 .cloned()
@@ -176,8 +163,37 @@ impl ClusterCache {
 }
 
 impl State {
+    pub(super) fn scaled_object_keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.scaled_objects.keys().filter(|key| !key.is_hpa())
+    }
+
+    /// Adds or replaces an entry, and moves it to its target. Returns the previous one.
+    pub(super) fn insert_entry(
+        &mut self,
+        key: &ObjectKey,
+        entry: ScaledObjectEntry,
+    ) -> Option<ScaledObjectEntry> {
+        let id = TargetId::from(&entry.target);
+        let previous = self.scaled_objects.insert(key.clone(), entry);
+        if let Some(previous_id) = previous.as_ref().map(|entry| TargetId::from(&entry.target))
+            && previous_id != id
+        {
+            self.remove_from_target(key, &previous_id);
+        }
+        self.add_to_target(key, &id);
+        previous
+    }
+
+    /// Removes an entry, and what was cached only for it.
+    pub(super) fn remove_entry(&mut self, key: &ObjectKey) -> Option<ScaledObjectEntry> {
+        self.remove_pod_selectors(key, 0);
+        let removed = self.scaled_objects.remove(key)?;
+        self.remove_from_target(key, &TargetId::from(&removed.target));
+        Some(removed)
+    }
+
     /// Replaces each name with the copy that all ScaledObjects and all their versions share.
-    fn share_names(&mut self, key: &mut ObjectKey, target: &mut TargetRef) {
+    pub(super) fn share_names(&mut self, key: &mut ObjectKey, target: &mut TargetRef) {
         for name in [
             &mut key.namespace,
             &mut key.name,

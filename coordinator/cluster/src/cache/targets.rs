@@ -1,8 +1,9 @@
-//! Targets of ScaledObjects in the cache.
+//! Targets of ScaledObjects and plain HPAs in the cache.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use neap_api::validate::is_object_name;
 use neap_units::{ObjectKey, TargetRef};
 use tokio::sync::watch;
 
@@ -12,7 +13,7 @@ use crate::sorted_set::SortedSet;
 use crate::{ChangeSet, TargetId, TargetInfo, TargetProblem, TargetState, is_older_version};
 
 impl ClusterCache {
-    /// Returns the state of `target`. Only targets of ScaledObjects are cached. Others are always pending.
+    /// Returns the state of `target`. It is always pending if no ScaledObject or plain HPA refers to it.
     pub fn target(&self, target: &TargetRef) -> TargetState {
         self.state
             .lock()
@@ -21,10 +22,10 @@ impl ClusterCache {
             .map_or(TargetState::Pending, |target| target.state.clone())
     }
 
-    /// Returns the targets of all ScaledObjects, which the object source has to watch.
+    /// Returns the targets of all ScaledObjects and plain HPAs, which the object source has to watch.
     ///
-    /// If ScaledObjects refer to the same target with different API versions, the reference is that of the first one by
-    /// name.
+    /// If several refer to the same target with different API versions, those that may scale it come first, then
+    /// ScaledObjects, and then the name decides.
     pub fn referenced_targets(&self) -> BTreeMap<TargetId, TargetRef> {
         let state = self.state.lock();
         let ids = state.targets.keys();
@@ -100,8 +101,16 @@ impl ClusterCache {
 
 impl State {
     fn referenced_target(&self, id: &TargetId) -> Option<&TargetRef> {
-        let first = self.targets.get(id)?.scaled_objects.first()?;
-        Some(&self.scaled_objects.get(first)?.target)
+        let keys = self.targets.get(id)?.scaled_objects.iter();
+        let first = keys
+            // The name becomes part of a path, and no webhook has checked that of an HPA.
+            .filter(|key| !key.is_hpa() || is_object_name(&id.name))
+            .filter_map(|key| self.scaled_objects.get(key))
+            .min_by_key(|entry| {
+                let never_scales = entry.is_observed() || entry.object.is_metrics_only();
+                (never_scales, entry.hpa.is_some())
+            })?;
+        Some(&first.target)
     }
 
     /// Adds a ScaledObject to its target. Creates the target if it is the first one.
@@ -131,7 +140,7 @@ impl State {
         }
     }
 
-    /// Sends a change to all ScaledObjects with this target.
+    /// Sends a change to all ScaledObjects and plain HPAs with this target.
     pub(super) fn notify_target(&mut self, id: &TargetId, change: ChangeSet) {
         if let Some(target) = self.targets.get(id) {
             for key in target.scaled_objects.iter() {

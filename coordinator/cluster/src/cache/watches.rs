@@ -47,6 +47,12 @@ impl ClusterCache {
         self.watch_ages.outdated(namespace, now, is_pods).is_none()
     }
 
+    /// Returns whether the cached HPAs of `namespace` are current. If not, an adopted one may have been handed back.
+    pub fn has_current_hpas(&self, namespace: &Arc<str>, now: BootTime) -> bool {
+        let is_hpas = |resource: &str| resource == ObjectKind::Hpas.name();
+        self.watch_ages.outdated(namespace, now, is_hpas).is_none()
+    }
+
     /// Records that the objects of `kind` in `namespace` are unknown, because the API server does not allow to list them.
     /// Nothing is scaled in the namespace until [`mark_readable`](Self::mark_readable).
     pub fn mark_unreadable(&self, namespace: &Arc<str>, kind: ObjectKind, error: &str) {

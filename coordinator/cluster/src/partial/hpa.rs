@@ -1,27 +1,17 @@
 //! Converts HorizontalPodAutoscalers.
 
-use neap_api::{TargetKind, keys};
-use neap_units::TargetRef;
+use kube_core::ResourceExt;
+use neap_api::keys;
 
 use super::PartialHpa;
+use super::plain_hpa::entry_of;
 use crate::{HpaInfo, TargetId};
 
 /// Converts an HPA. Returns `None` if it lacks metadata that the API server always sets.
 pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
     let meta = &hpa.metadata;
     let namespace = meta.namespace.as_deref()?;
-    let target = &hpa.spec.scale_target_ref;
-    // Without an API version, the target belongs to the core group, not to `apps` as in a ScaledObject.
-    let kind = if target.api_version.is_empty() {
-        TargetKind {
-            group: String::new(),
-            version: "v1".to_owned(),
-            kind: target.kind.clone(),
-        }
-    } else {
-        TargetKind::parse(&target.api_version, &target.kind)
-    };
-    let reference = TargetRef::new(namespace, &kind.api_version(), &kind.kind, &target.name);
+    let entry = entry_of(namespace, hpa);
     let scaled_object = meta
         .owner_references
         .iter()
@@ -34,17 +24,14 @@ pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
         .current_metrics
         .iter()
         .any(|metric| metric.type_ == "External");
-    let is_scaling_active = hpa
-        .status
-        .conditions
-        .iter()
-        .any(|condition| condition.type_ == "ScalingActive" && condition.status == "True");
+    let is_scaling_active = hpa.status.is_true("ScalingActive");
+    let is_explained = scaled_object.is_some() || hpa.labels().contains_key(keys::HANDED_BACK);
     Some(HpaInfo {
         namespace: namespace.into(),
         name: meta.name.as_deref()?.into(),
         uid: meta.uid.as_deref()?.into(),
         resource_version: meta.resource_version.as_deref()?.into(),
-        target: TargetId::from(&reference),
+        target: TargetId::from(&entry.target),
         scaled_object,
         ownership_ignored: meta
             .annotations
@@ -53,12 +40,15 @@ pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
             .is_some_and(|value| value == "false"),
         external_metrics_active: has_external_values && is_scaling_active,
         deleting: meta.deletion_timestamp.is_some(),
+        // The annotation is never ignored: with its disabled policies, nobody would scale the target or say why.
+        plain: (!is_explained || !entry.is_observed()).then_some(entry),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use neap_units::TargetRef;
     use serde_json::json;
 
     #[test]

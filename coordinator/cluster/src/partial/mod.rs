@@ -6,6 +6,7 @@ mod hpa;
 mod managed_fields;
 mod node;
 mod objects;
+mod plain_hpa;
 mod pod;
 mod pod_shape;
 mod probe;

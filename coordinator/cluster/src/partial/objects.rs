@@ -240,8 +240,9 @@ pub struct PartialHpa {
     /// Standard metadata, without finalizers and managed fields.
     #[serde(deserialize_with = "partial_meta")]
     pub metadata: ObjectMeta,
+    /// Decoded later, so that an HPA whose metrics Neap does not understand still owns its target.
     #[serde(default)]
-    pub(super) spec: PartialHpaSpec,
+    pub(super) spec: serde_json::Value,
     #[serde(default)]
     pub(super) status: PartialHpaStatus,
 }
@@ -255,16 +256,12 @@ impl_resource!(
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialHpaSpec {
-    pub(super) scale_target_ref: PartialTargetRef,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialTargetRef {
-    pub(super) api_version: String,
-    pub(super) kind: String,
-    pub(super) name: String,
+pub(super) struct PartialHpaCondition {
+    #[serde(rename = "type")]
+    pub(super) type_: String,
+    pub(super) status: String,
+    pub(super) reason: String,
+    pub(super) message: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -280,7 +277,14 @@ pub(super) struct PartialHpaStatus {
     #[serde(rename = "currentMetrics", deserialize_with = "or_default")]
     pub(super) current_metrics: Vec<PartialMetric>,
     #[serde(deserialize_with = "or_default")]
-    pub(super) conditions: Vec<PartialCondition>,
+    pub(super) conditions: Vec<PartialHpaCondition>,
+}
+
+impl PartialHpaStatus {
+    pub(super) fn is_true(&self, type_: &str) -> bool {
+        let mut conditions = self.conditions.iter();
+        conditions.any(|condition| condition.type_ == type_ && condition.status == "True")
+    }
 }
 
 /// The fields of a Node that Neap reads.

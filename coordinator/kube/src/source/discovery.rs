@@ -68,27 +68,59 @@ impl Discovery {
     /// be reached.
     pub async fn resolve(&self, target: &TargetRef) -> Result<Arc<ScaleResource>, TargetProblem> {
         let api_version = api_version_of(target);
+        self.look_up(&api_version, |kinds| find(kinds, &api_version, target))
+            .await
+    }
+
+    /// Returns the plural of any kind, also of one that cannot be scaled. `None` if the API server does not serve it.
+    pub(crate) async fn plural(
+        &self,
+        api_version: &str,
+        kind: &str,
+    ) -> Result<Option<Arc<str>>, TargetProblem> {
+        let find = |kinds: &[Kind]| {
+            let found = kinds
+                .iter()
+                .find(|known| known.resource.kind.eq_ignore_ascii_case(kind));
+            found
+                .map(|found| found.resource.clone())
+                .ok_or_else(|| TargetProblem::UnknownKind {
+                    api_version: api_version.to_owned(),
+                    kind: kind.to_owned(),
+                    allowed: String::new(),
+                })
+        };
+        match self.look_up(api_version, find).await {
+            Err(problem @ TargetProblem::Unreadable { .. }) => Err(problem),
+            result => Ok(result.ok().map(|resource| resource.plural.clone())),
+        }
+    }
+
+    /// Lets `find` choose among the kinds of a group version. They are read again if it fails.
+    async fn look_up(
+        &self,
+        api_version: &str,
+        find: impl Fn(&[Kind]) -> Result<Arc<ScaleResource>, TargetProblem>,
+    ) -> Result<Arc<ScaleResource>, TargetProblem> {
         let now = self.clock.boottime();
         let cached = self
             .cache
             .lock()
-            .get(&api_version)
+            .get(api_version)
             .map(|cached| (cached.kinds.clone(), cached.read_at));
         if let Some((kinds, read_at)) = cached {
-            let resource = kinds.and_then(|kinds| find(&kinds, &api_version, target));
+            let resource = kinds.and_then(|kinds| find(&kinds));
             if resource.is_ok() || now.since(read_at) < RETRY_INTERVAL {
                 return resource;
             }
         }
         // The lock is not held during the request: other targets need not wait for it.
-        let kinds = self.read_kinds(&api_version).await;
-        let resource = kinds
-            .clone()
-            .and_then(|kinds| find(&kinds, &api_version, target));
+        let kinds = self.read_kinds(api_version).await;
+        let resource = kinds.clone().and_then(|kinds| find(&kinds));
         // Failed requests are not cached: the next call tries again.
         if !matches!(kinds, Err(TargetProblem::Unreadable { .. })) {
             let read_at = now;
-            self.add(api_version, GroupVersion { kinds, read_at });
+            self.add(api_version.to_owned(), GroupVersion { kinds, read_at });
         }
         resource
     }

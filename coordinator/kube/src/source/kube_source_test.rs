@@ -384,6 +384,40 @@ async fn a_target_whose_template_may_not_be_read_names_the_missing_right() {
 }
 
 #[tokio::test]
+async fn an_hpa_with_an_unknown_or_forbidden_kind_stops_nothing_else() {
+    let fixture = start();
+    let kinds = resources(
+        "closed.org/v1",
+        &[("tanks", "Tank"), ("tanks/scale", "Scale")],
+    );
+    fixture.api.get("/apis/closed.org/v1", kinds);
+    let tanks = "/apis/closed.org/v1/tanks";
+    fixture.api.fail(tanks, 403);
+    fixture
+        .api
+        .fail(&format!("{}/big/scale", in_shop(tanks)), 403);
+    let object = scaled_object("web", json!({"name": "web"}));
+    fixture.api.tell(SCALED_OBJECTS, "ADDED", object);
+    for (name, kind) in [("forbidden", "Tank"), ("unknown", "Pond")] {
+        let hpa = json!({"metadata": {"name": name, "namespace": "shop", "uid": name},
+            "spec": {"scaleTargetRef": {"apiVersion": "closed.org/v1", "kind": kind, "name": "big"}, "maxReplicas": 3}});
+        fixture.api.tell(HPAS, "ADDED", hpa);
+        let target = TargetRef::new("shop", "closed.org/v1", kind, "big");
+        let has_problem = |cache: &ClusterCache| {
+            matches!(cache.target(&target), TargetState::Unavailable(_)).then_some(())
+        };
+        fixture.until("the target has a problem", has_problem).await;
+    }
+    let cache = &fixture.cache;
+    cache.wait_until_synced().await;
+    assert!(cache.is_served() && !cache.is_unreadable("shop"));
+    assert_eq!(cache.owner(&ObjectKey::new("shop", "web")), Owner::Neap);
+    let ages = cache.watch_ages(SystemClock.boottime());
+    assert!(!ages.contains_key("tanks.v1.closed.org"), "{ages:?}");
+    fixture.stop.cancel();
+}
+
+#[tokio::test]
 async fn a_kind_that_one_namespace_invents_does_not_delay_the_others() {
     let fixture = start();
     fixture.api.silence("/apis/invented.example/v1");

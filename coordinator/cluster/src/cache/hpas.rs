@@ -1,0 +1,132 @@
+//! HPAs in the cache. All of them own their targets, and the plain ones are also targets of the decider.
+
+use std::collections::HashSet;
+
+use neap_units::ObjectKey;
+
+use super::{ClusterCache, State};
+use crate::{ChangeSet, HpaInfo, ScaledObjectEntry, TargetId};
+
+impl ClusterCache {
+    /// Returns the [keys](ObjectKey::of_hpa) of the HPAs that are targets of the decider.
+    pub fn hpa_keys(&self) -> Vec<ObjectKey> {
+        let state = self.state.lock();
+        let keys = state.scaled_objects.keys();
+        keys.filter(|key| key.is_hpa()).cloned().collect()
+    }
+
+    /// Sets whether HPAs without `neap.dev/adopt` are targets of the decider, as they are by default. HPAs that are
+    /// cached already are not affected, so call it before the object source starts.
+    pub fn set_observes_hpas(&self, observes: bool) {
+        self.state.lock().skips_observed_hpas = !observes;
+    }
+
+    /// Adds or replaces an HPA.
+    pub fn apply_hpa(&self, mut hpa: HpaInfo) {
+        let key = ObjectKey::new(hpa.namespace.clone(), hpa.name.clone());
+        let target = hpa.target.clone();
+        let mut state = self.state.lock();
+        hpa.plain
+            .take_if(|plain| state.skips_observed_hpas && plain.is_observed());
+        if let Some(known) = state.hpas.get_mut(&key)
+            && known.equals_except_version(&hpa)
+        {
+            known.resource_version = hpa.resource_version;
+            // A leftover HPA can be deleted only with its current resource version.
+            if state.has_leftover_hpa(&target) {
+                state.notify_target(&target, ChangeSet::OWNER);
+            }
+            return;
+        }
+        let previous = state.remove_hpa(&key);
+        let targets_changed = state.set_plain_hpa(&key, hpa.plain.as_mut());
+        let of_target = state.hpas_by_target.entry(target.clone()).or_default();
+        of_target.insert(key.clone());
+        state.hpas.insert(key, hpa);
+        state.notify_target(&target, ChangeSet::OWNER);
+        if let Some(previous) = previous.filter(|previous| previous.target != target) {
+            state.notify_target(&previous.target, ChangeSet::OWNER);
+        }
+        drop(state);
+        if targets_changed {
+            self.notify_targets_changed();
+        }
+    }
+
+    /// Removes the HPA with this namespace and name.
+    pub fn remove_hpa(&self, key: &ObjectKey) {
+        let mut state = self.state.lock();
+        let targets_changed = state.set_plain_hpa(key, None);
+        if let Some(removed) = state.remove_hpa(key) {
+            state.notify_target(&removed.target, ChangeSet::OWNER);
+        }
+        drop(state);
+        if targets_changed {
+            self.notify_targets_changed();
+        }
+    }
+
+    /// Removes the HPAs that are not in `listed`. Applies to the namespaces that `in_scope` accepts.
+    pub fn retain_hpas(&self, listed: &HashSet<ObjectKey>, in_scope: &dyn Fn(&str) -> bool) {
+        let removed: Vec<ObjectKey> = {
+            let state = self.state.lock();
+            let keys = state.hpas.keys();
+            keys.filter(|key| in_scope(&key.namespace) && !listed.contains(*key))
+                .cloned()
+                .collect()
+        };
+        for key in removed {
+            self.remove_hpa(&key);
+        }
+    }
+}
+
+impl State {
+    /// Returns the HPAs with this target, sorted by name.
+    pub(super) fn hpas_of(&self, id: &TargetId) -> impl Iterator<Item = &HpaInfo> {
+        let keys = self.hpas_by_target.get(id).into_iter().flatten();
+        keys.filter_map(|key| self.hpas.get(key))
+    }
+
+    /// Sets or removes the entry of an HPA. Returns whether the referenced targets may have changed.
+    fn set_plain_hpa(&mut self, hpa: &ObjectKey, entry: Option<&mut ScaledObjectEntry>) -> bool {
+        let mut key = ObjectKey::of_hpa(hpa.namespace.clone(), &hpa.name);
+        let Some(entry) = entry else {
+            let was_cached = self.remove_entry(&key).is_some();
+            if was_cached {
+                self.changes.send(&key, ChangeSet::DELETED);
+            }
+            return was_cached;
+        };
+        self.share_names(&mut key, &mut entry.target);
+        let change = match self.insert_entry(&key, entry.clone()) {
+            Some(previous) if previous.object.metadata.uid != entry.object.metadata.uid => {
+                ChangeSet::DELETED | ChangeSet::SPEC
+            }
+            Some(previous) if without_status(&previous) == without_status(entry) => return false,
+            _ => ChangeSet::SPEC,
+        };
+        self.changes.send(&key, change);
+        true
+    }
+
+    fn remove_hpa(&mut self, key: &ObjectKey) -> Option<HpaInfo> {
+        let removed = self.hpas.remove(key)?;
+        if let Some(keys) = self.hpas_by_target.get_mut(&removed.target) {
+            keys.remove(key);
+            if keys.is_empty() {
+                self.hpas_by_target.remove(&removed.target);
+            }
+        }
+        Some(removed)
+    }
+}
+
+fn without_status(entry: &ScaledObjectEntry) -> impl PartialEq {
+    let hpa = entry.hpa.as_ref().map(|hpa| (&hpa.spec, &hpa.adoption));
+    (&entry.object, &entry.decode_error, hpa)
+}
+
+#[cfg(test)]
+#[path = "hpas_test.rs"]
+mod tests;

@@ -1,0 +1,307 @@
+use std::collections::HashSet;
+use std::time::Duration;
+
+use neap_api::{ScaledObject, keys, validate};
+use neap_units::ObjectKey;
+use neap_units::clock::BootTime;
+use serde_json::{Value, json};
+
+use crate::partial::hpa_info;
+use crate::{
+    ChangeSet, ClusterCache, KedaPresence, MAX_WATCH_AGE, ObjectKind, Owner, ScalingPauses,
+};
+
+const POLICIES: &str = "scaleUp=Min,scaleDown=Disabled";
+
+/// Returns an HPA of the Deployment `web`.
+fn hpa(name: &str) -> Value {
+    json!({
+        "metadata": {"namespace": "shop", "name": name, "uid": "u", "resourceVersion": "1"},
+        "spec": {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 9},
+    })
+}
+
+fn adopted(mut hpa: Value) -> Value {
+    let disabled = json!({"selectPolicy": "Disabled"});
+    hpa["metadata"]["annotations"][keys::ADOPT] = json!(POLICIES);
+    hpa["spec"]["behavior"] = json!({"scaleUp": disabled, "scaleDown": disabled});
+    hpa
+}
+
+/// Returns the HPA that KEDA created for [`scaled_object`]. It receives its metrics.
+fn hpa_of_keda() -> Value {
+    let mut hpa = hpa("web");
+    hpa["metadata"]["ownerReferences"] = json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "so"}]);
+    hpa["status"] = json!({"conditions": [{"type": "ScalingActive", "status": "True"}], "currentMetrics": [{"type": "External"}]});
+    hpa
+}
+
+fn scaled_object(annotations: Value) -> ScaledObject {
+    serde_json::from_value(json!({
+        "metadata": {"namespace": "shop", "name": "web", "uid": "so", "annotations": annotations},
+        "spec": {"scaleTargetRef": {"name": "web"}, "triggers": [{"type": "cron", "metadata": {}}],
+            "advanced": {"horizontalPodAutoscalerConfig": {"name": "web"}}},
+    }))
+    .unwrap()
+}
+
+fn apply(cache: &ClusterCache, hpa: &Value) {
+    cache.apply_hpa(hpa_info(&serde_json::from_value(hpa.clone()).unwrap()).unwrap());
+}
+
+fn cache_with(hpa: &Value) -> ClusterCache {
+    let cache = ClusterCache::new();
+    cache.set_keda_presence(KedaPresence::Absent);
+    apply(&cache, hpa);
+    cache
+}
+
+fn key() -> ObjectKey {
+    ObjectKey::of_hpa("shop", "web")
+}
+
+fn name() -> ObjectKey {
+    ObjectKey::new("shop", "web")
+}
+
+/// Returns the kinds of the owners of the HPA and of the ScaledObject.
+fn owners(cache: &ClusterCache) -> [&'static str; 2] {
+    [key(), name()].map(|key| cache.owner(&key).kind())
+}
+
+#[track_caller]
+fn assert_refused(cache: &ClusterCache, expected: &str) {
+    let problem = cache.adoption_problem(&key()).unwrap();
+    assert!(problem.contains(expected), "{problem}");
+    assert!(!cache.owner(&key()).is_neap());
+}
+
+#[test]
+fn a_plain_hpa_is_a_target_and_no_scaled_object() {
+    let cache = cache_with(&hpa("web"));
+    cache.retain_scaled_objects(&HashSet::new(), &|_| true);
+    assert_eq!(cache.hpa_keys(), [key()]);
+    assert_eq!(cache.target_keys(), [key()]);
+    assert!(cache.scaled_object_keys().is_empty());
+    let counts = cache.object_counts();
+    assert_eq!((counts.scaled_objects, counts.targets), (0, 0));
+    let surroundings = cache.surroundings(&scaled_object(json!({})));
+    assert!(surroundings.scaled_objects.is_empty());
+    let spec = &cache.scaled_object(&key()).unwrap().object.spec;
+    assert_eq!((spec.min_replicas(), spec.max_replicas()), (1, 9));
+    assert_eq!(cache.owner(&key()), Owner::Hpa { name: "web".into() });
+    assert_eq!(cache.adoption_problem(&key()), None);
+    assert_eq!(cache.referenced_targets().len(), 1);
+
+    let targets = cache.watch_referenced_targets();
+    cache.retain_hpas(&HashSet::new(), &|_| true);
+    assert!(targets.has_changed().unwrap() && cache.referenced_targets().is_empty());
+    assert!(!cache.owner(&key()).is_neap());
+}
+
+#[test]
+fn an_hpa_that_is_not_observed_is_a_target_only_with_the_annotation() {
+    let mut handed_back = hpa("web");
+    handed_back["metadata"]["labels"][keys::HANDED_BACK] = json!("true");
+    for (hpa, observes) in [
+        (hpa_of_keda(), true),
+        (handed_back, true),
+        (hpa("web"), false),
+    ] {
+        let cache = ClusterCache::new();
+        cache.set_observes_hpas(observes);
+        apply(&cache, &adopted(hpa.clone()));
+        let mut changes = cache.subscribe();
+        assert_eq!(changes.drain().len(), 1);
+        apply(&cache, &hpa);
+        assert_eq!(changes.drain(), [(key(), ChangeSet::DELETED)]);
+        assert!(cache.hpa_keys().is_empty());
+        assert_eq!(cache.object_counts().hpas, 1);
+    }
+}
+
+#[test]
+fn a_status_never_changes_the_spec() {
+    let mut hpa = hpa("web");
+    let cache = cache_with(&hpa);
+    let mut changes = cache.subscribe();
+    changes.drain();
+    let mut change = |hpa: &Value| {
+        apply(&cache, hpa);
+        changes.drain().pop().map(|(_, change)| change)
+    };
+    hpa["metadata"]["resourceVersion"] = json!("2");
+    hpa["status"]["conditions"] =
+        json!([{"type": "ScalingActive", "status": "False", "reason": "ScalingDisabled"}]);
+    assert_eq!(change(&hpa), None);
+    hpa["status"]["conditions"] = json!([{"type": "ScaledToZero", "status": "True"},
+        {"type": "AbleToScale", "status": "False", "reason": "FailedGetScale", "message": "é".repeat(999)}]);
+    assert_eq!(change(&hpa), Some(ChangeSet::OWNER));
+    let plain = cache.scaled_object(&key()).unwrap().hpa.unwrap();
+    let problem = plain.controller_problem.as_deref().unwrap();
+    assert!(plain.scaled_to_zero && problem.starts_with("FailedGetScale: é"));
+    assert_eq!(problem.len(), 512);
+    hpa = adopted(hpa);
+    assert_eq!(change(&hpa), Some(ChangeSet::SPEC | ChangeSet::OWNER));
+    hpa["metadata"]["uid"] = json!("new");
+    assert!(change(&hpa).unwrap().contains(ChangeSet::DELETED));
+}
+
+#[test]
+fn an_adopted_hpa_is_scaled_beside_keda_and_not_during_a_pause() {
+    let cache = cache_with(&adopted(hpa("web")));
+    let plain = cache.scaled_object(&key()).unwrap().hpa.unwrap();
+    assert_eq!(plain.spec.select_policies().to_string(), POLICIES);
+    cache.set_keda_namespaces(["shop".into()].into());
+    assert_eq!(cache.owner(&key()), Owner::Neap);
+    cache.set_pauses(ScalingPauses::new([("shop".into(), String::new())].into()));
+    assert_eq!(cache.owner(&key()).kind(), "paused");
+    assert_eq!(cache.adoption_problem(&key()), None);
+    cache.apply_scaled_object(scaled_object(json!({keys::METRICS_ONLY: "true"})));
+    assert_refused(&cache, "KEDA scales the same target");
+}
+
+#[test]
+fn an_hpa_that_cannot_be_adopted_says_why_and_still_owns_its_target() {
+    let large = json!([{"type": "x".repeat(40_000)}]);
+    let undecodable = json!([{"pods": {"target": {"value": "many"}}}]);
+    let ambiguous = json!([{"type": "AbleToScale", "status": "False"},
+        {"type": "ScalingActive", "status": "False", "reason": "AmbiguousSelector"}]);
+    let time = json!("2026-11-22T10:00:00Z");
+    for (part, field, value, expected) in [
+        ("spec", "behavior", json!({}), "it must be Disabled"),
+        ("spec", "metrics", large, "at most 32768 bytes"),
+        ("spec", "metrics", undecodable, "many"),
+        ("metadata", "deletionTimestamp", time, "being deleted"),
+        ("status", "conditions", ambiguous, "the same pods"),
+    ] {
+        let mut hpa = adopted(hpa("web"));
+        let cache = cache_with(&hpa);
+        cache.apply_scaled_object(scaled_object(json!({})));
+        assert_eq!(owners(&cache), ["neap", "hpa"]);
+        hpa[part][field] = value;
+        apply(&cache, &hpa);
+        assert_refused(&cache, expected);
+        assert_eq!(owners(&cache), ["hpa", "hpa"]);
+        let plain = cache.scaled_object(&key()).unwrap().hpa.unwrap();
+        assert_eq!(plain.spec.metrics.is_empty(), field == "metrics");
+    }
+}
+
+#[test]
+fn a_second_hpa_stops_neap_until_it_has_another_target() {
+    let cache = cache_with(&adopted(hpa("web")));
+    let mut second = adopted(hpa("second"));
+    apply(&cache, &second);
+    assert_refused(&cache, "the HPA 'second' has the same target");
+    assert!(!cache.owner(&ObjectKey::of_hpa("shop", "second")).is_neap());
+    let mut changes = cache.subscribe();
+    changes.drain();
+    second["spec"]["scaleTargetRef"]["name"] = json!("other");
+    apply(&cache, &second);
+    assert!(changes.drain().contains(&(key(), ChangeSet::OWNER)));
+    assert_eq!(cache.owner(&key()), Owner::Neap);
+}
+
+#[test]
+fn an_exempt_hpa_yields_to_a_scaled_object_that_scales() {
+    let mut hpa = adopted(hpa("web"));
+    hpa["metadata"]["annotations"][keys::HPA_OWNERSHIP_VALIDATION] = json!("false");
+    let cache = cache_with(&hpa);
+    cache.apply_scaled_object(scaled_object(json!({keys::METRICS_ONLY: "true"})));
+    assert_eq!(owners(&cache), ["neap", "metricsOnly"]);
+    let mut changes = cache.subscribe();
+    changes.drain();
+    cache.apply_scaled_object(scaled_object(json!({keys::METRICS_ONLY: "false"})));
+    assert!(changes.drain().contains(&(key(), ChangeSet::OWNER)));
+    assert_eq!(owners(&cache), ["scaledObject", "neap"]);
+    assert_refused(&cache, "the ScaledObject 'web' scales the same target");
+}
+
+#[test]
+fn a_transferred_hpa_is_scaled_until_it_is_deleted() {
+    let cache = cache_with(&adopted(hpa("web")));
+    cache.apply_scaled_object(scaled_object(json!({keys::TRANSFER_HPA_OWNERSHIP: "true"})));
+    assert_eq!(owners(&cache), ["neap", "leftoverHpa"]);
+    cache.remove_hpa(&name());
+    assert_eq!(owners(&cache), ["hpa", "neap"]);
+}
+
+#[test]
+fn an_hpa_of_keda_that_neap_serves_is_a_leftover_unless_it_is_wanted() {
+    let cache = cache_with(&hpa_of_keda());
+    cache.apply_scaled_object(scaled_object(json!({})));
+    assert_eq!(owners(&cache), ["hpa", "keda"]);
+    cache.set_serves_external_metrics(true);
+    assert_eq!(owners(&cache), ["hpa", "leftoverHpa"]);
+    apply(&cache, &adopted(hpa_of_keda()));
+    assert_eq!(owners(&cache), ["neap", "hpa"]);
+    apply(&cache, &hpa_of_keda());
+    cache.apply_scaled_object(scaled_object(json!({keys::METRICS_ONLY: "true"})));
+    assert_eq!(owners(&cache), ["hpa", "metricsOnly"]);
+}
+
+#[test]
+fn a_metrics_only_scaled_object_conflicts_with_nothing_and_never_scales() {
+    let cache = cache_with(&hpa("web"));
+    let refusals = |object: &ScaledObject| {
+        validate::scaled_object(object, &cache.surroundings(object), Default::default())
+    };
+    let with = |value: &str| scaled_object(json!({keys::METRICS_ONLY: value}));
+    assert_eq!(refusals(&with("false")).len(), 1);
+    assert!(refusals(&with("true")).is_empty());
+    for type_ in ["cpu", "pod-metric"] {
+        let mut of_own_pods = with("true");
+        of_own_pods.spec.triggers[0].type_ = type_.to_owned();
+        assert!(validate::never_from_zero(&of_own_pods).is_none());
+        let mut reasons = refusals(&of_own_pods).into_iter().map(|found| found.reason);
+        assert!(reasons.all(|reason| reason != validate::Reason::ScaleToZeroRequirementsNotMet));
+    }
+    let error = refusals(&with("ture"))[0].to_string();
+    for part in [keys::METRICS_ONLY, "ture", "true or false"] {
+        assert!(error.contains(part), "{error}");
+    }
+    cache.remove_hpa(&name());
+    let mut younger = with("false");
+    younger.metadata.name = Some("younger".to_owned());
+    cache.apply_scaled_object(younger.clone());
+    for value in [&"x".repeat(validate::MAX_OBJECT_BYTES), "true", "ture"] {
+        cache.apply_scaled_object(with(value));
+        assert_eq!(cache.owner(&name()), Owner::MetricsOnly);
+        assert!(cache.owner(&ObjectKey::new("shop", "younger")).is_neap());
+        assert!(refusals(&younger).is_empty());
+    }
+}
+
+#[test]
+fn an_odd_reference_of_an_hpa_is_corrected_or_not_followed() {
+    let versions = |cache: &ClusterCache| -> Vec<String> {
+        let targets = cache.referenced_targets().into_values();
+        targets.map(|target| target.version.to_string()).collect()
+    };
+    let with = |field: &str, value: &str| {
+        let mut hpa = adopted(hpa("web"));
+        hpa["spec"]["scaleTargetRef"][field] = json!(value);
+        cache_with(&hpa)
+    };
+    assert_eq!(versions(&with("apiVersion", "apps/v1beta1")), ["v1"]);
+
+    let cache = with("name", "web?x");
+    assert_refused(&cache, "spec.scaleTargetRef.name: \"web?x\" is not allowed");
+    assert!(versions(&cache).is_empty());
+
+    let cache = with("apiVersion", "example.org/v0");
+    let mut object = scaled_object(json!({}));
+    object.spec.scale_target_ref.api_version = Some("example.org/v2".to_owned());
+    cache.apply_scaled_object(object);
+    assert_eq!(versions(&cache), ["v2"]);
+}
+
+#[test]
+fn the_hpas_of_a_silent_watch_are_outdated() {
+    let (cache, start) = (ClusterCache::new(), BootTime::from_micros(0));
+    let _watch = cache.add_watch(ObjectKind::Hpas.name().into(), None, start);
+    let end = start + MAX_WATCH_AGE;
+    assert!(cache.has_current_hpas(&"shop".into(), end));
+    assert!(!cache.has_current_hpas(&"shop".into(), end + Duration::from_secs(1)));
+}

@@ -1,0 +1,143 @@
+//! Converts a HorizontalPodAutoscaler to a target of the decider, of bounded size.
+
+use std::sync::Arc;
+
+use kube_core::{ObjectMeta, ResourceExt};
+use neap_api::validate::is_object_name;
+use neap_api::{ScaleTarget, ScaledObject, ScaledObjectSpec, TargetKind, keys};
+use neap_engine::hpa_spec::{Adoption, HpaSpec, ObjectReference};
+use neap_units::TargetRef;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::objects::{PartialHpa, PartialHpaStatus};
+use crate::plain_hpa::AMBIGUOUS_SELECTOR;
+use crate::{PlainHpa, ScaledObjectEntry};
+
+/// Maximum size of the spec, as JSON, and the labels together.
+const MAX_BYTES: usize = 32 * 1024;
+/// Maximum size of a message, and of each part of `scaleTargetRef`. No valid part is that long.
+const MAX_TEXT_BYTES: usize = 512;
+
+/// Converts an HPA. If it cannot be decoded, its target and its limits remain.
+pub(super) fn entry_of(namespace: &str, hpa: &PartialHpa) -> ScaledObjectEntry {
+    let annotation = hpa.annotations().get(keys::ADOPT).map(String::as_str);
+    let (mut spec, decode_error) = match decode(hpa) {
+        Ok(spec) => (spec, None),
+        Err(error) => (limits_of(&hpa.spec), Some(error)),
+    };
+    let adoption = match &decode_error {
+        Some(error) if annotation.is_some() => Adoption::Refused(error.clone()),
+        _ => Adoption::of(annotation, &spec),
+    };
+    if let Adoption::Adopted(policies) = adoption {
+        spec = spec.with_select_policies(policies);
+    }
+    spec.scale_target_ref = reference_of(&hpa.spec);
+    let mut object = stand_in(&hpa.metadata, &spec);
+    if decode_error.is_none() {
+        object.metadata.labels.clone_from(&hpa.metadata.labels);
+    }
+    let target = &spec.scale_target_ref;
+    ScaledObjectEntry {
+        object: Arc::new(object),
+        target: TargetRef::new(namespace, &target.api_version, &target.kind, &target.name),
+        decode_error: decode_error.map(Arc::from),
+        hpa: Some(Arc::new(PlainHpa {
+            spec,
+            adoption,
+            scaled_to_zero: hpa.status.is_true("ScaledToZero"),
+            controller_problem: controller_problem(&hpa.status),
+        })),
+    }
+}
+
+fn decode(hpa: &PartialHpa) -> Result<HpaSpec, String> {
+    let labels = hpa.labels().iter();
+    let label_bytes: usize = labels.map(|(key, value)| key.len() + value.len()).sum();
+    let bytes = hpa.spec.to_string().len() + label_bytes;
+    if bytes > MAX_BYTES {
+        return Err(format!(
+            "spec and metadata.labels: {bytes} bytes are not allowed: Neap reads at most {MAX_BYTES} bytes of an HPA"
+        ));
+    }
+    let mut spec = HpaSpec::deserialize(&hpa.spec)
+        .map_err(|error| format!("spec: {}", truncate(&error.to_string())))?
+        .with_defaults();
+    let name = truncate(&spec.scale_target_ref.name);
+    if !is_object_name(name) {
+        return Err(format!(
+            "spec.scaleTargetRef.name: {name:?} is not allowed: it must be the name of an object"
+        ));
+    }
+    spec.metrics.shrink_to_fit();
+    Ok(spec)
+}
+
+fn limits_of(spec: &Value) -> HpaSpec {
+    let limit = |field: &str| i32::deserialize(&spec[field]).unwrap_or(1);
+    HpaSpec {
+        min_replicas: Some(limit("minReplicas")),
+        max_replicas: limit("maxReplicas"),
+        ..HpaSpec::default()
+    }
+}
+
+fn reference_of(spec: &Value) -> ObjectReference {
+    let part = |field: &str| truncate(spec["scaleTargetRef"][field].as_str().unwrap_or_default());
+    let api_version = match part("apiVersion") {
+        // The core group, not `apps` as in a ScaledObject.
+        "" => "v1",
+        // The controller ignores the version, so HPAs with one that is no longer served still work.
+        given if given.starts_with("apps/") => "apps/v1",
+        given => given,
+    };
+    let kind = TargetKind::parse(api_version, part("kind"));
+    ObjectReference {
+        api_version: kind.api_version(),
+        kind: kind.kind,
+        name: part("name").to_owned(),
+    }
+}
+
+fn stand_in(metadata: &ObjectMeta, spec: &HpaSpec) -> ScaledObject {
+    let target = spec.scale_target_ref.clone();
+    ScaledObject {
+        metadata: ObjectMeta {
+            namespace: metadata.namespace.clone(),
+            name: metadata.name.clone(),
+            uid: metadata.uid.clone(),
+            creation_timestamp: metadata.creation_timestamp.clone(),
+            generation: metadata.generation,
+            ..ObjectMeta::default()
+        },
+        spec: ScaledObjectSpec {
+            scale_target_ref: ScaleTarget {
+                name: target.name,
+                api_version: Some(target.api_version),
+                kind: Some(target.kind),
+                env_source_container_name: None,
+            },
+            min_replica_count: spec.min_replicas,
+            max_replica_count: Some(spec.max_replicas),
+            ..ScaledObjectSpec::default()
+        },
+        status: None,
+    }
+}
+
+fn controller_problem(status: &PartialHpaStatus) -> Option<Arc<str>> {
+    let problems = status.conditions.iter().filter(|condition| {
+        matches!(&*condition.type_, "AbleToScale" | "ScalingActive")
+            && condition.status == "False"
+            // Somebody has set the replicas to 0 on purpose.
+            && condition.reason != "ScalingDisabled"
+    });
+    // That reason stops Neap too, so no other one may hide it.
+    let first = problems.min_by_key(|condition| condition.reason != AMBIGUOUS_SELECTOR)?;
+    Some(truncate(&format!("{}: {}", first.reason, first.message)).into())
+}
+
+fn truncate(text: &str) -> &str {
+    &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
+}

@@ -1,0 +1,29 @@
+//! The fields of a HorizontalPodAutoscaler from which Neap decides.
+
+use std::sync::Arc;
+
+use neap_engine::hpa_spec::{Adoption, HpaSpec};
+
+/// Reason of the condition with which the controller stops, because several HPAs select the same pods.
+pub(crate) const AMBIGUOUS_SELECTOR: &str = "AmbiguousSelector";
+
+/// An HPA that Neap observes or has adopted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PlainHpa {
+    /// The spec with its defaults. If the HPA is adopted, the policies of the annotation replace `Disabled`.
+    pub spec: HpaSpec,
+    /// What the HPA asks of Neap.
+    pub adoption: Adoption,
+    /// The controller has scaled the target to zero (condition `ScaledToZero`).
+    pub scaled_to_zero: bool,
+    /// Why the controller cannot scale the target, as `Reason: message` of a condition.
+    pub controller_problem: Option<Arc<str>>,
+}
+
+impl PlainHpa {
+    /// Returns whether the controller has found pods of the target that another HPA selects too.
+    pub(crate) fn shares_pods(&self) -> bool {
+        let problem = self.controller_problem.as_deref();
+        problem.is_some_and(|problem| problem.starts_with(AMBIGUOUS_SELECTOR))
+    }
+}

@@ -1,0 +1,71 @@
+//! Requests to the metrics APIs. Other servers answer them through the API server, so time and size are limited.
+
+use std::time::Duration;
+
+use http::StatusCode;
+use http_body_util::{BodyExt, Limited};
+use kube::Client;
+use kube::client::Body;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// Time limit of one read, with all its requests.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum size of a response. The usage of a pod has about 700 bytes, most of them labels.
+pub(crate) const MAX_RESPONSE_BYTES: usize = 16 << 20;
+/// Number of characters that are kept of an error.
+const MAX_MESSAGE_LENGTH: usize = 500;
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+/// Why a request has no result.
+pub(crate) enum RequestError {
+    /// Has no message if nobody serves the API.
+    NotFound(Option<String>),
+    Forbidden(String),
+    Other(String),
+}
+
+impl RequestError {
+    pub(crate) fn other(reason: impl ToString) -> Self {
+        Self::Other(shorten(&reason.to_string()))
+    }
+}
+
+/// Reads the JSON at `url`.
+pub(crate) async fn get<T: DeserializeOwned>(
+    client: &Client,
+    url: &str,
+) -> Result<T, RequestError> {
+    let request = http::Request::get(url).body(Body::empty());
+    let response = client.send(request.map_err(RequestError::other)?).await;
+    let (parts, body) = response.map_err(RequestError::other)?.into_parts();
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+    let body = body.map_err(RequestError::other)?.to_bytes();
+    if parts.status.is_success() {
+        return serde_json::from_slice(&body).map_err(RequestError::other);
+    }
+    let status: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let message = status["message"].as_str().map(shorten);
+    let code = || parts.status.to_string();
+    Err(match parts.status {
+        StatusCode::NOT_FOUND => RequestError::NotFound(message),
+        StatusCode::FORBIDDEN => RequestError::Forbidden(message.unwrap_or_else(code)),
+        _ => RequestError::Other(message.unwrap_or_else(code)),
+    })
+}
+
+/// Runs `read` within the time limit.
+pub(crate) async fn in_time<T>(read: impl Future<Output = T>) -> Result<T, RequestError> {
+    let result = tokio::time::timeout(TIMEOUT, read).await;
+    result.map_err(|_| RequestError::Other(format!("no response within {} s", TIMEOUT.as_secs())))
+}
+
+/// Escapes a segment of a path, or the value of a parameter.
+pub(crate) fn escape(text: &str) -> PercentEncode<'_> {
+    utf8_percent_encode(text, RESERVED)
+}
+
+fn shorten(message: &str) -> String {
+    message.chars().take(MAX_MESSAGE_LENGTH).collect()
+}
