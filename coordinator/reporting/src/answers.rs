@@ -2,17 +2,20 @@
 //!
 //! The two may have different versions: unknown fields are ignored, and nearly all fields may be absent.
 
+mod lead;
 pub mod overview;
 mod values;
 
 use std::collections::BTreeMap;
+use std::ops::Not;
 
 use jiff::Timestamp;
 use neap_engine::{Condition, Event, Explanation};
 use neap_units::ObjectKey;
 use serde::{Deserialize, Serialize};
 
-use overview::Health;
+pub use lead::Lead;
+use overview::{Health, Kind};
 pub use values::*;
 
 /// Which leader the decisions in an answer come from, and how old they are.
@@ -133,7 +136,7 @@ pub struct DroppedPoints {
     pub unknown: u64,
 }
 
-/// `GET /api/v1/targets`.
+/// `GET /api/v1/targets` for ScaledObjects, and `GET /api/v1/hpas` for plain HPAs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetList {
@@ -148,10 +151,16 @@ pub struct TargetList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TargetSummary {
-    /// Namespace of the ScaledObject.
+    /// ScaledObject, which is left out, or HorizontalPodAutoscaler.
+    #[serde(default, skip_serializing_if = "Kind::is_scaled_object")]
+    pub kind: Kind,
+    /// Namespace of the object.
     pub namespace: String,
-    /// Name of the ScaledObject.
+    /// Name of the object.
     pub name: String,
+    /// Whether it is an HPA that leaves the scaling to Neap. If Neap cannot do that, `fault` says why.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub adopted: bool,
     /// Number of replicas before the last decision.
     pub current: Option<i32>,
     /// Number of replicas decided on.
@@ -170,9 +179,12 @@ pub struct TargetSummary {
     /// The last cold start that the leader has observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start: Option<ColdStart>,
+    /// The last change that the HPA controller has made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lead: Option<Lead>,
 
     /// Kind of the workload. This field and those below come from the Kubernetes objects; they are absent or empty
-    /// if the replica does not have the ScaledObject in its cache.
+    /// if the replica does not have the object in its cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_kind: Option<String>,
     /// Name of the workload.
@@ -184,16 +196,16 @@ pub struct TargetSummary {
     /// Maximum number of replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_replicas: Option<i32>,
-    /// Creation time of the ScaledObject.
+    /// Creation time of the object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// Labels of the ScaledObject.
+    /// Labels of the object.
     pub labels: BTreeMap<String, String>,
     /// `spec.replicas` of the workload's scale subresource.
     pub spec_replicas: Option<i32>,
     /// `status.replicas` of the workload's scale subresource.
     pub status_replicas: Option<i32>,
-    /// Kind of the owner: `neap`, `keda`, `hpa`, `leftoverHpa`, `scaledObject` or `paused`.
+    /// Kind of the owner: `neap`, `keda`, `hpa`, `leftoverHpa`, `scaledObject`, `metricsOnly` or `paused`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner_kind: Option<String>,
     /// Name of the owner, if it has one.
@@ -204,8 +216,9 @@ impl TargetSummary {
     /// Returns the summary of a target without a decision.
     pub(crate) fn new(key: &ObjectKey) -> Self {
         Self {
+            kind: Kind::of_target(key),
             namespace: key.namespace.to_string(),
-            name: key.name.to_string(),
+            name: key.object_name().to_owned(),
             ..Self::default()
         }
     }
@@ -222,7 +235,10 @@ impl TargetSummary {
     }
 
     pub(crate) fn key(&self) -> ObjectKey {
-        ObjectKey::new(self.namespace.as_str(), self.name.as_str())
+        match self.kind {
+            Kind::HorizontalPodAutoscaler => ObjectKey::of_hpa(self.namespace.as_str(), &self.name),
+            _ => ObjectKey::new(self.namespace.as_str(), self.name.as_str()),
+        }
     }
 }
 
@@ -255,17 +271,23 @@ pub struct TriggerSummary {
     pub fallback_replicas: Option<i32>,
 }
 
-/// `GET /api/v1/targets/NAMESPACE/NAME`.
+/// `GET /api/v1/targets/NAMESPACE/NAME` and `GET /api/v1/hpas/NAMESPACE/NAME`.
 ///
 /// The coordinator passes decisions on as JSON (`D` is [`serde_json::Value`]), because they may come from a leader of
 /// another version.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", bound(deserialize = "D: Deserialize<'de>"))]
 pub struct TargetDetails<D = Decision> {
-    /// Namespace of the ScaledObject.
+    /// ScaledObject, which is left out, or HorizontalPodAutoscaler.
+    #[serde(default, skip_serializing_if = "Kind::is_scaled_object")]
+    pub kind: Kind,
+    /// Namespace of the object.
     pub namespace: String,
-    /// Name of the ScaledObject.
+    /// Name of the object.
     pub name: String,
+    /// Whether it is an HPA that leaves the scaling to Neap. If Neap cannot do that, `fault` says why.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub adopted: bool,
     /// Who scales the workload, as text.
     #[serde(default)]
     pub owner: Option<String>,
@@ -281,6 +303,12 @@ pub struct TargetDetails<D = Decision> {
     /// Periods in which `changes` may be incomplete, newest first.
     #[serde(default)]
     pub gaps: Vec<Gap>,
+    /// The last changes that the HPA controller has made, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leads: Vec<Lead>,
+    /// Why the HPA controller cannot scale an HPA that is not adopted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub controller_problem: Option<String>,
     /// The last cold start that the leader has observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start: Option<ColdStart>,
@@ -290,6 +318,28 @@ pub struct TargetDetails<D = Decision> {
     /// Age of `latest`; absent if the replica has not received a report from a leader.
     #[serde(default)]
     pub as_of: Option<AsOf>,
+}
+
+impl<D> TargetDetails<D> {
+    /// Returns the details of a target of which nothing is known.
+    pub(crate) fn new(key: &ObjectKey) -> Self {
+        Self {
+            kind: Kind::of_target(key),
+            namespace: key.namespace.to_string(),
+            name: key.object_name().to_owned(),
+            adopted: false,
+            owner: None,
+            fault: None,
+            latest: None,
+            changes: Vec::new(),
+            gaps: Vec::new(),
+            leads: Vec::new(),
+            controller_problem: None,
+            cold_start: None,
+            pod_metrics: Vec::new(),
+            as_of: None,
+        }
+    }
 }
 
 /// The pods that one `pod-metric` trigger reads.

@@ -65,7 +65,12 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
         current: report
             .replicas
             .map_or(evaluation.explanation.current, |(_, status)| status),
-        desired: evaluation.desired,
+        // Alerts take a lasting difference from the current replicas for a fault.
+        desired: if report.owner == Owner::MetricsOnly {
+            evaluation.explanation.current
+        } else {
+            evaluation.desired
+        },
         paused: spec.pause.is_full() || matches!(report.owner, Owner::Paused { .. }),
         reason: main_reason(evaluation).to_owned(),
         conditions: HPA_CONDITIONS.map(is_true),

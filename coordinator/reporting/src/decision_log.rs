@@ -8,15 +8,16 @@ use jiff::Timestamp;
 use neap_cluster::Owner;
 use neap_engine::{Evaluation, MetricTargets};
 use neap_units::ObjectKey;
-use neap_units::clock::Clock;
+use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::answers::overview::{Health, Kind};
-use crate::answers::{ColdStart, Sample, TargetDetails, TargetSummary};
+use crate::answers::{ColdStart, Lead, Sample, TargetDetails, TargetSummary};
 use crate::health;
 use crate::history::{DecisionRow, History, LoggedDecision};
+use crate::lead_meter::LeadMeter;
 use crate::report_replica::TargetRow;
 use crate::trigger_summary::summarize_triggers;
 
@@ -39,6 +40,8 @@ struct State {
     targets: HashMap<ObjectKey, TargetEntry>,
     /// Targets whose health has changed since the overview last took them.
     changed_health: HashSet<ObjectKey>,
+    /// One for each HPA that its controller scales.
+    lead_meters: HashMap<ObjectKey, LeadMeter>,
     /// Wall clock time of the first report to other replicas.
     first_report: Option<Timestamp>,
 }
@@ -85,8 +88,14 @@ impl DecisionLog {
         targets: &Arc<MetricTargets>,
     ) {
         let now = self.clock.wall();
-        let decision = Arc::new(LoggedDecision::new(now, evaluation, is_scaled));
+        let mut decision = LoggedDecision::new(now, evaluation, is_scaled);
         let mut state = self.state.lock();
+        if key.is_hpa() {
+            let lead =
+                state.measure_lead(key, evaluation, owner, self.clock.boottime(), decision.at);
+            decision.lead = lead.map(Box::new);
+        }
+        let decision = Arc::new(decision);
         let entry = state.set_health(key, health::of_decision(&evaluation.explanation));
         let previous = entry.latest.as_ref().map(|latest| latest.desired);
         *entry = TargetEntry {
@@ -100,7 +109,8 @@ impl DecisionLog {
         drop(state);
         // A full history may have dropped all changes of the target.
         let former = self.history.last_desired(key).or(previous);
-        if (is_scaled && evaluation.write.is_some()) || former != Some(evaluation.desired) {
+        let is_written = is_scaled && evaluation.write.is_some();
+        if is_written || decision.lead.is_some() || former != Some(evaluation.desired) {
             self.history.record(key, decision);
         }
         self.notify();
@@ -109,7 +119,8 @@ impl DecisionLog {
     /// Adds the values of a target to their history.
     pub fn record_values(&self, key: &ObjectKey, sample: Sample) {
         let values = self.history.values();
-        values.record(Kind::ScaledObject, key, self.clock.wall(), sample);
+        let (object, kind) = Kind::split(key);
+        values.record(kind, &object, self.clock.wall(), sample);
     }
 
     /// Records why a target is not evaluated, or why its last decision is not applied.
@@ -132,9 +143,15 @@ impl DecisionLog {
     pub fn forget(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         state.targets.remove(key);
+        state.lead_meters.remove(key);
         state.changed_health.insert(key.clone());
         drop(state);
         self.history.forget(key);
+    }
+
+    /// Records that this replica no longer leads, and so will not observe when the replicas change.
+    pub(crate) fn step_down(&self) {
+        self.state.lock().lead_meters.clear();
     }
 
     fn notify(&self) {
@@ -177,9 +194,10 @@ impl DecisionLog {
             .collect()
     }
 
-    /// Returns the summaries of all targets, sorted by namespace and name.
-    pub(crate) fn summaries(&self) -> Vec<TargetSummary> {
-        let entries = self.entries();
+    /// Returns the summaries of the targets of one kind, sorted by namespace and name.
+    pub(crate) fn summaries(&self, kind: Kind) -> Vec<TargetSummary> {
+        let mut entries = self.entries();
+        entries.retain(|key, _| Kind::of_target(key) == kind);
         let summaries = entries.iter().map(|(key, entry)| entry.summary(key));
         summaries.collect()
     }
@@ -228,16 +246,11 @@ impl DecisionLog {
         let latest = entry.latest.as_ref();
         let latest = latest.and_then(|latest| latest.to_value(key));
         Some(TargetDetails {
-            namespace: key.namespace.to_string(),
-            name: key.name.to_string(),
             fault: entry.shown_fault(),
             owner: entry.owner.as_ref().map(ToString::to_string),
             cold_start: entry.cold_start.as_deref().cloned(),
             latest,
-            changes: Vec::new(),
-            gaps: Vec::new(),
-            pod_metrics: Vec::new(),
-            as_of: None,
+            ..TargetDetails::new(key)
         })
     }
 
@@ -255,15 +268,20 @@ impl DecisionLog {
         let mut bytes = 0;
         let mut render_if_room = |key: &ObjectKey, decision: &LoggedDecision| {
             let row = (bytes < MAX_REPORT_BYTES).then(|| decision.to_row(key))??;
-            bytes += row.decision.len();
+            // That of an HPA is escaped once more, which at most doubles it.
+            bytes += row.decision.len() * if key.is_hpa() { 2 } else { 1 };
             (bytes <= MAX_REPORT_BYTES).then_some(row)
         };
-        let changes = self.history.own_since(since).into_iter();
+        let mut changes = self.history.own_since(since);
+        let mut entries = Vec::from_iter(self.entries());
+        // HPAs get the room that ScaledObjects leave.
+        changes.sort_by_key(|(key, _)| key.is_hpa());
+        entries.sort_by_key(|(key, _)| key.is_hpa());
         let changes = changes
+            .into_iter()
             .filter_map(|(key, change)| render_if_room(&key, &change))
             .collect();
-        let entries = self.entries().into_iter();
-        let targets = entries.map(|(key, entry)| TargetRow {
+        let targets = entries.into_iter().map(|(key, entry)| TargetRow {
             summary: serde_json::to_string(&entry.summary(&key)).unwrap_or_default(),
             latest: entry
                 .latest
@@ -275,6 +293,27 @@ impl DecisionLog {
 }
 
 impl State {
+    fn measure_lead(
+        &mut self,
+        key: &ObjectKey,
+        evaluation: &Evaluation,
+        owner: &Owner,
+        now: BootTime,
+        at: Timestamp,
+    ) -> Option<Lead> {
+        if !matches!(owner, Owner::Hpa { name } if **name == *key.object_name()) {
+            self.lead_meters.remove(key);
+            return None;
+        }
+        let why = &evaluation.explanation;
+        let has_decided = evaluation.desired != why.current
+            || !matches!(health::of_decision(why), Health::Failing | Health::Unknown);
+        let wanted = has_decided.then_some(evaluation.desired);
+        let meter = self.lead_meters.entry(key.clone());
+        let meter = meter.or_insert_with(|| LeadMeter::new(why.current, wanted, now));
+        meter.observe(why.current, wanted, now, at)
+    }
+
     fn set_health(&mut self, key: &ObjectKey, health: Health) -> &mut TargetEntry {
         let entry = self.targets.entry(key.clone()).or_default();
         if std::mem::replace(&mut entry.health, health) != health {

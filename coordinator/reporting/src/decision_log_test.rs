@@ -67,3 +67,46 @@ fn a_decision_is_not_rendered_again_after_a_panic() {
     assert_eq!(decision.render::<i32>(&key, || panic!("no unit")), None);
     assert_eq!(decision.render(&key, || 1), None);
 }
+
+/// Records that Neap wants `desired` replicas while the controller of an HPA runs `current`.
+pub(crate) fn observe(log: &DecisionLog, hpa: &ObjectKey, current: i32, desired: i32) {
+    let mut evaluation = evaluation(desired);
+    (
+        evaluation.explanation.current,
+        evaluation.explanation.desired,
+    ) = (current, desired);
+    let owner = Owner::Hpa {
+        name: hpa.object_name().into(),
+    };
+    log.record(hpa, &Arc::new(evaluation), &owner, false, &Arc::default());
+}
+
+#[tokio::test]
+async fn leads_survive_a_restart_and_none_spans_a_break_in_the_leadership() {
+    let clock = ManualClock::new(BootTime::from_micros(0), Timestamp::UNIX_EPOCH);
+    let history = Arc::new(History::default());
+    let log = DecisionLog::new(Arc::new(clock.clone()), history.clone());
+    let hpa = ObjectKey::of_hpa("ns", "web");
+    let later = |current, desired| {
+        clock.advance(Duration::from_secs(30));
+        observe(&log, &hpa, current, desired);
+    };
+    later(2, 4);
+    later(4, 4);
+    later(4, 1);
+    log.step_down();
+    later(1, 1);
+
+    let folder = tempfile::tempdir().unwrap();
+    drop(HistoryStore::open(Some(folder.path().into()), &history).await);
+    let stored = Arc::new(History::default());
+    drop(HistoryStore::open(Some(folder.path().into()), &stored).await);
+    let lead = Lead {
+        at: Timestamp::from_second(60).unwrap(),
+        from: 2,
+        to: 4,
+        sooner_millis: Some(30_000),
+        wanted: Some(4),
+    };
+    assert_eq!(stored.leads(&hpa), [lead]);
+}

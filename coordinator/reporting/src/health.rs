@@ -1,6 +1,7 @@
-//! How a ScaledObject is doing.
+//! How a ScaledObject or an HPA is doing.
 
-use neap_cluster::Owner;
+use neap_cluster::{Owner, ScaledObjectEntry};
+use neap_engine::hpa_spec::{Adoption, SelectPolicies};
 use neap_engine::{
     Bound, ConditionStatus, Explanation, Failure, Step, TriggerExplanation, TriggerOutcome,
 };
@@ -47,11 +48,38 @@ pub(crate) fn with_owner(decided: Health, owner: &Owner) -> Health {
     }
 }
 
+/// Corrects it by whether the HPA controller can scale the target.
+pub(crate) fn with_controller(decided: Health, entry: &ScaledObjectEntry) -> Health {
+    controller_problem(entry).map_or(decided, |_| decided.min(Health::Warning))
+}
+
+/// Returns whether the target is an HPA that leaves the scaling to Neap.
+pub(crate) fn is_adopted(entry: &ScaledObjectEntry) -> bool {
+    let hpa = entry.hpa.as_ref();
+    hpa.is_some_and(|hpa| matches!(hpa.adoption, Adoption::Adopted(_)))
+}
+
+/// Returns whether an HPA does not scale without Neap. That is also so if its controller is disabled and its annotation
+/// is invalid.
+pub(crate) fn needs_neap(entry: &ScaledObjectEntry) -> bool {
+    entry.hpa.as_ref().is_some_and(|hpa| match hpa.adoption {
+        Adoption::None => false,
+        Adoption::Adopted(_) => true,
+        Adoption::Refused(_) => hpa.spec.select_policies() == SelectPolicies::DISABLED,
+    })
+}
+
+/// Returns why the controller cannot scale an HPA, unless it is not meant to.
+pub(crate) fn controller_problem(entry: &ScaledObjectEntry) -> Option<&str> {
+    let hpa = entry.hpa.as_ref().filter(|_| !is_adopted(entry))?;
+    hpa.controller_problem.as_deref()
+}
+
 /// Returns whether another autoscaler sets the replicas.
 pub(crate) fn is_observed(owner: &Owner) -> bool {
     matches!(
         owner,
-        Owner::Keda(_) | Owner::Hpa { .. } | Owner::LeftoverHpa(_)
+        Owner::Keda(_) | Owner::Hpa { .. } | Owner::LeftoverHpa(_) | Owner::MetricsOnly
     )
 }
 

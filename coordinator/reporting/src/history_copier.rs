@@ -40,7 +40,9 @@ impl HistoryCopier {
             let state = &self.state;
             state.cache.wait_until_synced().await;
             let addresses = self.other_members().await;
-            let (history, targets) = (state.replica.history(), state.cache.scaled_object_keys());
+            let (history, mut targets) = (state.replica.history(), state.cache.target_keys());
+            // If the time is not enough for all, it goes to the ScaledObjects.
+            targets.sort_by_key(|key| key.is_hpa());
             let (clock, values) = (&*state.clock, history.values());
             let reader = Reader::new(&self.token_file, clock);
             tokio::join!(

@@ -41,6 +41,8 @@ async fn relay_to(voter: NodeId, consensus: &Consensus, history: &History) -> bo
 /// Returns `None` at the first part that does not arrive.
 async fn relay_once(voter: NodeId, consensus: &Consensus, history: &History) -> Option<()> {
     let mut unsent = history.all();
+    // The receiver knows only ScaledObjects.
+    unsent.retain(|(key, _)| !key.is_hpa());
     while !unsent.is_empty() {
         // Read each time, because the receiver ignores the report of a former leader.
         let last = consensus.last_broadcast().borrow().clone();

@@ -8,6 +8,8 @@ use neap_identity::{Identity, ReadError};
 use serde_json::json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::answers::overview::Kind;
+
 /// Header with the user's token. The API server's proxy removes `Authorization`.
 const TOKEN_HEADER: &str = "x-neap-token";
 /// Maximum number of requests that are answered at the same time.
@@ -34,7 +36,7 @@ impl Refusal {
 }
 
 impl HttpAccess {
-    /// Admits users of ServiceAccount tokens that may read ScaledObjects. Without `identity`, admits everyone, as in
+    /// Admits users of ServiceAccount tokens that may read the objects. Without `identity`, admits everyone, as in
     /// `neap up`.
     pub fn new(identity: Option<Arc<Identity>>) -> Self {
         Self {
@@ -43,13 +45,48 @@ impl HttpAccess {
         }
     }
 
-    /// Admits a request that reads `namespace`, or all namespaces. The request is in progress until the permit is
-    /// dropped.
+    /// Admits a request that reads the ScaledObjects of `namespace`, or of all namespaces.
     pub(crate) async fn admit(
         &self,
         headers: &HeaderMap,
         namespace: Option<&str>,
     ) -> Result<OwnedSemaphorePermit, Refusal> {
+        self.admit_to(Kind::ScaledObject, headers, namespace).await
+    }
+
+    /// Admits a request that reads objects of `kind`.
+    pub(crate) async fn admit_to(
+        &self,
+        kind: Kind,
+        headers: &HeaderMap,
+        namespace: Option<&str>,
+    ) -> Result<OwnedSemaphorePermit, Refusal> {
+        self.check(kind, headers, namespace).await?;
+        self.slot()
+    }
+
+    /// Returns whether an answer about several kinds may include HPAs.
+    pub(crate) async fn may_read_hpas(
+        &self,
+        headers: &HeaderMap,
+        namespace: Option<&str>,
+    ) -> Result<bool, Refusal> {
+        match self
+            .check(Kind::HorizontalPodAutoscaler, headers, namespace)
+            .await
+        {
+            Err(Refusal(StatusCode::FORBIDDEN, _)) => Ok(false),
+            checked => checked.map(|()| true),
+        }
+    }
+
+    /// Checks the right to read objects of `kind`. HPAs have their own, and all others need that for ScaledObjects.
+    pub(crate) async fn check(
+        &self,
+        kind: Kind,
+        headers: &HeaderMap,
+        namespace: Option<&str>,
+    ) -> Result<(), Refusal> {
         let length = namespace.map_or(0, str::len);
         if length > MAX_NAMESPACE {
             let reason = format!(
@@ -63,9 +100,18 @@ impl HttpAccess {
                 let reason = "a token is required in the header X-Neap-Token, such as that of: kubectl create token neap-viewer --namespace NAMESPACE-OF-NEAP --audience neap";
                 Refusal(StatusCode::UNAUTHORIZED, reason.to_owned())
             })?;
-            let checked = identity.check_reader(token, namespace).await;
+            let checked = if kind.is_hpa() {
+                identity.check_hpa_reader(token, namespace).await
+            } else {
+                identity.check_reader(token, namespace).await
+            };
             checked.map_err(|error| Refusal(status_of(&error), error.to_string()))?;
         }
+        Ok(())
+    }
+
+    /// Starts a checked request. It is in progress until the permit is dropped.
+    pub(crate) fn slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
         self.slots.clone().try_acquire_owned().map_err(|_| {
             let reason =
                 format!("at most {MAX_REQUESTS} requests are answered at the same time; try again");

@@ -43,7 +43,46 @@ pub(super) struct TargetRow {
     pub(super) latest: Option<String>,
 }
 
+/// The status in a report with HPAs. Earlier releases ignore the additional fields. Among the other rows, they would take
+/// an HPA for a ScaledObject, and show it to the readers of those.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StatusWithHpas {
+    #[serde(flatten)]
+    status: Status,
+    #[serde(default)]
+    hpa_targets: Vec<TargetRow>,
+    #[serde(default)]
+    hpa_changes: Vec<DecisionRow>,
+}
+
 impl LeaderReport {
+    /// Moves the rows of HPAs into the [status](StatusWithHpas).
+    pub(super) fn with_hpas_apart(mut self) -> Self {
+        let status = StatusWithHpas {
+            status: serde_json::from_str(&self.status).unwrap_or_default(),
+            hpa_targets: self
+                .targets
+                .extract_if(.., |row| row.key.is_hpa())
+                .collect(),
+            hpa_changes: self
+                .changes
+                .extract_if(.., |row| row.key.is_hpa())
+                .collect(),
+        };
+        self.status = serde_json::to_string(&status).unwrap_or_default();
+        self
+    }
+
+    /// Decodes the status, and moves the rows of HPAs back to the others.
+    fn take_status(&mut self) -> Result<Status, String> {
+        let text = std::mem::take(&mut self.status);
+        let all: StatusWithHpas = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+        self.targets.extend(all.hpa_targets);
+        self.changes.extend(all.hpa_changes);
+        Ok(all.status)
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         self.encode_with(&[])
     }
@@ -113,15 +152,15 @@ impl ReportReplica {
     /// Fails if the report cannot be decoded. The last report is then kept, unless only the values are unreadable.
     pub(super) fn receive(&self, leader: LeaderId, bytes: &[u8]) -> Result<(), String> {
         let (mut report, values) = LeaderReport::decode_with_values(bytes)?;
-        let changes = std::mem::take(&mut report.changes);
-        let former_leader = self.replace(leader, report)?;
+        let status = report.take_status()?;
+        let former_leader = self.replace(leader, status, report.targets);
         let now = self.clock.wall();
         if former_leader.is_some_and(|former| former != leader) {
             self.history.record_leader_change(now);
         }
         // A leader reports, so this replica is not the only member.
         self.history.record_report(now, false);
-        for change in changes {
+        for change in report.changes {
             self.history.record_received(change);
         }
         self.drop_deleted_targets();
@@ -133,18 +172,20 @@ impl ReportReplica {
     /// The report of a new leader lacks the targets that it has not evaluated yet. Therefore this replica's own cache
     /// decides as well, and nothing is dropped while that is outdated.
     pub(super) fn drop_deleted_targets(&self) {
-        let is_current = {
+        let is_current = |kind| {
             let freshness = self.cache.sync_status();
             let freshness = freshness.borrow();
-            let objects = freshness.get(&ObjectKind::ScaledObjects);
+            let objects = freshness.get(&kind);
             objects.is_some_and(|objects| objects.synced && objects.failing_since.is_none())
         };
-        if !is_current {
+        if !is_current(ObjectKind::ScaledObjects) {
             return;
         }
+        let has_current_hpas = is_current(ObjectKind::Hpas);
         let last = self.last.lock();
         self.history.retain(|key| {
             last.targets.contains_key(key)
+                || (key.is_hpa() && !has_current_hpas)
                 || self.cache.scaled_object(key).is_some()
                 || self.cache.decode_error(key).is_some()
         });
@@ -154,19 +195,29 @@ impl ReportReplica {
     ///
     /// # Errors
     /// Fails if the status cannot be decoded. The last report is then kept.
-    pub(super) fn keep_own(&self, leader: LeaderId, report: LeaderReport) -> Result<(), String> {
-        self.replace(leader, report).map(drop)
+    pub(super) fn keep_own(
+        &self,
+        leader: LeaderId,
+        mut report: LeaderReport,
+    ) -> Result<(), String> {
+        let status = report.take_status()?;
+        self.replace(leader, status, report.targets);
+        Ok(())
     }
 
     /// Replaces the last report. Returns the leader that had made it.
-    fn replace(&self, leader: LeaderId, report: LeaderReport) -> Result<Option<LeaderId>, String> {
-        let status = serde_json::from_str(&report.status).map_err(|error| error.to_string())?;
-        let targets = report.targets.into_iter();
+    fn replace(
+        &self,
+        leader: LeaderId,
+        status: Status,
+        targets: Vec<TargetRow>,
+    ) -> Option<LeaderId> {
+        let targets = targets.into_iter();
         let mut last = self.last.lock();
         let former = last.source.replace((leader, self.clock.boottime()));
         last.status = Some(status);
         last.targets = targets.map(|row| (row.key.clone(), row)).collect();
-        Ok(former.map(|(leader, _)| leader))
+        former.map(|(leader, _)| leader)
     }
 
     /// Returns the leader that made the last report, and the age of the report.
@@ -208,17 +259,13 @@ impl ReportReplica {
         let (summary, latest) = self.target(key)?;
         let (changes, gaps) = self.history.changes(key);
         Some(TargetDetails {
-            namespace: key.namespace.to_string(),
-            name: key.name.to_string(),
             owner: summary.owner,
             fault: summary.fault,
             cold_start: summary.cold_start,
             latest: latest.and_then(|latest| serde_json::from_str(&latest).ok()),
             changes,
             gaps,
-            pod_metrics: Vec::new(),
-            // The HTTP API adds it.
-            as_of: None,
+            ..TargetDetails::new(key)
         })
     }
 }

@@ -135,3 +135,26 @@ fn a_report_that_cannot_be_decoded_changes_nothing() {
     assert!(replica.receive(LEADER, &[FORMAT, 0xff]).is_err());
     assert_eq!(replica.summaries().len(), 1);
 }
+
+#[test]
+fn hpas_reach_a_follower_outside_the_rows_that_earlier_releases_read() {
+    let (_, replica) = replica();
+    let hpa = ObjectKey::of_hpa("ns", "a");
+    let sent = report(&["a", &hpa.name], vec![change(&hpa.name, 1)]).with_hpas_apart();
+    assert_eq!((sent.targets.len(), sent.changes.len()), (1, 0));
+    assert_eq!(
+        serde_json::from_str::<Status>(&sent.status).unwrap().series,
+        4
+    );
+    replica.receive(LEADER, &sent.encode()).unwrap();
+    assert_eq!(replica.details(&hpa).unwrap().changes, [json!({"at": 1})]);
+
+    // It may exist until the HPAs are listed.
+    replica
+        .receive(LEADER, &report(&[], Vec::new()).encode())
+        .unwrap();
+    assert_eq!(replica.history.last_desired(&hpa), Some(1));
+    replica.cache.mark_synced(ObjectKind::Hpas);
+    replica.drop_deleted_targets();
+    assert_eq!(replica.history.last_desired(&hpa), None);
+}

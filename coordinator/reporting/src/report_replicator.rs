@@ -81,7 +81,10 @@ impl ReportReplicator {
                     let leadership = leader_view.borrow_and_update().own_leadership();
                     match leadership {
                         Some(_) => self.history.values().lead(self.clock.wall()),
-                        None => self.history.values().step_down(self.clock.wall()),
+                        None => {
+                            self.history.values().step_down(self.clock.wall());
+                            self.decision_log.step_down();
+                        }
                     }
                     if let Some(ended) = last_leadership.filter(|last| leadership != Some(*last)) {
                         self.keep_own_report(ended);
@@ -112,7 +115,8 @@ impl ReportReplicator {
         self.replica.drop_deleted_targets();
         if !is_only_member {
             let values = self.history.values().report();
-            self.consensus.broadcast(self.report().encode_with(&values));
+            let report = self.report().with_hpas_apart();
+            self.consensus.broadcast(report.encode_with(&values));
         }
     }
 

@@ -18,7 +18,7 @@ use neap_units::{ObjectKey, Timestamp};
 /// Result of one evaluation of a target, or the reason why it was not evaluated.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// The ScaledObject.
+    /// The ScaledObject or the HPA.
     pub key: ObjectKey,
     /// The ScaledObject as last observed.
     pub object: Arc<ScaledObject>,
@@ -426,7 +426,7 @@ fn foreign_owner(report: &Report) -> Option<String> {
                 managed("hpa", &hpa.name)
             )
         }),
-        Owner::Neap | Owner::Keda(_) | Owner::Paused { .. } => None,
+        Owner::Neap | Owner::Keda(_) | Owner::Paused { .. } | Owner::MetricsOnly => None,
     }
 }
 

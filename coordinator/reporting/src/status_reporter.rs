@@ -1,10 +1,10 @@
-//! Writes the status and the events of ScaledObjects, at a bounded rate.
+//! Writes the status and the events of ScaledObjects, and the events of adopted HPAs, at a bounded rate.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{EventRecord, StatusError, StatusWriter};
+use neap_cluster::{ClusterCache, EventRecord, StatusError, StatusWriter};
 use neap_consensus::Consensus;
 use neap_tasks::{counted, isolate, isolate_future};
 use neap_units::ObjectKey;
@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::activation_burst::ActivationBurst;
 use crate::compat_series::target_series;
+use crate::hpa_table::HpaTable;
 use crate::metrics::{Metrics, ResultLabel, TargetSeries};
 use crate::status::{Report, Verdict};
 use crate::status_table::{StatusTable, StatusWrite};
@@ -50,6 +51,8 @@ struct Pending {
 /// Receives reports and events from the decider and writes them to the API server. The decider never waits for it.
 pub struct StatusReporter {
     pending: Mutex<Pending>,
+    hpas: Mutex<HpaTable>,
+    cache: Arc<ClusterCache>,
     changed: Notify,
     status_writer: Arc<dyn StatusWriter>,
     consensus: Consensus,
@@ -61,12 +64,15 @@ impl StatusReporter {
     /// Creates a reporter; [`run`](Self::run) does the writing.
     pub fn new(
         status_writer: Arc<dyn StatusWriter>,
+        cache: Arc<ClusterCache>,
         consensus: Consensus,
         clock: Arc<dyn Clock>,
         metrics: Arc<Metrics>,
     ) -> Arc<Self> {
         Arc::new(Self {
             pending: Mutex::default(),
+            hpas: Mutex::new(HpaTable::new(cache.clone())),
+            cache,
             changed: Notify::new(),
             status_writer,
             consensus,
@@ -92,8 +98,11 @@ impl StatusReporter {
         }
     }
 
-    /// Queues an event.
+    /// Queues an event. One about an HPA is dropped if it is a repeat, or if Neap only observes the HPA.
     pub fn record_event(&self, event: EventRecord) {
+        if event.regarding.is_hpa() && !self.hpas.lock().admit(&event, self.clock.boottime()) {
+            return;
+        }
         let mut pending = self.pending.lock();
         let (queued, namespace) = (&pending.events, &event.regarding.namespace);
         let own = queued
@@ -128,6 +137,9 @@ impl StatusReporter {
 
     /// Starts or ends writing. Only the leader writes. What is queued at the end is dropped.
     pub fn set_leading(&self, is_leading: bool) {
+        if is_leading {
+            self.hpas.lock().reset();
+        }
         let mut pending = self.pending.lock();
         pending.is_leading = is_leading;
         if is_leading {
@@ -149,6 +161,7 @@ impl StatusReporter {
         // The API server asked to send no events before this time.
         let mut events_retry_at = self.clock.boottime();
         let mut update_at = events_retry_at;
+        let mut is_listed = false;
         loop {
             let now = self.clock.boottime();
             let mut wake_at = now + IDLE_INTERVAL;
@@ -183,6 +196,11 @@ impl StatusReporter {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
+                // A term may begin before the cache has the HPAs.
+                () = self.cache.wait_until_synced(), if !is_listed => {
+                    is_listed = true;
+                    self.hpas.lock().reset();
+                }
                 Some(Ok((write, result))) = status_writes.join_next() => {
                     let label = ResultLabel::new(result.is_ok());
                     self.metrics.status_writes.get_or_create(&label).inc();
@@ -281,15 +299,26 @@ impl StatusReporter {
             // The next leader publishes the same series: those of this replica would be outdated duplicates.
             deleted.extend(table.keys().cloned());
         }
+        if ended && !started {
+            self.hpas.lock().reset();
+        }
         if started {
             // Another leader may have written every status in the meantime.
             table.clear();
         }
         for key in deleted {
             table.remove(&key);
+            self.hpas.lock().remove(&key);
             self.metrics.compat.forget(&key);
         }
         for (key, report) in reports {
+            if key.is_hpa() {
+                let events = isolate("status", || self.hpas.lock().update(&report));
+                for event in events.unwrap_or_default() {
+                    self.record_event(event);
+                }
+                continue;
+            }
             let (events, series) = render(report, table, self.clock.as_ref());
             for event in events {
                 self.record_event(event);
@@ -299,9 +328,15 @@ impl StatusReporter {
                 None => self.metrics.compat.record_invalid(&key),
             }
         }
+        self.publish_counts(table);
+    }
+
+    fn publish_counts(&self, table: &StatusTable) {
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let counts = table.counts();
+        let (mut counts, hpas) = (table.counts(), self.hpas.lock());
+        hpas.count_in(&mut counts);
         let metrics = &self.metrics;
+        metrics.failing_hpas.set(hpas.failing());
         metrics
             .pods_without_agent
             .set(number(counts.pods_without_agent));

@@ -243,7 +243,7 @@ impl StatusTable {
 
 impl StatusCounts {
     /// Returns the counts of one target. A target that is not evaluated has none.
-    fn of(report: &Report) -> Self {
+    pub(super) fn of(report: &Report) -> Self {
         let Verdict::Evaluated {
             without_agent,
             contested,
@@ -264,7 +264,7 @@ impl StatusCounts {
         }
     }
 
-    fn add(&mut self, other: Self) {
+    pub(super) fn add(&mut self, other: Self) {
         self.pods_without_agent += other.pods_without_agent;
         self.contested += other.contested;
         self.with_failed_trigger += other.with_failed_trigger;

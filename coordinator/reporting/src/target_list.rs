@@ -8,27 +8,31 @@ use neap_tasks::isolate;
 use neap_units::ObjectKey;
 
 use crate::answers::TargetSummary;
+use crate::answers::overview::Kind;
+use crate::health;
 
-/// Returns all targets, sorted by namespace and name: those in the cache, and those that only have a decision, which
-/// occur on a replica that has not listed the objects yet.
+/// Returns the targets of one kind, sorted by namespace and name: those in the cache, and those that only have a decision,
+/// which occur on a replica that has not listed the objects yet.
 pub(super) fn target_list(
     cache: &ClusterCache,
+    kind: Kind,
     decisions: Vec<TargetSummary>,
 ) -> Vec<TargetSummary> {
     let keyed = decisions
         .into_iter()
         .map(|summary| (summary.key(), summary));
     let mut targets: BTreeMap<ObjectKey, TargetSummary> = keyed.collect();
-    for key in cache.scaled_object_keys() {
+    for key in cache.target_keys() {
         targets.entry(key).or_insert_with_key(TargetSummary::new);
     }
     for (key, error) in cache.decode_errors() {
         let summary = targets.entry(key).or_insert_with_key(TargetSummary::new);
         summary.fault.get_or_insert_with(|| error.to_string());
     }
+    targets.retain(|_, summary| summary.kind == kind);
     for (key, summary) in &mut targets {
         if let Err(panic) = isolate("list of targets", || set_object_fields(cache, key, summary)) {
-            tracing::error!(target = %key, %panic, "cannot describe the ScaledObject");
+            tracing::error!(target = %key, %panic, "cannot describe the target");
             summary.fault.get_or_insert_with(|| panic.to_string());
         }
     }
@@ -46,6 +50,7 @@ fn set_object_fields(cache: &ClusterCache, key: &ObjectKey, summary: &mut Target
     }
     let created = object.metadata.creation_timestamp.as_ref();
     let owner = cache.owner(key);
+    summary.adopted = health::is_adopted(&entry);
     summary.target_kind = Some(entry.target.kind.to_string());
     summary.target_name = Some(entry.target.name.to_string());
     summary.min_replicas = Some(object.spec.min_replicas());
@@ -78,7 +83,7 @@ mod tests {
             owner: Some("Neap".to_owned()),
             ..TargetSummary::new(&ObjectKey::new("ns", "gone"))
         };
-        let listed = json!(target_list(&cache, vec![decided]));
+        let listed = json!(target_list(&cache, Kind::ScaledObject, vec![decided]));
         let listed = listed.as_array().unwrap();
         let names: Vec<_> = listed.iter().map(|target| &target["name"]).collect();
         assert_eq!(names, ["gone", "new"]);

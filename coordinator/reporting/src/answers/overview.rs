@@ -25,6 +25,8 @@ pub enum Kind {
     HttpScaledObject,
     /// A route, to which ScaledObjects refer.
     InterceptorRoute,
+    /// An HPA that belongs to no ScaledObject. Neap observes it, or scales in place of its controller.
+    HorizontalPodAutoscaler,
     /// A kind of a later version.
     #[serde(other)]
     Other,
@@ -32,11 +34,12 @@ pub enum Kind {
 
 impl Kind {
     /// The kinds of this version.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::ScaledObject,
         Self::ScaledJob,
         Self::HttpScaledObject,
         Self::InterceptorRoute,
+        Self::HorizontalPodAutoscaler,
     ];
 
     /// Returns the name in manifests, which paths use too.
@@ -46,6 +49,7 @@ impl Kind {
             Self::ScaledJob => "ScaledJob",
             Self::HttpScaledObject => "HTTPScaledObject",
             Self::InterceptorRoute => "InterceptorRoute",
+            Self::HorizontalPodAutoscaler => "HorizontalPodAutoscaler",
             Self::Other => "Other",
         }
     }
@@ -53,6 +57,44 @@ impl Kind {
     /// Returns whether such objects route HTTP requests.
     pub fn is_route(self) -> bool {
         matches!(self, Self::HttpScaledObject | Self::InterceptorRoute)
+    }
+
+    /// Returns whether this is [`Self::HorizontalPodAutoscaler`].
+    pub fn is_hpa(self) -> bool {
+        self == Self::HorizontalPodAutoscaler
+    }
+
+    pub(super) fn is_scaled_object(&self) -> bool {
+        *self == Self::ScaledObject
+    }
+
+    /// Returns the kind of a target of the decider.
+    pub(crate) fn of_target(target: &ObjectKey) -> Self {
+        if target.is_hpa() {
+            Self::HorizontalPodAutoscaler
+        } else {
+            Self::ScaledObject
+        }
+    }
+
+    /// Returns the real name of a target and its kind. Rows and values are stored by those.
+    pub(crate) fn split(target: &ObjectKey) -> (ObjectKey, Self) {
+        let object = match target.hpa_name() {
+            Some(name) => ObjectKey::new(target.namespace.clone(), name),
+            None => target.clone(),
+        };
+        (object, Self::of_target(target))
+    }
+
+    /// The reverse of [`split`](Self::split). Rights depend on the kind, so no name leads to a target of another kind.
+    pub(crate) fn target(self, object: &ObjectKey) -> Option<ObjectKey> {
+        match self {
+            Self::ScaledObject if !object.is_hpa() => Some(object.clone()),
+            Self::HorizontalPodAutoscaler => {
+                Some(ObjectKey::of_hpa(object.namespace.clone(), &object.name))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -65,8 +107,11 @@ impl fmt::Display for Kind {
 impl FromStr for Kind {
     type Err = String;
 
-    /// Ignores the case, as kubectl does.
+    /// Ignores the case and accepts `hpa`, as kubectl does.
     fn from_str(text: &str) -> Result<Self, String> {
+        if text.eq_ignore_ascii_case("hpa") {
+            return Ok(Self::HorizontalPodAutoscaler);
+        }
         let found = Self::ALL
             .into_iter()
             .find(|kind| kind.as_str().eq_ignore_ascii_case(text));
@@ -197,7 +242,7 @@ impl Row {
         Self {
             kind,
             namespace: key.namespace.to_string(),
-            name: key.name.to_string(),
+            name: key.object_name().to_owned(),
             ..Self::default()
         }
     }
@@ -209,9 +254,9 @@ impl Row {
 pub struct RowDetails {
     /// The row, without its chart.
     pub row: Row,
-    /// The workload of a ScaledObject or the Service of a route, as `KIND/NAME`.
+    /// The workload of a ScaledObject or an HPA, or the Service of a route, as `KIND/NAME`.
     pub workload: Option<String>,
-    /// Triggers of a ScaledObject or a ScaledJob.
+    /// Triggers of a ScaledObject or a ScaledJob, or the metrics of an HPA.
     pub triggers: Vec<TriggerSummary>,
     /// What is wrong.
     pub problems: Vec<Problem>,
@@ -222,7 +267,7 @@ pub struct RowDetails {
     /// Up to 50 pods of the workload or the Service, those that are not ready first. Only the leader knows their usage.
     pub pods: Option<Top<Pod>>,
     /// The last changes of a ScaledObject, newest first. `/api/v1/targets/NAMESPACE/NAME?change=AT` explains one, and
-    /// `?change=none` only the latest decision.
+    /// `?change=none` only the latest decision. `/api/v1/hpas` does the same for an HPA.
     pub changes: Vec<Change>,
     /// The coordinators and agents.
     pub installation: Installation,

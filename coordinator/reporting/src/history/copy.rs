@@ -167,9 +167,16 @@ impl Peer {
         reader: &Reader<'_>,
         key: &ObjectKey,
     ) -> Result<Option<Details>, BoxError> {
-        let path = format!("/api/v1/targets/{key}");
+        let path = match key.hpa_name() {
+            Some(name) => format!("/api/v1/hpas/{}/{name}", key.namespace),
+            None => format!("/api/v1/targets/{key}"),
+        };
         let (status, body) = reader.get(&self.address, &path, MAX_BYTES).await?;
+        // A release without the route sends no error text. Waiting brings neither the route nor the right.
+        let withholds_hpas =
+            status == StatusCode::FORBIDDEN || (status == StatusCode::NOT_FOUND && body.is_empty());
         match status {
+            _ if key.is_hpa() && withholds_hpas => Ok(Some(Details::new(key))),
             StatusCode::OK => Ok(Some(serde_json::from_slice(&body)?)),
             StatusCode::NOT_FOUND | StatusCode::UNPROCESSABLE_ENTITY => Ok(None),
             _ => Err(unexpected(status, &body)),

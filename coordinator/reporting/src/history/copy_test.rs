@@ -200,3 +200,11 @@ async fn a_slow_replica_does_not_prolong_the_copy_without_limit() {
     assert_eq!(history.last_desired(&key("99")), None);
     assert_eq!(history.last_desired(&key("0")), Some(2));
 }
+
+#[tokio::test]
+async fn a_replica_that_offers_no_hpas_is_not_waited_for() {
+    let refusing = Router::new().fallback(async || StatusCode::FORBIDDEN);
+    let addresses = vec![serve(Router::new()).await, serve(refusing).await];
+    let (_, waited) = copy_from(addresses, &[ObjectKey::of_hpa("shop", "web")]).await;
+    assert_eq!(waited, Duration::ZERO);
+}

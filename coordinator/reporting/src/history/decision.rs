@@ -9,7 +9,7 @@ use neap_units::ObjectKey;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::answers::Decision;
+use crate::answers::{Decision, Lead};
 
 /// A decision as it is sent to other replicas.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -22,6 +22,21 @@ pub(crate) struct DecisionRow {
     pub(crate) desired: i32,
     /// The [`Decision`] as JSON.
     pub(crate) decision: String,
+}
+
+/// The JSON text of a decision.
+#[derive(Serialize)]
+struct Rendered<'a> {
+    #[serde(flatten)]
+    decision: Decision<&'a Evaluation>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lead: Option<&'a Lead>,
+}
+
+/// The part of that text which is read on arrival.
+#[derive(Deserialize)]
+struct WithLead {
+    lead: Option<Box<Lead>>,
 }
 
 /// Estimated memory of a trigger, step or condition in an [`Evaluation`], in bytes.
@@ -37,6 +52,8 @@ pub(crate) struct LoggedDecision {
     pub(crate) is_scaled: bool,
     /// `None` if another process made the decision.
     pub(crate) evaluation: Option<Arc<Evaluation>>,
+    /// Set in the first decision after a change by the HPA controller.
+    pub(crate) lead: Option<Box<Lead>>,
     /// Empty if this process made the decision.
     received_json: String,
     /// Why the decision cannot be rendered.
@@ -56,6 +73,7 @@ impl LoggedDecision {
             desired: evaluation.desired,
             is_scaled,
             evaluation: Some(evaluation.clone()),
+            lead: None,
             received_json: String::new(),
             panic: OnceLock::new(),
         }
@@ -104,7 +122,11 @@ impl LoggedDecision {
             scaled: self.is_scaled,
             evaluation,
         };
-        self.render(key, || serde_json::to_string(&decision).unwrap_or_default())
+        let rendered = Rendered {
+            decision,
+            lead: self.lead.as_deref(),
+        };
+        self.render(key, || serde_json::to_string(&rendered).unwrap_or_default())
     }
 
     pub(crate) fn to_value(&self, key: &ObjectKey) -> Option<Value> {
@@ -123,11 +145,14 @@ impl LoggedDecision {
 
 impl From<DecisionRow> for LoggedDecision {
     fn from(row: DecisionRow) -> Self {
+        let lead = || serde_json::from_str::<WithLead>(&row.decision).ok()?.lead;
+        let lead = row.key.is_hpa().then(lead).flatten();
         Self {
             at: Timestamp::from_microsecond(row.at_micros).unwrap_or_default(),
             desired: row.desired,
             is_scaled: false,
             evaluation: None,
+            lead,
             received_json: row.decision,
             panic: OnceLock::new(),
         }

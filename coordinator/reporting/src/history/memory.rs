@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 
 use super::decision::{DecisionRow, LoggedDecision};
 use super::gaps::Gaps;
-use crate::answers::Gap;
 use crate::answers::overview::Kind;
+use crate::answers::{Gap, Lead};
 use crate::values::ValueHistory;
 
 /// Maximum number of changes kept per target.
@@ -23,7 +23,8 @@ pub(super) const MAX_BYTES: usize = 32 << 20;
 /// The changes of one target.
 pub(super) type TargetChanges = BTreeMap<Timestamp, Arc<LoggedDecision>>;
 
-/// The last changes of all targets: decisions on another number of replicas than before.
+/// The last changes of all targets: decisions on another number of replicas than before, and those that follow
+/// a change by the HPA controller.
 #[derive(Debug)]
 pub struct History {
     state: Mutex<State>,
@@ -95,7 +96,8 @@ impl History {
 
     /// Drops the changes and values of a deleted target.
     pub(crate) fn forget(&self, key: &ObjectKey) {
-        self.values.forget(Kind::ScaledObject, key);
+        let (object, kind) = Kind::split(key);
+        self.values.forget(kind, &object);
         self.state.lock().remove_target(key);
         self.changed.notify_one();
     }
@@ -116,6 +118,20 @@ impl History {
         let state = self.state.lock();
         let (_, last) = state.changes.get(key)?.last_key_value()?;
         Some(last.desired)
+    }
+
+    /// Returns the changes that the controller of an HPA has made, newest first.
+    pub(crate) fn leads(&self, key: &ObjectKey) -> Vec<Lead> {
+        let state = self.state.lock();
+        let changes = state
+            .changes
+            .get(key)
+            .into_iter()
+            .flat_map(BTreeMap::values);
+        changes
+            .rev()
+            .filter_map(|change| change.lead.as_deref().copied())
+            .collect()
     }
 
     /// Returns the changes that this process has decided on since a time.

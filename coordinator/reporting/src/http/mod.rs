@@ -1,6 +1,7 @@
 //! The HTTP port: metrics, probes and the read-only API.
 
 pub(crate) mod overview;
+mod targets;
 pub(crate) mod values;
 
 use std::collections::HashMap;
@@ -13,25 +14,19 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
-use jiff::Timestamp;
 use neap_cluster::ClusterCache;
 use neap_consensus::{Consensus, LeaderId, LeaderView, Leadership, MemberStatus};
 use neap_signals::SignalStore;
-use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
-use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use self::overview::Catalog;
-use crate::answers::{
-    AsOf, DroppedPoints, Leader, Member, NodeCounts, Status, TargetDetails, TargetList, WatchState,
-};
+use crate::answers::{AsOf, DroppedPoints, Leader, Member, NodeCounts, Status, WatchState};
 use crate::decision_log::DecisionLog;
 use crate::http_access::{HttpAccess, Refusal};
 use crate::metrics::Metrics;
 use crate::report_replica::ReportReplica;
-use crate::target_list::target_list;
 use crate::top;
 use crate::top_query::TopQuery;
 
@@ -71,9 +66,8 @@ pub fn router(state: HttpState) -> Router {
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/api/v1/status", get(status))
-        .route("/api/v1/targets", get(targets))
-        .route("/api/v1/targets/{namespace}/{name}", get(target))
         .route("/api/v1/top/{resource}", get(top))
+        .merge(targets::routes())
         .merge(overview::routes())
         .merge(values::routes())
         .with_state(state)
@@ -187,39 +181,6 @@ impl HttpState {
         leaders.next().map(|member| member.name)
     }
 
-    /// Returns everything about one target. With `change`, which is a time or `none`, no other change is rendered.
-    fn details(
-        &self,
-        key: &ObjectKey,
-        change: Option<&String>,
-    ) -> Result<Option<TargetDetails<Value>>, Refusal> {
-        let details = match (self.is_leading(), change) {
-            (true, None) => self.decision_log.details(key),
-            (true, Some(_)) => self.decision_log.details_without_history(key),
-            (false, _) => self.replica.details(key),
-        };
-        let Some(change) = change else {
-            return Ok(details);
-        };
-        let at = change.parse::<Timestamp>().ok();
-        if at.is_none() && change != "none" {
-            let reason = format!(
-                "change: {change:?} is not allowed; allowed: none, or a time as in RFC 3339"
-            );
-            return Err(Refusal(StatusCode::BAD_REQUEST, reason));
-        }
-        let (decisions, gaps) = self.replica.history().decisions(key);
-        let selected = decisions.iter().filter(|decision| Some(decision.at) == at);
-        let changes = selected
-            .filter_map(|decision| decision.to_value(key))
-            .collect();
-        Ok(details.map(|details| TargetDetails {
-            changes,
-            gaps,
-            ..details
-        }))
-    }
-
     /// Returns the status as this replica knows it, without the leader's report.
     pub fn own_status(&self) -> Status {
         let leadership = self.leader_view.borrow().leadership.clone();
@@ -321,74 +282,6 @@ async fn status(
             ..own
         },
     }))
-}
-
-/// The targets of the namespace in the parameter `namespace`, or of all namespaces.
-async fn targets(
-    State(state): State<HttpState>,
-    Query(parameters): Query<HashMap<String, String>>,
-    headers: HeaderMap,
-) -> Result<Json<TargetList>, Refusal> {
-    let namespace = parameters.get("namespace").map(String::as_str);
-    let _slot = state.access.admit(&headers, namespace).await?;
-    let decisions = if state.is_leading() {
-        state.decision_log.summaries()
-    } else {
-        state.replica.summaries()
-    };
-    let mut targets = target_list(&state.cache, decisions);
-    if let Some(namespace) = namespace {
-        targets.retain(|target| target.namespace == namespace);
-    }
-    Ok(Json(TargetList {
-        targets,
-        as_of: state.as_of(),
-    }))
-}
-
-async fn target(
-    State(state): State<HttpState>,
-    Path((namespace, name)): Path<(String, String)>,
-    Query(parameters): Query<HashMap<String, String>>,
-    headers: HeaderMap,
-) -> Response {
-    let _slot = match state.access.admit(&headers, Some(&namespace)).await {
-        Ok(slot) => slot,
-        Err(refusal) => return refusal.into_response(),
-    };
-    let key = ObjectKey::new(namespace.as_str(), name.as_str());
-    let details = match state.details(&key, parameters.get("change")) {
-        Ok(details) => details,
-        Err(refusal) => return refusal.into_response(),
-    };
-    match details {
-        Some(mut details) => {
-            details.as_of = state.as_of();
-            if state.is_leading() {
-                let (store, now) = (state.store.clone(), state.clock.boottime());
-                let values = move || {
-                    neap_tasks::isolate("values of pods", || {
-                        crate::pod_values::of(&store, &key, now)
-                    })
-                };
-                // After a panic, which is counted, the rest of the answer still holds.
-                if let Ok(Ok(values)) = tokio::task::spawn_blocking(values).await {
-                    details.pod_metrics = values;
-                }
-            }
-            Json(details).into_response()
-        }
-        None => match state.cache.decode_error(&key) {
-            Some(error) => error_response(
-                StatusCode::UNPROCESSABLE_ENTITY,
-                format!("ScaledObject {namespace}/{name} is invalid: {error}"),
-            ),
-            None => error_response(
-                StatusCode::NOT_FOUND,
-                format!("no ScaledObject {namespace}/{name} is known to this replica"),
-            ),
-        },
-    }
 }
 
 /// Resource usage of pods or nodes. Only the leader can answer, because agents stream to the leader only.

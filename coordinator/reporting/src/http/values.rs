@@ -10,6 +10,7 @@ use axum::routing::get;
 use neap_units::ObjectKey;
 
 use crate::answers::Values;
+use crate::answers::overview::Kind;
 use crate::http::HttpState;
 use crate::http_access::Refusal;
 use crate::values::{CHART_SECONDS, DAY, PAGES};
@@ -28,8 +29,11 @@ async fn values(
     Query(parameters): Query<HashMap<String, String>>,
     headers: HeaderMap,
 ) -> Result<Json<Values>, Refusal> {
-    let _slot = state.access.admit(&headers, Some(&namespace)).await?;
     let kind = kind.parse().map_err(Refusal::bad_request)?;
+    let _slot = state
+        .access
+        .admit_to(kind, &headers, Some(&namespace))
+        .await?;
     let seconds = parameters
         .get("seconds")
         .map_or(Ok(CHART_SECONDS), |text| parse_seconds(text))?;
@@ -45,13 +49,20 @@ async fn page(
     headers: HeaderMap,
 ) -> Result<Vec<u8>, Refusal> {
     let namespace = parameters.get("namespace").map(String::as_str);
-    let _slot = state.access.admit(&headers, namespace).await?;
+    state
+        .access
+        .check(Kind::ScaledObject, &headers, namespace)
+        .await?;
+    let reads_hpas = state.access.may_read_hpas(&headers, namespace).await?;
+    let _slot = state.access.slot()?;
     let after = parameters
         .get("after")
         .map(|text| parse_after(text))
         .transpose()?;
     let history = state.replica.history().values();
-    Ok(history.page(namespace, after, state.clock.wall()).encode())
+    let is_shown = |kind: Kind| reads_hpas || !kind.is_hpa();
+    let page = history.page(namespace, after, is_shown, state.clock.wall());
+    Ok(page.encode())
 }
 
 fn parse_seconds(text: &str) -> Result<u32, Refusal> {

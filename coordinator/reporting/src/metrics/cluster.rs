@@ -14,6 +14,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use super::hpas;
 use super::writer::MetricWriter;
 
 /// Collects the number of nodes, signals and objects that this replica knows.
@@ -132,6 +133,7 @@ impl Collector for ClusterCollector {
             "Number of workloads that ScaledObjects refer to",
             sizes.targets,
         )?;
+        hpas::write_counts(&self.cache, &mut out)?;
         out.gauge("neap_pods", "Number of pods in the cache", sizes.pods)?;
         out.gauge(
             "neap_namespaces_unreadable",

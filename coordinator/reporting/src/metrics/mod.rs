@@ -7,6 +7,7 @@ mod capacity;
 mod certificates;
 mod cluster;
 mod compat;
+mod hpas;
 mod raft;
 mod scaler_name;
 mod scaler_traffic;
@@ -32,6 +33,8 @@ pub use certificates::CertificateCollector;
 pub use cluster::ClusterCollector;
 pub use compat::{CompatMetrics, JobPoll};
 pub(crate) use compat::{HPA_CONDITIONS, TargetSeries, TriggerSeries, typed_number};
+use hpas::FailingHpas;
+pub use hpas::HpaCollector;
 pub use raft::RaftCollector;
 pub(crate) use scaler_name::scaler_name;
 pub use scaler_traffic::ScalerTraffic;
@@ -80,6 +83,10 @@ pub struct Metrics {
     pub metrics_api_reads: Family<ResultLabel, Counter>,
     /// `neap_metrics_api_reads_waiting`.
     pub metrics_api_reads_waiting: Gauge,
+    /// `neap_adapter_reads`.
+    pub adapter_reads: Family<ResultLabel, Counter>,
+    /// `neap_adapter_reads_waiting`.
+    pub adapter_reads_waiting: Gauge,
     /// `neap_status_writes`.
     pub status_writes: Family<ResultLabel, Counter>,
     /// `neap_events`.
@@ -96,6 +103,7 @@ pub struct Metrics {
     pub targets_scale_down_held: Gauge,
     /// `neap_targets_without_signal`.
     pub targets_without_signal: Gauge,
+    pub(crate) failing_hpas: FailingHpas,
     /// Metrics with the names that KEDA and kube-state-metrics use.
     pub compat: CompatMetrics,
     /// KEDA's series about the HTTP requests of triggers.
@@ -228,6 +236,18 @@ impl Metrics {
             "Number of targets that wait for their turn to read metrics.k8s.io",
             metrics_api_reads_waiting.clone(),
         );
+        let adapter_reads = Family::default();
+        registry.register(
+            "neap_adapter_reads",
+            "Number of reads of custom.metrics.k8s.io and external.metrics.k8s.io for HPAs, by result",
+            adapter_reads.clone(),
+        );
+        let adapter_reads_waiting = Gauge::default();
+        registry.register(
+            "neap_adapter_reads_waiting",
+            "Number of reads of custom and external metrics that wait for their turn",
+            adapter_reads_waiting.clone(),
+        );
         let status_writes = Family::default();
         registry.register(
             "neap_status_writes",
@@ -277,6 +297,8 @@ impl Metrics {
             targets_without_signal.clone(),
         );
         let mut workload_registry = Registry::default();
+        let failing_hpas = FailingHpas::default();
+        workload_registry.register_collector(Box::new(failing_hpas.clone()));
         let compat = CompatMetrics::default();
         workload_registry.register_collector(Box::new(compat.clone()));
         let scaler_traffic = ScalerTraffic::default();
@@ -299,6 +321,8 @@ impl Metrics {
             poll_commands,
             metrics_api_reads,
             metrics_api_reads_waiting,
+            adapter_reads,
+            adapter_reads_waiting,
             status_writes,
             events,
             events_dropped,
@@ -307,6 +331,7 @@ impl Metrics {
             targets_paused,
             targets_scale_down_held,
             targets_without_signal,
+            failing_hpas,
             compat,
             scaler_traffic,
         }

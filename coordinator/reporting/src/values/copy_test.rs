@@ -52,7 +52,7 @@ async fn all_pages_are_copied_despite_failures_also_with_rights_in_single_namesp
             source.record(*kind, key, time(second), sample(second as i32));
         }
     }
-    assert!(source.page(Some("b"), None, time(NOW)).has_more);
+    assert!(source.page(Some("b"), None, |_| true, time(NOW)).has_more);
     for may_read_all in [true, false] {
         let (served, requests) = (source.clone(), Arc::new(AtomicUsize::new(0)));
         let page = move |Query(query): Query<HashMap<String, String>>| async move {
@@ -62,7 +62,7 @@ async fn all_pages_are_copied_despite_failures_also_with_rights_in_single_namesp
                     Err(StatusCode::SERVICE_UNAVAILABLE)
                 }
                 None if !may_read_all => Err(StatusCode::FORBIDDEN),
-                namespace => Ok(served.page(namespace, after, time(NOW)).encode()),
+                namespace => Ok(served.page(namespace, after, |_| true, time(NOW)).encode()),
             }
         };
         let history = ValueHistory::default();

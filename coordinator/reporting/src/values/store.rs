@@ -168,6 +168,7 @@ impl ValueHistory {
         &self,
         namespace: Option<&str>,
         after: Option<ObjectKey>,
+        is_shown: impl Fn(Kind) -> bool,
         now: Timestamp,
     ) -> Batch {
         let first = ObjectKey::new(namespace.unwrap_or_default(), "");
@@ -175,7 +176,8 @@ impl ValueHistory {
         let state = self.state.lock();
         let entries = state.table.entries().range(start..);
         let entries = entries
-            .take_while(|((key, _), _)| namespace.is_none_or(|only| *key.namespace == *only));
+            .take_while(|((key, _), _)| namespace.is_none_or(|only| *key.namespace == *only))
+            .filter(|((_, kind), _)| is_shown(*kind));
         let series = entries.map(|(id, entry)| {
             let mut series = entry.series.clone();
             if entry.is_open {

@@ -12,7 +12,7 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::handlers::Memos;
-use super::index::{Index, Standing};
+use super::index::{Indexes, Standing};
 use super::route;
 use super::scaled_job::{JobRound, JobState};
 use crate::answers::overview::{Health, Kind, RowDetails};
@@ -32,7 +32,7 @@ pub struct Catalog {
 
 #[derive(Debug)]
 struct State {
-    index: Index,
+    index: Indexes,
     changed_objects: ChangeReceiver,
     changed_routes: watch::Receiver<u64>,
     /// `None` while this replica leads.
@@ -45,7 +45,7 @@ struct State {
     jobs: HashMap<ObjectKey, RowDetails>,
 }
 
-/// The health of the ScaledObjects according to the leader.
+/// The health of the ScaledObjects and HPAs according to the leader.
 #[derive(Debug, Default)]
 struct Report {
     received: Option<BootTime>,
@@ -58,7 +58,7 @@ impl Catalog {
         let mut changed_routes = cache.watch_route_objects();
         changed_routes.mark_changed();
         let state = State {
-            index: Index::default(),
+            index: Indexes::default(),
             changed_objects: cache.subscribe(),
             changed_routes,
             report: None,
@@ -151,8 +151,8 @@ impl Catalog {
         scaler.map_or((kind, key), |scaler| (Kind::ScaledObject, scaler))
     }
 
-    /// Returns the index, with all changes up to now.
-    pub(super) fn index(&self, http: &HttpState) -> MappedMutexGuard<'_, Index> {
+    /// Returns the indexes, with all changes up to now.
+    pub(super) fn index(&self, http: &HttpState) -> MappedMutexGuard<'_, Indexes> {
         let mut state = self.state.lock();
         state.catch_up(http);
         state.read_report(http);
@@ -207,7 +207,7 @@ impl State {
     }
 
     fn place_all_objects(&mut self, http: &HttpState) {
-        for key in http.cache.scaled_object_keys() {
+        for key in http.cache.target_keys() {
             self.place_object(http, key);
         }
     }
@@ -215,15 +215,20 @@ impl State {
     fn place_object(&mut self, http: &HttpState, key: ObjectKey) {
         let decided = match (http.cache.scaled_object(&key), &self.report) {
             (None, _) => http.cache.decode_error(&key).map(|_| Health::Failing),
-            (Some(_), Some(report)) => Some(report.health.get(&key).copied().unwrap_or_default()),
-            (Some(_), None) => Some(http.decision_log.health(&key)),
+            (Some(entry), report) => {
+                let decided = match report {
+                    Some(report) => report.health.get(&key).copied().unwrap_or_default(),
+                    None => http.decision_log.health(&key),
+                };
+                Some(health::with_controller(decided, &entry))
+            }
         };
         let owner = http.cache.owner(&key);
         let standing = decided.map(|decided| Standing {
             health: health::with_owner(decided, &owner),
             observed: health::is_observed(&owner),
         });
-        self.index.set(&(key, Kind::ScaledObject), standing);
+        self.index.set(&Kind::split(&key), standing);
     }
 
     fn link_routes(&mut self, cache: &ClusterCache, key: &ObjectKey) {

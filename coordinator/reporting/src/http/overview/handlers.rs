@@ -23,7 +23,7 @@ use crate::answers::overview::{
 };
 use crate::answers::{Member, NodeCounts};
 use crate::http::{answer_on_own_thread, leader, member};
-use crate::http_access::Refusal;
+use crate::http_access::{HttpAccess, Refusal};
 use crate::memo::Memo;
 use crate::top_nodes::NodeRanking;
 
@@ -77,27 +77,54 @@ async fn overview(
     let query = PageQuery::parse(&parameters).map_err(Refusal::bad_request)?;
     let namespace = query.filter.namespace.as_deref();
     // No slot is held while the API server is asked.
-    let of_all = tokio::time::timeout(ACCESS_WAIT, http.access.admit(&headers, None)).await;
-    let (slot, reads_all) = match of_all {
-        Ok(Ok(slot)) => (slot, true),
-        _ => (
-            http.access.admit(&headers, namespace).await?,
-            namespace.is_none(),
-        ),
-    };
-    Ok(answer_on_own_thread("overview", slot, move || {
-        Json(page(&http, &query, reads_all))
-    })
-    .await)
+    let rights = Rights::of(&http.access, &headers, namespace).await?;
+    let slot = http.access.slot()?;
+    let answer = move || Json(page(&http, &query, rights));
+    Ok(answer_on_own_thread("overview", slot, answer).await)
 }
 
-fn page(http: &HttpState, query: &PageQuery, reads_all: bool) -> Page {
+/// What a caller may read besides the ScaledObjects that it asks for.
+#[derive(Clone, Copy)]
+struct Rights {
+    all_namespaces: bool,
+    /// The HPAs of the same namespaces.
+    hpas: bool,
+    hpas_of_all_namespaces: bool,
+}
+
+impl Rights {
+    async fn of(
+        access: &HttpAccess,
+        headers: &HeaderMap,
+        namespace: Option<&str>,
+    ) -> Result<Self, Refusal> {
+        let reads_all = |kind| async move {
+            let checked = tokio::time::timeout(ACCESS_WAIT, access.check(kind, headers, None));
+            matches!(checked.await, Ok(Ok(())))
+        };
+        let all_namespaces = reads_all(Kind::ScaledObject).await;
+        if !all_namespaces {
+            access.check(Kind::ScaledObject, headers, namespace).await?;
+        }
+        let all_hpas = all_namespaces && reads_all(Kind::HorizontalPodAutoscaler).await;
+        let hpas = all_hpas || access.may_read_hpas(headers, namespace).await?;
+        Ok(Self {
+            all_namespaces: all_namespaces || namespace.is_none(),
+            hpas,
+            hpas_of_all_namespaces: all_hpas || (hpas && namespace.is_none()),
+        })
+    }
+}
+
+fn page(http: &HttpState, query: &PageQuery, rights: Rights) -> Page {
     let namespace = &query.filter.namespace;
-    let mut index = http.catalog.index(http);
+    let mut indexes = http.catalog.index(http);
+    let index = indexes.for_reader(rights.hpas);
     let (ids, matching) = index.page(query);
     let totals = index.totals(namespace.as_deref());
-    let namespaces = if reads_all {
-        index
+    let namespaces = if rights.all_namespaces {
+        indexes
+            .for_reader(rights.hpas_of_all_namespaces)
             .namespaces()
             .take(MAX_NAMESPACES)
             .map(str::to_owned)
@@ -105,7 +132,7 @@ fn page(http: &HttpState, query: &PageQuery, reads_all: bool) -> Page {
     } else {
         namespace.iter().cloned().collect()
     };
-    drop(index);
+    drop(indexes);
     Page {
         rows: ids.iter().filter_map(|id| charted_row(http, id)).collect(),
         rest: Overview {
@@ -122,7 +149,9 @@ fn page(http: &HttpState, query: &PageQuery, reads_all: bool) -> Page {
 /// Returns `None` if the object has just been deleted.
 fn charted_row(http: &HttpState, id @ (key, kind): &RowId) -> Option<ChartedRow> {
     let row = match kind {
-        Kind::ScaledObject => scaled_object::row(http, key)?,
+        Kind::ScaledObject | Kind::HorizontalPodAutoscaler => {
+            scaled_object::row(http, &kind.target(key)?)?
+        }
         Kind::ScaledJob => http.catalog.job(key)?.row,
         _ => route::row(http, &route::id(*kind, key)?)?,
     };
@@ -149,11 +178,16 @@ async fn details(
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
     let kind: Kind = kind.parse().map_err(Refusal::bad_request)?;
-    let slot = http.access.admit(&headers, Some(&namespace)).await?;
+    let slot = http
+        .access
+        .admit_to(kind, &headers, Some(&namespace))
+        .await?;
     let key = ObjectKey::new(namespace, name);
     let answer = move || {
         let found = match kind {
-            Kind::ScaledObject => scaled_object::details(&http, &key),
+            Kind::ScaledObject | Kind::HorizontalPodAutoscaler => kind
+                .target(&key)
+                .and_then(|key| scaled_object::details(&http, &key)),
             Kind::ScaledJob => http.catalog.job(&key),
             _ => route::id(kind, &key).and_then(|id| route::details(&http, &id)),
         };

@@ -90,7 +90,32 @@ impl Filter {
     }
 }
 
-/// All rows, in the order in which they are shown.
+/// One index for those who may read HPAs, and one for the others, whose totals must not reveal any.
+#[derive(Debug, Default)]
+pub(super) struct Indexes {
+    all: Index,
+    without_hpas: Index,
+}
+
+impl Indexes {
+    /// Adds, moves or removes a row.
+    pub(super) fn set(&mut self, id @ (_, kind): &RowId, new: Option<Standing>) {
+        self.all.set(id, new);
+        if !kind.is_hpa() {
+            self.without_hpas.set(id, new);
+        }
+    }
+
+    pub(super) fn for_reader(&mut self, reads_hpas: bool) -> &mut Index {
+        if reads_hpas {
+            &mut self.all
+        } else {
+            &mut self.without_hpas
+        }
+    }
+}
+
+/// Rows, in the order in which they are shown.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     standings: HashMap<RowId, Standing>,
@@ -103,8 +128,7 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Adds, moves or removes a row.
-    pub(super) fn set(&mut self, id: &RowId, new: Option<Standing>) {
+    fn set(&mut self, id: &RowId, new: Option<Standing>) {
         let old = match new {
             Some(new) => self.standings.insert(id.clone(), new),
             None => self.standings.remove(id),

@@ -5,6 +5,7 @@
 
 mod catalog;
 mod handlers;
+mod hpa;
 mod index;
 mod pods;
 mod query;

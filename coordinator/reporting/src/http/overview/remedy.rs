@@ -1,5 +1,7 @@
 //! What to do about an error. Many errors say so themselves. For the others, their words select the advice.
 
+use neap_engine::TriggerExplanation;
+
 use super::words::{split_advice, without_hpa_context};
 use crate::answers::overview::Problem;
 
@@ -100,6 +102,20 @@ pub(super) fn problem(trigger: Option<&str>, error: &str) -> Problem {
         message: message.to_owned(),
         remedy: own_advice.map_or_else(|| remedy.to_owned(), |advice| format!("Check {advice}.")),
     }
+}
+
+/// Returns an error of a trigger, or of an HPA's metric. Whatever an adapter's error says, the remedy is the same.
+pub(super) fn metric_problem(trigger: &TriggerExplanation, error: &str) -> Problem {
+    let problem = problem(Some(&trigger.metric_name), error);
+    let api = match trigger.kind.as_str() {
+        "Pods" | "Object" => "custom",
+        "External" => "external",
+        _ => return problem,
+    };
+    let remedy = format!(
+        "Check that an adapter serves this metric at {api}.metrics.k8s.io: kubectl get apiservices."
+    );
+    Problem { remedy, ..problem }
 }
 
 /// Returns a problem of a whole object whose remedy is known.

@@ -1,4 +1,4 @@
-//! The row of a ScaledObject.
+//! The row of a ScaledObject or a plain HPA.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use neap_cluster::{Owner, ScaledObjectEntry, TargetState};
 use neap_engine::{Explanation, Step};
 use neap_units::ObjectKey;
 
-use super::remedy::{advice, problem};
+use super::remedy::{advice, metric_problem, problem};
 use super::sentence::{Reasons, other_owner};
 use super::words::{brief, count};
-use super::{pods, route};
+use super::{hpa, pods, route};
 use crate::answers::Decision;
 use crate::answers::overview::{Change, Health, Kind, Problem, Related, Row, RowDetails};
 use crate::history::{DecisionRow, LoggedDecision};
@@ -20,7 +20,7 @@ use crate::{HttpState, health};
 /// Time for which the changes of an object are not described again, unless there is a new one.
 const CHANGES_LIFETIME: Duration = Duration::from_secs(600);
 
-/// The last word of the leader on a ScaledObject.
+/// The last word of the leader on a target.
 #[derive(Default)]
 struct Latest {
     health: Health,
@@ -158,21 +158,23 @@ fn describe(http: &HttpState, key: &ObjectKey, entry: &ScaledObjectEntry, latest
         _ => (None, false),
     };
     Row {
-        health: health::with_owner(latest.health, &owner),
-        sentence: latest.sentence(
-            key,
-            &owner,
-            entry.object.spec.min_replicas(),
-            http.clock.wall(),
-        ),
+        health: health::with_owner(health::with_controller(latest.health, entry), &owner),
+        sentence: hpa::sentence(&http.cache, key, entry).unwrap_or_else(|| {
+            latest.sentence(
+                key,
+                &owner,
+                entry.object.spec.min_replicas(),
+                http.clock.wall(),
+            )
+        }),
         observed: health::is_observed(&owner),
-        owner: other_owner(&owner),
+        owner: hpa::own_controller(key, entry, &owner).or_else(|| other_owner(&owner)),
         replicas,
         wanted: latest.wanted,
         ready: has_pods.then(|| pods::count_ready(&http.cache.pods_of(&entry.target))),
         min: Some(entry.object.spec.min_replicas()),
         max: Some(entry.object.spec.max_replicas()),
-        ..Row::new(Kind::ScaledObject, key)
+        ..Row::new(Kind::of_target(key), key)
     }
 }
 
@@ -192,7 +194,7 @@ pub(super) fn details(http: &HttpState, key: &ObjectKey) -> Option<RowDetails> {
         row: describe(http, key, &entry, &latest),
         workload: Some(format!("{}/{}", entry.target.kind, entry.target.name)),
         triggers: summary.unwrap_or_default().triggers,
-        problems: problems(http, key, &latest, min),
+        problems: problems(http, key, &entry, &latest),
         related: routes
             .map(|id| Related {
                 kind: route::kind(&id),
@@ -205,14 +207,25 @@ pub(super) fn details(http: &HttpState, key: &ObjectKey) -> Option<RowDetails> {
     })
 }
 
-fn problems(http: &HttpState, key: &ObjectKey, latest: &Latest, min: i32) -> Vec<Problem> {
-    let mut problems = Vec::from_iter(latest.fault.iter().map(|fault| problem(None, fault)));
+fn problems(
+    http: &HttpState,
+    key: &ObjectKey,
+    entry: &ScaledObjectEntry,
+    latest: &Latest,
+) -> Vec<Problem> {
+    let min = entry.object.spec.min_replicas();
+    let mut problems = hpa::problems(&http.cache, key, entry);
+    if let Some(fault) = &latest.fault
+        && problems.iter().all(|known| known.message != *fault)
+    {
+        problems.push(problem(None, fault));
+    }
     problems.extend(match http.cache.owner(key) {
         Owner::LeftoverHpa(hpa) => Some(advice(
             format!("the HPA {} is left over", hpa.name),
             "Delete it, or set rbac.takeOver in Neap's chart.",
         )),
-        Owner::ScaledObject { name } => Some(advice(
+        Owner::ScaledObject { name } if !key.is_hpa() => Some(advice(
             format!("the older ScaledObject {name} scales the same workload"),
             "Move all triggers into one of them, and delete the other.",
         )),
@@ -224,7 +237,7 @@ fn problems(http: &HttpState, key: &ObjectKey, latest: &Latest, min: i32) -> Vec
         .and_then(|bounds| bounds.shortage.clone());
     let decided = latest.decision.as_ref().and_then(|decision| {
         explain(key, decision, min, |decision| {
-            problems_of(decision.evaluation.why, shortage.is_some())
+            problems_of(key, decision.evaluation.why, shortage.is_some())
         })
     });
     problems.extend(shortage.map(|shortage| {
@@ -245,13 +258,11 @@ fn problems(http: &HttpState, key: &ObjectKey, latest: &Latest, min: i32) -> Vec
 }
 
 /// If nodes are lacking, they are the maximum, and raising that of the spec would not help.
-fn problems_of(why: &Explanation, lacks_nodes: bool) -> Vec<Problem> {
-    let triggers = why.triggers.iter().filter_map(|trigger| {
-        Some(problem(
-            Some(&trigger.metric_name),
-            health::error_of(trigger)?,
-        ))
-    });
+fn problems_of(key: &ObjectKey, why: &Explanation, lacks_nodes: bool) -> Vec<Problem> {
+    let triggers = why
+        .triggers
+        .iter()
+        .filter_map(|trigger| Some(metric_problem(trigger, health::error_of(trigger)?)));
     let formula = why.steps.iter().find_map(|step| match step {
         Step::Formula {
             error: Some(error), ..
@@ -266,9 +277,14 @@ fn problems_of(why: &Explanation, lacks_nodes: bool) -> Vec<Problem> {
         .map(|needed| {
             let message =
                 format!("the triggers need {needed} replicas, which is more than the maximum");
+            let field = if key.is_hpa() {
+                "maxReplicas"
+            } else {
+                "maxReplicaCount"
+            };
             advice(
                 message,
-                "Raise maxReplicaCount, or find out why the demand is so high.",
+                &format!("Raise {field}, or find out why the demand is so high."),
             )
         });
     let goal = health::missed_goal(why)

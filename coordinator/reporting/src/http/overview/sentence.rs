@@ -14,6 +14,13 @@ use super::words::{brief, count, number, time_left, without_hpa_context};
 use crate::health::{demand, demand_beyond_maximum, error_of, is_unread, missed_goal};
 
 const NO_DEMAND: &str = "no trigger is active";
+const HPA_METRIC_TYPES: [&str; 5] = [
+    "Resource",
+    "ContainerResource",
+    "Pods",
+    "Object",
+    "External",
+];
 
 /// The parts of a decision that explain it.
 #[derive(Clone, Copy)]
@@ -44,6 +51,7 @@ impl<T: Into<String>> From<T> for Cause {
 pub(super) fn other_owner(owner: &Owner) -> Option<String> {
     match owner {
         Owner::Neap | Owner::Paused { .. } => None,
+        Owner::MetricsOnly => Some("another autoscaler".to_owned()),
         Owner::Keda(_) => Some("KEDA".to_owned()),
         Owner::LeftoverHpa(hpa) => Some(format!("HPA {}", hpa.name)),
         Owner::Hpa { name } => Some(format!("HPA {name}")),
@@ -58,6 +66,12 @@ impl Reasons<'_> {
         let running = count(current, "replica");
         if let Owner::Paused { reason } = owner {
             return format!("Stays at {running}: {}.", brief(reason));
+        }
+        if *owner == Owner::MetricsOnly {
+            let clause = self
+                .failure()
+                .map_or_else(|| self.reading(), |cause| cause.clause);
+            return format!("Only provides metrics: {clause}.");
         }
         let Cause { clause, until } = self.cause();
         let left = until.map(|until| time_left(until.since(self.why.at).saturating_sub(age)));
@@ -338,7 +352,7 @@ impl Reasons<'_> {
 
     /// Returns what a trigger measures, in everyday words if there are some.
     fn subject(self, trigger: &TriggerExplanation) -> String {
-        let everyday = match trigger.kind.as_str() {
+        let everyday = match measured_kind(trigger) {
             _ if is_http(trigger) => "HTTP traffic",
             "cron" => "the schedule",
             _ if self.is_ambiguous(trigger) => return self.name_of(trigger),
@@ -355,6 +369,8 @@ impl Reasons<'_> {
     fn name_of(self, trigger: &TriggerExplanation) -> String {
         if is_http(trigger) {
             "the HTTP trigger".to_owned()
+        } else if HPA_METRIC_TYPES.contains(&trigger.kind.as_str()) {
+            format!("the metric {}", brief(&trigger.metric_name))
         } else if self.is_ambiguous(trigger) {
             format!("the trigger {}", brief(&trigger.metric_name))
         } else {
@@ -366,7 +382,7 @@ impl Reasons<'_> {
         self.why
             .triggers
             .iter()
-            .filter(|other| other.kind == trigger.kind)
+            .filter(|other| measured_kind(other) == measured_kind(trigger))
             .count()
             > 1
     }
@@ -389,6 +405,14 @@ fn overriding_rule(step: &Step) -> Option<Cause> {
     })
 }
 
+/// Returns the type of a trigger. A resource metric of an HPA counts as the trigger `cpu` or `memory`.
+fn measured_kind(trigger: &TriggerExplanation) -> &str {
+    match trigger.kind.as_str() {
+        "Resource" | "ContainerResource" => &trigger.metric_name,
+        kind => kind,
+    }
+}
+
 /// Returns whether a trigger counts the requests of a route. Its metrics have the names of KEDA's HTTP add-on.
 fn is_http(trigger: &TriggerExplanation) -> bool {
     trigger.kind == "external-push" && trigger.metric_name.split(['-', '_']).nth(1) == Some("http")
@@ -398,7 +422,7 @@ fn is_http(trigger: &TriggerExplanation) -> bool {
 fn comparison(trigger: &TriggerExplanation, proposal: &Proposal) -> String {
     let [value, target] = [proposal.value, proposal.target].map(|value| match value {
         MetricValue::Utilization(percent) => format!("{percent}%"),
-        MetricValue::Average(value) | MetricValue::Value(value) => match trigger.kind.as_str() {
+        MetricValue::Average(value) | MetricValue::Value(value) => match measured_kind(trigger) {
             "cpu" => format!("{}m", number(value.as_f64() * 1e3)),
             "memory" => format!("{} MiB", number(value.as_f64() / f64::from(1 << 20))),
             _ => number(value.as_f64()),

@@ -223,3 +223,20 @@ fn no_end_of_a_hold_is_promised_at_the_minimum() {
         "Healthy Runs 1 replica: the queue needs none, but the last replica stays until the cooldown has ended."
     );
 }
+
+#[test]
+fn the_metrics_of_an_hpa_are_called_by_their_names() {
+    let mut evaluation = Worker::new(3).after(0, 30);
+    assert_eq!(
+        sentence(&evaluation, &Owner::MetricsOnly, 0),
+        "Only provides metrics: the queue is at 10 per replica (target 10)."
+    );
+    for (kind, name, clause) in [
+        ("External", "orders", "the metric orders is at 10 "),
+        ("Resource", "cpu", "CPU is at 10000m "),
+    ] {
+        let metric = &mut evaluation.explanation.triggers[0];
+        (metric.kind, metric.metric_name) = (kind.to_owned(), name.to_owned());
+        assert!(row(&evaluation).contains(clause), "{}", row(&evaluation));
+    }
+}

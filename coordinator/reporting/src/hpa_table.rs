@@ -1,0 +1,215 @@
+//! The HPAs that ask for adoption. Their status belongs to the HPA controller, so Neap reports only Events and metrics.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube_core::ResourceExt;
+use neap_cluster::{ClusterCache, EventRecord, EventSeverity, ScaledObjectEntry};
+use neap_engine::{ConditionStatus, ConditionType, MetricSpec};
+use neap_units::ObjectKey;
+use neap_units::clock::BootTime;
+
+use crate::health;
+use crate::status::{Report, Verdict};
+use crate::status_table::StatusCounts;
+
+/// Interval at which a lasting problem is reported again. By default, the API server deletes an Event after an hour.
+const LASTING_INTERVAL: Duration = Duration::from_secs(50 * 60);
+/// Minimum time between two Events about a problem that comes and goes.
+const RECURRING_INTERVAL: Duration = Duration::from_secs(60);
+
+const REFUSED: &str = "AdoptionRefused";
+const SCALING_FAILED: &str = "ScalingFailed";
+/// The decider records these two.
+const RESCALED: &str = "SuccessfulRescale";
+const RESCALE_FAILED: &str = "FailedRescale";
+
+/// What this leader has reported about each HPA with the annotation.
+pub(super) struct HpaTable {
+    cache: Arc<ClusterCache>,
+    hpas: HashMap<ObjectKey, Reported>,
+}
+
+#[derive(Debug, Default)]
+struct Reported {
+    uid: String,
+    is_adopted: bool,
+    is_failing: bool,
+    counts: StatusCounts,
+    /// The last warning for each reason. There is a fixed set of reasons.
+    warnings: HashMap<String, Warning>,
+}
+
+#[derive(Debug)]
+struct Warning {
+    note: String,
+    at: BootTime,
+    has_ended: bool,
+}
+
+impl HpaTable {
+    pub(super) fn new(cache: Arc<ClusterCache>) -> Self {
+        Self {
+            cache,
+            hpas: HashMap::new(),
+        }
+    }
+
+    /// Starts anew from the cache. The HPAs that are adopted already have had their Event from an earlier leader.
+    pub(super) fn reset(&mut self) {
+        self.hpas.clear();
+        for key in self.cache.hpa_keys() {
+            if self.cache.adoption_problem(&key).is_none()
+                && let Some((reported, _)) = self.find(&key)
+            {
+                reported.is_adopted = true;
+            }
+        }
+    }
+
+    pub(super) fn remove(&mut self, key: &ObjectKey) {
+        self.hpas.remove(key);
+    }
+
+    /// Returns `None` for an HPA without the annotation.
+    fn find(&mut self, key: &ObjectKey) -> Option<(&mut Reported, ScaledObjectEntry)> {
+        let entry = self.cache.scaled_object(key);
+        let Some(entry) = entry.filter(|entry| !entry.is_observed()) else {
+            self.remove(key);
+            return None;
+        };
+        let uid = entry.object.uid().unwrap_or_default();
+        let reported = self.hpas.entry(key.clone()).or_default();
+        if reported.uid != uid {
+            *reported = Reported {
+                uid,
+                ..Reported::default()
+            };
+        }
+        Some((reported, entry))
+    }
+
+    /// Returns the Events that a report calls for, including those that [`admit`](Self::admit) drops as repeats.
+    pub(super) fn update(&mut self, report: &Report) -> Vec<EventRecord> {
+        let refusal = self.cache.adoption_problem(&report.key);
+        let Some((reported, entry)) = self.find(&report.key) else {
+            return Vec::new();
+        };
+        let was_adopted = std::mem::replace(&mut reported.is_adopted, refusal.is_none());
+        let (problems, counts) = match refusal {
+            Some(refusal) => (vec![(REFUSED, refusal)], StatusCounts::default()),
+            None => (failures(report), StatusCounts::of(report)),
+        };
+        reported.counts = counts;
+        reported.is_failing = reported.is_adopted && !problems.is_empty();
+        for (reason, warning) in &mut reported.warnings {
+            let lasts =
+                reason == RESCALE_FAILED || problems.iter().any(|(other, _)| other == reason);
+            warning.has_ended |= !lasts;
+        }
+        let event = |severity, (reason, note): (&str, String)| EventRecord {
+            regarding: report.key.clone(),
+            uid: reported.uid.clone(),
+            severity,
+            reason: reason.to_owned(),
+            note,
+        };
+        let adoption = (reported.is_adopted && !was_adopted).then(|| {
+            let (kind, name) = (&entry.target.kind, &entry.target.name);
+            let note = format!("Neap scales {kind}/{name} in place of the HPA controller; `neap handback` ends that");
+            event(EventSeverity::Normal, ("Adopted", note))
+        });
+        let warnings = problems
+            .into_iter()
+            .map(|problem| event(EventSeverity::Warning, problem));
+        adoption.into_iter().chain(warnings).collect()
+    }
+
+    /// Decides whether an Event about an HPA is written, and remembers it if so.
+    pub(super) fn admit(&mut self, event: &EventRecord, now: BootTime) -> bool {
+        let Some((reported, _)) = self.find(&event.regarding) else {
+            return false;
+        };
+        if event.reason == RESCALED
+            && let Some(failure) = reported.warnings.get_mut(RESCALE_FAILED)
+        {
+            failure.has_ended = true;
+        }
+        if event.severity == EventSeverity::Normal {
+            return true;
+        }
+        let is_due = reported
+            .warnings
+            .get(&event.reason)
+            .is_none_or(|last| match last.has_ended {
+                // A refusal changes only by an edit, whose author waits for the answer. Other errors may differ each time.
+                has_ended if event.reason == REFUSED && (has_ended || event.note != last.note) => {
+                    true
+                }
+                true => now.since(last.at) >= RECURRING_INTERVAL,
+                false => now.since(last.at) >= LASTING_INTERVAL,
+            });
+        if is_due {
+            let warning = Warning {
+                note: event.note.clone(),
+                at: now,
+                has_ended: false,
+            };
+            reported.warnings.insert(event.reason.clone(), warning);
+        }
+        is_due
+    }
+
+    /// Adds the numbers of the adopted HPAs to `counts`.
+    pub(super) fn count_in(&self, counts: &mut StatusCounts) {
+        self.hpas.values().for_each(|hpa| counts.add(hpa.counts));
+    }
+
+    /// Returns the adopted HPAs whose workload or one of whose metrics cannot be read.
+    pub(super) fn failing(&self) -> Vec<ObjectKey> {
+        let failing = self.hpas.iter().filter(|(_, hpa)| hpa.is_failing);
+        failing.map(|(key, _)| key.clone()).collect()
+    }
+}
+
+/// Returns the reason and the text of each failure in a report.
+fn failures(report: &Report) -> Vec<(&'static str, String)> {
+    let evaluation = match &report.verdict {
+        Verdict::Invalid(fault) => return vec![(SCALING_FAILED, fault.clone())],
+        Verdict::Evaluated { evaluation, .. } => evaluation,
+    };
+    let metrics = report.spec.iter().flat_map(|spec| &spec.triggers);
+    let failed = metrics
+        .zip(&evaluation.explanation.triggers)
+        .filter_map(|(spec, outcome)| {
+            Some((
+                failure_reason(&spec.metric),
+                health::error_of(outcome)?.to_owned(),
+            ))
+        });
+    let selector = evaluation.conditions.iter().find(|condition| {
+        (condition.kind, condition.status) == (ConditionType::ScalingActive, ConditionStatus::False)
+            && condition.reason.ends_with("Selector")
+    });
+    failed
+        .chain(selector.map(|condition| (SCALING_FAILED, condition.message.to_string())))
+        .collect()
+}
+
+/// Returns the reason that the HPA controller uses.
+fn failure_reason(metric: &MetricSpec) -> &'static str {
+    match metric {
+        MetricSpec::Resource {
+            container: None, ..
+        } => "FailedGetResourceMetric",
+        MetricSpec::Resource { .. } => "FailedGetContainerResourceMetric",
+        MetricSpec::Pods { .. } => "FailedGetPodsMetric",
+        MetricSpec::Object { .. } => "FailedGetObjectMetric",
+        MetricSpec::External { .. } => "FailedGetExternalMetric",
+    }
+}
+
+#[cfg(test)]
+#[path = "hpa_table_test.rs"]
+pub(crate) mod tests;

@@ -1,0 +1,186 @@
+use neap_engine::{
+    DecisionState, Failure, FailureCause, Observation, Reading, ScalingSpec, TriggerSpec,
+    ValueTarget, evaluate,
+};
+use neap_units::MilliValue;
+use serde_json::json;
+
+use super::*;
+use crate::metrics::{HpaCollector, Metrics};
+
+pub(crate) const POLICIES: Option<&str> = Some("scaleUp=Max,scaleDown=Max");
+
+/// Applies an HPA for the Deployment of the same name, with `policy` in both directions.
+pub(crate) fn apply_hpa(
+    cache: &ClusterCache,
+    name: &str,
+    annotation: Option<&str>,
+    policy: &str,
+) -> ObjectKey {
+    let rules = json!({"selectPolicy": policy});
+    let annotations = annotation.map_or(json!({}), |text| json!({"neap.dev/adopt": text}));
+    let hpa = json!({
+        "metadata": {"namespace": "ns", "name": name, "uid": name, "resourceVersion": "1", "annotations": annotations},
+        "spec": {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
+                 "maxReplicas": 9, "behavior": {"scaleUp": rules, "scaleDown": rules}},
+    });
+    cache
+        .apply_hpa(neap_cluster::partial::hpa_info(&serde_json::from_value(hpa).unwrap()).unwrap());
+    ObjectKey::of_hpa("ns", name)
+}
+
+/// Returns a report on the HPA `web`. Its external metric fails with `error`, or has yet to be read.
+fn report(error: Option<&str>) -> Report {
+    let metric = MetricSpec::External {
+        selector: None,
+        target: ValueTarget::AverageValue(MilliValue::from_units(10)),
+        activation: MilliValue::ZERO,
+    };
+    let spec = ScalingSpec {
+        triggers: vec![TriggerSpec {
+            metric_name: "orders".to_owned(),
+            name: None,
+            kind: "External".to_owned(),
+            metric,
+        }],
+        ..ScalingSpec::default()
+    };
+    let mut failure = Failure::not_read_yet(Default::default());
+    if let Some(error) = error {
+        (failure.cause, failure.message) = (FailureCause::Source, error);
+    }
+    let observation = Observation {
+        spec_replicas: 3,
+        status_replicas: 3,
+        ready_replicas: None,
+        pods: &[],
+        selector_error: None,
+        readings: &[Reading::Failed(failure)],
+        queues: &[],
+    };
+    let evaluation = evaluate(
+        &spec,
+        &DecisionState::default(),
+        &observation,
+        Default::default(),
+    );
+    Report {
+        key: ObjectKey::of_hpa("ns", "web"),
+        spec: Some(Arc::new(spec)),
+        verdict: Verdict::Evaluated {
+            evaluation: Arc::new(evaluation),
+            contested: None,
+            scale_down_held: None,
+            capacity: None,
+            without_agent: 2,
+            without_data: Vec::new(),
+            incomplete: None,
+        },
+        ..crate::status_table::tests::report("web", "")
+    }
+}
+
+fn at(second: u64) -> BootTime {
+    BootTime::default() + Duration::from_secs(second)
+}
+
+/// Returns the table of a leader that has found the HPA `web`.
+fn table(annotation: Option<&str>, policy: &str) -> HpaTable {
+    let mut table = HpaTable::new(Arc::new(ClusterCache::new()));
+    apply_hpa(&table.cache, "web", annotation, policy);
+    table.reset();
+    table
+}
+
+/// Returns the reasons of the Events that are written for a report.
+fn written(table: &mut HpaTable, second: u64, error: Option<&str>) -> String {
+    let events = table.update(&report(error)).into_iter();
+    let admitted = events.filter(|event| table.admit(event, at(second)));
+    admitted.map(|event| event.reason).collect()
+}
+
+#[test]
+fn each_edit_gets_one_event_and_only_an_adopted_hpa_counts() {
+    let mut table = table(None, "Max");
+    assert_eq!(written(&mut table, 0, Some("refused")), "");
+    for (annotation, policy, reason, pods) in [
+        (POLICIES, "Max", "AdoptionRefused", 0),
+        (Some("true"), "Disabled", "AdoptionRefused", 0),
+        (POLICIES, "Disabled", "Adopted", 2),
+        (None, "Max", "", 0),
+        (POLICIES, "Disabled", "Adopted", 2),
+    ] {
+        apply_hpa(&table.cache, "web", annotation, policy);
+        assert_eq!(written(&mut table, 0, None), reason);
+        assert_eq!(written(&mut table, 0, None), "");
+        let mut counts = StatusCounts::default();
+        table.count_in(&mut counts);
+        assert_eq!(counts.pods_without_agent, pods);
+    }
+    table.reset();
+    assert_eq!(written(&mut table, 0, None), "", "after a failover");
+}
+
+#[test]
+fn a_failing_metric_is_reported_when_it_returns_and_before_its_event_expires() {
+    let mut table = table(POLICIES, "Disabled");
+    let failed = "FailedGetExternalMetric";
+    for (second, error, reason) in [
+        (0, Some("refused"), failed),
+        (100, Some("timed out"), ""),
+        (3_000, Some("refused"), failed),
+        (3_010, None, ""),
+        (3_020, Some("refused"), ""),
+        (3_060, Some("refused"), failed),
+    ] {
+        assert_eq!(written(&mut table, second, error), reason, "{second}");
+        assert_eq!(table.failing().len(), usize::from(error.is_some()));
+    }
+}
+
+#[test]
+fn retries_of_a_write_share_one_event_and_an_observed_hpa_gets_none() {
+    let (mut adopted, mut observed) = (table(POLICIES, "Disabled"), table(None, "Max"));
+    for (second, severity, reason, is_written) in [
+        (0, EventSeverity::Warning, RESCALE_FAILED, true),
+        (100, EventSeverity::Warning, RESCALE_FAILED, false),
+        (110, EventSeverity::Normal, RESCALED, true),
+        (111, EventSeverity::Normal, RESCALED, true),
+        (120, EventSeverity::Warning, RESCALE_FAILED, true),
+    ] {
+        let event = EventRecord {
+            regarding: ObjectKey::of_hpa("ns", "web"),
+            uid: "web".to_owned(),
+            severity,
+            reason: reason.to_owned(),
+            note: String::new(),
+        };
+        adopted.update(&report(None));
+        assert_eq!(adopted.admit(&event, at(second)), is_written, "{second}");
+        assert!(!observed.admit(&event, at(second)));
+    }
+}
+
+#[test]
+fn metrics_name_the_hpas_that_need_neap_and_only_with_a_token() {
+    let (cache, metrics) = (Arc::new(ClusterCache::new()), Metrics::new());
+    apply_hpa(&cache, "frozen", None, "Disabled");
+    apply_hpa(&cache, "enabled", POLICIES, "Max");
+    apply_hpa(&cache, "typo", Some("true"), "Disabled");
+    metrics
+        .failing_hpas
+        .set(vec![apply_hpa(&cache, "web", POLICIES, "Disabled")]);
+    metrics.add_workload_collector(Box::new(HpaCollector(cache)));
+    let text = metrics.encode().unwrap();
+    let mut lines = Vec::from_iter(text.lines().filter(|line| line.contains("hpa=")));
+    lines.sort_unstable();
+    let expected = [
+        r#"neap_adopted_hpa_failing{namespace="ns",hpa="web"} 1"#,
+        r#"neap_adopted_hpa{namespace="ns",hpa="typo"} 1"#,
+        r#"neap_adopted_hpa{namespace="ns",hpa="web"} 1"#,
+        r#"neap_adoption_refused{namespace="ns",hpa="enabled"} 1"#,
+        r#"neap_adoption_refused{namespace="ns",hpa="typo"} 1"#,
+    ];
+    assert_eq!(lines, expected);
+    assert!(!metrics.encode_without_workloads().unwrap().contains("hpa="));
+}

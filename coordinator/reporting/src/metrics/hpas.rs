@@ -1,0 +1,96 @@
+//! The series about plain HPAs. kube-state-metrics has their replicas.
+
+use std::fmt;
+use std::sync::Arc;
+
+use neap_cluster::ClusterCache;
+use neap_units::ObjectKey;
+use parking_lot::Mutex;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use super::writer::MetricWriter;
+use crate::health::needs_neap;
+
+/// Names the HPAs that ask for adoption. It reads only the cache, so it works on each replica and without a leader.
+pub struct HpaCollector(pub Arc<ClusterCache>);
+
+impl fmt::Debug for HpaCollector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("HpaCollector")
+    }
+}
+
+impl Collector for HpaCollector {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let (cache, mut out) = (&self.0, MetricWriter(encoder));
+        let keys = cache.hpa_keys();
+        let adopted = keys.iter().filter(|key| {
+            cache
+                .scaled_object(key)
+                .is_some_and(|entry| needs_neap(&entry))
+        });
+        out.family(
+            "neap_adopted_hpa",
+            "1 for each HPA that does not scale without Neap: it has neap.dev/adopt, and its controller is disabled",
+            adopted.map(series),
+        )?;
+        let refused = keys
+            .iter()
+            .filter(|key| cache.adoption_problem(key).is_some());
+        out.family(
+            "neap_adoption_refused",
+            "1 for each HPA with neap.dev/adopt that Neap does not scale; an Event on the HPA says why",
+            refused.map(series),
+        )
+    }
+}
+
+/// Names the adopted HPAs that fail. Only the leader knows them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct FailingHpas(Arc<Mutex<Vec<ObjectKey>>>);
+
+impl FailingHpas {
+    pub(crate) fn set(&self, keys: Vec<ObjectKey>) {
+        *self.0.lock() = keys;
+    }
+}
+
+impl Collector for FailingHpas {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        MetricWriter(encoder).family(
+            "neap_adopted_hpa_failing",
+            "1 for each adopted HPA whose workload or one of whose metrics the leader cannot read",
+            self.0.lock().iter().map(series),
+        )
+    }
+}
+
+fn series(key: &ObjectKey) -> ([(&str, &str); 2], ConstGauge) {
+    let labels = [("namespace", &*key.namespace), ("hpa", key.object_name())];
+    (labels, ConstGauge::new(1))
+}
+
+/// Writes the numbers, which name no workload.
+pub(super) fn write_counts(cache: &ClusterCache, out: &mut MetricWriter<'_>) -> fmt::Result {
+    let [mut observed, mut adopted, mut refused] = [0_i64; 3];
+    for key in cache.hpa_keys() {
+        match cache.scaled_object(&key) {
+            None => {}
+            Some(entry) if entry.is_observed() => observed += 1,
+            Some(_) if cache.adoption_problem(&key).is_some() => refused += 1,
+            Some(_) => adopted += 1,
+        }
+    }
+    let counts = [
+        ("observed", observed),
+        ("adopted", adopted),
+        ("refused", refused),
+    ];
+    out.family(
+        "neap_hpas",
+        "Number of plain HPAs, by state: observed, adopted or refused",
+        counts.map(|(state, count)| ([("state", state)], ConstGauge::new(count))),
+    )
+}
