@@ -2,11 +2,12 @@
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { promisify } = require("node:util");
-const { audit, check, inBrowser, lists, row, shows, soon, startNeap, withoutReload } = require("./lib");
+const { audit, check, inBrowser, lists, row, rows, shows, soon, startNeap, withoutReload } = require("./lib");
 
 const { NAMESPACE, TENANT, TENANT_TOKEN } = process.env;
 const CHECKOUT = `ScaledObject/${NAMESPACE}/checkout`;
 const LEGACY = `ScaledObject/${NAMESPACE}/legacy`;
+const OLD_HPA = `HorizontalPodAutoscaler/${NAMESPACE}/old-hpa`;
 const REPORTS = `ScaledJob/${TENANT}/reports`;
 
 /** Calls a shell function of the tour. */
@@ -73,7 +74,8 @@ const tests = {
 
   async "beside an HPA, the page shows what that did and what Neap would do"(page, link) {
     await page.goto(`${link}beside-keda?namespace=${NAMESPACE}`);
-    await lists(page, [LEGACY]);
+    // Their order depends on whether the HPA has metrics.
+    await soon(async () => assert.deepEqual((await rows(page)).sort(), [OLD_HPA, LEGACY]));
     await audit(page, "bed-beside-keda");
     await page.click(`${row(LEGACY)} a`);
     await shows(page, "#wanted", /^3$/);
@@ -81,6 +83,13 @@ const tests = {
     await shows(page, "main", "old-hpa");
     await page.waitForSelector("#chart path.spec", { state: "attached" });
     await audit(page, "bed-observed");
+  },
+
+  async "a plain HPA has its own view, with the command to adopt it"(page) {
+    await page.click(`${row(OLD_HPA)} a`);
+    await shows(page, "#heading", "Scaled by the HPA controller");
+    await shows(page, "#adoption code", `neap adopt hpa/old-hpa --namespace ${NAMESPACE}`);
+    await audit(page, "bed-hpa");
   },
 
   async "a token for one namespace shows only that one"(page) {

@@ -44,9 +44,8 @@ impl Loader {
     pub(crate) async fn load(&self, location: &mut Location) -> Loaded {
         let loaded = self.view(location).await;
         if let (Err(Failure::Forbidden(_)), Some(own)) = (&loaded, &self.own_namespace)
-            && let Location::Overview(filter)
-            | Location::BesideKeda(filter)
-            | Location::Nodes(filter) = location
+            && let Location::Overview(filter) | Location::Observed(filter) | Location::Nodes(filter) =
+                location
             && filter.namespace.is_empty()
         {
             filter.namespace.clone_from(own);
@@ -58,7 +57,7 @@ impl Loader {
     async fn view(&self, location: &Location) -> Loaded {
         match location {
             Location::Overview(filter) => self.list(filter, false).await,
-            Location::BesideKeda(filter) => self.list(filter, true).await,
+            Location::Observed(filter) => self.list(filter, true).await,
             Location::Nodes(filter) => self.nodes(filter).await,
             Location::Object(object) => self.object(object).await,
         }
@@ -105,7 +104,13 @@ impl Loader {
         let change = object.change.map_or("none".to_owned(), |at| at.to_string());
         let details = format!("/api/v1/overview/{kind}/{key}");
         let values = format!("/api/v1/values/{kind}/{key}?seconds={seconds}");
-        let target = format!("/api/v1/targets/{key}?change={}", encode(&change));
+        let decisions = match kind {
+            Kind::ScaledObject => Some("targets"),
+            Kind::HorizontalPodAutoscaler => Some("hpas"),
+            _ => None,
+        };
+        let target =
+            decisions.map(|list| format!("/api/v1/{list}/{key}?change={}", encode(&change)));
         let (mut details, values, mut target) = tokio::join!(
             self.cache.get(&details, LIVE),
             self.required(
@@ -116,7 +121,7 @@ impl Loader {
                     SLOW
                 }
             ),
-            OptionFuture::from((kind == Kind::ScaledObject).then(|| self.cache.get(&target, LIVE))),
+            OptionFuture::from(target.as_ref().map(|path| self.cache.get(path, LIVE))),
         );
         if let Some(Failure::NotFound(_)) = details.failure {
             details.failure = Some(self.why_missing(object).await);

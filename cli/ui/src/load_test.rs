@@ -217,3 +217,14 @@ async fn the_oldest_answer_makes_room() {
     assert!(setup.load(overview("1")).await.is_ok());
     assert!(setup.load(overview("0")).await.is_err());
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_hpa_does_not_get_the_decisions_of_a_scaled_object_with_its_name() {
+    let setup = Setup::new(working);
+    let hpa = Object::new(Kind::HorizontalPodAutoscaler, "shop", "web");
+    setup.load(Location::Object(hpa)).await.unwrap();
+    assert_eq!(
+        ["/hpas/shop/web", "/targets/"].map(|part| setup.requests(part)),
+        [1, 0]
+    );
+}

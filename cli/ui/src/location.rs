@@ -18,7 +18,7 @@ pub(crate) enum Location {
     /// `/`
     Overview(Filter),
     /// `/beside-keda`
-    BesideKeda(Filter),
+    Observed(Filter),
     /// `/nodes`. The namespace selects CapacityPolicies.
     Nodes(Filter),
     /// `/KIND/NAMESPACE/NAME`
@@ -33,7 +33,7 @@ pub(crate) struct Filter {
     pub(crate) offset: usize,
 }
 
-/// The view of one ScaledObject, ScaledJob or route.
+/// The view of one ScaledObject, HPA, ScaledJob or route.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Object {
     pub(crate) kind: Kind,
@@ -82,7 +82,7 @@ impl Location {
         let segments: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
         Ok(match segments[..] {
             [] => Some(Self::Overview(Filter::parse(parameters)?)),
-            ["beside-keda"] => Some(Self::BesideKeda(Filter::parse(parameters)?)),
+            ["beside-keda"] => Some(Self::Observed(Filter::parse(parameters)?)),
             ["nodes"] => Some(Self::Nodes(Filter::parse(parameters)?)),
             [kind, namespace, name] => {
                 let Ok(kind) = kind.parse() else {
@@ -160,7 +160,7 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Overview(filter) => write!(f, "/{filter}"),
-            Self::BesideKeda(filter) => write!(f, "/beside-keda{filter}"),
+            Self::Observed(filter) => write!(f, "/beside-keda{filter}"),
             Self::Nodes(filter) => write!(f, "/nodes{filter}"),
             Self::Object(object) => object.fmt(f),
         }

@@ -23,7 +23,7 @@ pub(crate) struct Page<'a> {
 /// The answers of the coordinator for one [`Location`].
 #[derive(Debug)]
 pub(crate) enum Data {
-    /// For the overview, and for the view beside KEDA.
+    /// For the overview, and for the list of what Neap only observes.
     List(Box<Overview>),
     Object(Box<ObjectData>),
     Nodes(Box<NodesData>),
@@ -33,7 +33,7 @@ pub(crate) enum Data {
 pub(crate) struct ObjectData {
     pub(crate) details: RowDetails,
     pub(crate) values: Values,
-    /// The latest decision on a ScaledObject, and the change that is open.
+    /// The latest decision on a ScaledObject or an HPA, and the change that is open.
     pub(crate) target: Option<TargetDetails>,
 }
 

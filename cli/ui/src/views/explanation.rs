@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use neap_engine::{Explanation, Proposal, TriggerExplanation, TriggerOutcome};
 use neap_reporting::answers::overview::Change;
-use neap_reporting::answers::{Decision, TargetDetails};
+use neap_reporting::answers::{Decision, Lead, TargetDetails};
 
 use super::parts;
 use super::step::Effect;
@@ -21,7 +21,7 @@ pub(super) fn changes(
         @if changes.is_empty() {
             (parts::empty("No changes yet", html! { "Each change of the replicas appears here, with its reason." }))
         } @else {
-            ol.changes { @for one in changes { (change(page, object, one)) } }
+            ol.changes { @for one in changes { (change(page, object, one, &target.leads)) } }
         }
         @if let Some(gap) = target.gaps.first() {
             p.note { "Changes may be missing: this coordinator last lacked data " (text::ago(gap.to, page.now)) "." }
@@ -35,13 +35,19 @@ pub(super) fn changes(
     )
 }
 
-fn change(page: &Page<'_>, object: &Object, change: &Change) -> Markup {
+fn change(page: &Page<'_>, object: &Object, change: &Change, leads: &[Lead]) -> Markup {
+    let lead = leads.iter().find(|lead| lead.at == change.at);
     html! {
         li data-key=(change.at) {
             a href={ (page.link(&object.at(Some(change.at)))) "#explanation" } data-in-place
                 aria-current=[(object.change == Some(change.at)).then_some("true")] {
-                b { @if change.from == change.to { "at " } @else { (change.from) " → " } (change.to) }
-                span { @if !change.scaled { "Not applied: " } (change.reason) }
+                @if let Some(lead) = lead {
+                    b { (lead.from) " → " (lead.to) }
+                    span { "Scaled without Neap. " (lead.verdict()) "." }
+                } @else {
+                    b { @if change.from == change.to { "at " } @else { (change.from) " → " } (change.to) }
+                    span { @if !change.scaled { "Not applied: " } (change.reason) }
+                }
                 time datetime=(change.at) title={ (text::clock(change.at)) " UTC" } { (text::ago(change.at, page.now)) }
             }
         }

@@ -56,9 +56,7 @@ fn content(page: &Page<'_>) -> Markup {
     match (page.location, page.data) {
         (_, Err(failure)) => failed(page, failure),
         (Location::Overview(filter), Ok(Data::List(data))) => list::overview(page, filter, data),
-        (Location::BesideKeda(filter), Ok(Data::List(data))) => {
-            list::beside_keda(page, filter, data)
-        }
+        (Location::Observed(filter), Ok(Data::List(data))) => list::observed(page, filter, data),
         (Location::Nodes(_), Ok(Data::Nodes(data))) => nodes::view(data),
         (Location::Object(object), Ok(Data::Object(data))) => object::view(page, object, data),
         _ => failed(
@@ -71,7 +69,7 @@ fn content(page: &Page<'_>) -> Markup {
 fn title(location: &Location) -> &str {
     match location {
         Location::Overview(_) => "Overview",
-        Location::BesideKeda(_) => "Beside KEDA",
+        Location::Observed(_) => "Observed",
         Location::Nodes(_) => "Nodes",
         Location::Object(object) => &object.name,
     }
@@ -79,7 +77,7 @@ fn title(location: &Location) -> &str {
 
 fn namespace(location: &Location) -> &str {
     match location {
-        Location::Overview(filter) | Location::BesideKeda(filter) | Location::Nodes(filter) => {
+        Location::Overview(filter) | Location::Observed(filter) | Location::Nodes(filter) => {
             &filter.namespace
         }
         Location::Object(_) => "",
@@ -88,7 +86,7 @@ fn namespace(location: &Location) -> &str {
 
 /// The links keep the namespace that a list is filtered by.
 fn navigation(page: &Page<'_>) -> Markup {
-    let views = [Location::Overview, Location::BesideKeda, Location::Nodes];
+    let views = [Location::Overview, Location::Observed, Location::Nodes];
     let views = views.map(|view| view(Filter::of(namespace(page.location))));
     html! {
         nav aria-label="Views" {

@@ -18,7 +18,7 @@ pub(super) fn overview(page: &Page<'_>, filter: &Filter, data: &Overview) -> Mar
     let nothing = parts::empty(
         "Nothing scales here yet",
         html! {
-            "ScaledObjects, ScaledJobs and HTTP routes appear as soon as you apply them. "
+            "ScaledObjects, HPAs, ScaledJobs and HTTP routes appear as soon as you apply them. "
             code { "neap init" } " writes examples."
         },
     );
@@ -28,21 +28,21 @@ pub(super) fn overview(page: &Page<'_>, filter: &Filter, data: &Overview) -> Mar
     }
 }
 
-pub(super) fn beside_keda(page: &Page<'_>, filter: &Filter, data: &Overview) -> Markup {
+pub(super) fn observed(page: &Page<'_>, filter: &Filter, data: &Overview) -> Markup {
     let list = List {
         page,
         filter,
         data,
-        view: Location::BesideKeda,
+        view: Location::Observed,
     };
     let nothing = parts::empty(
         "No other autoscaler owns a workload here",
-        html! { "Install Neap beside a running KEDA to compare their decisions before you migrate." },
+        html! { "Plain HPAs appear here, and so do ScaledObjects while KEDA runs." },
     );
     html! {
         div.heading id="heading" {
             div {
-                h1 { "Beside KEDA" }
+                h1 { "Observed" }
                 p.muted { "While KEDA or an HPA scales a workload, Neap decides too, and writes nothing." }
             }
             @if !data.rows.is_empty() { (chart::legend(chart::COMPARED)) }
@@ -172,11 +172,16 @@ impl List<'_> {
     fn row(&self, row: &Row, counts: Markup) -> Markup {
         let health = parts::health_name(row.health);
         let object = Object::new(row.kind, &row.namespace, &row.name);
+        let kind = if row.kind.is_hpa() {
+            "HPA"
+        } else {
+            row.kind.as_str()
+        };
         let link = (row.kind != Kind::Other).then(|| self.page.link(&object));
         html! {
             tr data-key={ (row.kind) "/" (row.namespace) "/" (row.name) } data-health=(health) {
                 td.health { (parts::state(row.health, health)) }
-                th scope="row" { a href=[link] { (row.name) } small { (row.namespace) " · " (row.kind) } }
+                th scope="row" { a href=[link] { (row.name) } small { (row.namespace) " · " (kind) } }
                 td.sentence { (row.sentence) }
                 td.number.replicas { (counts) }
                 td.trend { @if let Some(values) = &row.chart { (chart::spark(row, values)) } }

@@ -4,6 +4,7 @@
 
 mod chart;
 mod explanation;
+mod hpa;
 mod layout;
 mod list;
 mod nodes;

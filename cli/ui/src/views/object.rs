@@ -1,4 +1,4 @@
-//! The view of one ScaledObject, ScaledJob or route.
+//! The view of one ScaledObject, HPA, ScaledJob or route.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -8,7 +8,7 @@ use neap_reporting::answers::{Decision, TriggerSummary};
 
 use super::text::{self, or_dash};
 use super::why_not::why_not;
-use super::{chart, explanation, parts, pods};
+use super::{chart, explanation, hpa, parts, pods};
 use crate::location::{Filter, Location, Object};
 use crate::page::{ObjectData, Page};
 
@@ -18,6 +18,7 @@ pub(super) fn view(page: &Page<'_>, object: &Object, data: &ObjectData) -> Marku
     html! {
         div.heading id="heading" { (heading(page, details)) (counts(data)) }
         @if !details.problems.is_empty() { (problems(&details.problems)) }
+        @if let Some(target) = target.filter(|target| target.kind.is_hpa()) { (hpa::card(&details.row, target, page.now)) }
         div.columns id="present" {
             (chart::card(page, object, data))
             @if let Some(latest) = target.and_then(|target| target.latest.as_ref()) {

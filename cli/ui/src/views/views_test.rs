@@ -163,3 +163,28 @@ fn a_token_for_one_namespace_sees_its_policies_without_the_nodes() {
     assert_has(&page, "shop / web");
     assert_has(&page, r#"href="/token/?namespace=shop""#);
 }
+
+#[test]
+fn an_hpa_shows_the_lead_and_the_command_that_changes_its_owner() {
+    let page = |adopted: bool| {
+        let at = "2026-11-22T02:01:00Z";
+        let target = json!({"kind": "HorizontalPodAutoscaler", "namespace": "shop", "name": "web", "adopted": adopted,
+            "leads": [{"at": at, "from": 2, "to": 4, "soonerMillis": 42_300}, {"from": 3, "to": 2}]});
+        let data = Data::Object(Box::new(ObjectData {
+            details: from_value(json!({"changes": [{"at": at, "from": 4, "to": 4}]})).unwrap(),
+            values: from_value(json!({})).unwrap(),
+            target: from_value(target).unwrap(),
+        }));
+        render("/hpa/shop/web", &[], Ok(&data), None)
+    };
+    let (observed, adopted) = (page(false), page(true));
+    assert_has(
+        &observed,
+        "From 2 to 4, 4m ago. <b>Neap would have acted 42 s sooner.",
+    );
+    assert_has(&observed, "ahead at 1 of 2, by a median of 42 s.");
+    assert_has(&observed, "<b>2 → 4</b>");
+    assert_has(&observed, "neap adopt hpa/web --namespace shop");
+    assert_has(&adopted, "neap handback hpa/web --namespace shop");
+    assert!(!adopted.contains("neap adopt"));
+}
