@@ -7,7 +7,7 @@
 //! are those of the node's boot clock, converted to the local one.
 //!
 //! [`ingest`] serves the gRPC streams of the agents, and [`pod_sample`] computes the value of a trigger for one pod.
-//! [`scrapes`] has the metrics that pods expose.
+//! [`scrapes`] has the metrics that pods expose, and [`trigger_values`] what the decider has read of all triggers.
 
 mod changed_targets;
 mod clock_offset;
@@ -31,6 +31,7 @@ mod spool_reading;
 mod store;
 mod stream_writer;
 mod subscriptions;
+pub mod trigger_values;
 
 pub use changed_targets::ChangedTargets;
 pub use limits::SignalLimits;

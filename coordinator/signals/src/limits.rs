@@ -21,6 +21,8 @@ pub struct SignalLimits {
     pub forget_after: Duration,
     /// The same for a node without pods. Usually it no longer exists. The streams of silent agents have ended by then.
     pub forget_unused_after: Duration,
+    /// Whether the [values of triggers](crate::trigger_values) are kept.
+    pub keeps_trigger_values: bool,
 }
 
 impl Default for SignalLimits {
@@ -34,6 +36,7 @@ impl Default for SignalLimits {
             outdated_after: Duration::from_secs(30),
             forget_after: Duration::from_secs(900),
             forget_unused_after: Duration::from_secs(60),
+            keeps_trigger_values: false,
         }
     }
 }

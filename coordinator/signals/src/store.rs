@@ -20,6 +20,7 @@ use super::signal_set::SignalSet;
 use super::spool_reading::SpoolReading;
 use super::stream_writer::StreamWriter;
 use super::subscriptions::{PodSubscribers, Subscription, Subscriptions};
+use super::trigger_values::TriggerValues;
 
 /// Reason why a stream cannot start or continue.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -83,6 +84,7 @@ pub struct SignalStore {
     changed_targets: Arc<ChangedTargets>,
     requests: Arc<RequestStore>,
     scrapes: Arc<ScrapeStore>,
+    trigger_values: TriggerValues,
     pub(super) counters: Counters,
     /// Number of streams since the store was created. Each stream is identified by its number.
     connections: AtomicU64,
@@ -102,6 +104,7 @@ impl SignalStore {
             subscriptions: Subscriptions::default(),
             requests: Arc::new(RequestStore::new(changed_targets.clone())),
             scrapes: Arc::new(ScrapeStore::new(changed_targets.clone())),
+            trigger_values: TriggerValues::new(limits.keeps_trigger_values),
             changed_targets,
             counters: Counters::default(),
             connections: AtomicU64::new(0),
@@ -123,6 +126,11 @@ impl SignalStore {
     /// Returns the metrics that agents read from pods.
     pub fn scrapes(&self) -> &Arc<ScrapeStore> {
         &self.scrapes
+    }
+
+    /// Returns the latest values of triggers.
+    pub fn trigger_values(&self) -> &TriggerValues {
+        &self.trigger_values
     }
 
     /// Starts a stream of `node`, which replaces the previous one. `agent_start_ns` identifies the agent's process.
@@ -167,6 +175,7 @@ impl SignalStore {
         *self.leader_since.lock() = Some(now);
         self.requests.begin_leadership(now);
         self.scrapes.begin_leadership(now);
+        self.trigger_values.clear();
     }
 
     /// Returns how much longer agents may still be about to connect: until [`SignalLimits::stale_after`] has passed since

@@ -2,6 +2,8 @@
 //!
 //! An object [subscribes](ScrapeStore::subscribe) with its triggers and their pods. That becomes one request for each
 //! pod and query, which the pod's agent follows. Queries are evaluated when they are read.
+//!
+//! Clients of `custom.metrics.k8s.io` are [guests](guest_key): they get what the triggers of their namespace leave.
 
 mod history;
 mod node;
@@ -11,7 +13,8 @@ mod shares;
 mod store;
 mod writer;
 
-pub use reading::{PodMetricReading, PodValue, QueueReading, Unreadable};
+pub use node::guest_key;
+pub use reading::{GuestReading, PodMetricReading, PodValue, QueueReading, Unreadable};
 pub use store::{ScrapeStore, ScrapeSubscription};
 pub use writer::ScrapeWriter;
 

@@ -20,6 +20,18 @@ const MAX_WEIGHT: usize = MAX_DIRECTIVES * MIN_WEIGHT;
 /// Time for which scrapes are kept without a request. A new leader gets them before it has started its ScaledJobs.
 const UNREQUESTED_TIME: Duration = Duration::from_secs(30);
 
+/// No name of an object has a colon.
+const GUEST_PREFIX: &str = "guest:";
+
+/// Returns a key for subscriptions that give way to those of triggers when an agent has too many.
+pub fn guest_key(namespace: &Arc<str>, number: u64) -> ObjectKey {
+    ObjectKey::new(namespace.clone(), format!("{GUEST_PREFIX}{number}"))
+}
+
+pub(super) fn is_guest(reader: &ObjectKey) -> bool {
+    reader.name.starts_with(GUEST_PREFIX)
+}
+
 /// A pod, and the id of a [`Need`](super::request::Need).
 pub(super) type SlotKey = (PodUid, u64);
 
@@ -113,7 +125,9 @@ impl Node {
     /// Returns the directives that fit. Each namespace gets an equal weight, and what one leaves goes to the others.
     pub(super) fn directives(&mut self) -> Vec<ScrapeDirective> {
         let mut weights: HashMap<Arc<str>, usize> = HashMap::new();
-        let ranked = self.slots.iter_mut().filter_map(|((pod, _), slot)| {
+        let mut slots: Vec<_> = self.slots.iter_mut().collect();
+        slots.sort_by_cached_key(|(_, slot)| slot.readers.iter().all(is_guest));
+        let ranked = slots.into_iter().filter_map(|((pod, _), slot)| {
             let request = slot.request.clone()?;
             let so_far = weights.entry(slot.namespace.clone()).or_default();
             *so_far += request.need.weight;

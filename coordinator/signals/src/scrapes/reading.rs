@@ -68,6 +68,15 @@ pub struct PodValue {
     pub interval: Duration,
 }
 
+/// The value of a guest's query for one pod.
+#[derive(Clone, Debug, PartialEq)]
+pub struct GuestReading {
+    /// Finite, or why there is none.
+    pub value: Result<f64, String>,
+    /// Whether a sum is too low without this pod: it is ready, or was read until a moment ago.
+    pub is_expected: bool,
+}
+
 /// What the store has of one pod. An error is a failure unless the first scrape is awaited.
 pub(super) struct PodInput<'a> {
     pub(super) pod: &'a PodInfo,

@@ -81,9 +81,18 @@ impl Shares {
 
     /// Returns the steps that a reading may take.
     pub(super) fn steps(&self, namespace: &str, now: BootTime) -> u64 {
+        self.steps_left(namespace, now).min(MAX_STEPS)
+    }
+
+    /// Returns the steps that can be taken without leaving fewer for the next reading.
+    pub(super) fn spare_steps(&self, namespace: &str, now: BootTime) -> u64 {
+        self.steps_left(namespace, now).saturating_sub(MAX_STEPS)
+    }
+
+    fn steps_left(&self, namespace: &str, now: BootTime) -> u64 {
         let share = self.namespaces.get(namespace);
         let spent = share.map_or(0, |share| share.spent(self.costly, now));
-        STEPS_PER_SECOND.saturating_sub(spent).min(MAX_STEPS)
+        STEPS_PER_SECOND.saturating_sub(spent)
     }
 
     pub(super) fn spend(&mut self, namespace: &Arc<str>, steps: u64, now: BootTime) {

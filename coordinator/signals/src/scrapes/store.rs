@@ -14,8 +14,8 @@ use tokio::sync::watch;
 use super::history::{DEFAULT_INTERVAL, History};
 use super::node::{Node, Slot, SlotKey, Stream};
 use super::reading::{
-    NO_STEPS, NOT_READ_YET, PodInput, PodMetricReading, PodValue, QueueReading, STEPS_PER_POD,
-    Total, Unreadable, total,
+    GuestReading, NO_STEPS, NOT_READ_YET, PodInput, PodMetricReading, PodValue, QueueReading,
+    STEPS_PER_POD, Total, Unreadable, total,
 };
 use super::request::{Endpoint, Need, Request};
 use super::shares::{MAX_REQUESTS, Shares};
@@ -230,6 +230,31 @@ impl ScrapeStore {
         let (value, _) = self.with_steps(&pod.namespace, now, value);
         // For a pod that the query excludes, the value would only be its default.
         value.filter(|_| query.selects_pod(&pod.name, &pod.namespace))
+    }
+
+    /// Evaluates `query` on what `metric` reads of `pod`, with the steps that triggers can spare. It has to be the query
+    /// of `metric` or its leftmost operand, so that both number their selectors alike.
+    pub fn read_as_guest(
+        &self,
+        metric: &PodMetric,
+        query: &neap_promql::Query,
+        pod: &PodInfo,
+        now: BootTime,
+    ) -> GuestReading {
+        let (id, namespace) = (Need::id_of(metric, &metric.query), &pod.namespace);
+        let (input, allowed) = {
+            let state = self.state.lock();
+            let allowed = state.shares.spare_steps(namespace, now);
+            (state.input(metric, pod, id, now), allowed)
+        };
+        let mut steps = allowed.saturating_sub(STEPS_PER_POD);
+        let reading = GuestReading {
+            is_expected: input.is_expected,
+            value: input.value(query, &mut steps, now).value,
+        };
+        let taken = allowed - steps;
+        self.state.lock().shares.spend(namespace, taken, now);
+        reading
     }
 
     /// Returns the memory of all scrapes, bytes.

@@ -11,7 +11,7 @@ use neap_units::{NodeName, PodUid};
 use tokio::sync::watch;
 
 use super::history::DEFAULT_INTERVAL;
-use super::node::{MAX_DIRECTIVES, Slot};
+use super::node::{MAX_DIRECTIVES, Slot, is_guest};
 use super::shares::Shares;
 use super::store::{ScrapeStore, State};
 use crate::SignalSet;
@@ -82,7 +82,7 @@ impl ScrapeWriter {
             let result = append(slot, scrape, times, shares);
             let problem = result.as_ref().err().map(|text| Arc::from(text.as_str()));
             if result == Ok(true) || problem != slot.problem {
-                for reader in &slot.readers {
+                for reader in slot.readers.iter().filter(|reader| !is_guest(reader)) {
                     self.store.changed.insert(reader, SignalSet::SCRAPES);
                 }
             }
