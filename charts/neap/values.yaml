@@ -2,7 +2,7 @@
 # docs/install.md describes the most important ones, and docs/platforms.md those that a platform needs.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
-valuesVersion: 6
+valuesVersion: 7
 
 global:
   # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
@@ -38,8 +38,8 @@ clusterDomain: cluster.local
 # pods then request none. Agents keep theirs: see agent.securityContextConstraints.
 assignedUsers: false
 
-# Namespaces whose ScaledObjects Neap scales. If empty, all namespaces, with a ClusterRole. Otherwise only the listed
-# ones, with a Role in each.
+# Namespaces whose ScaledObjects and HPAs Neap reads. If empty, all namespaces, with a ClusterRole. Otherwise only the
+# listed ones, with a Role in each.
 watchNamespaces: []
 
 crds:
@@ -226,8 +226,21 @@ budgets:
   secretStores: 1000
   secretStoreLoginsPerMinute: 600
 
+hpas:
+  # Whether Neap evaluates every plain HPA, to explain it. That changes nothing, but reads its custom and external
+  # metrics every 15 s. HPAs with the annotation neap.dev/adopt are scaled in any case. See docs/hpa.md.
+  observe: true
+
 resourceMetrics:
   # Serves metrics.k8s.io for HPAs, VPAs and kubectl top. Uninstall metrics-server first. See docs/resource-metrics.md.
+  enabled: false
+
+# The coordinators register each of these two APIs only when no other adapter has it. See docs/resource-metrics.md.
+customMetrics:
+  # Serves custom.metrics.k8s.io from the pods' own metrics, for Pods and Object metrics of HPAs.
+  enabled: false
+externalMetrics:
+  # Serves external.metrics.k8s.io from the triggers of ScaledObjects, with KEDA's names, for External metrics of HPAs.
   enabled: false
 
 # Seconds between two polls for objects without pollingInterval.
@@ -272,7 +285,8 @@ coordinator:
     name: neap-coordinator
     annotations: {}
   # Ports of the pods. Those of the Service neap-coordinator stay the same. The API server connects to http (for the
-  # command neap), webhook and resourceMetrics. An upgrade alone cannot change peers; see docs/install.md.
+  # command neap), webhook and resourceMetrics (for all three metrics APIs). An upgrade alone cannot change peers; see
+  # docs/install.md.
   ports:
     nodes: 9700
     peers: 9701

@@ -29,10 +29,15 @@ tests:
       - {series: 'neap_certificate_not_after_timestamp_seconds{job="neap", instance="a", of="coordinator"}', values: '2592000x200'}
       - {series: 'kube_horizontalpodautoscaler_status_desired_replicas{job="neap", instance="a", horizontalpodautoscaler="keda-hpa-web"}', values: '9x200'}
       - {series: 'kube_horizontalpodautoscaler_spec_max_replicas{job="neap", instance="a", horizontalpodautoscaler="keda-hpa-web"}', values: '10x200'}
+      - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="web"}', values: '1x200'}
+      # The controller still scales an HPA that has only the annotation.
+      - {series: 'neap_adoption_refused{job="neap", instance="a", namespace="shop", hpa="annotated"}', values: '1x200'}
       # Metrics of a follower, which it still has from its time as the leader, must not cause an alert.
       - {series: 'neap_targets_contested{job="neap", instance="b"}', values: '1x200'}
       - {series: 'neap_nodes_silent{job="neap", instance="b"}', values: '5x200'}
       - {series: 'neap_targets_without_signal{job="neap", instance="b"}', values: '1x200'}
+      - {series: 'neap_adoption_refused{job="neap", instance="b", namespace="shop", hpa="web"}', values: '1x200'}
+      - {series: 'neap_adopted_hpa_failing{job="neap", instance="b", namespace="shop", hpa="web"}', values: '1x200'}
     alert_rule_test: &quiet
       - {eval_time: 40m, alertname: NeapNoLeader}
       - {eval_time: 40m, alertname: NeapNoQuorum}
@@ -46,6 +51,8 @@ tests:
       - {eval_time: 40m, alertname: NeapApiThrottled}
       - {eval_time: 40m, alertname: NeapCertificateExpires}
       - {eval_time: 25m45s, alertname: NeapDeletionBlocked}
+      - {eval_time: 40m, alertname: NeapAdoptedHpaNotScaled}
+      - {eval_time: 40m, alertname: NeapAdoptedHpaFailing}
   - name: one replica alone is a quorum
     interval: 15s
     input_series:
@@ -225,3 +232,42 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: *no_leader
+  - name: adopted HPAs that are refused or fail are named
+    interval: 15s
+    input_series:
+      - {series: 'neap_leader{job="neap", instance="a"}', values: '1x200'}
+      - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="web"}', values: '1x200'}
+      - {series: 'neap_adopted_hpa{job="neap", instance="b", namespace="shop", hpa="web"}', values: '1x200'}
+      - {series: 'neap_adoption_refused{job="neap", instance="a", namespace="shop", hpa="web"}', values: '1x200'}
+      - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="cart"}', values: '1x200'}
+      - {series: 'neap_adopted_hpa_failing{job="neap", instance="a", namespace="shop", hpa="cart"}', values: '1x200'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: NeapAdoptedHpaNotScaled
+        exp_alerts: &web_not_scaled
+          - exp_labels: {severity: critical, namespace: shop, hpa: web}
+            exp_annotations:
+              summary: Nothing scales an adopted HPA
+              description: The HPA controller is disabled for shop/web, and Neap has no leader or refuses it. "neap handback hpa/web -n shop" enables the controller.
+              runbook: docs/runbook.md#neapadoptedhpanotscaled
+      - eval_time: 6m
+        alertname: NeapAdoptedHpaFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, hpa: cart}
+            exp_annotations:
+              summary: Neap cannot read the target or a metric of an adopted HPA
+              description: shop/cart is not scaled down, and scales up only on metrics that work.
+              runbook: docs/runbook.md#neapadoptedhpafailing
+  - name: adopted HPAs are named for as long as every coordinator is dead
+    interval: 1m
+    input_series:
+      - {series: 'neap_leader{job="neap", instance="a"}', values: '1x10 stale _x120 1x10 0x10'}
+      # The first is handed back during the outage, and the second before it.
+      - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="web"}', values: '1x10 stale'}
+      - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="cart"}', values: '1x9 stale'}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: NeapAdoptedHpaNotScaled}
+      - {eval_time: 14m, alertname: NeapAdoptedHpaNotScaled, exp_alerts: *web_not_scaled}
+      - {eval_time: 130m, alertname: NeapAdoptedHpaNotScaled, exp_alerts: *web_not_scaled}
+      - {eval_time: 133m, alertname: NeapAdoptedHpaNotScaled}
+      - {eval_time: 150m, alertname: NeapAdoptedHpaNotScaled}

@@ -30,6 +30,9 @@ decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSecon
 prometheusRule: {enabled: true, labels: {release: prometheus}}
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
 dashboard: {enabled: true}
+hpas: {observe: false}
+customMetrics: {enabled: true}
+externalMetrics: {enabled: true}
 otlp: {endpoint: "http://collector.monitoring:4317", protocol: grpc}
 polling: {active: 5, alwaysRunning: 20, atZero: 60, metered: 120, fast: 2, commandsPerSecond: 20}
 extraObjects: [{apiVersion: v1, kind: ConfigMap, metadata: {name: "{{ .Release.Name }}-extra"}}]

@@ -1,6 +1,6 @@
 # The defaults of all settings that the first release did not have, for templates/_defaults.tpl. Add each new setting here
 # too, and raise valuesVersion in both files. tests/chart/run compares this file with values.yaml.
-valuesVersion: 6
+valuesVersion: 7
 clusterDomain: cluster.local
 assignedUsers: false
 rbac: {watchSecrets: true, clusterObjectNamespace: ''}
@@ -44,7 +44,10 @@ otlp: {endpoint: '', protocol: http/protobuf}
 clusterName: kubernetes-default
 scaledJobs: {enabled: true}
 webhook: {enabled: true}
+hpas: {observe: true}
 resourceMetrics: {enabled: false}
+customMetrics: {enabled: false}
+externalMetrics: {enabled: false}
 polling: {active: 10, alwaysRunning: 15, atZero: 30, metered: 30, fast: auto, commandsPerSecond: 50}
 extraObjects: []
 coordinator:

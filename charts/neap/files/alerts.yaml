@@ -119,3 +119,28 @@ groups:
           summary: ScaledObjects are being deleted, and their deletion does not complete
           description: '{{ $value }} ScaledObjects are being deleted. If their CustomResourceDefinition is being deleted, all of them will be lost.'
           runbook: docs/runbook.md#neapdeletionblocked
+      # Dead coordinators export nothing. So this series keeps the names of adopted HPAs until there is a leader again.
+      - record: hpa:neap_adopted_hpa:last
+        expr: >-
+          max by (namespace, hpa) (neap_adopted_hpa)
+          or (hpa:neap_adopted_hpa:last unless on () neap_leader == 1)
+      - alert: NeapAdoptedHpaNotScaled
+        expr: >-
+          (hpa:neap_adopted_hpa:last unless on () neap_leader == 1)
+          or (hpa:neap_adopted_hpa:last and on (namespace, hpa) (neap_adoption_refused and on (job, instance) neap_leader == 1))
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Nothing scales an adopted HPA
+          description: 'The HPA controller is disabled for {{ $labels.namespace }}/{{ $labels.hpa }}, and Neap has no leader or refuses it. "neap handback hpa/{{ $labels.hpa }} -n {{ $labels.namespace }}" enables the controller.'
+          runbook: docs/runbook.md#neapadoptedhpanotscaled
+      - alert: NeapAdoptedHpaFailing
+        expr: max by (namespace, hpa) (neap_adopted_hpa_failing and on (job, instance) neap_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Neap cannot read the target or a metric of an adopted HPA
+          description: '{{ $labels.namespace }}/{{ $labels.hpa }} is not scaled down, and scales up only on metrics that work.'
+          runbook: docs/runbook.md#neapadoptedhpafailing

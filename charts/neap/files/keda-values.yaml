@@ -21,7 +21,7 @@ image.metricsApiServer: remove it; Neap needs no metrics adapter
 image.webhooks: remove it; the coordinators serve the webhook
 imagePullSecrets: use image.pullSecrets
 logging: use logFormat, and NEAP_LOG in coordinator.extraEnv
-metricsServer: remove it; Neap needs no metrics adapter
+metricsServer: remove it; only HPAs of your own need externalMetrics.enabled
 networkPolicy.cilium: use extraObjects
 networkPolicy.flavor: remove it; the policies are those of Kubernetes
 networkPolicy.kubernetes: use networkPolicy.metricsFrom and networkPolicy.egress

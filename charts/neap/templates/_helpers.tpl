@@ -100,6 +100,17 @@ Only the definitions may have been installed. The next attempt uses them.
 coordinator{{ if .Values.agent.enabled }} agent{{ end }}{{ if .Values.interceptor.enabled }} interceptor{{ end }}
 {{- end }}
 
+{{/* The metrics APIs that the coordinators serve, separated by commas. */}}
+{{- define "neap.metricsApis" -}}
+{{- $apis := list -}}
+{{- range list "resource" "custom" "external" -}}
+{{- if (get $.Values (printf "%sMetrics" .)).enabled -}}
+{{- $apis = append $apis . -}}
+{{- end -}}
+{{- end -}}
+{{- join "," $apis -}}
+{{- end }}
+
 {{/* The field imagePullSecrets, or nothing if there are none. */}}
 {{- define "neap.pullSecrets" -}}
 {{- with concat .Values.global.imagePullSecrets .Values.image.pullSecrets | uniq }}

@@ -47,7 +47,7 @@ spec:
     - ports:
         - port: {{ $ports.webhook }}
     {{- end }}
-    {{- if .Values.resourceMetrics.enabled }}
+    {{- if include "neap.metricsApis" . }}
     - ports:
         - port: {{ $ports.resourceMetrics }}
     {{- end }}

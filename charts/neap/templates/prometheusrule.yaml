@@ -18,7 +18,7 @@ spec:
   {{- range $group := $alerts.groups }}
   {{- $rules := list }}
   {{- range .rules }}
-  {{- if or $.Values.agent.enabled (ne .alert "NeapAgentsMissing") }}
+  {{- if or $.Values.agent.enabled (ne (get . "alert") "NeapAgentsMissing") }}
   {{- $rules = append $rules . }}
   {{- end }}
   {{- end }}

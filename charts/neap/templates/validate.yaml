@@ -18,6 +18,9 @@
 {{- if and .Values.resourceMetrics.enabled (not .Values.agent.enabled) }}
 {{- fail "resourceMetrics.enabled: true: needs agent.enabled, because Neap serves metrics.k8s.io from what its agents measure; keep metrics-server instead" }}
 {{- end }}
+{{- if and .Values.customMetrics.enabled (not (and .Values.agent.enabled .Values.agent.podMetrics.enabled)) }}
+{{- fail "customMetrics.enabled: true: needs agent.enabled and agent.podMetrics.enabled, because the agents read the metrics of pods" }}
+{{- end }}
 {{- if and .Values.networkPolicy.egress.enabled (not .Values.networkPolicy.enabled) }}
 {{- fail "networkPolicy.egress.enabled: true: needs networkPolicy.enabled, which creates the policies" }}
 {{- end }}

@@ -272,6 +272,7 @@ fn alerts_are_optional_and_each_has_a_section_in_the_runbook() {
     assert_eq!(rule["metadata"]["labels"]["a"], "b");
     let runbook = std::fs::read_to_string(rendered::root().join("docs/runbook.md")).unwrap();
     let rules = rule["spec"]["groups"][0]["rules"].as_array().unwrap();
+    let rules: Vec<&Value> = rules.iter().filter(|r| r["record"].is_null()).collect();
     assert_eq!(rules.len(), runbook.matches("\n## Neap").count());
     for rule in rules {
         let alert = rule["alert"].as_str().unwrap();

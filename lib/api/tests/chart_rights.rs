@@ -200,18 +200,28 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
             return vec![];
         }
         "coordinator.tls.secretName empty" => false,
-        "interceptor.enabled" | "interceptor.bypass" | "resourceMetrics.enabled"
+        "interceptor.enabled"
+        | "interceptor.bypass"
+        | "resourceMetrics.enabled"
+        | "customMetrics.enabled"
+        | "externalMetrics.enabled"
             if value(when) != Some("true") =>
         {
             return vec![];
         }
-        "interceptor.enabled" | "interceptor.bypass" | "resourceMetrics.enabled" => false,
+        "interceptor.enabled"
+        | "interceptor.bypass"
+        | "resourceMetrics.enabled"
+        | "customMetrics.enabled"
+        | "externalMetrics.enabled" => false,
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes"
             if value(when).is_none() =>
         {
             return vec![];
         }
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes" => false,
+        "any metrics API" if settings.iter().any(|s| s.ends_with("Metrics.enabled=true")) => false,
+        "any metrics API" => return vec![],
         "rbac.secrets=cluster" if secrets != "cluster" => return vec![],
         "rbac.secretNamespaces" if value("rbac.secretNamespaces").is_none() => return vec![],
         "rbac.clusterObjectNamespace" | "rbac.clusterObjectNamespace, rbac.secrets not none"
@@ -277,6 +287,8 @@ fn rules(object: &Value) -> Vec<Rule> {
         ),
         (("Role", "neap-coordinator-capacity"), "capacity"),
         (("Role", "neap-coordinator"), "own"),
+        (("ClusterRole", "neap-custom-metrics"), "custom-metrics"),
+        (("ClusterRole", "neap-external-metrics"), "external-metrics"),
         (("Role", "neap-agent"), "agent"),
         (("ClusterRole", "neap-viewer"), "viewer"),
         (("ClusterRole", "neap-resource-metrics-reader"), "users"),

@@ -19,7 +19,7 @@ spec:
     - name: http
       port: 9702
       targetPort: http
-    {{- if .Values.resourceMetrics.enabled }}
+    {{- if include "neap.metricsApis" . }}
     - name: metrics-api
       port: 9444
       targetPort: metrics-api

@@ -123,6 +123,10 @@ spec:
             {{- end }}
             - name: NEAP_CLUSTER_NAME
               value: {{ .Values.clusterName | quote }}
+            {{- if not .Values.hpas.observe }}
+            - name: NEAP_OBSERVE_HPAS
+              value: "false"
+            {{- end }}
             {{- if .Values.scaledJobs.enabled }}
             - name: NEAP_SCALED_JOBS
               value: "true"
@@ -141,7 +145,9 @@ spec:
             - name: NEAP_HTTP_BYPASS
               value: "true"
             {{- end }}
-            {{- if .Values.resourceMetrics.enabled }}
+            {{- if include "neap.metricsApis" . }}
+            - name: NEAP_METRICS_APIS
+              value: {{ include "neap.metricsApis" . }}
             - name: NEAP_RESOURCE_METRICS_LISTEN
               value: {{ printf "%s:%d" .Values.listenAddress (int $ports.resourceMetrics) | quote }}
             {{- end }}
@@ -196,7 +202,7 @@ spec:
               containerPort: {{ $ports.peers }}
             - name: http
               containerPort: {{ $ports.http }}
-            {{- if .Values.resourceMetrics.enabled }}
+            {{- if include "neap.metricsApis" . }}
             - name: metrics-api
               containerPort: {{ $ports.resourceMetrics }}
             {{- end }}

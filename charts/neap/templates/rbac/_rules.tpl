@@ -52,6 +52,8 @@
   resources: [apiservices]
   resourceNames: [v1.metrics.k8s.io, v1beta1.metrics.k8s.io]
   verbs: [get, patch]
+{{- end }}
+{{- if include "neap.metricsApis" . }}
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [extension-apiserver-authentication]
@@ -63,6 +65,18 @@
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [cluster-autoscaler-status]
+  verbs: [get]
+{{- end }}
+
+{{/* The APIServices of custom or external metrics, and the ClusterRole that owns them: (list role apiServices). */}}
+{{- define "neap.rules.adapter" -}}
+- apiGroups: [apiregistration.k8s.io]
+  resources: [apiservices]
+  resourceNames: [{{ index . 1 }}]
+  verbs: [get, create, patch]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [{{ index . 0 }}]
   verbs: [get]
 {{- end }}
 
@@ -106,6 +120,14 @@
 - apiGroups: [metrics.k8s.io]
   resources: [pods]
   verbs: [get, list]
+- apiGroups: [custom.metrics.k8s.io, external.metrics.k8s.io]
+  resources: ["*"]
+  verbs: [get, list]
+{{- if .Values.customMetrics.enabled }}
+- apiGroups: [""]
+  resources: [services]
+  verbs: [get]
+{{- end }}
 - apiGroups: [apps]
   resources: [deployments, statefulsets, replicasets]
   verbs: [get, list, watch]
@@ -305,6 +327,9 @@
 {{- define "neap.rules.viewer" -}}
 - apiGroups: [keda.sh]
   resources: [scaledobjects]
+  verbs: [get]
+- apiGroups: [autoscaling]
+  resources: [horizontalpodautoscalers]
   verbs: [get]
 {{- end }}
 

@@ -30,6 +30,14 @@
 {{- else }}
 {{ include "neap.clusterRole" (list . "neap-coordinator-keda" (include "neap.rules.keda" .) $coordinator) }}
 {{- end }}
+{{- /* These APIServices are not in the chart, because kubectl apply and GitOps tools would overwrite another adapter's.
+The coordinators create those that are absent. The ClusterRole is their owner, so they are deleted with it. */}}
+{{- range $api, $names := dict "custom" "v1beta1.custom.metrics.k8s.io, v1beta2.custom.metrics.k8s.io" "external" "v1beta1.external.metrics.k8s.io" }}
+{{- if (get $.Values (printf "%sMetrics" $api)).enabled }}
+{{- $role := printf "neap-%s-metrics" $api }}
+{{ include "neap.clusterRole" (list $ $role (include "neap.rules.adapter" (list $role $names)) $coordinator) }}
+{{- end }}
+{{- end }}
 {{ include "neap.clusterRole" (list . "neap-viewer" (include "neap.rules.viewer" .) "neap-viewer") }}
 {{ include "neap.role" (list . "neap-coordinator" .Release.Namespace (include "neap.rules.own" .)) }}
 {{- if and .Values.agent.enabled .Values.agent.securityContextConstraints }}

@@ -81,6 +81,8 @@ pub(crate) const MATRIX: &[&[&str]] = &[
         "global.dnsConfig.searches={example.com}",
     ],
     &["agent.profile=restricted", "rbac.watchSecrets=false"],
+    &["customMetrics.enabled=true", "hpas.observe=false"],
+    &["externalMetrics.enabled=true", "watchNamespaces={shop}"],
     AUTHENTICATION,
     &["interceptor.enabled=true"],
     &[
