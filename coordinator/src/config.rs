@@ -11,6 +11,7 @@ use neap_admission::ObjectBudget;
 use neap_cluster::{ClusterCache, RouteSize};
 use neap_membership::{dns_label, ordinal_name};
 use neap_process::LogFormat;
+use neap_resource_metrics::MetricsApi;
 use neap_service::EventSourceFlags;
 
 /// Maximum number of members that form a new cluster. Further ones join it.
@@ -115,9 +116,20 @@ pub struct Config {
     /// Address of the admission webhook. Without it, there is none.
     #[arg(long, env = "NEAP_WEBHOOK_LISTEN")]
     pub webhook_listen: Option<SocketAddr>,
-    /// Address for the API metrics.k8s.io. Without it, that API is not served.
+    /// Address for the metrics APIs. Without it, none is served.
     #[arg(long, env = "NEAP_RESOURCE_METRICS_LISTEN")]
     pub resource_metrics_listen: Option<SocketAddr>,
+    /// The APIs at that address, separated by commas: resource (metrics.k8s.io), custom, external.
+    #[arg(
+        long,
+        env = "NEAP_METRICS_APIS",
+        value_delimiter = ',',
+        default_value = "resource"
+    )]
+    pub metrics_apis: Vec<MetricsApi>,
+    /// Explain all HPAs. If false, only those with the annotation neap.dev/adopt are evaluated.
+    #[arg(long, env = "NEAP_OBSERVE_HPAS", default_value_t = true, action = clap::ArgAction::Set)]
+    pub observe_hpas: bool,
     /// Default of pollingInterval, in seconds, while a target that can go to zero has replicas.
     #[arg(long, env = "NEAP_POLLING_ACTIVE", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     pub polling_active: u32,
@@ -201,6 +213,11 @@ fn tolerance(text: &str) -> Result<f64, String> {
 }
 
 impl Config {
+    /// Returns whether a metrics API is turned on.
+    pub fn serves(&self, api: MetricsApi) -> bool {
+        self.resource_metrics_listen.is_some() && self.metrics_apis.contains(&api)
+    }
+
     /// Returns how many objects one namespace may have.
     pub fn object_budget(&self) -> ObjectBudget {
         ObjectBudget {
@@ -379,7 +396,28 @@ mod tests {
             .agent_accounts();
         assert_eq!(accounts, ["a", "b"]);
         assert!(config.interceptor_accounts().is_empty());
+        assert!(config.observe_hpas && !parse(&["--observe-hpas=false"]).unwrap().observe_hpas);
         assert_eq!(config.engine(), neap_engine::Settings::default());
+    }
+
+    #[test]
+    fn the_address_alone_serves_only_resource_metrics() {
+        let served = |flags: &[&str]| {
+            let config = parse(flags).unwrap();
+            [
+                MetricsApi::Resource,
+                MetricsApi::Custom,
+                MetricsApi::External,
+            ]
+            .map(|api| config.serves(api))
+        };
+        let listen = "--resource-metrics-listen=0.0.0.0:9444";
+        assert_eq!(served(&[]), [false; 3]);
+        assert_eq!(served(&[listen]), [true, false, false]);
+        assert_eq!(
+            served(&[listen, "--metrics-apis=custom,external"]),
+            [false, true, true]
+        );
     }
 
     #[test]
@@ -404,6 +442,7 @@ mod tests {
             ("--namespace", "Neap", "a-z, 0-9 and -"),
             ("--keda-namespace", "Keda", "a-z, 0-9 and -"),
             ("--pod-name", "coordinator", "such as neap-coordinator-0"),
+            ("--metrics-apis", "pods", "resource, custom or external"),
             ("--node-listen", "9700", "invalid socket address"),
         ] {
             let mut args = vec!["neap-coordinator"];

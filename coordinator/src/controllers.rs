@@ -1,5 +1,5 @@
 //! Starts the parts that exist only in a cluster: ScaledJobs, CloudEvents, the bypass of interceptors, the admission webhook,
-//! and the resource metrics API.
+//! and the metrics APIs.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use neap_kube::{
     ObjectWatcher, ScaledJobs, Scope, WatchedKind, WatchedObjects,
 };
 use neap_poller::StreamSlots;
-use neap_resource_metrics::{ResourceMetricsServer, Usage};
+use neap_resource_metrics::{MetricsApi, MetricsApiServer, Usage};
 use neap_service::{INTERCEPTORS, Service};
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;
@@ -187,7 +187,7 @@ impl Controllers<'_> {
         leaving
     }
 
-    pub(crate) fn start_resource_metrics(
+    pub(crate) fn start_metrics_apis(
         &self,
         service: &mut Service,
         listener: TcpListener,
@@ -195,7 +195,9 @@ impl Controllers<'_> {
         identity: Arc<Identity>,
     ) {
         let nodes = watch::Sender::default();
-        let server = ResourceMetricsServer {
+        let server = MetricsApiServer {
+            apis: self.config.metrics_apis.clone(),
+            demands: Arc::default(),
             usage: Usage {
                 cache: service.cache.clone(),
                 nodes: nodes.subscribe(),
@@ -208,17 +210,22 @@ impl Controllers<'_> {
             service: (self.config.namespace.clone(), self.config.service.clone()),
             port,
         };
-        service.spawn(
-            "node label watch",
-            self.watcher(service).watch_node_labels(nodes),
-        );
+        if self.config.serves(MetricsApi::Resource) {
+            service.spawn(
+                "node label watch",
+                self.watcher(service).watch_node_labels(nodes),
+            );
+        }
+        if self.config.serves(MetricsApi::Custom) {
+            service
+                .metrics
+                .add_collector(Box::new(server.demands.clone()));
+        }
         let serving = service
             .stop
             .clone()
             .run_until_cancelled_owned(Box::pin(server.serve(listener)));
-        service.try_spawn("resource metrics API", async {
-            serving.await.unwrap_or(Ok(()))
-        });
+        service.try_spawn("metrics APIs", async { serving.await.unwrap_or(Ok(())) });
     }
 
     pub(crate) fn start_webhook(

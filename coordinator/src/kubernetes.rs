@@ -20,6 +20,7 @@ use neap_membership::{
 use neap_poller::PollLimits;
 use neap_reporting::metrics::CertificateCollector;
 use neap_reporting::{HistoryCopier, HttpAccess};
+use neap_resource_metrics::MetricsApi;
 use neap_service::{Ports, Service, ServiceConfig, ServiceError, follow_routes, serve_agents};
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;
@@ -146,6 +147,7 @@ async fn serve(
     } = prerequisites;
     let cache = ClusterCache::new().with_route_budget(config.route_budget());
     let cache = Arc::new(cache.with_endpoint_budget(config.budget_route_endpoints));
+    cache.set_observes_hpas(config.observe_hpas);
     let capacity = Capacity::new(config, client, clock, &cache);
     let controllers = Controllers {
         config,
@@ -168,7 +170,7 @@ async fn serve(
         controllers.start_webhook(&mut service, listener, identity.clone(), scaled_jobs);
     }
     if let Some(address) = config.resource_metrics_listen {
-        controllers.start_resource_metrics(
+        controllers.start_metrics_apis(
             &mut service,
             listen(address).await?,
             address.port(),
@@ -378,8 +380,9 @@ fn ports(
         usage: Some(Arc::new(KubeUsageReader::new(
             client.clone(),
             clock.clone(),
-            (config.resource_metrics_listen)
-                .map(|_| (config.namespace.clone(), config.service.clone())),
+            config
+                .serves(MetricsApi::Resource)
+                .then(|| (config.namespace.clone(), config.service.clone())),
         ))),
         clock: clock.clone(),
     }
@@ -405,7 +408,10 @@ fn service_config(config: &Config, pods: &BootstrapPods, identity: &Identity) ->
             polling: config.polling(),
             ..DeciderSettings::default()
         },
-        signals: SignalLimits::default(),
+        signals: SignalLimits {
+            keeps_trigger_values: config.serves(MetricsApi::External),
+            ..SignalLimits::default()
+        },
         polls: PollLimits {
             commands_per_second: config.polling_commands_per_second,
             ..PollLimits::default()

@@ -1,26 +1,162 @@
-//! Lets the API server trust the coordinators' certificates.
+//! Registers the APIs with the API server, and lets it trust the coordinators' certificates.
+//!
+//! The chart has only the APIServices of `metrics.k8s.io`. Applying the others would overwrite those of an installed
+//! adapter, so they are created here if they are absent.
 
-use neap_cluster::StatusError;
+use neap_cluster::{ClusterCache, StatusError};
 use neap_kube::KubeStatusWriter;
 use serde_json::{Value, json};
 
-use crate::{GROUP, VERSIONS};
+use crate::api::MetricsApi;
 
-/// Sets `caBundle` of the APIServices, unless somebody has pointed them at another Service, such as metrics-server.
-pub(crate) async fn write_ca_bundle(
-    api: &KubeStatusWriter,
-    (namespace, name): &(String, String),
-    bundle: Value,
-) -> Result<(), StatusError> {
-    for version in VERSIONS {
-        let path = format!("/apis/apiregistration.k8s.io/v1/apiservices/{version}.{GROUP}");
-        let object = api.get(&path).await?.ok_or(StatusError::NotFound)?;
-        let spec = &object["spec"];
-        let is_own = spec["service"]["namespace"] == *namespace && spec["service"]["name"] == *name;
-        if is_own && spec["caBundle"] != bundle {
-            api.patch(&path, json!({"spec": {"caBundle": bundle}}))
-                .await?;
+const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
+const CLUSTER_ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
+/// The port of the chart's Service, whichever the pods have.
+const SERVICE_PORT: u16 = 9444;
+
+/// The APIServices of the APIs that are turned on.
+pub(crate) struct ApiServices<'a> {
+    pub(crate) apis: &'a [MetricsApi],
+    pub(crate) client: &'a KubeStatusWriter,
+    /// Namespace and name of the coordinators' Service.
+    pub(crate) service: &'a (String, String),
+    /// Is told whether the external metrics really come from Neap.
+    pub(crate) cache: &'a ClusterCache,
+}
+
+impl ApiServices<'_> {
+    /// `bundle` is the value for `caBundle`. An API that fails does not hold up the others.
+    pub(crate) async fn reconcile(&self, bundle: Value) -> Result<(), String> {
+        let mut result = Ok(());
+        for &api in self.apis {
+            let mut outcome = self.reconcile_api(api, &bundle).await;
+            // All replicas write at once, so each version may have a conflict.
+            for _ in api.versions() {
+                if matches!(outcome, Err(StatusError::Refused(_))) {
+                    outcome = self.reconcile_api(api, &bundle).await;
+                }
+            }
+            result = result.and(outcome.map_err(|error| format!("{}: {error}", api.group())));
+        }
+        result
+    }
+
+    async fn reconcile_api(&self, api: MetricsApi, bundle: &Value) -> Result<(), StatusError> {
+        let mut objects = Vec::new();
+        for &version in api.versions() {
+            objects.push((version, self.client.get(&path(api, version)).await?));
+        }
+        let existing = || objects.iter().filter_map(|(_, object)| object.as_ref());
+        self.record(api, existing().any(|object| self.is_own(object)));
+        // Clients use only the preferred version, so a further one would take them from the other adapter.
+        let is_taken = existing().any(|object| !self.is_own(object));
+        for (version, object) in &objects {
+            let path = path(api, version);
+            match (object, owner(api)) {
+                (Some(object), Some(owner)) if !self.is_own(object) => {
+                    self.leave(&path, object, owner).await?;
+                }
+                (Some(object), _)
+                    if self.is_own(object) && object["spec"]["caBundle"] != *bundle =>
+                {
+                    let patch = json!({"spec": {"caBundle": bundle}});
+                    self.patch(&path, object, patch).await?;
+                }
+                (None, Some(owner)) if !is_taken => {
+                    self.create(api, version, owner, bundle).await?
+                }
+                (None, None) => return Err(StatusError::NotFound),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn is_own(&self, object: &Value) -> bool {
+        let service = &object["spec"]["service"];
+        service["namespace"] == self.service.0 && service["name"] == self.service.1
+    }
+
+    fn record(&self, api: MetricsApi, is_own: bool) {
+        if api == MetricsApi::External {
+            self.cache.set_serves_external_metrics(is_own);
         }
     }
-    Ok(())
+
+    /// Uses server-side apply, because RBAC can limit only such a creation to a name.
+    async fn create(
+        &self,
+        api: MetricsApi,
+        version: &str,
+        owner: &str,
+        bundle: &Value,
+    ) -> Result<(), StatusError> {
+        let role = self.client.get(&format!("{CLUSTER_ROLES}/{owner}")).await?;
+        let role = role
+            .ok_or_else(|| StatusError::Refused(format!("the ClusterRole {owner} is missing")))?;
+        let (namespace, name) = self.service;
+        let object = json!({
+            "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
+            "metadata": {
+                "name": format!("{version}.{}", api.group()),
+                // A creation ignores it. If somebody was quicker, it causes a conflict.
+                "resourceVersion": "1",
+                "ownerReferences": [{
+                    "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole",
+                    "name": owner, "uid": role["metadata"]["uid"],
+                }],
+            },
+            "spec": {
+                // Among equal priorities, the API server prefers the newer version.
+                "group": api.group(), "version": version, "groupPriorityMinimum": 100, "versionPriority": 100,
+                "service": {"namespace": namespace, "name": name, "port": SERVICE_PORT}, "caBundle": bundle,
+            },
+        });
+        self.client.apply(&path(api, version), object).await?;
+        self.record(api, true);
+        Ok(())
+    }
+
+    /// An APIService that another adapter has applied over Neap's must not be deleted with Neap.
+    async fn leave(&self, path: &str, object: &Value, owner: &str) -> Result<(), StatusError> {
+        let (name, service) = (&object["metadata"]["name"], &object["spec"]["service"]);
+        tracing::warn!(%name, %service, "another adapter has this APIService; Neap serves the API once it is removed");
+        let references = object["metadata"]["ownerReferences"].as_array();
+        let (own, others): (Vec<_>, Vec<_>) =
+            (references.into_iter().flatten()).partition(|reference| {
+                reference["kind"] == "ClusterRole" && reference["name"] == owner
+            });
+        if own.is_empty() {
+            return Ok(());
+        }
+        self.patch(
+            path,
+            object,
+            json!({"metadata": {"ownerReferences": others}}),
+        )
+        .await
+    }
+
+    /// Fails if the object has changed since it was `read`: another adapter may have taken it.
+    async fn patch(&self, path: &str, read: &Value, mut patch: Value) -> Result<(), StatusError> {
+        patch["metadata"]["resourceVersion"] = read["metadata"]["resourceVersion"].clone();
+        self.client.patch(path, patch).await.map(drop)
+    }
 }
+
+fn path(api: MetricsApi, version: &str) -> String {
+    format!("{API_SERVICES}/{version}.{}", api.group())
+}
+
+/// Returns the ClusterRole that the chart has while `api` is turned on. The APIServices are deleted with it.
+fn owner(api: MetricsApi) -> Option<&'static str> {
+    match api {
+        MetricsApi::Resource => None,
+        MetricsApi::Custom => Some("neap-custom-metrics"),
+        MetricsApi::External => Some("neap-external-metrics"),
+    }
+}
+
+#[cfg(test)]
+#[path = "api_service_test.rs"]
+mod tests;

@@ -99,7 +99,7 @@ impl ClientVerifier {
                 }
                 Ok(None) => {
                     tracing::warn!(
-                        "cannot serve metrics.k8s.io: the API server has no --requestheader-client-ca-file"
+                        "cannot serve the metrics APIs: the API server has no --requestheader-client-ca-file"
                     );
                     READ_INTERVAL
                 }

@@ -7,14 +7,11 @@ use arc_swap::ArcSwapOption;
 use axum::body::Body;
 use axum::response::Response;
 use neap_consensus::{Leader, PeerTls};
-use reqwest::{Certificate, Client, Identity};
+use reqwest::{Certificate, Client, Identity, StatusCode};
+use serde::Serialize;
 use tokio::sync::watch;
 
-use crate::query::Query;
 use crate::status::Status;
-
-/// The API server passes no request for this path on.
-pub(crate) const PATH: &str = "/forwarded";
 
 /// Time for which the leader may be silent.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,10 +33,21 @@ impl Forwarder {
         }
     }
 
-    pub(crate) async fn forward(&self, leader: &Leader, query: &Query) -> Result<Response, Status> {
+    pub(crate) async fn forward(
+        &self,
+        leader: &Leader,
+        path: &str,
+        query: &impl Serialize,
+    ) -> Result<Response, Status> {
         let (host, _peer_port) = leader.address.rsplit_once(':').unwrap_or_default();
-        let url = format!("https://{host}:{}{PATH}", self.port);
+        let url = format!("https://{host}:{}{path}", self.port);
         match async { self.client()?.post(url).json(query).send().await }.await {
+            // That is the answer to a POST for an unknown path.
+            Ok(response) if response.status() == StatusCode::METHOD_NOT_ALLOWED => {
+                Err(Status::no_value(
+                    "Neap's leader has an older version, without this API; complete the upgrade",
+                ))
+            }
             Ok(response) => Ok(Response::from(response).map(Body::new)),
             Err(error) => Err(Status::unavailable(format!(
                 "cannot reach Neap's leader: {error}"

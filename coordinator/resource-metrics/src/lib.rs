@@ -1,22 +1,26 @@
-//! The resource metrics API, `metrics.k8s.io`, in place of metrics-server. HPAs, VPAs and `kubectl top` read it.
+//! The three [metrics APIs](MetricsApi) of Kubernetes. HPAs, VPAs and `kubectl top` read them.
 //!
 //! The API server authorizes each request and passes it to any replica. Only the leader receives the signals of the
-//! agents, so a follower forwards the query to it.
+//! agents and polls triggers, so a follower forwards the query to it.
 
+mod adapter_query;
+mod api;
 mod api_service;
 mod client_verifier;
+mod custom;
+mod external;
 mod forwarder;
-mod metrics;
-mod query;
-mod response;
+mod resource;
+mod router;
 mod server;
 mod status;
-mod usage;
+#[cfg(test)]
+mod test_replica;
 
-pub use server::ResourceMetricsServer;
-pub use usage::Usage;
+pub use api::MetricsApi;
+pub use custom::Demands;
+pub use resource::Usage;
+pub use server::MetricsApiServer;
 
-const GROUP: &str = "metrics.k8s.io";
-
-/// Both have the same fields. Kubernetes 1.37 has added `v1`.
-const VERSIONS: [&str; 2] = ["v1", "v1beta1"];
+/// Pods are matched while the cache is locked.
+const MAX_SELECTOR_BYTES: usize = 4_096;

@@ -3,12 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
-use axum::http::{HeaderMap, Uri, header};
-use axum::response::Response;
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::Router;
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -16,26 +13,30 @@ use neap_consensus::LeaderView;
 use neap_identity::{Identity, IdentityError, TlsIncoming};
 use neap_kube::KubeStatusWriter;
 use rustls::ServerConfig;
-use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::api_service::write_ca_bundle;
+use crate::api::MetricsApi;
+use crate::api_service::ApiServices;
 use crate::client_verifier::ClientVerifier;
-use crate::forwarder::{self, Forwarder};
-use crate::query::{Query, Resource};
-use crate::response::respond;
-use crate::status::Status;
-use crate::usage::Usage;
-use crate::{GROUP, VERSIONS};
+use crate::custom::{CustomMetrics, Demands};
+use crate::forwarder::Forwarder;
+use crate::resource::Usage;
+use crate::router::Replica;
 
 /// Connections that are served at once. Each API server and each follower needs a few.
 const MAX_CONNECTIONS: usize = 256;
 /// Finds connections whose client has disappeared.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval at which custom metrics look for new pods.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Serves `metrics.k8s.io` on one replica.
-pub struct ResourceMetricsServer {
+/// Serves the metrics APIs on one replica.
+pub struct MetricsApiServer {
+    /// Those that are turned on.
+    pub apis: Vec<MetricsApi>,
+    /// The custom metrics that are being read.
+    pub demands: Arc<Demands>,
     /// What the leader answers from.
     pub usage: Usage,
     /// Who leads.
@@ -50,19 +51,15 @@ pub struct ResourceMetricsServer {
     pub port: u16,
 }
 
-struct Replica {
-    usage: Usage,
-    leader_view: watch::Receiver<LeaderView>,
-    forwarder: Forwarder,
-}
-
-impl ResourceMetricsServer {
+impl MetricsApiServer {
     /// Answers requests until it is dropped.
     ///
     /// # Errors
     /// TLS cannot be set up.
     pub async fn serve(self, listener: TcpListener) -> Result<(), IdentityError> {
         let Self {
+            apis,
+            demands,
             usage,
             leader_view,
             api,
@@ -84,24 +81,35 @@ impl ResourceMetricsServer {
         tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
         // A resumed session would skip the verifier.
         tls.send_tls13_tickets = 0;
-        let forwarder = Forwarder::new(port, identity.peer_tls());
-        let router = router(Replica {
-            usage,
+        let client = Arc::new(api);
+        let replica = Replica {
+            apis: apis.clone(),
+            usage: usage.clone(),
+            custom: CustomMetrics::new(usage.clone(), client.clone(), demands.clone()),
             leader_view,
-            forwarder,
-        });
+            forwarder: Forwarder::new(port, identity.peer_tls()),
+        };
+        let api_services = ApiServices {
+            apis: &apis,
+            client: &client,
+            service: &service,
+            cache: &usage.cache,
+        };
+        let refreshing = apis
+            .contains(&MetricsApi::Custom)
+            .then(|| refresh_demands(&demands, &usage));
+        let incoming = TlsIncoming::new(listener, tls.into());
         tokio::join!(
-            serve_connections(TlsIncoming::new(listener, tls.into()), router),
-            verifier.follow_front_proxy(&api),
-            identity.publish_ca_bundle("APIService", |bundle| write_ca_bundle(
-                &api, &service, bundle
-            )),
+            serve_connections(incoming, replica.into_router()),
+            verifier.follow_front_proxy(&client),
+            identity.publish_ca_bundle("APIService", |bundle| api_services.reconcile(bundle)),
+            OptionFuture::from(refreshing),
         );
         Ok(())
     }
 }
 
-async fn serve_connections(incoming: TlsIncoming, router: Router) {
+pub(crate) async fn serve_connections(incoming: TlsIncoming, router: Router) {
     let mut server = Builder::new(TokioExecutor::new());
     server.http1().timer(TokioTimer::new());
     server
@@ -115,70 +123,18 @@ async fn serve_connections(incoming: TlsIncoming, router: Router) {
             .serve_connection(TokioIo::new(stream), service.clone())
             .await
         {
-            tracing::debug!(%error, "a connection to metrics.k8s.io failed");
+            tracing::debug!(%error, "a connection to the metrics APIs failed");
         }
     });
     serving.await;
 }
 
-fn router(replica: Replica) -> Router {
-    let mut router = Router::new()
-        .route(forwarder::PATH, post(answer_as_leader))
-        .fallback(get(answer));
-    // Discovery needs no leader. While it fails, no namespace of the cluster can be deleted.
-    for version in VERSIONS {
-        router = router.route(
-            &format!("/apis/{GROUP}/{version}"),
-            get(Json(discovery(version))),
-        );
+async fn refresh_demands(demands: &Arc<Demands>, usage: &Usage) {
+    loop {
+        tokio::time::sleep(REFRESH_INTERVAL).await;
+        let (demands, usage) = (demands.clone(), usage.clone());
+        if let Err(error) = tokio::task::spawn_blocking(move || demands.refresh(&usage)).await {
+            tracing::error!(%error, "cannot update the pods of custom metrics");
+        }
     }
-    router.with_state(Arc::new(replica))
-}
-
-fn discovery(version: &str) -> Value {
-    let resources =
-        [("nodes", Resource::Nodes), ("pods", Resource::Pods)].map(|(name, resource)| {
-            json!({
-                "name": name, "singularName": "", "kind": resource.kind(),
-                "namespaced": resource == Resource::Pods, "verbs": ["get", "list"],
-            })
-        });
-    json!({"apiVersion": "v1", "kind": "APIResourceList", "groupVersion": format!("{GROUP}/{version}"), "resources": resources})
-}
-
-async fn answer(
-    replica: State<Arc<Replica>>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Result<Response, Status> {
-    let accept = headers
-        .get(header::ACCEPT)
-        .and_then(|value| value.to_str().ok());
-    let query = Query::parse(&uri, accept.unwrap_or_default())?;
-    let leadership = replica.leader_view.borrow().leadership.clone();
-    match leadership.leader {
-        Some(leader) if !leadership.is_self => replica.forwarder.forward(&leader, &query).await,
-        _ => answer_as_leader(replica, Json(query)).await,
-    }
-}
-
-async fn answer_as_leader(
-    State(replica): State<Arc<Replica>>,
-    Json(query): Json<Query>,
-) -> Result<Response, Status> {
-    let usage = replica.usage.clone();
-    if !replica.leader_view.borrow().leadership.is_self {
-        return Err(Status::unavailable("Neap has no leader; see neap status"));
-    }
-    if !usage.cache.is_synced()
-        || usage
-            .store
-            .agents_connecting_for(usage.clock.boottime())
-            .is_some()
-    {
-        return Err(Status::unavailable(
-            "Neap's leader is new, and does not know all pods yet",
-        ));
-    }
-    respond(usage, query).await
 }

@@ -5,33 +5,72 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-/// A failed request with its message.
+use crate::MAX_SELECTOR_BYTES;
+
+/// A failed request.
 #[derive(Debug)]
-pub(crate) struct Status(pub(crate) StatusCode, pub(crate) String);
+pub(crate) struct Status {
+    code: StatusCode,
+    message: String,
+    /// Whether client-go is to repeat the request, which it does ten times.
+    asks_for_retry: bool,
+}
 
 impl Status {
-    pub(crate) fn unknown_path() -> Self {
-        Self(
-            StatusCode::NOT_FOUND,
-            "the server could not find the requested resource".to_owned(),
-        )
+    fn new(code: StatusCode, message: impl ToString) -> Self {
+        Self {
+            code,
+            message: message.to_string(),
+            asks_for_retry: false,
+        }
     }
 
+    pub(crate) fn bad_request(message: impl ToString) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(crate) fn long_selectors() -> Self {
+        Self::bad_request(format!(
+            "the selectors may have at most {MAX_SELECTOR_BYTES} bytes"
+        ))
+    }
+
+    pub(crate) fn no_watch(group: &str) -> Self {
+        let message = format!("{group} has no watch; use get or list");
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, message)
+    }
+
+    pub(crate) fn not_found(message: impl ToString) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    pub(crate) fn unknown_path() -> Self {
+        Self::not_found("the server could not find the requested resource")
+    }
+
+    /// Neap cannot answer for a moment. Because of the retries, users do not notice an election.
     pub(crate) fn unavailable(message: impl ToString) -> Self {
-        Self(StatusCode::SERVICE_UNAVAILABLE, message.to_string())
+        Self {
+            asks_for_retry: true,
+            ..Self::no_value(message)
+        }
+    }
+
+    /// A metric has no value now. Retries would let one tenant occupy the few workers of the HPA controller.
+    pub(crate) fn no_value(message: impl ToString) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
 }
 
 impl IntoResponse for Status {
     fn into_response(self) -> Response {
-        let Self(code, message) = self;
+        let Self { code, message, .. } = self;
         let reason = code.canonical_reason().unwrap_or_default().replace(' ', "");
         let status = json!({
             "apiVersion": "v1", "kind": "Status", "metadata": {},
             "status": "Failure", "code": code.as_u16(), "reason": reason, "message": message,
         });
-        // With this header, client-go repeats the request. So its users do not notice an election.
-        let retry = (code == StatusCode::SERVICE_UNAVAILABLE).then_some([("retry-after", "1")]);
+        let retry = self.asks_for_retry.then_some([("retry-after", "1")]);
         (code, retry, Json(status)).into_response()
     }
 }

@@ -1,14 +1,12 @@
 //! What a client asks for.
 
-use axum::http::{StatusCode, Uri};
+use axum::http::Uri;
 use neap_cluster::Selector;
 use serde::{Deserialize, Serialize};
 
+use super::{GROUP, VERSIONS};
+use crate::MAX_SELECTOR_BYTES;
 use crate::status::Status;
-use crate::{GROUP, VERSIONS};
-
-/// Pods are matched while the cache is locked.
-const MAX_SELECTOR_BYTES: usize = 4_096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Resource {
@@ -86,17 +84,12 @@ impl Query {
             label_selector,
             field_selector,
             watch,
-        }) = axum::extract::Query::try_from_uri(uri).map_err(bad_request)?;
+        }) = axum::extract::Query::try_from_uri(uri).map_err(Status::bad_request)?;
         if !matches!(watch.as_deref(), None | Some("0" | "false")) {
-            return Err(Status(
-                StatusCode::METHOD_NOT_ALLOWED,
-                format!("{GROUP} has no watch; use get or list"),
-            ));
+            return Err(Status::no_watch(GROUP));
         }
         if label_selector.len() + field_selector.len() > MAX_SELECTOR_BYTES {
-            return Err(bad_request(format!(
-                "the selectors may have at most {MAX_SELECTOR_BYTES} bytes"
-            )));
+            return Err(Status::long_selectors());
         }
         let requirements = field_selector.split(',').filter(|text| !text.is_empty());
         Ok(Self {
@@ -113,7 +106,7 @@ impl Query {
     }
 
     pub(crate) fn label_selector(&self) -> Result<Selector, Status> {
-        Selector::parse(&self.label_selector).map_err(bad_request)
+        Selector::parse(&self.label_selector).map_err(Status::bad_request)
     }
 
     /// Returns whether an object has the requested name, and matches the field selector.
@@ -136,7 +129,7 @@ impl FieldRequirement {
             "metadata.name" => Field::Name,
             "metadata.namespace" => Field::Namespace,
             _ => {
-                return Err(bad_request(format!(
+                return Err(Status::bad_request(format!(
                     "fieldSelector: {text:?} is not allowed: it must compare metadata.name or metadata.namespace"
                 )));
             }
@@ -147,8 +140,4 @@ impl FieldRequirement {
             value: value.strip_prefix('=').unwrap_or(value).to_owned(),
         })
     }
-}
-
-fn bad_request(message: impl ToString) -> Status {
-    Status(StatusCode::BAD_REQUEST, message.to_string())
 }

@@ -5,16 +5,16 @@ use std::iter::once;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{StatusCode, header};
+use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 
-use crate::GROUP;
-use crate::metrics::COLUMNS;
-use crate::query::Query;
+use super::GROUP;
+use super::metrics::COLUMNS;
+use super::query::Query;
+use super::usage::Usage;
 use crate::status::Status;
-use crate::usage::Usage;
 
 /// Number of objects after which other tasks get a turn.
 const OBJECTS_PER_CHUNK: usize = 64;
@@ -27,10 +27,10 @@ pub(crate) async fn respond(usage: Usage, query: Query) -> Result<Response, Stat
     let (mut selected, kind) = (selected.peekable(), query.resource.kind());
     if let Some(name) = &query.name {
         let missing = || {
-            Status(
-                StatusCode::NOT_FOUND,
-                format!("{}.{GROUP} {name:?} not found", kind.to_lowercase()),
-            )
+            Status::not_found(format!(
+                "{}.{GROUP} {name:?} not found",
+                kind.to_lowercase()
+            ))
         };
         let mut object = selected.peek().ok_or_else(missing)?.to_item();
         if !query.wants_table {

@@ -10,8 +10,8 @@ use neap_units::NodeName;
 use neap_units::clock::Clock;
 use tokio::sync::watch;
 
-use crate::metrics::{Metrics, Sample};
-use crate::query::{Query, Resource};
+use super::metrics::{Metrics, Sample};
+use super::query::{Query, Resource};
 
 /// The objects and their signals.
 #[derive(Clone)]
