@@ -106,7 +106,7 @@ impl Committer {
         }
     }
 
-    /// If this replica leads, lets its next commit delete the record of a target that is gone.
+    /// If this replica leads, lets its next commit delete the record of a target that is gone, or was handed back.
     pub(super) fn on_target_removed(&mut self, target: &Target, context: &Context) {
         self.uncommitted.changed.remove(&target.key);
         // Even if no record is known: after a failed commit, the log may hold one.

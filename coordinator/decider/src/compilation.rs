@@ -1,4 +1,4 @@
-//! Compiles the specs of ScaledObjects, after reading the Secrets and other objects that they refer to.
+//! Compiles the specs of ScaledObjects and HPAs, after reading the Secrets and other objects that they refer to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use neap_signals::SamplingPlan;
 use neap_tasks::{Panic, isolate};
 use neap_triggers::{QueryKey, Source, TriggerContext};
 
+use super::compiled_hpa::compile_hpa;
 use super::compiled_spec::{CompileInput, CompiledSpec, compile, pause};
 use super::context::Context;
 use super::invalid_spec::InvalidSpec;
@@ -262,7 +263,10 @@ impl Compiler {
             created_at: target.created_at(&decision_clock, clock.as_ref()),
             settings: context.parts.settings.engine,
         };
-        let result = compile(&input);
+        let result = match &target.hpa {
+            Some(hpa) => compile_hpa(&hpa.spec, &target.key.namespace, input.settings),
+            None => compile(&input),
+        };
         let has_errors = !matches!(&result, Ok(compiled) if compiled.trigger_errors.is_none());
         if has_errors && !context.cache_synced {
             target.awaited = Some(Awaited::Listing);
@@ -282,10 +286,13 @@ impl Compiler {
             }
         };
         log_new_warnings(target, &compiled);
-        if compiled.trigger_errors.is_some() && context.term.is_some() {
+        if compiled.trigger_errors.is_some() && context.term.is_some() && target.hpa.is_none() {
             context.parts.metrics.compat.record_error(&target.key);
         }
         target.polled = still_valid_readings(target, &compiled);
+        target
+            .adapter_metrics
+            .retain(|index, known| compiled.adapter_queries.get(index) == Some(&known.query));
         target.workload_selectors = workload_selectors(&compiled);
         let selectors: Vec<Selector> = target
             .workload_selectors
@@ -310,12 +317,14 @@ impl Compiler {
         invalid: InvalidSpec,
         context: &mut Context,
     ) {
-        if !matches!(&target.spec, SpecState::Invalid(known) if *known == invalid) {
+        let is_known = matches!(&target.spec, SpecState::Invalid(known) if *known == invalid);
+        if !is_known && target.hpa.is_none() {
             tracing::warn!(target = %target.key, error = %invalid, "invalid ScaledObject; it is not scaled");
         }
         target.spec = SpecState::Invalid(invalid);
         target.polls.clear();
         target.polled.clear();
+        target.adapter_metrics.clear();
         target.workload_selectors.clear();
         context.parts.poller.remove(&target.key);
         self.request_signals(target, context);

@@ -11,7 +11,7 @@ use neap_api::validate::{
 use neap_api::{
     FallbackBehavior as ApiFallback, ModifiersMetricType, Pause as ApiPause, ScaledObject,
 };
-use neap_cluster::{ContainerRole, PodInfo, Requests, TargetInfo};
+use neap_cluster::{ContainerRole, MetricQuery, PodInfo, Requests, TargetInfo};
 use neap_engine::{
     Fallback, FallbackBehavior, FirstStep, MetricTargets, ModifierMetricType, Pause,
     ScalingModifiers, ScalingSpec, Settings, ZeroHandling,
@@ -27,7 +27,7 @@ use super::replica_schedule::ReplicaSchedule;
 use super::{behavior, trigger_specs};
 use super::{formula_resources, invalid_triggers, wait_goal};
 
-/// A valid ScaledObject in the form that the decider works with.
+/// A valid ScaledObject or HPA in the form that the decider works with.
 #[derive(Debug, Clone)]
 pub struct CompiledSpec {
     /// The engine's input.
@@ -54,6 +54,10 @@ pub struct CompiledSpec {
     /// Replaces it at zero and at the idle count.
     pub polling_interval_at_zero: Option<Duration>,
     pub(super) keda_ignores_polling_interval: bool,
+    /// Whether the triggers are only read for HPAs.
+    pub(super) is_metrics_only: bool,
+    /// The query of each trigger whose source is an adapter, by its index.
+    pub(super) adapter_queries: BTreeMap<usize, Arc<MetricQuery>>,
     /// The periods in which other limits apply than those of `spec`.
     pub replica_schedule: ReplicaSchedule,
     /// For each trigger of `spec`, the metrics server that it polls, as host and port.
@@ -220,6 +224,8 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         trigger_errors,
         polling_interval: object.spec.polling_interval.and(Some(polling_interval)),
         keda_ignores_polling_interval: object.spec.keda_ignores_polling_interval(),
+        is_metrics_only: object.is_metrics_only(),
+        adapter_queries: BTreeMap::new(),
         polling_interval_at_zero: extensions.polling_interval_at_zero,
     })
 }

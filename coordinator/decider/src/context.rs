@@ -27,7 +27,7 @@ pub struct DeciderParts {
     pub cache: Arc<ClusterCache>,
     /// Signals from the agents.
     pub store: Arc<SignalStore>,
-    /// Reads the usage of pods that no agent measures. `None` without a cluster.
+    /// Reads the usage of pods that no agent measures, and the metrics of adapters. `None` without a cluster.
     pub usage: Option<Arc<dyn UsageReader>>,
     /// Polls event sources.
     pub poller: Arc<Poller>,
@@ -140,7 +140,7 @@ impl Context {
     /// Publishes the result of an evaluation in the ScaledObject's status, unless KEDA owns the target.
     pub(super) fn report_status(&self, target: &Target, verdict: Verdict, now: Timestamp) {
         // KEDA writes the status of its own objects.
-        if matches!(target.owner, Owner::Keda(_)) {
+        if matches!(target.owner, Owner::Keda(_)) || target.is_observed() {
             return;
         }
         let compiled = target.compiled();

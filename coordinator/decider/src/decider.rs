@@ -224,6 +224,7 @@ impl Decider {
         self.context.schedule.clear();
         self.committer.end_term();
         self.targets.end_term();
+        self.context.parts.store.trigger_values().clear();
         self.context.parts.status_reporter.set_leading(false);
     }
 
@@ -279,12 +280,14 @@ impl Decider {
                     scale_writes::on_write_finished(target, *write, committer, context);
                 });
             }
-            TaskResult::UsageRead { result, .. } => {
+            TaskResult::MetricsRead { lane, answer, .. } => {
                 targets.isolate(TASK, key, context, |targets, context| {
-                    usage_reads::on_usage_read(targets.get_mut(key), result, context);
+                    usage_reads::on_answer(targets.get_mut(key), lane, answer, context);
                 });
                 // Also after a panic, because other targets wait for the slot.
-                self.evaluator.usage_reads().end_read(key, targets, context);
+                self.evaluator
+                    .usage_reads()
+                    .end_read(lane, key, targets, context);
             }
             TaskResult::CleanupFinished {
                 cleanup, result, ..
@@ -319,7 +322,9 @@ impl Decider {
             .next_due()
             .map_or(Duration::ZERO, |due| now.since(due));
         for key in self.context.schedule.take_due(now) {
-            self.context.parts.metrics.compat.record_delay(&key, delay);
+            if key.hpa_name().is_none() {
+                self.context.parts.metrics.compat.record_delay(&key, delay);
+            }
             writes.extend(self.evaluate_target(&key, &term, now));
         }
         if writes.is_empty() && now < self.committer.due_at(&self.context) {
@@ -374,15 +379,24 @@ impl Decider {
         if others.is_empty() {
             return;
         }
-        // During the commit, the lease may have ended, and scaling may have been paused.
+        // During the commit, the lease may have ended, scaling may have been paused, and an HPA edited.
         let holds_lease = self.holds_lease(term);
         for write in others {
-            if holds_lease && self.context.parts.cache.owner(&write.key).is_neap() {
+            if holds_lease && self.may_still_write(&write.key) {
                 self.send_write(write, term);
             } else {
                 self.revert_write(write);
             }
         }
+    }
+
+    /// Whether Neap still owns the target, and its HPA, if it has one, is the one that was evaluated.
+    fn may_still_write(&self, key: &ObjectKey) -> bool {
+        let cache = &self.context.parts.cache;
+        let hpa = cache.scaled_object(key).and_then(|entry| entry.hpa);
+        let target = self.targets.get(key);
+        cache.owner(key).is_neap()
+            && target.is_some_and(|target| !target.differs_from_hpa(hpa.as_deref()))
     }
 
     /// Commits the removed records, the decision state of `writes`, and that of all other changed targets.

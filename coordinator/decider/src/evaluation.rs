@@ -20,7 +20,7 @@ use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 use super::target_set::TargetSet;
 use super::usage_reads::UsageReads;
-use super::{busy_pods, cleanup, limits_only, values};
+use super::{busy_pods, cleanup, limits_only, served_values, values};
 
 /// Minimum time until a target is evaluated for a deadline. A time that has passed must not cause a busy loop.
 const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
@@ -45,7 +45,7 @@ impl Evaluator {
         }
     }
 
-    /// Returns the reads of `metrics.k8s.io` that evaluations have asked for.
+    /// Returns the reads of the metrics APIs that evaluations have asked for.
     pub(super) fn usage_reads(&mut self) -> &mut UsageReads {
         &mut self.usage_reads
     }
@@ -69,7 +69,11 @@ impl Evaluator {
                 context.report_status(target, verdict, term.clock.at(now));
             }
             values::record(target, None, now, context);
+            served_values::fail(target, "the ScaledObject is being deleted", context);
             return None;
+        }
+        if target.is_observed() && context.parts.table.record(key).is_some() {
+            committer.on_target_removed(target, context);
         }
         // The end of a write in flight schedules another evaluation.
         if target.throttle.is_in_flight() {
@@ -77,6 +81,7 @@ impl Evaluator {
         }
         target.last_evaluated = Some(now);
         target.refresh_status(&context.parts.cache);
+        target.follow_controller();
         target.resume_cooldown(&term.clock, context.parts.clock.as_ref());
 
         let error = match &target.spec {
@@ -85,6 +90,7 @@ impl Evaluator {
             SpecState::Ready(_) => target.problem.as_ref().map(ToString::to_string),
         };
         if error.is_some() || target.compiled().is_none() || target.scale.is_none() {
+            served_values::fail(target, error.as_deref().unwrap_or("not read yet"), context);
             values::record(target, None, now, context);
         }
         let evaluation = if let Some(error) = error {
@@ -99,6 +105,8 @@ impl Evaluator {
             let (evaluation, unmeasured) = self.evaluate_triggers(target, term, now, context)?;
             self.usage_reads
                 .follow_unmeasured_pods(key, unmeasured, now, targets, context);
+            self.usage_reads
+                .follow_adapter_metrics(key, now, targets, context);
             evaluation
         };
         let (evaluation, removal) =
@@ -149,7 +157,9 @@ impl Evaluator {
             .record_evaluation(parts.clock.boottime().since(started));
 
         let (key, evaluation) = (&target.key, decision.evaluation);
-        if outdated.is_some() {
+        served_values::publish(target, &readings, &evaluation, context);
+        // Served values have to fail when their objects become outdated, and no event reports that.
+        if outdated.is_some() || target.owner == Owner::MetricsOnly {
             context
                 .schedule
                 .schedule_by(key, now + OUTDATED_RECHECK_INTERVAL);
@@ -234,10 +244,12 @@ impl Evaluator {
         context.report_status(target, verdict, term.clock.at(now));
 
         let scales_down = evaluation.desired < evaluation.explanation.current;
+        let adoption_problem = target.adoption_problem(&context.parts.cache, now);
+        let throttled_until = target.throttle.delayed_until(now, contested, scales_down);
         let restraints = Restraints {
-            is_owned: target.owner.is_neap(),
+            is_owned: target.owner.is_neap() && adoption_problem.is_none(),
             is_mass_scale_down: target.scale_down_held.is_some(),
-            target_delay: target.throttle.delayed_until(now, contested, scales_down),
+            target_delay: throttled_until.max(target.handover_end(now)),
             server_delay: self.client.delayed_until(now),
         };
         let log = &context.parts.decision_log;
@@ -258,9 +270,15 @@ impl Evaluator {
                 });
             }
         }
+        if let Some(problem) = &adoption_problem {
+            log.record_fault(&target.key, problem);
+        }
         target.state = evaluation.state_without_write().clone();
         // After a pause, also a new leader continues with the state that was observed during it.
-        if restraints.is_owned || matches!(target.owner, Owner::Paused { .. }) {
+        if restraints.is_owned
+            || matches!(target.owner, Owner::Paused { .. })
+            || target.hpa.is_some()
+        {
             committer.add_if_changed(target, term.clock.at(now));
         }
         None

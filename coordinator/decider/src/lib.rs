@@ -1,5 +1,5 @@
 //! The decider: one task that decides the replicas of all targets. A target is the workload that one
-//! ScaledObject scales.
+//! ScaledObject or plain HPA scales.
 //!
 //! ```text
 //!  Kubernetes objects ─┐                                              ┌─> scale subresource
@@ -32,12 +32,15 @@
 //!
 //! Start reading at [`decide`] for what is decided, and at [`Decider::run`] for when.
 
+mod adapter_metric;
+mod adoption;
 mod api_usage;
 mod behavior;
 mod busy_pods;
 mod cleanup;
 mod commit;
 mod compilation;
+mod compiled_hpa;
 mod compiled_spec;
 mod conflict_detector;
 mod context;
@@ -71,6 +74,7 @@ mod replica_schedule;
 mod restoration;
 mod scale_client;
 mod scale_writes;
+mod served_values;
 mod signal_requests;
 mod spool;
 mod target;
@@ -82,6 +86,8 @@ mod usage_reads;
 mod values;
 mod wait_goal;
 
+pub use adapter_metric::ADAPTER_INTERVAL;
+pub use compiled_hpa::HPA_CPU_WINDOW;
 pub use compiled_spec::{CompileInput, CompiledSpec, compile};
 pub use context::{DeciderParts, DeciderSettings};
 pub use decider::Decider;

@@ -63,6 +63,10 @@ pub(super) fn decide_by_limits(
     if !target.owner.is_neap() || target.parse_error.is_some() || target.problem.is_some() {
         return None;
     }
+    // The controller enforces the limits of an HPA.
+    if target.hpa.is_some() {
+        return None;
+    }
     let scale = target.scale.as_ref()?;
     let (spec, schedule) = spec_of_limits(&target.object)?;
     let observation = Observation {

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use neap_cluster::PodPhase;
-use neap_engine::Sample;
+use neap_engine::{Sample, ZeroHandling};
 use neap_signals::NodeView;
 use neap_signals::pod_sample::{self, PodSample};
-use neap_triggers::{BuiltTrigger, NodeLocal, Source, Target};
+use neap_triggers::{BuiltTrigger, NodeLocal, RESOURCE_WINDOW, ResourceKind, Source, Target};
 use neap_units::clock::BootTime;
 use neap_units::{MilliValue, PodUid};
 
@@ -223,6 +223,12 @@ pub(super) fn collect_pod_samples(
                 is_from_api |= sample.is_some();
                 state = sample.map_or(state, SampleState::Available);
             }
+            if matches!(state, SampleState::Available(_))
+                && let Some(end) = warm_up_end(compiled, &triggers[*index].source, pod)
+                && end > sources.now
+            {
+                state = SampleState::CoveredAt(end);
+            }
             let samples = &mut collected.per_trigger[*index];
             samples.lacks_agent |= lacks_agent;
             samples.push(pod, state, sources);
@@ -241,6 +247,15 @@ pub(super) fn collect_pod_samples(
         };
     }
     collected
+}
+
+/// Returns from when the CPU usage of a pod counts for an HPA. The controller ignores a new pod for one window of
+/// metrics-server after it has become ready. Workloads rely on that, so Neap's shorter window must not shorten it.
+fn warm_up_end(compiled: &CompiledSpec, source: &Source, pod: &PodView) -> Option<BootTime> {
+    let is_cpu = matches!(source, Source::Resource(source) if source.resource == ResourceKind::Cpu);
+    let is_hpa = compiled.spec.zero != ZeroHandling::Triggers;
+    let (started, ready) = pod.started_and_ready_at().filter(|_| is_cpu && is_hpa)?;
+    Some((ready + RESOURCE_WINDOW).min(started + compiled.spec.settings.cpu_initialization_period))
 }
 
 fn sample_state(view: &NodeView<'_>, pod: &PodView, source: &Source) -> SampleState {

@@ -84,6 +84,12 @@ pub(super) fn on_polled(
 fn missing_until(target: &Target, spec: &ScalingSpec, at: BootTime) -> Option<BootTime> {
     let lowest = spec.idle_replicas.unwrap_or(spec.min_replicas);
     let scale = target.scale.as_ref();
+    // The limits of an HPA that reads the value are unknown.
+    let lowest = if target.object.is_metrics_only() {
+        0
+    } else {
+        lowest
+    };
     if scale.is_some_and(|scale| scale.replicas <= lowest) {
         return None;
     }

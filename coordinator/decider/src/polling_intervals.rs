@@ -5,6 +5,7 @@ use std::time::Duration;
 use neap_poller::{FastPolling, PollingDefaults};
 use neap_triggers::BuiltTrigger;
 
+use super::adapter_metric::ADAPTER_INTERVAL;
 use super::compiled_spec::CompiledSpec;
 use super::target::{SpecState, Target};
 
@@ -30,7 +31,10 @@ impl CompiledSpec {
         trigger: &BuiltTrigger,
         replicas: i32,
     ) -> Option<FastPolling> {
-        if own_interval(self, replicas).is_some() || self.spec.pause.is_full() {
+        if own_interval(self, replicas).is_some()
+            || self.spec.pause.is_full()
+            || self.is_metrics_only
+        {
             return None;
         }
         let mut queues = self.queues.iter();
@@ -54,6 +58,11 @@ impl CompiledSpec {
         trigger: &BuiltTrigger,
         replicas: i32,
     ) -> Duration {
+        if self.is_metrics_only {
+            // HPAs ask at their own pace, whatever the replicas.
+            let default = defaults.for_type(trigger.trigger_type, ADAPTER_INTERVAL);
+            return self.polling_interval.unwrap_or(default);
+        }
         let default = defaults.for_type(trigger.trigger_type, by_state(defaults, self, replicas));
         match own_interval(self, replicas) {
             // Such an object must not react later than with KEDA.
@@ -171,6 +180,14 @@ mod tests {
         };
         [interval(0), interval(1), failure_interval(&compiled, 1)]
             .map(|interval| interval.as_secs())
+    }
+
+    #[test]
+    fn a_metrics_only_object_is_polled_alike_at_any_replicas() {
+        let only = json!({"neap.dev/metrics-only": "true"});
+        assert_eq!(seconds("kafka", json!({}), only.clone())[..2], [5, 5]);
+        let spec = json!({"pollingInterval": 60, "minReplicaCount": 1});
+        assert_eq!(seconds("kafka", spec, only)[..2], [60, 60]);
     }
 
     #[test]

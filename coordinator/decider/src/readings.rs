@@ -11,6 +11,7 @@ use neap_signals::scrapes::PodMetricReading;
 use neap_triggers::{BuiltTrigger, Source};
 use neap_units::{MilliValue, PodUid, Timestamp};
 
+use super::adapter_metric::AdapterValue;
 use super::api_usage::{ApiUsage, NOT_READ_YET};
 use super::formula_resources;
 use super::http_requests::{self, RequestFailure};
@@ -84,6 +85,23 @@ impl CollectedReadings {
             }
             Reading::Pods(_) | Reading::Failed(_) => None,
         })
+    }
+
+    /// Returns the value at `position`, or why it is missing or may be too low.
+    pub(super) fn complete_total(&self, position: usize) -> Result<MilliValue, String> {
+        let incomplete = self.incomplete.iter().find(|(at, _)| *at == position);
+        match (&self.readings[position], incomplete) {
+            (OwnedReading::Failed { message, .. }, _) | (_, Some((_, message))) => {
+                Err(message.clone())
+            }
+            (
+                OwnedReading::Value {
+                    values: [value], ..
+                },
+                None,
+            ) => Ok(*value),
+            (OwnedReading::Pods { .. }, None) => Err("it has a value for each pod".to_owned()),
+        }
     }
 
     /// Returns a failure that counts once per `interval`.
@@ -231,6 +249,14 @@ pub(super) fn collect_readings(
         _ => collected.pods_without_agent = pods_without_agent,
     }
     let interval = failure_interval(compiled, replicas);
+    let enough_if_partial = |metric_target| {
+        if compiled.is_metrics_only {
+            // An HPA compares the count with a target value of its own.
+            u64::MAX
+        } else {
+            count_to_keep(metric_target, &compiled.spec, replicas)
+        }
+    };
     for (&(index, metric), spec) in compiled.inputs.iter().zip(&compiled.spec.triggers) {
         let trigger = &compiled.triggers[index];
         let mut reading = match &trigger.source {
@@ -262,6 +288,7 @@ pub(super) fn collect_readings(
                     None => no_pod_sample(trigger, &pod_samples[index], api_usage, sources),
                 }
             }
+            Source::Adapter => adapter_reading(target, index, sources),
             Source::Invalid(error) => collected.repeated_failure(error, interval, now),
             Source::Resource(_) | Source::NodeLocal(_) => {
                 let samples = std::mem::take(&mut pod_samples[index]);
@@ -302,7 +329,7 @@ pub(super) fn collect_readings(
                     sources.now,
                 );
                 let metric_target = &trigger.metrics[metric].target;
-                let to_keep = count_to_keep(metric_target, &compiled.spec, replicas);
+                let to_keep = enough_if_partial(metric_target);
                 match spool::count_files(&spool_reading, &source.path, to_keep, interval, now) {
                     Ok(files) => OwnedReading::count(files, None, now),
                     Err(failure) => {
@@ -346,7 +373,7 @@ pub(super) fn collect_readings(
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;
-                let to_keep = count_to_keep(metric_target, &compiled.spec, replicas);
+                let to_keep = enough_if_partial(metric_target);
                 let request_metric = &source.metrics[metric];
                 match http_requests::measure(&reading, request_metric, to_keep, interval, now) {
                     Ok(value) => OwnedReading::Value {
@@ -407,6 +434,35 @@ fn no_pod_sample(
         message,
         counts_for_fallback: false,
         at: sources.decision_clock.at(sources.now),
+    }
+}
+
+fn adapter_reading(target: &Target, trigger: usize, sources: &ReadingSources<'_>) -> OwnedReading {
+    let at = sources.decision_clock.at(sources.now);
+    let metric = target.adapter_metrics.get(&trigger);
+    match metric.and_then(|metric| metric.value(sources.now)) {
+        None => Failure::not_read_yet(at).into(),
+        Some(Err(message)) => Failure::source(message, at).into(),
+        Some(Ok(AdapterValue::Total(value))) => OwnedReading::Value {
+            values: [*value],
+            active: None,
+            at,
+        },
+        Some(Ok(AdapterValue::PerPod(values))) => {
+            // The window matters only for CPU.
+            let sample = |value: &MilliValue| Sample {
+                value: *value,
+                at,
+                window: Duration::ZERO,
+            };
+            let pods = target.pods.iter();
+            OwnedReading::Pods {
+                samples: pods
+                    .map(|pod| values.get(&pod.info.uid).map(sample))
+                    .collect(),
+                arrival_rate: None,
+            }
+        }
     }
 }
 

@@ -41,6 +41,14 @@ pub(super) fn restore_decision_state(
         Ok(state) => {
             target.state = state;
             target.exclude_unwritten_change(record.replicas);
+            let has_changed = target
+                .scale
+                .as_ref()
+                .is_some_and(|scale| scale.replicas != record.replicas);
+            // While no replica led, an HPA may have been handed back, scaled by the controller and adopted again.
+            if target.hpa.is_some() && has_changed && target.unconfirmed_writes.is_empty() {
+                target.state.clear_history();
+            }
             // Scaling up from zero is written and committed concurrently. The former leader may have stopped
             // after the write and before the commit.
             record.replicas == 0

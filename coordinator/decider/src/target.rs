@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kube_core::ResourceExt;
 use neap_api::{Pause, ScaledObject};
 use neap_cluster::{
-    CapacityBounds, ClusterCache, Owner, PodSpec, ScaledObjectEntry, Selector, TargetInfo,
-    TargetProblem, TargetState, is_older_version,
+    CapacityBounds, ClusterCache, Owner, PlainHpa, PodSpec, ScaledObjectEntry, Selector,
+    TargetInfo, TargetProblem, TargetState, is_older_version,
 };
 use neap_engine::{DecisionState, Evaluation};
 use neap_poller::PollSpec;
@@ -17,6 +17,7 @@ use neap_units::clock::{BootTime, Clock};
 use neap_units::{NodeName, ObjectKey, PodUid, TargetRef, Timestamp};
 use tokio_util::sync::DropGuard;
 
+use super::adapter_metric::AdapterMetric;
 use super::api_usage::ApiUsage;
 use super::busy_pods::Removals;
 use super::compiled_spec::{CompiledSpec, measures_requests};
@@ -80,11 +81,15 @@ fn pauses(object: &ScaledObject) -> (Pause, bool, bool) {
     )
 }
 
-/// One ScaledObject, the workload that it scales, and the decision state.
+/// One ScaledObject or HPA, the workload that it scales, and the decision state.
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) key: ObjectKey,
     pub(super) object: Arc<ScaledObject>,
+    /// Set for a plain HPA. `object` then stands in for it, without triggers.
+    pub(super) hpa: Option<Arc<PlainHpa>>,
+    /// Since when this process knows that Neap owns the target of that HPA.
+    pub(super) adopted_at: Option<BootTime>,
     pub(super) reference: TargetRef,
     /// Why the latest version of the object cannot be parsed.
     pub(super) parse_error: Option<Arc<str>>,
@@ -138,6 +143,8 @@ pub(super) struct Target {
     pub(super) capacity: Option<Arc<CapacityBounds>>,
     /// The values of `metrics.k8s.io`. `None` while agents measure all pods, and in followers.
     pub(super) api_usage: Option<Box<ApiUsage>>,
+    /// The answers of adapters, by the index of the trigger. Empty in followers.
+    pub(super) adapter_metrics: BTreeMap<usize, AdapterMetric>,
     /// Number of pods at the last evaluation whose node has no connected agent, unless `metrics.k8s.io` replaces it.
     pub(super) pods_without_agent: usize,
     /// Values of the triggers at the last evaluation, before they were divided by the replicas.
@@ -161,6 +168,8 @@ impl Target {
         Self {
             key,
             object: entry.object,
+            hpa: entry.hpa,
+            adopted_at: None,
             reference: entry.target,
             parse_error: entry.decode_error,
             spec: SpecState::Pending,
@@ -192,6 +201,7 @@ impl Target {
             removals: Removals::default(),
             capacity: None,
             api_usage: None,
+            adapter_metrics: BTreeMap::new(),
             pods_without_agent: 0,
             totals: Arc::default(),
             unconfirmed_writes: VecDeque::new(),
@@ -208,6 +218,7 @@ impl Target {
     pub(super) fn reset(&mut self) {
         let entry = ScaledObjectEntry {
             object: self.object.clone(),
+            hpa: self.hpa.clone(),
             target: self.reference.clone(),
             decode_error: self.parse_error.take(),
         };
@@ -219,6 +230,12 @@ impl Target {
             next_cleanup: self.next_cleanup,
             ..Self::new(self.key.clone(), entry)
         };
+    }
+
+    /// Drops the answers of the metrics APIs. Those of reads in progress are ignored.
+    pub(super) fn forget_metrics_apis(&mut self) {
+        self.api_usage = None;
+        self.adapter_metrics.clear();
     }
 
     pub(super) fn is_deleting(&self) -> bool {
@@ -251,6 +268,7 @@ impl Target {
         if pauses(&entry.object) != pauses(&self.object) {
             self.throttle.cancel_write();
         }
+        self.update_hpa(entry.hpa);
         self.object = entry.object;
         self.reference = entry.target;
         self.parse_error = entry.decode_error;
@@ -260,7 +278,8 @@ impl Target {
             self.problem = None;
             self.pods.clear();
             self.pods_listed = false;
-            self.api_usage = None;
+            self.adopted_at = None;
+            self.forget_metrics_apis();
             self.queue_meters = QueueMeters::default();
             self.throttle = TargetThrottle::default();
             self.conflicts = ConflictDetector::default();
@@ -366,6 +385,10 @@ impl Target {
         let is_own_write = self.confirm_write();
         if let Some(scale) = self.scale.as_ref().filter(|_| !is_own_write) {
             self.conflicts.on_observed_change(scale.replicas, now);
+            if self.handover_end(now).is_some() {
+                // The windows start from the last write of the HPA controller.
+                self.state.clear_history();
+            }
         }
     }
 
@@ -536,9 +559,18 @@ impl Target {
     }
 
     /// Returns the record to commit, or `None` while the scale is unknown. The record includes the last
-    /// unconfirmed write: if this replica fails, the next leader can still confirm it.
+    /// unconfirmed write: if this replica fails, the next leader can still confirm it. An observed HPA has none.
     pub(super) fn record(&self) -> Option<TargetRecord> {
-        let scale = self.scale.as_ref()?;
+        let scale = self.scale.as_ref().filter(|_| !self.is_observed())?;
+        if self.hpa.is_some() && self.adopted_at.is_none() {
+            // Whichever leader adopts it starts from the current replicas, but has to know who scaled to zero.
+            let mut state = DecisionState::default();
+            state.set_scaled_to_zero(self.state.scaled_to_zero()?);
+            return Some(TargetRecord {
+                replicas: scale.replicas,
+                state: state.encode(),
+            });
+        }
         let Some(write) = self.unconfirmed_writes.back() else {
             return Some(TargetRecord {
                 replicas: scale.replicas,

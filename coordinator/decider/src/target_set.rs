@@ -1,5 +1,5 @@
 //! Keeps the targets up to date with Kubernetes objects and with the results of polls. A [`Target`] is one ScaledObject
-//! with all that is known of its workload.
+//! or HPA with all that is known of its workload.
 
 use std::collections::HashMap;
 
@@ -152,7 +152,7 @@ impl TargetSet {
         self.discard_polled_readings();
         for target in self.by_key.values_mut() {
             target.conflicts = ConflictDetector::default();
-            target.api_usage = None;
+            target.forget_metrics_apis();
         }
         let keys: Vec<ObjectKey> = self.by_key.keys().cloned().collect();
         for key in keys {
@@ -167,7 +167,7 @@ impl TargetSet {
     /// Drops what only a leader reads.
     pub(super) fn end_term(&mut self) {
         for target in self.by_key.values_mut() {
-            target.api_usage = None;
+            target.forget_metrics_apis();
         }
     }
 
@@ -258,11 +258,18 @@ impl TargetSet {
         if let Some(target) = self.by_key.get_mut(key)
             && target.object.uid() == uid
         {
+            let was_observed = target.is_observed();
+            // The cache may be ahead of the changes that it has reported.
+            let is_hpa_edited = target.differs_from_hpa(entry.hpa.as_deref());
             let has_moved = target.update_object(entry);
+            if target.is_observed() && !was_observed {
+                context.parts.status_reporter.forget(key);
+            }
             target.is_edited |= changed.contains(ChangeSet::SPEC);
             let compiled_from = [ChangeSet::SPEC, ChangeSet::AUTH, ChangeSet::ROUTE];
-            let needs_compile =
-                has_moved || compiled_from.into_iter().any(|one| changed.contains(one));
+            let needs_compile = has_moved
+                || is_hpa_edited
+                || compiled_from.into_iter().any(|one| changed.contains(one));
             return refresh(
                 target,
                 needs_compile,
@@ -291,8 +298,12 @@ impl TargetSet {
         self.compiler.release(&mut target, context);
         context.parts.status_reporter.forget(key);
         context.parts.decision_log.forget(key);
-        committer.on_target_removed(&target, context);
-        tracing::info!(target = %key, "ScaledObject deleted, replaced or unreadable");
+        context.parts.store.trigger_values().remove(key);
+        if !target.is_observed() || context.parts.table.record(key).is_some() {
+            committer.on_target_removed(&target, context);
+        }
+        let kind = target.hpa.as_ref().map_or("ScaledObject", |_| "HPA");
+        tracing::info!(target = %key, "{kind} deleted, replaced or unreadable");
     }
 }
 
@@ -320,6 +331,7 @@ fn refresh_workload(target: &mut Target, committer: &Committer, context: &mut Co
     let now = context.parts.clock.boottime();
     let leads = context.term.is_some();
     target.owner = context.parts.cache.owner(&target.key);
+    target.follow_adoption(now);
     target.capacity = context.parts.cache.capacity_bounds(&target.key);
     if target.is_deleting() || !target.owner.is_neap() {
         target.throttle.cancel_write();

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use neap_api::ScaledObject;
 use neap_cluster::{
-    PodUsage, RemovableHpa, Scale, ScaleError, StatusError, UpdatedScale, UsageError,
+    MetricItem, MetricQuery, PodUsage, RemovableHpa, Scale, ScaleError, StatusError, UpdatedScale,
+    UsageError,
 };
 use neap_engine::Evaluation;
 use neap_tasks::{Panic, counted, isolate_future};
@@ -103,10 +104,11 @@ pub(super) enum TaskResult {
     RetryReferences { key: ObjectKey, compile_id: u64 },
     /// A scale write ended.
     WriteFinished(Box<FinishedWrite>),
-    /// A read of `metrics.k8s.io` ended.
-    UsageRead {
+    /// A read of a metrics API ended.
+    MetricsRead {
         key: ObjectKey,
-        result: Result<Vec<PodUsage>, UsageError>,
+        lane: Lane,
+        answer: Answer,
     },
     /// A cleanup ended.
     CleanupFinished {
@@ -121,11 +123,26 @@ impl TaskResult {
         match self {
             Self::ReferencesRead { key, .. }
             | Self::RetryReferences { key, .. }
-            | Self::UsageRead { key, .. }
+            | Self::MetricsRead { key, .. }
             | Self::CleanupFinished { key, .. } => key,
             Self::WriteFinished(write) => &write.key,
         }
     }
+}
+
+/// The reads of a metrics API that share slots. So a slow adapter delays no other API, and an HPA that is only observed
+/// delays nothing that Neap scales.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Lane {
+    /// The API group of an adapter. `None` for `metrics.k8s.io`.
+    pub(super) adapter: Option<&'static str>,
+    pub(super) is_observed: bool,
+}
+
+/// The result of a read of a metrics API.
+pub(super) enum Answer {
+    Usage(Result<Vec<PodUsage>, UsageError>),
+    Adapter(Arc<MetricQuery>, Result<Vec<MetricItem>, String>),
 }
 
 /// A scale write that ended, successfully or not.

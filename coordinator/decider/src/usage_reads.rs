@@ -1,34 +1,44 @@
-//! Reads `metrics.k8s.io` for the targets whose pods need it. Only the leader does, because its evaluations start the reads.
+//! Reads `metrics.k8s.io` for the targets whose pods need it, and adapters for the metrics of HPAs. Only the leader does,
+//! because its evaluations start the reads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{FairQueue, PodUsage, Selector, UsageError};
+use neap_cluster::{FairQueue, MetricQuery, Selector, UsageError};
 use neap_reporting::metrics::ResultLabel;
+use neap_tasks::Panic;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 
+use super::adapter_metric::AdapterMetric;
 use super::api_usage::{ApiUsage, Read};
 use super::context::Context;
 use super::target::Target;
 use super::target_set::TargetSet;
-use super::tasks::TaskResult;
+use super::tasks::{Answer, Lane, TaskResult};
 
-/// Maximum number of concurrent reads. One namespace has at most half of them.
+/// Maximum number of concurrent reads in a [`Lane`]. One namespace has at most half of them.
 const USAGE_READ_SLOTS: usize = 16;
 /// A read keeps its slot at least for this long. That limits the rate if many targets are due at once, as after an election.
 const MIN_SLOT_TIME: Duration = Duration::from_millis(100);
 
 /// Queues the reads and starts them.
 pub(super) struct UsageReads {
-    /// The targets that wait, by namespace.
-    queue: FairQueue<Arc<str>, ObjectKey>,
+    /// The reads that wait, by namespace.
+    lanes: BTreeMap<Lane, FairQueue<Arc<str>, QueuedRead>>,
+}
+
+struct QueuedRead {
+    key: ObjectKey,
+    /// The index of the trigger whose adapter is read. `None` for the usage of pods.
+    trigger: Option<usize>,
 }
 
 impl UsageReads {
     pub(super) fn new() -> Self {
         Self {
-            queue: FairQueue::new(USAGE_READ_SLOTS),
+            lanes: BTreeMap::new(),
         }
     }
 
@@ -48,6 +58,10 @@ impl UsageReads {
         if context.parts.usage.is_none() || (pods.is_empty() && target.api_usage.is_none()) {
             return;
         }
+        let lane = Lane {
+            adapter: None,
+            is_observed: target.is_observed(),
+        };
         let usage = (target.api_usage).get_or_insert_with(|| Box::new(ApiUsage::new(now)));
         usage.set_unmeasured(pods, now);
         if usage.is_unused(now) {
@@ -56,7 +70,7 @@ impl UsageReads {
         }
         if usage.next_read().is_some_and(|at| at <= now) {
             usage.read = Read::Queued;
-            self.queue.push(&key.namespace, key.clone());
+            self.push(lane, key, None);
         }
         for at in usage
             .next_read()
@@ -68,60 +82,181 @@ impl UsageReads {
         self.start_reads(targets, context);
     }
 
-    /// Passes the slot of a read on.
-    pub(super) fn end_read(&mut self, key: &ObjectKey, targets: &mut TargetSet, context: &Context) {
-        self.queue.free_slot(&key.namespace);
+    /// Does the same for the metrics that a target has from adapters.
+    pub(super) fn follow_adapter_metrics(
+        &mut self,
+        key: &ObjectKey,
+        now: BootTime,
+        targets: &mut TargetSet,
+        context: &mut Context,
+    ) {
+        let Some(target) = targets.get_mut(key) else {
+            return;
+        };
+        let compiled = target
+            .compiled()
+            .filter(|compiled| !compiled.adapter_queries.is_empty());
+        let Some(compiled) = compiled.cloned() else {
+            return;
+        };
+        let is_observed = target.is_observed();
+        for (index, query) in &compiled.adapter_queries {
+            let metric = target.adapter_metrics.entry(*index);
+            // A copy of its own tells its answers from those of an earlier term or workload.
+            let metric = metric
+                .or_insert_with(|| AdapterMetric::new(Arc::new(MetricQuery::clone(query)), now));
+            if matches!(metric.read, Read::NotBefore(at) if at <= now) {
+                metric.read = Read::Queued;
+                let adapter = Some(query.subject.api_group());
+                self.push(
+                    Lane {
+                        adapter,
+                        is_observed,
+                    },
+                    key,
+                    Some(*index),
+                );
+            }
+            if let Some(at) = metric.next_change(now) {
+                context.schedule.schedule_by(key, at);
+            }
+        }
         self.start_reads(targets, context);
+    }
+
+    /// Passes the slot of a read on.
+    pub(super) fn end_read(
+        &mut self,
+        lane: Lane,
+        key: &ObjectKey,
+        targets: &mut TargetSet,
+        context: &Context,
+    ) {
+        if let Some(queue) = self.lanes.get_mut(&lane) {
+            queue.free_slot(&key.namespace);
+        }
+        self.start_reads(targets, context);
+    }
+
+    fn push(&mut self, lane: Lane, key: &ObjectKey, trigger: Option<usize>) {
+        let queue = self
+            .lanes
+            .entry(lane)
+            .or_insert_with(|| FairQueue::new(USAGE_READ_SLOTS));
+        queue.push(
+            &key.namespace,
+            QueuedRead {
+                key: key.clone(),
+                trigger,
+            },
+        );
     }
 
     /// Starts queued reads while there are free slots.
     fn start_reads(&mut self, targets: &mut TargetSet, context: &Context) {
-        while let Some((namespace, key)) = self.queue.take_slot() {
-            let (Some(selector), Some(reader)) = (
-                targets.get_mut(&key).and_then(begin_read),
-                context.parts.usage.clone(),
-            ) else {
-                self.queue.free_slot(&namespace);
-                continue;
-            };
-            let clock = &context.parts.clock;
-            let slot_time = clock.sleep_until(clock.boottime() + MIN_SLOT_TIME);
-            let reading = async move {
-                let result = reader.pod_usage(&namespace, &selector).await;
-                slot_time.await;
-                result
-            };
-            context.tasks.spawn(
-                "usage read",
-                context.tasks.cancellation(),
-                reading,
-                |result| {
-                    let result = result
-                        .unwrap_or_else(|panic| Err(UsageError::Unavailable(panic.to_string())));
-                    TaskResult::UsageRead { key, result }
-                },
-            );
+        let (mut for_usage, mut for_adapters) = (0, 0);
+        for (lane, queue) in &mut self.lanes {
+            while let Some((namespace, read)) = queue.take_slot() {
+                if start_read(*lane, read, targets, context).is_none() {
+                    queue.free_slot(&namespace);
+                }
+            }
+            match lane.adapter {
+                Some(_) => for_adapters += queue.waiting(),
+                None if lane.is_observed => {}
+                None => for_usage += queue.waiting(),
+            }
         }
-        let waiting = i64::try_from(self.queue.waiting()).unwrap_or(i64::MAX);
-        context.parts.metrics.metrics_api_reads_waiting.set(waiting);
+        let (metrics, gauge) = (&context.parts.metrics, |count: usize| {
+            i64::try_from(count).unwrap_or(i64::MAX)
+        });
+        metrics.metrics_api_reads_waiting.set(gauge(for_usage));
+        metrics.adapter_reads_waiting.set(gauge(for_adapters));
     }
 }
 
+/// Returns `None` if the read is no longer needed.
+fn start_read(
+    lane: Lane,
+    read: QueuedRead,
+    targets: &mut TargetSet,
+    context: &Context,
+) -> Option<()> {
+    let (target, reader) = (targets.get_mut(&read.key)?, context.parts.usage.clone()?);
+    let namespace = read.key.namespace.clone();
+    if let Some(trigger) = read.trigger {
+        let (pods, query) = begin_adapter_read(target, trigger)?;
+        let asked = query.clone();
+        let reading = async move { reader.metric(&namespace, &pods, &asked).await };
+        spawn(lane, read.key, reading, context, |result| {
+            Answer::Adapter(query, result.unwrap_or_else(|panic| Err(panic.to_string())))
+        });
+    } else {
+        let pods = begin_read(target)?;
+        let reading = async move { reader.pod_usage(&namespace, &pods).await };
+        spawn(lane, read.key, reading, context, |result| {
+            Answer::Usage(
+                result.unwrap_or_else(|panic| Err(UsageError::Unavailable(panic.to_string()))),
+            )
+        });
+    }
+    Some(())
+}
+
+fn spawn<T: Send + 'static>(
+    lane: Lane,
+    key: ObjectKey,
+    reading: impl Future<Output = T> + Send + 'static,
+    context: &Context,
+    answer: impl FnOnce(Result<T, Panic>) -> Answer + Send + 'static,
+) {
+    let (clock, tasks) = (&context.parts.clock, &context.tasks);
+    let slot_time = clock.sleep_until(clock.boottime() + MIN_SLOT_TIME);
+    let reading = async move {
+        let result = reading.await;
+        slot_time.await;
+        result
+    };
+    tasks.spawn("usage read", tasks.cancellation(), reading, move |result| {
+        let answer = answer(result);
+        TaskResult::MetricsRead { key, lane, answer }
+    });
+}
+
 /// Processes the result of a read. `target` is the one that has its key now.
-pub(super) fn on_usage_read(
+pub(super) fn on_answer(
     target: Option<&mut Target>,
-    result: Result<Vec<PodUsage>, UsageError>,
+    lane: Lane,
+    answer: Answer,
     context: &mut Context,
 ) {
-    let reads = &context.parts.metrics.metrics_api_reads;
-    reads.get_or_create(&ResultLabel::new(result.is_ok())).inc();
-    if let Some(target) = target
-        && let Some(usage) = &mut target.api_usage
-        && usage.read == Read::Running
-    {
-        let pods = target.pods.iter().map(|pod| &*pod.info);
-        usage.receive(result, pods, context.parts.clock.as_ref());
-        context.schedule_evaluation(target);
+    let (metrics, clock) = (&context.parts.metrics, context.parts.clock.as_ref());
+    match answer {
+        Answer::Usage(result) => {
+            if !lane.is_observed {
+                let label = ResultLabel::new(result.is_ok());
+                metrics.metrics_api_reads.get_or_create(&label).inc();
+            }
+            if let Some(target) = target
+                && let Some(usage) = &mut target.api_usage
+                && usage.read == Read::Running
+            {
+                usage.receive(result, target.pods.iter().map(|pod| &*pod.info), clock);
+                context.schedule_evaluation(target);
+            }
+        }
+        Answer::Adapter(query, result) => {
+            let label = ResultLabel::new(result.is_ok());
+            metrics.adapter_reads.get_or_create(&label).inc();
+            let has_asked = |metric: &&mut AdapterMetric| Arc::ptr_eq(&metric.query, &query);
+            if let Some(target) = target
+                && let Some(metric) = target.adapter_metrics.values_mut().find(has_asked)
+            {
+                let is_adopted = target.adopted_at.is_some();
+                metric.receive(result, &target.pods, is_adopted, clock.boottime());
+                context.schedule_evaluation(target);
+            }
+        }
     }
 }
 
@@ -132,8 +267,25 @@ fn begin_read(target: &mut Target) -> Option<Selector> {
         .api_usage
         .take_if(|usage| usage.read == Read::Queued)?;
     // Without a selector the target has no pods, and needs no state.
-    let selector = target.workload.as_ref()?.selector.clone().ok().flatten()?;
+    let selector = pod_selector(target)?;
     usage.read = Read::Running;
     target.api_usage = Some(usage);
     Some(selector)
+}
+
+/// The same for the metric of an adapter. Also returns its query.
+fn begin_adapter_read(target: &mut Target, trigger: usize) -> Option<(Selector, Arc<MetricQuery>)> {
+    let Some(selector) = pod_selector(target) else {
+        // All metrics fail then, as in the controller.
+        target.adapter_metrics.clear();
+        return None;
+    };
+    let metric = target.adapter_metrics.get_mut(&trigger);
+    let metric = metric.filter(|metric| metric.read == Read::Queued)?;
+    metric.read = Read::Running;
+    Some((selector, metric.query.clone()))
+}
+
+fn pod_selector(target: &Target) -> Option<Selector> {
+    target.workload.as_ref()?.selector.clone().ok().flatten()
 }

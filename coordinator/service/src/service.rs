@@ -16,7 +16,7 @@ use neap_consensus::{
 };
 use neap_decider::{Decider, DeciderParts, DeciderSettings, DecisionTable, LogOpenTime};
 use neap_poller::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReader};
-use neap_reporting::metrics::{ClusterCollector, Metrics, RaftCollector};
+use neap_reporting::metrics::{ClusterCollector, HpaCollector, Metrics, RaftCollector};
 use neap_reporting::{
     Catalog, DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica,
     ReportReplicator, StatusReporter, relay_history, router,
@@ -186,6 +186,7 @@ impl Service {
         let (poller, poll_events) = Poller::new(clock.clone(), metrics.clone(), config.polls);
         let status_reporter = StatusReporter::new(
             ports.status_writer.clone(),
+            cache.clone(),
             consensus.clone(),
             clock.clone(),
             metrics.clone(),
@@ -211,6 +212,7 @@ impl Service {
             cluster_namespaces: [config.cluster_object_namespace, KEDA_NAMESPACE.into()].into(),
         };
         let stop = CancellationToken::new();
+        metrics.add_workload_collector(Box::new(HpaCollector(cache.clone())));
         metrics.add_collector(Box::new(ClusterCollector {
             store: store.clone(),
             cache: cache.clone(),

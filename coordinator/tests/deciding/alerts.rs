@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use neap_cluster::TargetProblem;
 use neap_identity::Expiry;
 use neap_reporting::metrics::CertificateCollector;
 use neap_units::clock::BootClock;
 use serde_json::json;
 
-use crate::test_coordinator::TestCoordinator;
+use crate::hpa_cluster::{BOTH, adopted, external, hpa};
+use crate::test_coordinator::{TestCoordinator, target_id};
 
 /// Returns the names of the metrics in a file of alerting rules.
 fn metric_names(rules: &str) -> BTreeSet<String> {
@@ -71,6 +73,23 @@ async fn alerts_use_only_metrics_that_the_coordinator_exports() {
     coordinator.scaler.write(0).await;
     coordinator.advance(Duration::from_secs(2));
     coordinator.evaluate("web").await;
+    // Neither has a workload, and the second one has an invalid annotation.
+    for (name, annotation) in [("failing", BOTH), ("refused", "true")] {
+        coordinator.apply_hpa(&adopted(hpa(name, &[external("jobs")]), annotation));
+    }
+    let problem = TargetProblem::Unreadable {
+        target: "failing".into(),
+        reason: "forbidden".into(),
+    };
+    coordinator
+        .cache
+        .apply_target_problem(&target_id("failing"), problem);
+    let is_failing = || {
+        coordinator
+            .metrics_text()
+            .contains("neap_adopted_hpa_failing{")
+    };
+    coordinator.until("a failing HPA", is_failing).await;
     let shown = metrics_of_a_target(&coordinator).await;
     let missing: Vec<&String> = names
         .iter()

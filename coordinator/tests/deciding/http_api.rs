@@ -86,6 +86,7 @@ async fn the_list_has_the_columns_of_an_hpa() {
 async fn the_list_shows_another_owner_and_the_replicas_that_neap_would_set() {
     let coordinator = start_with_three_producers().await;
     coordinator.cache.apply_hpa(HpaInfo {
+        plain: None,
         namespace: NS.into(),
         name: "mine".into(),
         uid: "hpa-mine".into(),

@@ -9,6 +9,8 @@ mod extensions;
 #[cfg(feature = "drivers")]
 mod external_scaler;
 mod fakes;
+mod hpa_cluster;
+mod hpas;
 mod http_access;
 mod http_api;
 mod http_requests;
@@ -23,6 +25,7 @@ mod pod_metric;
 mod replicas;
 mod restart;
 mod scale_writes;
+mod served_values;
 mod spool_trigger;
 mod test_coordinator;
 mod triggers;

@@ -19,6 +19,7 @@ fn spec() -> serde_json::Value {
 
 pub(crate) fn hpa(name: &str, of: Option<&str>) -> HpaInfo {
     HpaInfo {
+        plain: None,
         namespace: NS.into(),
         name: name.into(),
         uid: format!("hpa-{name}").into(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::ScaledObject;
-use neap_cluster::{ClusterCache, ScaleError, TargetInfo, TargetState};
+use neap_cluster::{ClusterCache, ScaleError, TargetInfo, TargetState, UsageReader};
 use neap_decider::DeciderSettings;
 use neap_poller::PollLimits;
 use neap_reporting::{HttpState, router};
@@ -62,25 +62,54 @@ impl TestCoordinator {
         fill: impl FnOnce(&ClusterCache, &FakeScaler),
     ) -> Self {
         let source = ManualSource { listed: true };
-        Self::start_with(source, trigger_context(), data, boot, wall_seconds, fill).await
+        Self::start_with(
+            source,
+            trigger_context(),
+            None,
+            data,
+            boot,
+            wall_seconds,
+            fill,
+        )
+        .await
     }
 
     /// Starts without any listed kind of object.
     pub(crate) async fn start_before_listing() -> Self {
         let source = ManualSource { listed: false };
         let data = tempfile::tempdir().unwrap();
-        Self::start_with(source, trigger_context(), data, 1_000, 0, |_, _| {}).await
+        Self::start_with(source, trigger_context(), None, data, 1_000, 0, |_, _| {}).await
     }
 
     /// Starts with these trigger types.
     pub(crate) async fn start_with_triggers(triggers: TriggerContext) -> Self {
         let (source, data) = (ManualSource { listed: true }, tempfile::tempdir().unwrap());
-        Self::start_with(source, triggers, data, 1_000, 0, |_, _| {}).await
+        Self::start_with(source, triggers, None, data, 1_000, 0, |_, _| {}).await
+    }
+
+    /// As [`start_at`](Self::start_at), with metrics APIs.
+    pub(crate) async fn start_with_reader(
+        reader: Arc<dyn UsageReader>,
+        data: tempfile::TempDir,
+        wall_seconds: i64,
+    ) -> Self {
+        let (source, triggers) = (ManualSource { listed: true }, trigger_context());
+        Self::start_with(
+            source,
+            triggers,
+            Some(reader),
+            data,
+            1_000,
+            wall_seconds,
+            |_, _| {},
+        )
+        .await
     }
 
     async fn start_with(
         source: ManualSource,
         triggers: TriggerContext,
+        usage: Option<Arc<dyn UsageReader>>,
         data: tempfile::TempDir,
         boot: i64,
         wall_seconds: i64,
@@ -96,7 +125,7 @@ impl TestCoordinator {
             scaler: scaler.clone(),
             status_writer: status_writer.clone(),
             secrets: Arc::new(FakeSecrets),
-            usage: None,
+            usage,
             deletion_costs: None,
             clock: Arc::new(clock.clone()),
         };

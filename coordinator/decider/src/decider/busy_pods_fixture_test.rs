@@ -149,6 +149,7 @@ impl Leader {
         parts.deletion_costs = Some(api.clone());
         parts.status_reporter = StatusReporter::new(
             cluster,
+            parts.cache.clone(),
             consensus.clone(),
             Arc::new(SystemClock),
             parts.metrics.clone(),

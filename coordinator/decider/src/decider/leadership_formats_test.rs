@@ -198,6 +198,7 @@ async fn a_state_that_cannot_be_read_is_reported_and_starts_window_and_cooldown_
     let parts = &mut test.decider.context.parts;
     parts.status_reporter = StatusReporter::new(
         cluster.clone(),
+        parts.cache.clone(),
         parts.consensus.clone(),
         Arc::new(SystemClock),
         parts.metrics.clone(),

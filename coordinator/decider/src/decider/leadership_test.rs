@@ -65,6 +65,7 @@ impl TestDecider {
             Poller::new(shared.clone(), metrics.clone(), PollLimits::default());
         let status_reporter = StatusReporter::new(
             Arc::new(EmptyCluster::default()),
+            cache.clone(),
             consensus.clone(),
             shared.clone(),
             metrics.clone(),

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use neap_cluster::partial::PodConverter;
-use neap_cluster::{ContainerUsage, PodUsage, Selector, UsageError, UsageReader};
+use neap_cluster::{
+    ContainerUsage, MetricItem, MetricQuery, PodUsage, Selector, UsageError, UsageReader,
+};
 use neap_engine::{MetricValue, TriggerOutcome};
 use neap_signals::{NodeTime, SeriesKey, Signal, StreamWriter};
 use neap_units::clock::{BootClock, Clock, ManualClock};
@@ -49,6 +51,15 @@ impl UsageReader for FakeServer {
         let cpu = self.cpu.lock().clone();
         let result = cpu.map(|cpu| (0..4).map(|number| pod(number, cpu)).collect());
         Box::pin(std::future::ready(result))
+    }
+
+    fn metric<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a Selector,
+        _: &'a MetricQuery,
+    ) -> BoxFuture<'a, Result<Vec<MetricItem>, String>> {
+        panic!("a ScaledObject reads no adapter")
     }
 }
 

@@ -1,0 +1,84 @@
+//! How the target of a plain HPA passes from the HPA controller to Neap and back, with one writer at any time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_cluster::{ClusterCache, ObjectKind, Owner, PlainHpa};
+use neap_units::clock::BootTime;
+
+use super::conflict_detector::ConflictDetector;
+use super::readings::describe_outdated;
+use super::target::Target;
+
+/// Time from an adoption until Neap's first write. The controller may be in the middle of a sync with the former spec, and
+/// repeats its write after a conflict.
+const HANDOVER_TIME: Duration = Duration::from_secs(5);
+
+impl Target {
+    /// Whether this is an HPA without the annotation. It is only explained.
+    pub(super) fn is_observed(&self) -> bool {
+        self.hpa
+            .as_ref()
+            .is_some_and(|hpa| !hpa.adoption.is_requested())
+    }
+
+    /// Whether `latest` has another spec than the target.
+    pub(super) fn differs_from_hpa(&self, latest: Option<&PlainHpa>) -> bool {
+        self.hpa.as_ref().map(|hpa| &hpa.spec) != latest.map(|hpa| &hpa.spec)
+    }
+
+    /// Updates the HPA. An edit cancels the write in flight.
+    pub(super) fn update_hpa(&mut self, latest: Option<Arc<PlainHpa>>) {
+        if self.differs_from_hpa(latest.as_deref()) {
+            self.throttle.cancel_write();
+            // The controller enforces a changed minimum or maximum. Its write may be reported before or after the edit.
+            self.conflicts = ConflictDetector::default();
+        }
+        if let (Some(known), Some(latest)) = (&self.hpa, &latest)
+            && known.scaled_to_zero != latest.scaled_to_zero
+        {
+            self.state.set_scaled_to_zero(latest.scaled_to_zero);
+        }
+        self.hpa = latest;
+    }
+
+    /// Processes a possible change of the owner.
+    pub(super) fn follow_adoption(&mut self, now: BootTime) {
+        let is_adopted =
+            self.hpa.is_some() && matches!(self.owner, Owner::Neap | Owner::Paused { .. });
+        if is_adopted == self.adopted_at.is_some() {
+            return;
+        }
+        self.adopted_at = is_adopted.then_some(now);
+        self.conflicts = ConflictDetector::default();
+        // The controller's recommendations are unknown, and may have been higher than Neap's.
+        self.state.clear_history();
+    }
+
+    /// Takes over whether the controller has scaled the target to zero. Its condition says nothing of Neap's changes.
+    pub(super) fn follow_controller(&mut self) {
+        if let Some(hpa) = &self.hpa
+            && (self.is_observed() || self.state.scaled_to_zero().is_none())
+        {
+            self.state.set_scaled_to_zero(hpa.scaled_to_zero);
+        }
+    }
+
+    /// Returns until when the controller may still write.
+    pub(super) fn handover_end(&self, now: BootTime) -> Option<BootTime> {
+        Some(self.adopted_at? + HANDOVER_TIME).filter(|end| *end > now)
+    }
+
+    /// Returns why Neap does not scale an HPA that has the annotation.
+    pub(super) fn adoption_problem(&self, cache: &ClusterCache, now: BootTime) -> Option<String> {
+        if !self.hpa.as_ref()?.adoption.is_requested() {
+            return None;
+        }
+        cache.adoption_problem(&self.key).or_else(|| {
+            // It may have been handed back.
+            let is_outdated = !cache.has_current_hpas(&self.key.namespace, now);
+            is_outdated
+                .then(|| format!("not scaled: {}", describe_outdated(ObjectKind::Hpas.name())))
+        })
+    }
+}
