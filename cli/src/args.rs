@@ -4,6 +4,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use neap_simulator::{SimulateArgs, TuneArgs};
 
+use crate::adopt::AdoptArgs;
 use crate::cleanup::CleanupArgs;
 use crate::demo::DemoArgs;
 use crate::diff::DiffArgs;
@@ -46,9 +47,9 @@ pub(crate) enum Command {
     Init(InitArgs),
     /// Open a web page that shows what scales, and why
     Ui(UiArgs),
-    /// Explain the replica count of a ScaledObject and its last changes
+    /// Explain the replica count of a ScaledObject or an HPA, and its last changes
     Explain(ExplainArgs),
-    /// List ScaledObjects in the columns of an HPA
+    /// List ScaledObjects or HPAs, in the columns of kubectl get hpa
     Get(GetArgs),
     /// Show resource usage of pods or nodes: CPU, memory, pressure and accept queues
     Top(TopArgs),
@@ -72,7 +73,9 @@ pub(crate) enum Command {
     Pause(PauseArgs),
     /// End a pause
     Resume(ResumeArgs),
-    /// Create plain HPAs that scale in place of Neap; needs no coordinator
+    /// Let Neap scale plain HPAs in place of the HPA controller
+    Adopt(AdoptArgs),
+    /// Let the HPA controller scale in place of Neap; needs no coordinator
     Handback(HandbackArgs),
     /// Delete the HPAs that handback created
     Takeback(TakebackArgs),

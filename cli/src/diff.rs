@@ -1,25 +1,25 @@
 //! `neap diff`: compares the replicas that Neap would set with those that KEDA or an HPA sets, for objects that Neap
 //! only observes. An object with a trigger that has no value is a difference, whoever scales it.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 
 use clap::Args;
 use kube::ResourceExt;
-use neap_reporting::answers::{TargetDetails, TargetList, TargetSummary};
+use neap_reporting::answers::{Lead, TargetDetails, TargetList, TargetSummary};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cluster::{
-    Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags,
-    block_on, namespace,
+    Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope,
+    ScopeFlags, block_on, namespace,
 };
 use crate::error::CliError;
 use crate::inventory::{list_if_served, metadata_api, resource};
 use crate::output::{self, Structured};
 use crate::table::Table;
 use crate::trigger_values::{NOT_REPORTED, TriggerValues};
-use crate::{as_of, reason};
+use crate::{as_of, hpa, reason};
 
 /// `neap diff`.
 #[derive(Debug, Args)]
@@ -27,9 +27,13 @@ use crate::{as_of, reason};
     after_help = "Exit codes are those of kubectl diff: 0 if there are no differences, 1 if there are some, 2 if an error occurred."
 )]
 pub(crate) struct DiffArgs {
-    /// Names of ScaledObjects; all if absent
+    /// Names of ScaledObjects, or hpa/NAME; all if absent
     #[arg(value_name = "NAME")]
     names: Vec<String>,
+
+    /// Compare HPAs instead
+    #[arg(long)]
+    hpas: bool,
 
     #[command(flatten)]
     scope: ScopeFlags,
@@ -63,8 +67,9 @@ struct Difference {
 }
 
 /// Result of the comparison.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 struct Comparison {
+    kind: ScalerKind,
     differences: Vec<Difference>,
     /// Number of objects that KEDA or an HPA scales.
     observed: usize,
@@ -72,6 +77,8 @@ struct Comparison {
     scaled: usize,
     /// What could not be checked, and is no difference.
     unchecked: Vec<String>,
+    /// The last change of each observed HPA, by `NAMESPACE/NAME`.
+    leads: BTreeMap<String, Lead>,
 }
 
 /// Runs `neap diff`. Returns whether there are differences.
@@ -79,13 +86,27 @@ pub(crate) fn run(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CliError
     let comparison = block_on(compare(args))?;
     let differs = !comparison.differences.is_empty();
     match args.output {
-        Some(form) => output::write(
-            &json!({"differences": comparison.differences, "observed": comparison.observed, "unchecked": comparison.unchecked}),
-            form,
-            out,
-        )?,
+        Some(form) => {
+            let mut answer = json!({"differences": comparison.differences, "observed": comparison.observed, "unchecked": comparison.unchecked});
+            if comparison.kind == ScalerKind::Hpa {
+                answer["leads"] = json!(comparison.leads);
+            }
+            output::write(&answer, form, out)?;
+        }
         None if differs => table(&comparison, args, out)?,
         None => writeln!(out, "{}", no_difference_message(&comparison))?,
+    }
+    if args.output.is_none() && !args.no_headers && !comparison.leads.is_empty() {
+        writeln!(out, "\nLast changes:")?;
+        for (name, lead) in &comparison.leads {
+            writeln!(
+                out,
+                "  {name}: {} -> {}; {}",
+                lead.from,
+                lead.to,
+                lead.verdict()
+            )?;
+        }
     }
     if args.output.is_none() {
         for unchecked in &comparison.unchecked {
@@ -97,25 +118,24 @@ pub(crate) fn run(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CliError
 
 async fn compare(args: &DiffArgs) -> Result<Comparison, CliError> {
     let namespace = namespace(&args.cluster, &args.coordinator).await?;
-    let scope = Scope::new(&args.names, Some(namespace), &args.scope)?;
+    let scope = Scope::new(&args.names, args.hpas, Some(namespace), &args.scope)?;
     let labels = scope.labels()?;
     let coordinator =
         Coordinator::find(ReplicaChoice::Any, &args.coordinator, &args.cluster).await?;
-    let answer: Option<TargetList> = coordinator.get(&scope.targets_path()?).await?;
-    let mut answer = answer.ok_or_else(|| {
-        CliError::client(
-            "the coordinator does not serve a list of targets; it may have another version",
-        )
-    })?;
+    let mut answer: TargetList = scope.list(&coordinator).await?;
     as_of::warn(answer.as_of.as_ref());
-    let mut comparison = Comparison::default();
+    let kind = scope.kind();
+    let mut comparison = Comparison {
+        kind,
+        ..Comparison::default()
+    };
     // A coordinator at an address need not belong to the cluster of the kubeconfig.
     if args.coordinator.address(&args.cluster)?.is_none() {
         let client = Cluster::connect(&args.cluster).await?.client;
         match unreported(&client, &scope, &answer.targets).await {
             Ok(unreported) => answer.targets.extend(unreported),
             Err(CliError::Server { reason, message }) if reason == "Forbidden" => {
-                let what = "whether the coordinator reports all ScaledObjects";
+                let what = format!("whether the coordinator reports all {}s", kind.noun());
                 comparison.unchecked.push(format!("{what}: {message}"));
             }
             Err(error) => return Err(error),
@@ -137,10 +157,13 @@ async fn compare(args: &DiffArgs) -> Result<Comparison, CliError> {
         let values = TriggerValues::of(target, answer.as_of.as_ref());
         let why = values.reason().unwrap_or_default();
         let (namespace, name) = (target.namespace.clone(), target.name.clone());
+        if let Some(lead) = target.lead.filter(|_| !target.adopted) {
+            comparison.leads.insert(format!("{namespace}/{name}"), lead);
+        }
         match values {
             TriggerValues::Complete => {}
             TriggerValues::NoPods(_) => {
-                let unchecked = format!("ScaledObject {namespace}/{name}: {why}");
+                let unchecked = format!("{} {namespace}/{name}: {why}", kind.noun());
                 comparison.unchecked.push(unchecked);
             }
             // The reason of the other replicas says more.
@@ -162,7 +185,7 @@ async fn compare(args: &DiffArgs) -> Result<Comparison, CliError> {
         }
         // The reasons are only in the details. The replicas are also taken from there, so that they match the
         // reasons.
-        let path = format!("/api/v1/targets/{}/{}", target.namespace, target.name);
+        let path = format!("{}/{}/{}", kind.route(), target.namespace, target.name);
         let details: Option<TargetDetails> = coordinator.get(&path).await?;
         comparison
             .differences
@@ -171,7 +194,7 @@ async fn compare(args: &DiffArgs) -> Result<Comparison, CliError> {
     Ok(comparison)
 }
 
-/// Returns a target with a fault for each ScaledObject in the cluster that is not among `reported`.
+/// Returns a target with a fault for each object in the cluster that is not among `reported`.
 async fn unreported(
     client: &kube::Client,
     scope: &Scope,
@@ -179,14 +202,21 @@ async fn unreported(
 ) -> Result<Vec<TargetSummary>, CliError> {
     let reported = reported.iter();
     let reported: HashSet<_> = reported.map(|one| (&one.namespace, &one.name)).collect();
-    let resource = resource("keda.sh/v1alpha1", "ScaledObject");
+    let (resource, fault) = match scope.kind() {
+        ScalerKind::ScaledObject => (resource("keda.sh/v1alpha1", "ScaledObject"), NOT_REPORTED),
+        ScalerKind::Hpa => (
+            resource("autoscaling/v2", "HorizontalPodAutoscaler"),
+            hpa::NOT_REPORTED,
+        ),
+    };
     let api = metadata_api(client, &resource, scope.namespace.as_deref());
-    let objects = list_if_served(&api, None).await?;
+    let mut objects = list_if_served(&api, None).await?;
+    objects.retain(|object| scope.kind() != ScalerKind::Hpa || hpa::creator(object).is_none());
     let targets = objects.iter().map(|object| TargetSummary {
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         labels: object.labels().clone(),
-        fault: Some(NOT_REPORTED.to_owned()),
+        fault: Some(fault.to_owned()),
         ..TargetSummary::default()
     });
     let unreported = targets.filter(|one| !reported.contains(&(&one.namespace, &one.name)));
@@ -262,13 +292,16 @@ fn table(comparison: &Comparison, args: &DiffArgs, out: &mut dyn Write) -> Resul
 
 /// Returns the message for a comparison without differences.
 fn no_difference_message(comparison: &Comparison) -> String {
+    let noun = comparison.kind.noun();
+    let (any_owner, all_owners) = match comparison.kind {
+        ScalerKind::ScaledObject => ("KEDA or an HPA", "KEDA and HPAs"),
+        ScalerKind::Hpa => ("the HPA controller", "the HPA controller"),
+    };
     match (comparison.observed, comparison.scaled) {
-        (0, 0) => "Nothing to compare: no ScaledObject is scaled by KEDA or an HPA.".to_owned(),
-        (0, scaled) => {
-            format!("Nothing to compare: Neap scales all {scaled} ScaledObjects itself.")
-        }
+        (0, 0) => format!("Nothing to compare: no {noun} is scaled by {any_owner}."),
+        (0, scaled) => format!("Nothing to compare: Neap scales all {scaled} {noun}s itself."),
         (observed, _) => format!(
-            "No differences: Neap would set the same replicas as KEDA and HPAs for all {observed} observed ScaledObjects."
+            "No differences: Neap would set the same replicas as {all_owners} for all {observed} observed {noun}s."
         ),
     }
 }
@@ -289,7 +322,7 @@ mod tests {
             json!({"metadata": {}, "items": items}),
         );
         let reported = serde_json::from_value(json!({"namespace": "shop", "name": "web"})).unwrap();
-        let scope = Scope::new(&[], None, &ScopeFlags::default()).unwrap();
+        let scope = Scope::new(&[], false, None, &ScopeFlags::default()).unwrap();
         let found = unreported(&client, &scope, &[reported]).await.unwrap();
         let found: Vec<_> = found
             .iter()

@@ -11,13 +11,13 @@ use serde_json::{Value, json};
 
 use crate::clock::CommandClock;
 use crate::cluster::{
-    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags, block_on,
-    namespace,
+    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope, ScopeFlags,
+    block_on, namespace,
 };
 use crate::error::CliError;
 use crate::output::{self, Structured};
 use crate::table::Table;
-use crate::{age, as_of, measured};
+use crate::{age, as_of, duration, measured};
 
 /// Polling interval of `-w`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,9 +25,13 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// `neap get`.
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
-    /// Names of ScaledObjects; all if absent
+    /// Names of ScaledObjects, or hpa/NAME; all if absent
     #[arg(value_name = "NAME")]
     names: Vec<String>,
+
+    /// List HPAs instead, with how much sooner Neap would have made the last change
+    #[arg(long)]
+    hpas: bool,
 
     #[command(flatten)]
     scope: ScopeFlags,
@@ -75,7 +79,7 @@ pub(crate) fn run(
 
 async fn get(args: &GetArgs, clock: &CommandClock, out: &mut dyn Write) -> Result<(), CliError> {
     let namespace = namespace(&args.cluster, &args.coordinator).await?;
-    let scope = Scope::new(&args.names, Some(namespace), &args.scope)?;
+    let scope = Scope::new(&args.names, args.hpas, Some(namespace), &args.scope)?;
     let labels = scope.labels()?;
     let coordinator =
         Coordinator::find(ReplicaChoice::Any, &args.coordinator, &args.cluster).await?;
@@ -89,6 +93,13 @@ async fn get(args: &GetArgs, clock: &CommandClock, out: &mut dyn Write) -> Resul
     as_of::warn(listing.as_of.as_ref());
     warn_of_pauses(&listing);
     printer.write_first(&listing, clock.started_at, out)?;
+    if listing.targets.is_empty()
+        && printer.scope.named_kind.is_none()
+        && args.output.is_none()
+        && printer.has_hpas(&coordinator).await
+    {
+        eprintln!("There are HPAs; add --hpas to list them.");
+    }
     if !args.watch {
         return Ok(());
     }
@@ -153,8 +164,7 @@ struct ListPrinter<'a> {
 
 impl ListPrinter<'_> {
     async fn fetch(&self, coordinator: &Coordinator) -> Result<Listing, CliError> {
-        let answer: Option<Value> = coordinator.get(&self.scope.targets_path()?).await?;
-        let answer = answer.unwrap_or_default();
+        let answer: Value = self.scope.list(coordinator).await?;
         let raw = answer["targets"].as_array().cloned().unwrap_or_default();
         let answer: TargetList = serde_json::from_value(answer).map_err(|error| {
             CliError::client(format!("the coordinator's answer cannot be read: {error}"))
@@ -166,6 +176,17 @@ impl ListPrinter<'_> {
                 .collect(),
             as_of: answer.as_of,
         })
+    }
+
+    /// It only serves a hint, so an error counts as no.
+    async fn has_hpas(&self, coordinator: &Coordinator) -> bool {
+        let scope = Scope {
+            named_kind: Some(ScalerKind::Hpa),
+            ..self.scope.clone()
+        };
+        let is_selected = |hpa: &TargetSummary| scope.includes(hpa, self.labels.as_ref());
+        let list = scope.list::<TargetList>(coordinator).await;
+        list.is_ok_and(|list| list.targets.iter().any(is_selected))
     }
 
     fn write_first(
@@ -208,7 +229,7 @@ impl ListPrinter<'_> {
             Some(GetOutput::Yaml) => output::write(&listing.raw(), Structured::Yaml, out),
             Some(GetOutput::Name) => {
                 for (target, _) in &listing.targets {
-                    writeln!(out, "scaledobject.keda.sh/{}", target.name)?;
+                    writeln!(out, "{}", self.scope.kind().qualified(&target.name))?;
                 }
                 Ok(())
             }
@@ -224,6 +245,7 @@ impl ListPrinter<'_> {
     ) -> Result<(), CliError> {
         let all_namespaces = self.scope.namespace.is_none();
         let wide = self.args.output == Some(GetOutput::Wide);
+        let of_hpas = self.scope.kind() == ScalerKind::Hpa;
         let mut table = Table::new();
         if self.widths.is_empty() && !self.args.no_headers {
             let mut names = vec![
@@ -237,6 +259,9 @@ impl ListPrinter<'_> {
             ];
             if all_namespaces {
                 names.insert(0, "NAMESPACE");
+            }
+            if of_hpas {
+                names.extend(["ADOPTED", "SOONER"]);
             }
             if wide {
                 names.extend(["DESIRED", "SCALED-BY", "FAULT"]);
@@ -270,6 +295,11 @@ impl ListPrinter<'_> {
             ];
             if all_namespaces {
                 row.insert(0, target.namespace.clone());
+            }
+            if of_hpas {
+                let sooner = target.lead.and_then(|lead| lead.sooner());
+                row.push(if target.adopted { "yes" } else { "no" }.to_owned());
+                row.push(sooner.map_or_else(|| "<none>".to_owned(), duration::format));
             }
             if wide {
                 row.push(count(target.desired));

@@ -3,19 +3,27 @@
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::PodSpec;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
-use kube::api::ApiResource;
+use kube::api::{ApiResource, ListParams};
 use kube::core::{GroupVersionKind, PartialObjectMeta};
 use kube::{Api, Client, Resource, ResourceExt};
+use neap_kube::{ObjectPage, UndecodableObject};
 use serde::de::DeserializeOwned;
 
 use crate::cluster::{COORDINATOR_SELECTOR, from_api, has_cluster_rights};
 use crate::error::CliError;
-use crate::handback::list;
 
 /// Default name of the Deployment and the ServiceAccount of KEDA's operator.
 pub(crate) const KEDA_OPERATOR: &str = "keda-operator";
 /// Name of the APIService of external metrics.
 pub(crate) const EXTERNAL_METRICS: &str = "v1beta1.external.metrics.k8s.io";
+/// The APIServices that the coordinators create on request, unless another adapter has them.
+pub(crate) const OPTIONAL_API_SERVICES: [&str; 3] = [
+    "v1beta2.custom.metrics.k8s.io",
+    "v1beta1.custom.metrics.k8s.io",
+    EXTERNAL_METRICS,
+];
+/// Number of objects per page of a list.
+const PAGE_SIZE: u32 = 500;
 
 /// Returns the resource of a kind whose plural is regular.
 pub(crate) fn resource(api_version: &str, kind: &str) -> ApiResource {
@@ -32,6 +40,49 @@ pub(crate) fn metadata_api(
     match namespace {
         Some(namespace) => Api::namespaced_with(client.clone(), namespace, resource),
         None => Api::all_with(client.clone(), resource),
+    }
+}
+
+/// Lists all objects, page by page.
+///
+/// # Errors
+/// An object cannot be read or decoded.
+pub(crate) async fn list<K>(api: &Api<K>, selector: Option<&str>) -> Result<Vec<K>, CliError>
+where
+    K: Resource + Clone + DeserializeOwned,
+{
+    let (objects, undecodable) = list_decodable(api, selector).await?;
+    if undecodable.is_empty() {
+        return Ok(objects);
+    }
+    let faults = undecodable.iter().map(ToString::to_string);
+    Err(CliError::Several(faults.collect()))
+}
+
+/// Lists all objects, page by page. Returns those that can be decoded, and the others.
+///
+/// # Errors
+/// The API server cannot be reached, or refuses the request.
+pub(crate) async fn list_decodable<K>(
+    api: &Api<K>,
+    selector: Option<&str>,
+) -> Result<(Vec<K>, Vec<UndecodableObject>), CliError>
+where
+    K: Resource + Clone + DeserializeOwned,
+{
+    let mut parameters = ListParams::default().limit(PAGE_SIZE);
+    if let Some(selector) = selector {
+        parameters = parameters.labels(selector);
+    }
+    let (mut objects, mut undecodable) = (Vec::new(), Vec::new());
+    loop {
+        let page = ObjectPage::read(api, &parameters).await.map_err(from_api)?;
+        objects.extend(page.objects);
+        undecodable.extend(page.undecodable);
+        match page.metadata.continue_.filter(|token| !token.is_empty()) {
+            Some(token) => parameters = parameters.continue_token(&token),
+            None => return Ok((objects, undecodable)),
+        }
     }
 }
 
@@ -100,6 +151,12 @@ pub(crate) fn setting<'a>(coordinator: &'a StatefulSet, name: &str) -> Option<&'
     let variables = pod_of(coordinator)?.containers.first()?.env.as_ref()?;
     let variable = variables.iter().find(|variable| variable.name == name)?;
     variable.value.as_deref().filter(|value| !value.is_empty())
+}
+
+/// Returns whether the coordinators' server of metrics APIs is set to serve `resource`, `custom` or `external` metrics.
+pub(crate) fn serves_metrics(coordinator: &StatefulSet, kind: &str) -> bool {
+    let kinds = setting(coordinator, "NEAP_METRICS_APIS").unwrap_or("resource");
+    kinds.split(',').any(|one| one == kind)
 }
 
 /// Returns why a coordinator ignores the objects in a namespace.

@@ -6,6 +6,7 @@
 //! results.
 #![forbid(unsafe_code)]
 
+mod adopt;
 mod age;
 mod args;
 mod as_of;
@@ -18,6 +19,7 @@ mod doctor;
 mod explain;
 mod get;
 mod handback;
+mod hpa;
 mod init;
 mod inventory;
 mod lint;

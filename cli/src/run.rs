@@ -11,8 +11,8 @@ use crate::args::{Cli, Command};
 use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::{
-    completion, demo, diff, doctor, explain, get, handback, init, lint, metrics, migrate, pause,
-    pressure, status, top, ui, up,
+    adopt, completion, demo, diff, doctor, explain, get, handback, init, lint, metrics, migrate,
+    pause, pressure, status, top, ui, up,
 };
 
 /// Runs the command with `args`, which start with the name of the program. Results go to standard output, errors to
@@ -90,6 +90,7 @@ fn run(
         }
         Command::Pause(args) => pause::pause(&args, clock, out),
         Command::Resume(args) => pause::resume(&args, out),
+        Command::Adopt(args) => adopt::run(&args, out),
         Command::Handback(args) => handback::handback(&args, clock, out),
         Command::Takeback(args) => handback::takeback(&args, out),
         Command::Migrate(args) => migrate::run(&args, clock, out),

@@ -50,7 +50,10 @@ impl TriggerValues {
             let name = trigger.name.as_str();
             match (&trigger.error, &trigger.value) {
                 (None, Some(_)) => {}
-                _ if measures_pods && is_at_zero => unmeasured.push(name),
+                // The Object metric of an HPA is needed to leave zero.
+                _ if measures_pods && is_at_zero && trigger.kind != "Object" => {
+                    unmeasured.push(name)
+                }
                 (Some(error), _) => missing.push(format!("{name} has no value: {error}")),
                 // A formula is not computed at zero or during a pause. Its inputs are checked.
                 (None, None) if is_formula => {}
@@ -107,6 +110,8 @@ mod tests {
             assert_eq!(values(replicas, works), Complete);
             let fails = json!([{"name": "s0", "active": false, "error": "refused"}]);
             assert_eq!(values(replicas, fails), refused);
+            let object = json!([{"name": "s0", "type": "Object", "error": "refused"}]);
+            assert_eq!(values(replicas, object), refused);
             let falls_back =
                 json!([{"name": "s0", "active": true, "error": "refused", "fallbackReplicas": 3}]);
             assert_eq!(values(replicas, falls_back), refused);

@@ -34,6 +34,25 @@ impl CliError {
         Self::Client(message.into())
     }
 
+    /// Ends a command that continues after errors.
+    ///
+    /// # Errors
+    /// There are `faults`.
+    pub fn unless_empty(faults: Vec<String>) -> Result<(), Self> {
+        if faults.is_empty() {
+            Ok(())
+        } else {
+            Err(Self::Several(faults))
+        }
+    }
+
+    /// Returns the text as a part of another error.
+    #[must_use]
+    pub fn message(&self) -> String {
+        let text = self.to_string();
+        text.strip_prefix("error: ").unwrap_or(&text).to_owned()
+    }
+
     /// Returns whether the reader of the output closed the pipe, as in `neap ... | head`. This does not count as a
     /// failure.
     #[must_use]

@@ -20,7 +20,7 @@ use crate::finding::Severity::{Error, Unchecked, Warning};
 use crate::finding::{Finding, Findings, INVALID};
 use crate::hpa::hpa_spec;
 use crate::neighbours::{Coverage, Neighbours};
-use crate::{scaled, structure};
+use crate::{adoption, scaled, structure};
 
 /// Returns the findings of `document` in the order of their lines, or `None` if its kind is none of Neap's concern.
 pub fn check(document: &Document, neighbours: &Neighbours<'_>) -> Option<Vec<Finding>> {
@@ -170,10 +170,12 @@ fn apply_rules(
             }
         }
         "HorizontalPodAutoscaler" => {
+            let spec = hpa_spec(document)?;
             // Since Kubernetes 1.37 an HPA may scale to zero.
-            for error in validate_hpa(&hpa_spec(document)?, true) {
+            for error in validate_hpa(&spec, true) {
                 findings.add(Error, INVALID, &error.field, error.message, "correct it");
             }
+            adoption::check(&spec, neighbours, findings);
         }
         _ => {}
     }

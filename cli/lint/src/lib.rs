@@ -9,6 +9,7 @@
 //! The rules themselves are in `neap-api`, `neap-triggers` and `neap-decider`. Start reading at [`check`].
 #![forbid(unsafe_code)]
 
+mod adoption;
 mod files;
 mod finding;
 mod hpa;

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)] // clippy does not treat helper functions as tests
 
+#[path = "findings/adoption.rs"]
+mod adoption;
 #[path = "findings/pod_metrics.rs"]
 mod pod_metrics;
 

@@ -8,6 +8,7 @@ use neap_fakes::ApiServer;
 use serde_json::{Value, json};
 
 use super::command::{add_selectors, cleanup};
+use crate::hpa::fake::{adopted, hpa};
 
 const AUTHENTICATION: &str = "/apis/keda.sh/v1alpha1/namespaces/shop/triggerauthentications/db";
 const REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
@@ -332,4 +333,27 @@ async fn a_refused_change_does_not_prevent_the_others() {
         "{error}"
     );
     assert!(out.contains("Secret neap/neap-ca: deleted"), "{out}");
+}
+
+#[tokio::test]
+async fn adopted_hpas_are_named_and_only_neaps_api_service_is_deleted() {
+    let (server, client) = cluster();
+    let hpas = json!([adopted("web"), hpa("plain", None, ["Max"; 2])]);
+    server.get("/apis/autoscaling/v2/horizontalpodautoscalers", list(hpas));
+    for (kind, service) in [("external", "neap-coordinator"), ("custom", "adapter")] {
+        let name = format!("v1beta1.{kind}.metrics.k8s.io");
+        let found = json!({"metadata": {"name": name}, "spec": {"service": {"namespace": "neap", "name": service}}});
+        server.get(
+            &format!("/apis/apiregistration.k8s.io/v1/apiservices/{name}"),
+            found,
+        );
+    }
+    let (out, error) = run(&client, None, false).await;
+    let expected =
+        "db: finalizer removed\nAPIService v1beta1.external.metrics.k8s.io: deleted\nLease";
+    assert!(out.contains(expected), "{out}");
+    assert_eq!(
+        error,
+        "error: HorizontalPodAutoscaler shop/web is adopted, and does not scale without Neap; run neap handback --hpas -A"
+    );
 }

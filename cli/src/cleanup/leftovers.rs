@@ -2,16 +2,17 @@
 
 use std::fmt;
 
-use kube::api::ApiResource;
+use kube::api::{ApiResource, DynamicObject};
 use kube::core::PartialObjectMeta;
-use kube::{Client, ResourceExt};
+use kube::{Api, Client, ResourceExt};
 use neap_api::keys::{FINALIZER, SCALED_JOB_NAME};
 use neap_cluster::{PROTECTED_LABEL, PROTECTION_ANNOTATIONS, ScalingPauses};
 use serde_json::{Value, json};
 
 use crate::cluster::from_api;
 use crate::error::CliError;
-use crate::inventory::{Keda, list_metadata, metadata_api, resource};
+use crate::hpa;
+use crate::inventory::{Keda, OPTIONAL_API_SERVICES, list_metadata, metadata_api, resource};
 
 /// The kinds whose objects can have the finalizer.
 const FINALIZED_KINDS: [(&str, &str); 6] = [
@@ -100,6 +101,8 @@ impl Leftovers {
         found.find_protected_nodes(client).await?;
         found.find_waiting_jobs(client).await?;
         found.find_bypasses(client, true).await?;
+        found.find_adopted_hpas(client).await?;
+        found.find_api_services(client, namespace).await?;
         found.find_own_objects(client, namespace).await?;
         Ok(found)
     }
@@ -219,6 +222,46 @@ impl Leftovers {
             let patch = json!({"metadata": {"annotations": {WAITS_FOR_NODES: null}}, "spec": {"suspend": false}});
             let result = "started";
             self.add(&jobs, job, Action::Patch { patch, result });
+        }
+        Ok(())
+    }
+
+    /// They are only named: their owners have made the edit, and handing them back can change replicas.
+    async fn find_adopted_hpas(&mut self, client: &Client) -> Result<(), CliError> {
+        let hpas = resource("autoscaling/v2", "HorizontalPodAutoscaler");
+        let hpas = list_metadata(client, &hpas, None).await?;
+        for adopted in hpas.iter().filter(|one| hpa::has_annotation(*one)) {
+            self.problems.push(format!(
+                "HorizontalPodAutoscaler {} is adopted, and does not scale without Neap; run neap handback --hpas -A",
+                hpa::full_name(adopted)
+            ));
+        }
+        Ok(())
+    }
+
+    /// An APIService without its server blocks the deletion of namespaces.
+    async fn find_api_services(
+        &mut self,
+        client: &Client,
+        namespace: Option<&str>,
+    ) -> Result<(), CliError> {
+        let resource = resource("apiregistration.k8s.io/v1", "APIService");
+        let api: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
+        for name in OPTIONAL_API_SERVICES {
+            let Some(found) = api.get_opt(name).await.map_err(from_api)? else {
+                continue;
+            };
+            let service = &found.data["spec"]["service"];
+            if service["name"] == "neap-coordinator"
+                && namespace.is_none_or(|named| service["namespace"] == named)
+            {
+                let object = PartialObjectMeta {
+                    types: None,
+                    metadata: found.metadata,
+                    _phantom: std::marker::PhantomData,
+                };
+                self.add(&resource, object, Action::Delete);
+            }
         }
         Ok(())
     }

@@ -1,9 +1,12 @@
-//! Selection of ScaledObjects by name, namespace and labels.
+//! Selection of ScaledObjects or HPAs by name, namespace and labels.
 
 use clap::Args;
 use neap_reporting::answers::TargetSummary;
 use neap_triggers::LabelSelector;
+use serde::de::DeserializeOwned;
 
+use super::Coordinator;
+use super::kind::{self, ScalerKind};
 use crate::error::CliError;
 
 /// `-A` and `-l`, as in kubectl.
@@ -21,6 +24,8 @@ pub(crate) struct ScopeFlags {
 /// The selected objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Scope {
+    /// The kind, if a name or a flag selects one.
+    pub(crate) named_kind: Option<ScalerKind>,
     /// The namespace, or `None` for all.
     pub(crate) namespace: Option<String>,
     /// The names. Empty if all objects are selected.
@@ -30,16 +35,18 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
-    /// Creates a scope from arguments in the forms of kubectl: `NAME`, `scaledobject/NAME` and `scaledobject NAME`.
+    /// Creates a scope from arguments in the forms of kubectl: `NAME`, `KIND/NAME` and `scaledobject NAME`. A plain
+    /// name is that of a ScaledObject, or with `hpas` that of an HPA.
     ///
     /// # Errors
     /// The arguments name another kind, or contradict each other.
     pub(crate) fn new(
         words: &[String],
+        hpas: bool,
         namespace: Option<String>,
         flags: &ScopeFlags,
     ) -> Result<Self, CliError> {
-        let names = names(words)?;
+        let (named_kind, names) = kind::split(words, hpas)?;
         if !names.is_empty() && flags.all_namespaces {
             return Err(CliError::client(
                 "a resource cannot be retrieved by name across all namespaces",
@@ -51,6 +58,7 @@ impl Scope {
             ));
         }
         Ok(Self {
+            named_kind,
             namespace: namespace.filter(|_| !flags.all_namespaces),
             names,
             selector: flags
@@ -58,6 +66,23 @@ impl Scope {
                 .clone()
                 .filter(|selector| !selector.is_empty()),
         })
+    }
+
+    /// Returns the kind for a command that shows only one.
+    pub(crate) fn kind(&self) -> ScalerKind {
+        self.named_kind.unwrap_or_default()
+    }
+
+    /// Returns the coordinator's list of that kind, with all objects of the namespace.
+    ///
+    /// # Errors
+    /// The coordinator does not answer, or has no such list.
+    pub(crate) async fn list<T: DeserializeOwned>(
+        &self,
+        coordinator: &Coordinator,
+    ) -> Result<T, CliError> {
+        let answer = coordinator.get(&self.list_path(self.kind())?).await?;
+        answer.ok_or_else(|| self.kind().not_served())
     }
 
     /// Parses the label selector.
@@ -75,11 +100,11 @@ impl Scope {
     ///
     /// # Errors
     /// Does not fail, because the address is valid.
-    pub(crate) fn targets_path(&self) -> Result<String, CliError> {
+    pub(crate) fn list_path(&self, kind: ScalerKind) -> Result<String, CliError> {
         // The host is only needed to build the URL.
-        let base = "http://coordinator/api/v1/targets";
+        let base = format!("http://coordinator{}", kind.route());
         let parameters = self.namespace.iter().map(|name| ("namespace", name));
-        let url = reqwest::Url::parse_with_params(base, parameters)
+        let url = reqwest::Url::parse_with_params(&base, parameters)
             .map_err(|error| CliError::client(error.to_string()))?;
         let query = url.query().unwrap_or_default();
         Ok(format!("{}?{query}", url.path()))
@@ -104,10 +129,7 @@ impl Scope {
         let known = |name: &String| found.clone().any(|target| target.name == *name);
         match self.names.iter().find(|name| !known(name)) {
             None => Ok(()),
-            Some(missing) => Err(CliError::Server {
-                reason: "NotFound".to_owned(),
-                message: format!("scaledobjects.keda.sh \"{missing}\" not found"),
-            }),
+            Some(missing) => Err(self.kind().not_found(missing, "")),
         }
     }
 
@@ -120,32 +142,6 @@ impl Scope {
     }
 }
 
-/// Returns the names in `words`, without the kind.
-pub(crate) fn names(words: &[String]) -> Result<Vec<String>, CliError> {
-    let is_scaled_object = |kind: &str| {
-        let kind = kind
-            .split('.')
-            .next()
-            .unwrap_or_default()
-            .to_ascii_lowercase();
-        matches!(kind.as_str(), "so" | "scaledobject" | "scaledobjects")
-    };
-    if let Some((first, rest)) = words.split_first()
-        && is_scaled_object(first)
-        && !first.contains('/')
-    {
-        return Ok(rest.to_vec());
-    }
-    let name = |word: &String| match word.split_once('/') {
-        None => Ok(word.clone()),
-        Some((kind, name)) if is_scaled_object(kind) && !name.is_empty() => Ok(name.to_owned()),
-        Some((kind, _)) => Err(CliError::client(format!(
-            "{word:?}: the server doesn't have a resource type {kind:?} that Neap scales; use scaledobject/NAME"
-        ))),
-    };
-    words.iter().map(name).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -155,38 +151,18 @@ mod tests {
     }
 
     #[test]
-    fn names_are_accepted_in_the_forms_of_kubectl() {
-        for given in [
-            &["web"][..],
-            &["so/web"],
-            &["scaledobject/web"],
-            &["scaledobject", "web"],
-            &["scaledobjects.keda.sh/web"],
-        ] {
-            assert_eq!(names(&words(given)).unwrap(), ["web"], "{given:?}");
-        }
-        assert_eq!(names(&words(&["so", "a", "b"])).unwrap(), ["a", "b"]);
-        assert!(names(&words(&["so"])).unwrap().is_empty());
-        let fault = names(&words(&["deployment/web"])).unwrap_err().to_string();
-        assert!(
-            fault.contains("\"deployment\"") && fault.contains("scaledobject/NAME"),
-            "{fault}"
-        );
-    }
-
-    #[test]
     fn contradicting_arguments_are_rejected() {
         let all = ScopeFlags {
             all_namespaces: true,
             selector: None,
         };
-        assert!(Scope::new(&words(&["a"]), None, &all).is_err());
+        assert!(Scope::new(&words(&["a"]), false, None, &all).is_err());
         let some = ScopeFlags {
             all_namespaces: false,
             selector: Some("a=b".to_owned()),
         };
-        assert!(Scope::new(&words(&["a"]), None, &some).is_err());
-        let everywhere = Scope::new(&[], Some("shop".to_owned()), &all).unwrap();
+        assert!(Scope::new(&words(&["a"]), false, None, &some).is_err());
+        let everywhere = Scope::new(&[], false, Some("shop".to_owned()), &all).unwrap();
         assert_eq!(everywhere.namespace, None);
     }
 }

@@ -6,8 +6,10 @@ use serde_json::{Value, json};
 use super::fake_cluster::{FakeCluster, node, ready};
 use super::outcome::Status::{self, Failed, Unknown, Warning};
 use super::values::merge;
+use crate::hpa::fake::{BOTH_MAX, adopted, hpa};
 
 const PODS: &str = "/api/v1/namespaces/neap/pods";
+const HPAS: &str = "/apis/autoscaling/v2/horizontalpodautoscalers";
 const EVENTS: &str = "/api/v1/namespaces/neap/events";
 const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/neap/statefulsets/neap-coordinator";
 const DAEMON_SET: &str = "/apis/apps/v1/namespaces/neap/daemonsets/neap-agent";
@@ -404,4 +406,102 @@ async fn failing_triggers_are_named_without_control_characters() {
         "neap explain",
     ];
     cluster.doctor().await.assert("triggers", Failed, &parts);
+}
+
+#[tokio::test]
+async fn adopted_hpas_fail_without_a_leader_that_knows_them() {
+    let old = FakeCluster::installed();
+    let route = format!("{COORDINATOR}/api/v1/hpas");
+    old.handle(Method::GET, &route, |_| (404, Vec::new(), Value::Null));
+    let dead = FakeCluster::installed();
+    dead.list(PODS, json!([]));
+    for (cluster, reason) in [
+        (FakeCluster::new(), "not installed"),
+        (old, "too old"),
+        (dead, "no leader"),
+    ] {
+        cluster.list(HPAS, json!([hpa("stopped", None, ["Disabled"; 2])]));
+        cluster
+            .doctor()
+            .await
+            .assert("adopted-hpas", Status::Ok, &[]);
+        cluster.list(HPAS, json!([hpa("half", Some(BOTH_MAX), ["Max"; 2])]));
+        cluster
+            .doctor()
+            .await
+            .assert("adopted-hpas", Warning, &["shop/half"]);
+        cluster.list(HPAS, json!([adopted("web")]));
+        let parts = [reason, "shop/web", "neap handback --hpas -A"];
+        cluster
+            .doctor()
+            .await
+            .assert("adopted-hpas", Failed, &parts);
+    }
+}
+
+#[tokio::test]
+async fn the_leader_has_to_scale_each_adopted_hpa() {
+    let cluster = FakeCluster::installed();
+    cluster.list(HPAS, json!([adopted("web")]));
+    for (change, status, part) in [
+        (json!({}), Status::Ok, "without Neap"),
+        (json!({"ownerKind": "paused"}), Warning, "paused"),
+        (json!({"desired": null}), Unknown, "no values yet"),
+        (json!({"ownerKind": "hpa"}), Failed, "only observes"),
+        (json!({"fault": "a second HPA"}), Failed, "a second HPA"),
+        (json!({"name": "other"}), Failed, "watchNamespaces"),
+        (json!({"triggers": [{"error": "down"}]}), Failed, "down"),
+    ] {
+        let mut web = json!({"namespace": "shop", "name": "web", "current": 1, "desired": 1, "ownerKind": "neap"});
+        merge(&mut web, &change);
+        let observed = json!({"namespace": "shop", "name": "plain", "fault": "forbidden"});
+        let list = json!({"targets": [observed, web], "asOf": {"leader": "1.1", "ageMillis": 0}});
+        cluster.get(&format!("{COORDINATOR}/api/v1/hpas"), list);
+        cluster
+            .doctor()
+            .await
+            .assert("adopted-hpas", status, &["shop/web", part]);
+    }
+}
+
+#[tokio::test]
+async fn the_optional_metrics_apis_have_to_answer_and_are_not_keda() {
+    for kind in ["custom", "external"] {
+        let (cluster, id) = (FakeCluster::installed(), format!("{kind}-metrics-api"));
+        let register = |service: &str| {
+            let path = format!(
+                "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.{kind}.metrics.k8s.io"
+            );
+            cluster.get(
+                &path,
+                json!({"spec": {"service": {"namespace": "neap", "name": service}}}),
+            );
+        };
+        register("neap-coordinator");
+        cluster
+            .doctor()
+            .await
+            .assert(&id, Warning, &["kubectl delete apiservice"]);
+        let mut set = stateful_set(1, "metrics-api");
+        set["spec"]["template"]["spec"]["containers"][0]["env"] =
+            json!([{"name": "NEAP_METRICS_APIS", "value": kind}]);
+        cluster.get(STATEFUL_SET, set);
+        cluster
+            .doctor()
+            .await
+            .assert(&id, Failed, &["Neap does not serve"]);
+        for version in ["v1beta1", "v1beta2"] {
+            cluster.get(&format!("/apis/{kind}.metrics.k8s.io/{version}"), json!({}));
+        }
+        let report = cluster.doctor().await;
+        for id in [&*id, "metrics-api", "keda"] {
+            report.assert(id, Status::Ok, &[]);
+        }
+        report.assert("ports", Status::Ok, &["9443"]);
+        register("adapter");
+        cluster
+            .doctor()
+            .await
+            .assert(&id, Warning, &["belongs to neap/adapter"]);
+    }
 }

@@ -10,7 +10,10 @@ use super::nodes::Nodes;
 use super::pods::Workloads;
 use super::report::Report;
 use super::values::Values;
-use super::{definitions, keda, network_policies, ports, rights, triggers, webhook};
+use super::{
+    adopted_hpas, definitions, keda, network_policies, ports, rights, served_metrics, triggers,
+    webhook,
+};
 use crate::error::CliError;
 
 /// What the user has asked for.
@@ -87,6 +90,13 @@ async fn before(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report
         "metrics-api",
         nodes.check_metrics_api(api, &values, None).await,
     );
+    add_served_metrics(api, &values, None, report).await;
+
+    report.section("Scaling");
+    report.add(
+        "adopted-hpas",
+        Box::pin(adopted_hpas::check(api, None)).await,
+    );
 }
 
 async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report) {
@@ -111,6 +121,7 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("webhook", webhook::check(api, namespace, &values).await);
     let metrics = nodes.check_metrics_api(api, &values, Some(namespace)).await;
     report.add("metrics-api", metrics);
+    add_served_metrics(api, &values, Some(namespace), report).await;
 
     report.section("Coordinator");
     let leader = Box::pin(Leader::find(api, namespace, request.token.clone())).await;
@@ -130,4 +141,21 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("scope", Box::pin(scope).await);
     let triggers = triggers::check(api, &leader, &workloads);
     report.add("triggers", Box::pin(triggers).await);
+    let adopted = adopted_hpas::check(api, Some(&leader));
+    report.add("adopted-hpas", Box::pin(adopted).await);
+}
+
+async fn add_served_metrics(
+    api: &Api,
+    values: &Values,
+    installed_in: Option<&str>,
+    report: &mut Report,
+) {
+    for (id, kind) in [
+        ("custom-metrics-api", "custom"),
+        ("external-metrics-api", "external"),
+    ] {
+        let check = served_metrics::check(api, kind, values, installed_in);
+        report.add(id, Box::pin(check).await);
+    }
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use neap_reporting::answers::{NodeUsage, Status, Top};
+use neap_reporting::answers::{NodeUsage, Status, TargetList, Top};
 use serde::de::DeserializeOwned;
 
 use super::api::Api;
 use super::nodes::Nodes;
 use super::outcome::{Checked, Outcome, Unchecked, some_of};
 use super::pods::Workloads;
-use crate::cluster::{Coordinator, CoordinatorFlags, ReplicaChoice};
+use crate::cluster::{Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind};
 use crate::error::CliError;
 use crate::status::failing_watches;
 
@@ -44,6 +44,16 @@ impl Leader {
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Checked<T> {
         let answer = Box::pin(get(&self.leading()?.0, path)).await;
         answer.map_err(|error| Unchecked::new(error.to_string(), "Run this again."))
+    }
+
+    /// Returns the HPAs that the leader reports, or why it scales none.
+    pub(super) async fn hpas(&self) -> Checked<Result<TargetList, &'static str>> {
+        let Ok((leader, _)) = self.leading() else {
+            return Ok(Err("no leader answers"));
+        };
+        let answer = Box::pin(leader.get(ScalerKind::Hpa.route())).await;
+        let answer = answer.map_err(|error| Unchecked::new(error.message(), "Run this again."))?;
+        Ok(answer.ok_or("the leader is too old to scale HPAs"))
     }
 
     pub(super) fn check(&self) -> Outcome {

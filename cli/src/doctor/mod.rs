@@ -4,6 +4,7 @@
 //! reviews.
 
 mod admission;
+mod adopted_hpas;
 mod api;
 mod checks;
 mod command;
@@ -20,6 +21,7 @@ mod ports;
 mod refusal;
 mod report;
 mod rights;
+mod served_metrics;
 mod triggers;
 mod values;
 mod webhook;

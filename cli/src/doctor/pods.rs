@@ -14,6 +14,7 @@ use super::outcome::{Checked, Outcome, Unchecked, some_of};
 use super::refusal::Cause;
 use super::values::Values;
 use crate::cluster::container_port;
+use crate::inventory::serves_metrics;
 
 const PULL_ERRORS: [&str; 4] = [
     "ErrImagePull",
@@ -72,10 +73,14 @@ impl Workloads {
     pub(super) fn values(&self) -> Values {
         let pod = PodSpec::deserialize(self.template()).unwrap_or_default();
         let port = |name| container_port(&pod, name);
+        let set = self.stateful_set().unwrap_or_default();
+        let serves = |kind| port("metrics-api").is_some() && serves_metrics(&set, kind);
         Values::default().with(&json!({
             "agent": {"enabled": self.agent.is_some()},
             "webhook": {"enabled": port("webhook").is_some()},
-            "resourceMetrics": {"enabled": port("metrics-api").is_some()},
+            "resourceMetrics": {"enabled": serves("resource")},
+            "customMetrics": {"enabled": serves("custom")},
+            "externalMetrics": {"enabled": serves("external")},
             "coordinator": {
                 "hostNetwork": pod.host_network,
                 "ports": {"nodes": port("nodes"), "peers": port("peers"), "http": port("http").unwrap_or(9702),

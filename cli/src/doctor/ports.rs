@@ -108,7 +108,13 @@ pub(super) async fn check(
 /// Returns the keys of `coordinator.ports` to which the API server connects, the most important first.
 fn needed(values: &Values) -> Vec<(&'static str, u16)> {
     let used = ["resourceMetrics", "webhook", HTTP].into_iter();
-    let used = used.filter(|key| *key == HTTP || values.flag(&format!("{key}.enabled")));
+    let is_on = |key: &str| values.flag(&format!("{key}.enabled"));
+    let used = used.filter(|key| match *key {
+        HTTP => true,
+        // The three metrics APIs share a port.
+        "resourceMetrics" => is_on(key) || is_on("customMetrics") || is_on("externalMetrics"),
+        _ => is_on(key),
+    });
     used.filter_map(|key| Some((key, values.port(key)?)))
         .collect()
 }

@@ -188,8 +188,8 @@ pub(super) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workl
     })
 }
 
-/// Returns the resources that ScaledObjects scale, with their namespaces. The check `triggers` reports kinds that do
-/// not exist.
+/// Returns the resources that ScaledObjects and adopted HPAs scale, with their namespaces. The checks `triggers` and
+/// `adopted-hpas` report kinds that do not exist, and HPAs that cannot be listed.
 async fn target_resources(
     api: &Api,
     workloads: &Workloads,
@@ -202,10 +202,21 @@ async fn target_resources(
         ))
     };
     let mut kinds: BTreeMap<TargetKind, BTreeSet<String>> = BTreeMap::new();
-    for (kind, namespace) in workloads
+    let if_adopted = |hpa: Value| {
+        hpa["metadata"]["annotations"].get(neap_api::keys::ADOPT)?;
+        target(hpa)
+    };
+    let mut targets = workloads
         .list_served(api, "keda.sh/v1alpha1", "scaledobjects", target)
-        .await?
-    {
+        .await?;
+    let of_hpas = workloads.list_served(
+        api,
+        "autoscaling/v2",
+        "horizontalpodautoscalers",
+        if_adopted,
+    );
+    targets.extend(of_hpas.await.unwrap_or_default());
+    for (kind, namespace) in targets {
         kinds.entry(kind).or_default().insert(namespace);
     }
     if kinds.len() > MAX_KINDS {

@@ -19,6 +19,8 @@ impl Default for Values {
             "networkPolicy": {"enabled": true, "egress": {"enabled": false}},
             "webhook": {"enabled": true},
             "resourceMetrics": {"enabled": false},
+            "customMetrics": {"enabled": false},
+            "externalMetrics": {"enabled": false},
             "scaledJobs": {"enabled": true},
             "priorityClasses": {"quota": true, "create": false},
             "coordinator": {

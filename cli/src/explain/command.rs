@@ -1,14 +1,15 @@
 use std::io::Write;
 
 use clap::Args;
-use neap_reporting::answers::TargetDetails;
+use neap_reporting::answers::{TargetDetails, TargetList};
 use serde_json::Value;
 
 use super::text;
 use crate::as_of;
 use crate::clock::CommandClock;
 use crate::cluster::{
-    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, block_on, names, namespace,
+    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope, ScopeFlags,
+    block_on, namespace,
 };
 use crate::error::CliError;
 use crate::output::{self, Structured};
@@ -16,9 +17,13 @@ use crate::output::{self, Structured};
 /// `neap explain`.
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArgs {
-    /// Name of the ScaledObject, as scaledobject/NAME or NAME
-    #[arg(required = true, value_name = "scaledobject/NAME")]
+    /// A ScaledObject, as scaledobject/NAME or NAME, or an HPA, as hpa/NAME
+    #[arg(required_unless_present = "hpas", value_name = "scaledobject/NAME")]
     object: Vec<String>,
+
+    /// Explain HPAs instead; all of the namespace if none is named
+    #[arg(long)]
+    hpas: bool,
 
     /// Number of latest changes to show
     #[arg(long, value_name = "N", default_value_t = 10)]
@@ -41,8 +46,9 @@ pub(crate) fn run(
     clock: &CommandClock,
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
-    let names = names(&args.object)?;
-    if names.is_empty() {
+    let mut scope = Scope::new(&args.object, args.hpas, None, &ScopeFlags::default())?;
+    let kind = scope.kind();
+    if scope.names.is_empty() && !args.hpas {
         return Err(CliError::client(
             "the name of a ScaledObject is required: neap explain scaledobject/NAME",
         ));
@@ -51,18 +57,33 @@ pub(crate) fn run(
         let namespace = namespace(&args.cluster, &args.coordinator).await?;
         let coordinator =
             Coordinator::find(ReplicaChoice::Any, &args.coordinator, &args.cluster).await?;
-        for (index, name) in names.iter().enumerate() {
-            let path = format!("/api/v1/targets/{namespace}/{name}");
+        scope.namespace = Some(namespace.clone());
+        if scope.names.is_empty() {
+            let all: TargetList = scope.list(&coordinator).await?;
+            if all.targets.is_empty() {
+                eprintln!("{}", scope.not_found_message());
+            }
+            scope.names = all.targets.into_iter().map(|target| target.name).collect();
+        }
+        for (index, name) in scope.names.iter().enumerate() {
+            let path = format!("{}/{namespace}/{name}", kind.route());
             let answer: Option<Value> = coordinator.get(&path).await?;
             let Some(answer) = answer else {
-                return Err(CliError::Server {
-                    reason: "NotFound".to_owned(),
-                    message: format!(
-                        "scaledobjects.keda.sh \"{name}\" not found in namespace {namespace:?}, or not evaluated yet"
-                    ),
-                });
+                if kind == ScalerKind::Hpa {
+                    // An older coordinator finds no HPA. Only the list shows that this is the reason.
+                    scope.list::<TargetList>(&coordinator).await?;
+                }
+                let place = format!(" in namespace {namespace:?}, or not evaluated yet");
+                if args.object.is_empty() {
+                    eprintln!("warning: hpa/{name} is no longer{place}");
+                    continue;
+                }
+                return Err(kind.not_found(name, &place));
             };
             if let Some(format) = args.output {
+                if index > 0 && format == Structured::Yaml && kind == ScalerKind::Hpa {
+                    writeln!(out, "---")?;
+                }
                 output::write(&answer, format, out)?;
                 continue;
             }

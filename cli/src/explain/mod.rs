@@ -2,6 +2,7 @@
 
 mod cold_start;
 mod command;
+mod leads;
 mod pods;
 mod text;
 

@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use jiff::Timestamp as Wall;
+use neap_reporting::answers::overview::Kind;
 use neap_reporting::answers::{Decision, Gap, TargetDetails};
 
 use crate::error::CliError;
@@ -20,11 +21,22 @@ pub(super) fn write(
     let mut line = |name: &str, value: String| table.row([format!("{name}:"), value]);
     line("Name", details.name.clone());
     line("Namespace", details.namespace.clone());
+    if details.kind == Kind::HorizontalPodAutoscaler {
+        let state = if details.adopted {
+            "adopted"
+        } else {
+            "observed"
+        };
+        line("Kind", format!("HorizontalPodAutoscaler, {state}"));
+    }
     if let Some(owner) = &details.owner {
         line("Scaled by", owner.clone());
     }
     if let Some(fault) = &details.fault {
         line("Fault", fault.clone());
+    }
+    if let Some(problem) = &details.controller_problem {
+        line("HPA controller", problem.replace(char::is_control, " "));
     }
     if let Some(latest) = &details.latest {
         let ago = age::human(age::since(latest.at, now));
@@ -50,6 +62,7 @@ pub(super) fn write(
     if let Some(cold_start) = &details.cold_start {
         super::cold_start::write(cold_start, now, out)?;
     }
+    super::leads::write(&details.leads, changes, now, out)?;
     last_changes(&details.changes, changes, now, out)?;
     gaps(&details.gaps, now, out)
 }

@@ -1,45 +1,31 @@
 //! Access to the API server for `neap handback` and `neap takeback`.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use k8s_openapi::api::autoscaling::v1::Scale;
-use k8s_openapi::api::autoscaling::v2::{CrossVersionObjectReference, HorizontalPodAutoscaler};
-use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams, Preconditions};
+use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
+use kube::api::{DeleteParams, DynamicObject, Patch, PostParams, Preconditions};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, Client, Resource, ResourceExt, discovery};
+use neap_api::keys::HANDED_BACK;
+use neap_api::validate::is_object_name;
 use neap_api::{ScaledObject, TargetKind};
-use neap_kube::{ObjectPage, UndecodableObject};
-use serde::de::DeserializeOwned;
+use neap_kube::UndecodableObject;
+use serde_json::json;
 
-use super::convert::HANDED_BACK;
 use crate::cluster::{Scope, from_api};
 use crate::error::CliError;
+use crate::hpa::Mode;
+use crate::inventory::{is_not_served, list, list_decodable};
 
 /// Field manager of all writes of Neap.
 const FIELD_MANAGER: &str = "neap";
-/// Number of objects per page of a list.
-const PAGE_SIZE: u32 = 500;
 
 /// A client for the required resources of the API server.
 pub(super) struct ApiClient {
     client: Client,
     /// Resources by kind, for kinds that were already looked up.
     resources: HashMap<GroupVersionKind, ApiResource>,
-}
-
-/// HPAs by namespace and target.
-pub(super) type HpasByTarget = BTreeMap<(String, TargetName), Vec<HorizontalPodAutoscaler>>;
-
-/// Group, kind and name of a target. The version is omitted: all versions of a group refer to the same target.
-pub(super) type TargetName = (String, String, String);
-
-/// Returns the identity of the target of a reference.
-pub(super) fn target_name(reference: &CrossVersionObjectReference) -> TargetName {
-    let kind = TargetKind::parse(
-        reference.api_version.as_deref().unwrap_or_default(),
-        &reference.kind,
-    );
-    (kind.group, kind.kind, reference.name.clone())
 }
 
 /// Returns whether `neap handback` created the HPA.
@@ -73,7 +59,10 @@ impl ApiClient {
     ) -> Result<(Vec<ScaledObject>, Vec<UndecodableObject>), CliError> {
         let api = self.api::<ScaledObject>(scope.namespace.as_deref());
         if scope.names.is_empty() {
-            return list_decodable(&api, scope.selector.as_deref()).await;
+            return match list_decodable(&api, scope.selector.as_deref()).await {
+                Err(error) if is_not_served(&error) => Ok(Default::default()),
+                listed => listed,
+            };
         }
         let mut found = Vec::new();
         for name in &scope.names {
@@ -105,22 +94,10 @@ impl ApiClient {
         Ok(wanted.collect())
     }
 
-    /// Returns all HPAs of the namespace, or of all namespaces.
-    pub(super) async fn hpas(&self, namespace: Option<&str>) -> Result<HpasByTarget, CliError> {
-        let mut by_target = HpasByTarget::new();
-        for hpa in list(&self.api::<HorizontalPodAutoscaler>(namespace), None).await? {
-            let key = (
-                hpa.namespace().unwrap_or_default(),
-                target_name(&hpa.spec.scale_target_ref),
-            );
-            by_target.entry(key).or_default().push(hpa);
-        }
-        Ok(by_target)
-    }
-
     /// Returns `spec.replicas` of the target of `object`.
     pub(super) async fn replicas(&mut self, object: &ScaledObject) -> Result<i32, CliError> {
-        let resource = self.resource(object).await?;
+        let kind = object.spec.scale_target_ref.group_version_kind();
+        let resource = self.resource(&kind, Some(object)).await?;
         let namespace = object.namespace().unwrap_or_default();
         let api: Api<DynamicObject> =
             Api::namespaced_with(self.client.clone(), &namespace, &resource);
@@ -133,17 +110,56 @@ impl ApiClient {
         Ok(scale.spec.and_then(|spec| spec.replicas).unwrap_or(0))
     }
 
-    /// Returns the resource of the target. It is taken from the status of the ScaledObject if possible, and otherwise
+    /// Scales the target of `hpa` to 1 if it has no replicas. Returns whether it had none.
+    pub(super) async fn wake(
+        &mut self,
+        hpa: &HorizontalPodAutoscaler,
+        mode: Mode,
+    ) -> Result<bool, CliError> {
+        let (target, namespace) = (
+            &hpa.spec.scale_target_ref,
+            hpa.namespace().unwrap_or_default(),
+        );
+        let api_version = target.api_version.as_deref().unwrap_or_default();
+        let kind = TargetKind::parse(api_version, &target.kind);
+        // A tenant has written these, and they go into the path of a write with the rights of the user.
+        let parts = [&kind.group, &kind.version, &kind.kind, &target.name];
+        if let Some(part) = parts
+            .iter()
+            .find(|part| !part.is_empty() && !is_object_name(part))
+        {
+            return Err(CliError::client(format!(
+                "spec.scaleTargetRef: {part:?} is not a valid name"
+            )));
+        }
+        let resource = self.resource(&kind, None).await?;
+        let api: Api<DynamicObject> =
+            Api::namespaced_with(self.client.clone(), &namespace, &resource);
+        let scale = api.get_scale(&target.name).await.map_err(from_api)?;
+        if scale.spec.and_then(|spec| spec.replicas).unwrap_or(0) > 0 {
+            return Ok(false);
+        }
+        let version = scale.metadata.resource_version;
+        let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": 1}});
+        api.patch_scale(&target.name, &mode.patch_params(), &Patch::Merge(&patch))
+            .await
+            .map_err(from_api)?;
+        Ok(true)
+    }
+
+    /// Returns the resource of a target. It is taken from the status of the ScaledObject if possible, and otherwise
     /// from API discovery.
-    async fn resource(&mut self, object: &ScaledObject) -> Result<ApiResource, CliError> {
-        let kind = object.spec.scale_target_ref.group_version_kind();
+    async fn resource(
+        &mut self,
+        kind: &TargetKind,
+        object: Option<&ScaledObject>,
+    ) -> Result<ApiResource, CliError> {
         let kind = GroupVersionKind::gvk(&kind.group, &kind.version, &kind.kind);
         if let Some(known) = self.resources.get(&kind) {
             return Ok(known.clone());
         }
         let from_status = object
-            .status
-            .as_ref()
+            .and_then(|object| object.status.as_ref())
             .and_then(|status| status.scale_target_gvkr.as_ref());
         let resource = match (kind.group.as_str(), from_status) {
             ("apps", _) => ApiResource::from_gvk(&kind),
@@ -201,49 +217,6 @@ impl ApiClient {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
             Err(error) => Err(from_api(error)),
-        }
-    }
-}
-
-/// Lists all objects, page by page.
-///
-/// # Errors
-/// An object cannot be read or decoded.
-pub(crate) async fn list<K>(api: &Api<K>, selector: Option<&str>) -> Result<Vec<K>, CliError>
-where
-    K: Resource + Clone + DeserializeOwned,
-{
-    let (objects, undecodable) = list_decodable(api, selector).await?;
-    if undecodable.is_empty() {
-        return Ok(objects);
-    }
-    let faults = undecodable.iter().map(ToString::to_string);
-    Err(CliError::Several(faults.collect()))
-}
-
-/// Lists all objects, page by page. Returns those that can be decoded, and the others.
-///
-/// # Errors
-/// The API server cannot be reached, or refuses the request.
-pub(crate) async fn list_decodable<K>(
-    api: &Api<K>,
-    selector: Option<&str>,
-) -> Result<(Vec<K>, Vec<UndecodableObject>), CliError>
-where
-    K: Resource + Clone + DeserializeOwned,
-{
-    let mut parameters = ListParams::default().limit(PAGE_SIZE);
-    if let Some(selector) = selector {
-        parameters = parameters.labels(selector);
-    }
-    let (mut objects, mut undecodable) = (Vec::new(), Vec::new());
-    loop {
-        let page = ObjectPage::read(api, &parameters).await.map_err(from_api)?;
-        objects.extend(page.objects);
-        undecodable.extend(page.undecodable);
-        match page.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => parameters = parameters.continue_token(&token),
-            None => return Ok((objects, undecodable)),
         }
     }
 }

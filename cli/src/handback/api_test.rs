@@ -9,9 +9,10 @@ use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
 
-use super::command::{Mode, hand_back, take_back};
+use super::command::{hand_back, take_back};
 use crate::cluster::Scope;
 use crate::error::CliError;
+use crate::hpa::Mode;
 
 /// Objects by path, and all write requests.
 #[derive(Default)]
@@ -172,6 +173,7 @@ fn not_found(path: &str) -> Value {
 
 fn whole_namespace() -> Scope {
     Scope {
+        named_kind: None,
         namespace: Some("shop".to_owned()),
         names: Vec::new(),
         selector: None,

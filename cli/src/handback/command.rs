@@ -6,14 +6,16 @@ use kube::{Client, ResourceExt};
 use neap_api::ScaledObject;
 use neap_reporting::answers::Status;
 
-use super::api::{ApiClient, HpasByTarget, is_handed_back, target_name};
+use super::adopted;
+use super::api::{ApiClient, is_handed_back};
 use super::convert::{self, Plan};
 use crate::clock::CommandClock;
 use crate::cluster::{
-    Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags,
-    block_on,
+    Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope,
+    ScopeFlags, block_on,
 };
 use crate::error::CliError;
+use crate::hpa::{self, HpasByTarget, Mode, full_name};
 use crate::output::{self, Structured};
 
 /// `neap handback`.
@@ -23,11 +25,19 @@ This command works without a coordinator. Use it if all coordinator replicas are
 It creates a plain HPA for each ScaledObject. The HPA has the same cpu and memory triggers. If there
 are other triggers, it also keeps at least the current replicas. A coordinator that starts later only
 observes these targets until neap takeback is run. Paused targets, and targets that already have an
-HPA, are not changed.")]
+HPA, are not changed.
+
+An adopted HPA gets the policies of its annotation back, and loses the annotation. If it has
+minReplicas 0 and its target is at zero, the target is scaled to 1, or the HPA controller would leave
+it there. To reverse this, use neap adopt.")]
 pub(crate) struct HandbackArgs {
-    /// Names of ScaledObjects; all of the namespace if absent
+    /// Names of ScaledObjects, or hpa/NAME; if absent, all ScaledObjects and adopted HPAs of the namespace
     #[arg(value_name = "NAME")]
     names: Vec<String>,
+
+    /// Only give adopted HPAs back, and leave ScaledObjects to Neap
+    #[arg(long)]
+    hpas: bool,
 
     #[command(flatten)]
     scope: ScopeFlags,
@@ -36,7 +46,7 @@ pub(crate) struct HandbackArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Print the HPAs without creating them
+    /// Print the HPAs without creating them; with --hpas or hpa/NAME, print patches
     #[arg(short = 'o', long, value_enum)]
     output: Option<Structured>,
 
@@ -80,7 +90,7 @@ pub(crate) fn handback(
 ) -> Result<(), CliError> {
     block_on(async {
         let cluster = Cluster::connect(&args.cluster).await?;
-        let scope = Scope::new(&args.names, Some(cluster.namespace), &args.scope)?;
+        let scope = Scope::new(&args.names, args.hpas, Some(cluster.namespace), &args.scope)?;
         let mode = Mode {
             dry_run: args.dry_run,
             print: args.output,
@@ -93,13 +103,17 @@ pub(crate) fn handback(
 pub(crate) fn takeback(args: &TakebackArgs, out: &mut dyn Write) -> Result<(), CliError> {
     block_on(async {
         let cluster = Cluster::connect(&args.cluster).await?;
-        let scope = Scope::new(&args.names, Some(cluster.namespace), &args.scope)?;
+        let scope = Scope::new(&args.names, false, Some(cluster.namespace), &args.scope)?;
+        if scope.kind() == ScalerKind::Hpa {
+            return Err(CliError::client(
+                "takeback takes names of ScaledObjects; to let Neap scale an HPA again, use neap adopt",
+            ));
+        }
         if !args.force && !args.dry_run {
             require_leader(&args.coordinator, &args.cluster)
                 .await
                 .map_err(|error| {
-                    let error = error.to_string();
-                    let error = error.strip_prefix("error: ").unwrap_or(&error);
+                    let error = error.message();
                     CliError::client(format!(
                         "{error}. The targets would not be scaled; use --force to delete the HPAs anyway"
                     ))
@@ -119,14 +133,7 @@ async fn require_leader(flags: &CoordinatorFlags, cluster: &ClusterFlags) -> Res
     }
 }
 
-/// Whether HPAs are created, created as a dry run, or only printed.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Mode {
-    pub(super) dry_run: bool,
-    pub(super) print: Option<Structured>,
-}
-
-/// Creates HPAs for the ScaledObjects in `scope`. Continues with the others if one fails.
+/// Hands back the adopted HPAs and the ScaledObjects in `scope`. A failure of one kind does not stop the other.
 pub(super) async fn hand_back(
     client: Client,
     scope: &Scope,
@@ -134,21 +141,45 @@ pub(super) async fn hand_back(
     now: jiff::Timestamp,
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
-    let mut server = ApiClient::new(client);
+    let (mut hpas, mut objects) = (Ok(false), Ok(false));
+    if scope.named_kind != Some(ScalerKind::ScaledObject) {
+        hpas = Box::pin(adopted::hand_back(&client, scope, mode, out)).await;
+    }
+    if scope.named_kind != Some(ScalerKind::Hpa) {
+        objects = Box::pin(create_hpas(client, scope, mode, now, out)).await;
+    }
+    match (hpas, objects) {
+        (Err(first), Err(second)) if first.message() != second.message() => {
+            Err(CliError::Several(vec![first.message(), second.message()]))
+        }
+        (Err(error), _) | (_, Err(error)) => Err(error),
+        (Ok(false), Ok(false)) => {
+            eprintln!("{}", scope.not_found_message());
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Creates HPAs for the ScaledObjects in `scope`, and returns whether there are any. Continues with the others if one
+/// fails.
+async fn create_hpas(
+    client: Client,
+    scope: &Scope,
+    mode: Mode,
+    now: jiff::Timestamp,
+    out: &mut dyn Write,
+) -> Result<bool, CliError> {
+    let mut server = ApiClient::new(client.clone());
     let (objects, undecodable) = server.scaled_objects(scope).await?;
     if objects.is_empty() && undecodable.is_empty() {
-        eprintln!("{}", scope.not_found_message());
-        return Ok(());
+        return Ok(false);
     }
-    let hpas = server.hpas(scope.namespace.as_deref()).await?;
+    let hpas = hpa::by_target(&client, scope.namespace.as_deref()).await?;
     let mut faults: Vec<String> = undecodable.iter().map(ToString::to_string).collect();
     let mut printed = Vec::new();
     for object in &objects {
-        let label = format!(
-            "{}/{}",
-            object.namespace().unwrap_or_default(),
-            object.name_any()
-        );
+        let label = full_name(object);
         match next_action(&mut server, object, &hpas, now).await {
             Ok(Action::Unchanged(message)) => writeln!(out, "{message}")?,
             Ok(Action::Skip(reason)) => eprintln!("Warning: {label} {reason}"),
@@ -160,11 +191,7 @@ pub(super) async fn hand_back(
                     printed.push(*hpa);
                     continue;
                 }
-                let suffix = if mode.dry_run {
-                    " (server dry run)"
-                } else {
-                    ""
-                };
+                let suffix = mode.suffix();
                 match server.create(&hpa, mode.dry_run).await {
                     Ok(()) => {
                         writeln!(out, "horizontalpodautoscaler.autoscaling/{} created{suffix}", hpa.name_any())?;
@@ -182,11 +209,7 @@ pub(super) async fn hand_back(
     if let Some(format) = mode.print {
         output::write(&as_list(printed), format, out)?;
     }
-    if faults.is_empty() {
-        Ok(())
-    } else {
-        Err(CliError::Several(faults))
-    }
+    CliError::unless_empty(faults).map(|()| true)
 }
 
 /// The action for a ScaledObject.
@@ -212,10 +235,13 @@ async fn next_action(
             "is being deleted; no HPA is created".to_owned(),
         ));
     }
-    let key = (
-        object.namespace().unwrap_or_default(),
-        target_name(&convert::target(object)),
-    );
+    if object.is_metrics_only() {
+        return Ok(Action::Skip(
+            "only serves metrics; no HPA is created, and HPAs that read them still need Neap"
+                .to_owned(),
+        ));
+    }
+    let key = hpa::target_key(object, &convert::target(object));
     if let Some(existing) = hpas.get(&key).and_then(|hpas| hpas.first()) {
         let name = existing.name_any();
         if is_handed_back(existing) {
@@ -271,9 +297,5 @@ pub(super) async fn take_back(
             )),
         }
     }
-    if faults.is_empty() {
-        Ok(())
-    } else {
-        Err(CliError::Several(faults))
-    }
+    CliError::unless_empty(faults)
 }

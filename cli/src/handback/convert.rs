@@ -11,8 +11,6 @@ use neap_api::{Pause, ScaleTrigger, ScaledObject, keys};
 use neap_triggers::{ResourceTarget, Target, TriggerConfig, TriggerContext};
 use neap_units::Quantity;
 
-/// Label of all HPAs that `neap handback` created.
-pub(super) const HANDED_BACK: &str = "neap.dev/handed-back";
 /// Annotation with the time of creation.
 const HANDED_BACK_AT: &str = "neap.dev/handed-back-at";
 /// CPU target of an HPA without other metrics. It equals the default of the API server, but is set explicitly.
@@ -109,7 +107,7 @@ pub(super) fn plan(object: &ScaledObject, current: i32, at: jiff::Timestamp) -> 
             labels: Some(
                 [
                     ("app.kubernetes.io/managed-by", "neap"),
-                    (HANDED_BACK, "true"),
+                    (keys::HANDED_BACK, "true"),
                     (keys::SCALED_OBJECT_NAME, &object.name_any()),
                 ]
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -283,7 +281,7 @@ mod tests {
         assert_eq!(notes, Vec::<String>::new());
         assert_eq!(hpa["metadata"]["name"], "keda-hpa-web");
         assert!(hpa["metadata"]["ownerReferences"].is_null());
-        assert_eq!(hpa["metadata"]["labels"][HANDED_BACK], "true");
+        assert_eq!(hpa["metadata"]["labels"][keys::HANDED_BACK], "true");
         assert_eq!(
             hpa["spec"],
             json!({

@@ -2,14 +2,16 @@
 //!
 //! `neap handback` works without a coordinator. It reads the ScaledObjects from the API server and creates an
 //! `autoscaling/v2` HPA for each, which kube-controller-manager then runs. A coordinator that starts later detects
-//! that an HPA owns the target, and only observes it.
+//! that an HPA owns the target, and only observes it. Adopted HPAs get their policies back.
 
+mod adopted;
 mod api;
 mod command;
 mod convert;
 
 #[cfg(test)]
+mod adopted_test;
+#[cfg(test)]
 mod api_test;
 
-pub(crate) use api::{list, list_decodable};
 pub(crate) use command::{HandbackArgs, TakebackArgs, handback, takeback};

@@ -9,8 +9,7 @@ use neap_manifest::{Document, ManifestError};
 use serde_json::json;
 
 use crate::error::CliError;
-use crate::handback::list_decodable;
-use crate::inventory::{is_not_served, resource};
+use crate::inventory::{is_not_served, list_decodable, resource};
 
 /// What findings have in place of a file.
 const CLUSTER: &str = "cluster";

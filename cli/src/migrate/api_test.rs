@@ -303,6 +303,10 @@ async fn an_hpa_of_a_user_would_lose_its_external_metric() {
     assert_problems(&client, &[]).await;
     let api_service = json!({"metadata": {}, "spec": {"groupPriorityMinimum": 100, "versionPriority": 100,
         "service": {"name": "keda-operator-metrics-apiserver", "namespace": "keda"}}});
+    let mut of_neap = api_service.clone();
+    of_neap["spec"]["service"]["name"] = json!("neap-coordinator");
+    server.get(API_SERVICE, of_neap);
+    assert_problems(&client, &[]).await;
     server.get(API_SERVICE, api_service);
     assert_problems(&client, &[r#"shop/mine reads the external metric "lag""#]).await;
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::from_api;
 use crate::error::CliError;
-use crate::handback::list_decodable;
+use crate::inventory::list_decodable;
 
 /// The definitions of KEDA, in the order in which their objects are recreated: credentials before the objects that refer
 /// to them.

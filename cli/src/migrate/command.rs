@@ -7,7 +7,7 @@ use neap_reporting::answers::{Status, TargetList};
 
 use super::backup::Backup;
 use super::dependencies::dependencies;
-use super::findings::{Findings, message};
+use super::findings::Findings;
 use super::removal::Removal;
 use super::restore::restore;
 use super::scaling;
@@ -139,7 +139,7 @@ pub(super) async fn check(
         }
         Err(error) => findings.problems.push(format!(
             "the triggers cannot be checked without a coordinator that answers: {}",
-            message(&error)
+            error.message()
         )),
     }
     // What was found so far has to be printed, also if the user may not read the rest.
@@ -149,7 +149,7 @@ pub(super) async fn check(
         unchecked,
         mut notes,
     } = findings;
-    problems.extend(removal.as_ref().err().map(message));
+    problems.extend(removal.as_ref().err().map(CliError::message));
     if allow_unchecked {
         notes.extend(unchecked);
     } else {
@@ -183,8 +183,7 @@ async fn check_cluster(
     scaling::check_takeover(client, backup, &coordinators, findings).await?;
     let keda = Keda::find(client).await?;
     if keda.api_service.is_some() {
-        let hpas = scaling::hpas_of_users(client).await?;
-        findings.problems.extend(hpas);
+        scaling::check_hpas_of_users(client, &coordinators, findings).await?;
     }
     let needed = dependencies(client, backup, &coordinators).await?;
     let mut removal = Removal::new(&keda, backup);

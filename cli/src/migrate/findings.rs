@@ -1,7 +1,5 @@
 //! What `neap migrate check` has found.
 
-use crate::error::CliError;
-
 /// The results of the checks.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
@@ -11,10 +9,4 @@ pub(super) struct Findings {
     pub(super) unchecked: Vec<String>,
     /// Triggers that have nothing to measure, with KEDA as with Neap.
     pub(super) notes: Vec<String>,
-}
-
-/// Returns the text of an error as one of several problems.
-pub(super) fn message(error: &CliError) -> String {
-    let text = error.to_string();
-    text.strip_prefix("error: ").unwrap_or(&text).to_owned()
 }

@@ -8,7 +8,6 @@ use kube::{Api, Client, ResourceExt};
 
 use super::backup::Backup;
 use super::dependencies::{DEFINITION, Dependency};
-use super::findings::message;
 use super::installer::{Installer, Parent};
 use super::release::{Release, ReleaseName};
 use crate::cluster::from_api;
@@ -88,7 +87,7 @@ impl Removal {
                     "the Helm release {}/{}: no Secret of type helm.sh/release.v1 found; it is uninstalled already, or Helm stores releases elsewhere (HELM_DRIVER)",
                     name.namespace, name.name
                 )),
-                Err(error) => problems.push(message(&error)),
+                Err(error) => problems.push(error.message()),
             }
         }
         let namespace = self.operator.as_ref().map(|one| one.namespace.as_str());

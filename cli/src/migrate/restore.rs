@@ -11,7 +11,7 @@ use serde_json::json;
 use super::backup::{Backup, definitions_api, resource_of};
 use crate::cluster::from_api;
 use crate::error::CliError;
-use crate::handback::list;
+use crate::inventory::list;
 
 /// Maximum time for the API server to delete a definition, or to serve a new one.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -13,7 +13,7 @@ use super::findings::Findings;
 use super::restore::full_name;
 use crate::cluster::{Right, service_account};
 use crate::error::CliError;
-use crate::inventory::{list_if_served, pod_of, resource, scaled_job_refusal};
+use crate::inventory::{list_if_served, pod_of, resource, scaled_job_refusal, serves_metrics};
 use crate::trigger_values::{NOT_REPORTED, TriggerValues};
 
 /// Checks that the coordinator has a current value for each trigger of each ScaledObject.
@@ -119,29 +119,45 @@ fn scaled_job_problem(object: &DynamicObject, coordinators: &[StatefulSet]) -> O
     (ready["status"] != "True").then(|| format!("it is not ready: {message}"))
 }
 
-/// Returns a problem for each HPA that reads external metrics of KEDA, and that KEDA has not created.
+/// Names each HPA that reads external metrics of KEDA, and that KEDA has not created.
 ///
 /// # Errors
 /// The HPAs cannot be listed.
-pub(super) async fn hpas_of_users(client: &Client) -> Result<Vec<String>, CliError> {
+pub(super) async fn check_hpas_of_users(
+    client: &Client,
+    coordinators: &[StatefulSet],
+    findings: &mut Findings,
+) -> Result<(), CliError> {
     let hpas = resource("autoscaling/v2", "HorizontalPodAutoscaler");
     let hpas: Api<DynamicObject> = Api::all_with(client.clone(), &hpas);
-    let mut problems = Vec::new();
+    let (list, outlook) = match coordinators
+        .iter()
+        .any(|one| serves_metrics(one, "external"))
+    {
+        true => (
+            &mut findings.unchecked,
+            "Neap serves it only once KEDA's APIService is deleted",
+        ),
+        false => (
+            &mut findings.problems,
+            "Neap serves none; set externalMetrics.enabled, or replace it by a ScaledObject",
+        ),
+    };
     for hpa in list_if_served(&hpas, None).await? {
         let mut owners = hpa.owner_references().iter();
         let mut metrics = elements(&hpa.data["spec"]["metrics"]);
         if !owners.any(|owner| owner.kind == "ScaledObject")
             && let Some(metric) = metrics.find(|metric| metric["type"] == "External")
         {
-            problems.push(format!(
-                "HorizontalPodAutoscaler {}/{} reads the external metric {} from KEDA, and Neap serves none; replace it by a ScaledObject",
+            list.push(format!(
+                "HorizontalPodAutoscaler {}/{} reads the external metric {} from KEDA, and {outlook}",
                 hpa.namespace().unwrap_or_default(),
                 hpa.name_any(),
                 metric["external"]["metric"]["name"]
             ));
         }
     }
-    Ok(problems)
+    Ok(())
 }
 
 fn elements(array: &Value) -> impl Iterator<Item = &Value> {

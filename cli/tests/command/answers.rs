@@ -1,6 +1,8 @@
 //! Output of the commands for given answers of a coordinator: observed targets, followers and errors. The coordinator
 //! is a fake; `asking.rs` uses a real one.
 
+mod hpas;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};

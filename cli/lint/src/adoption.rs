@@ -1,0 +1,130 @@
+//! Whether an HPA is scaled by exactly one of the HPA controller and Neap.
+//!
+//! An HPA without the annotation asks nothing of Neap, so it gets only hints here.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use neap_api::keys::{ADOPT, HANDED_BACK};
+use neap_api::{ScaledObject, TargetKind};
+use neap_engine::hpa_spec::{Adoption, HpaSpec, ObjectReference, SelectPolicies};
+use neap_manifest::Document;
+use neap_triggers::lint::meant;
+
+use crate::finding::Severity::{self, Error, Hint, Warning};
+use crate::finding::{Findings, INVALID};
+use crate::neighbours::{Coverage, Neighbours, Place, Role};
+
+const NEVER_SCALES: &str = "never-scales";
+
+pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut Findings<'_>) {
+    let document = findings.document;
+    let metadata: ObjectMeta = document.get("metadata").unwrap_or_default();
+    let annotations = metadata.annotations.unwrap_or_default();
+    let adoption = Adoption::of(annotations.get(ADOPT).map(String::as_str), spec);
+    let mut owners = metadata.owner_references.iter().flatten();
+    let is_generated = owners.any(|owner| owner.kind == "ScaledObject")
+        || metadata
+            .labels
+            .unwrap_or_default()
+            .contains_key(HANDED_BACK);
+    let field = annotation_path(ADOPT);
+    match &adoption {
+        Adoption::None if is_generated => return,
+        Adoption::None if spec.select_policies() == SelectPolicies::DISABLED => findings.add(
+            Hint,
+            NEVER_SCALES,
+            "spec.behavior",
+            "selectPolicy is Disabled in both directions, so nothing scales the target",
+            format!("remove that, or let Neap scale it with the annotation {ADOPT}: scaleUp=Max,scaleDown=Max"),
+        ),
+        Adoption::None => {}
+        _ if is_generated => findings.add(Error, INVALID, &field, "this HPA belongs to a ScaledObject, which Neap can scale without it", "remove the annotation"),
+        _ if document.head.api_version == "autoscaling/v1" => findings.add(
+            Error,
+            INVALID,
+            "apiVersion",
+            format!("autoscaling/v1 has no spec.behavior, which {ADOPT} needs"),
+            "use autoscaling/v2, with its fields",
+        ),
+        Adoption::Refused(reason) => findings.add_text(Error, reason),
+        Adoption::Adopted(SelectPolicies::DISABLED) => findings.add(
+            Warning,
+            NEVER_SCALES,
+            &field,
+            "both policies are Disabled, so Neap does not scale the target either",
+            "state the policies that Neap is to use; the default is Max",
+        ),
+        Adoption::Adopted(_) => {}
+    }
+    let at_most = if adoption.is_requested() { Error } else { Hint };
+    for key in annotations.keys().filter(|key| *key != ADOPT) {
+        check_other_annotation(key, at_most, findings);
+    }
+    check_rivals(&spec.scale_target_ref, at_most, neighbours, findings);
+}
+
+fn check_other_annotation(key: &str, at_most: Severity, findings: &mut Findings<'_>) {
+    let Some(("neap.dev" | "autoscaling.keda.sh", name)) = key.split_once('/') else {
+        return;
+    };
+    let remedy = match meant(name, ["adopt"]) {
+        Some(_) => format!("did you mean {ADOPT}?"),
+        None => "remove it, or use a ScaledObject".to_owned(),
+    };
+    findings.add(
+        Warning.min(at_most),
+        "unknown-annotation",
+        &annotation_path(key),
+        "it has no effect on an HPA",
+        remedy,
+    );
+}
+
+/// What follows from other files is only a warning: they may be alternatives.
+fn check_rivals(
+    target: &ObjectReference,
+    at_most: Severity,
+    neighbours: &Neighbours<'_>,
+    findings: &mut Findings<'_>,
+) {
+    let document = findings.document;
+    let is_rival = |other: &Document| {
+        let scales = match other.head.kind.as_str() {
+            "HorizontalPodAutoscaler" => other.head.name() != document.head.name(),
+            // Without an adoption, the findings of the ScaledObject are enough.
+            "ScaledObject" if at_most > Hint => other
+                .parse::<ScaledObject>()
+                .is_ok_and(|object| !object.is_metrics_only() && !object.transfers_hpa_ownership()),
+            _ => false,
+        };
+        let theirs = other.get::<ObjectReference>("spec.scaleTargetRef");
+        scales && theirs.is_some_and(|theirs| group_and_kind(&theirs) == group_and_kind(target))
+    };
+    let [file, folder, anywhere] = Place::all_of(document);
+    let wider = document.head.namespace().map_or(folder, |_| anywhere);
+    let is_cluster = neighbours.coverage == Coverage::Cluster;
+    for (place, severity) in [
+        (file, Error),
+        (wider, if is_cluster { Error } else { Warning }),
+    ] {
+        let others = neighbours.beside(document, place, Role::Scales(target.name.as_str().into()));
+        if let Some(rival) = others.iter().find(|other| is_rival(other)) {
+            let (kind, name) = (&rival.head.kind, rival.head.name());
+            return findings.add(
+                severity.min(at_most),
+                "shared-target",
+                "spec.scaleTargetRef.name",
+                format!("the {kind} {name:.253} has the same target"),
+                "keep one of them, with the metrics of both",
+            );
+        }
+    }
+}
+
+fn group_and_kind(target: &ObjectReference) -> (String, String) {
+    let TargetKind { group, kind, .. } = TargetKind::parse(&target.api_version, &target.kind);
+    (group, kind)
+}
+
+fn annotation_path(key: &str) -> String {
+    format!("metadata.annotations[{key:.317}]")
+}

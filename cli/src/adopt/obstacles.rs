@@ -1,0 +1,126 @@
+//! Finds why Neap could not scale an HPA. After its adoption, nothing would.
+
+use std::collections::BTreeMap;
+
+use kube::ResourceExt;
+use neap_api::keys::ADOPT;
+use neap_cluster::ScalingPauses;
+use neap_reporting::answers::{Status, TargetList, TargetSummary};
+use serde::de::DeserializeOwned;
+
+use crate::cluster::{
+    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope,
+};
+use crate::error::CliError;
+use crate::hpa::{self, Hpa, HpasByTarget};
+use crate::trigger_values::TriggerValues;
+
+/// Returns an obstacle that the HPAs themselves show.
+pub(super) fn in_objects(hpa: &Hpa, all: &HpasByTarget) -> Option<String> {
+    if let Some(creator) = hpa::creator(hpa) {
+        return Some(format!(
+            "{creator} has created it for a ScaledObject, which Neap can scale without an HPA"
+        ));
+    }
+    if hpa.metadata.deletion_timestamp.is_some() {
+        return Some("it is being deleted".to_owned());
+    }
+    let of_target = all.get(&hpa::target_key(hpa, &hpa.spec.scale_target_ref));
+    let mut names = of_target.into_iter().flatten().map(ResourceExt::name_any);
+    if let Some(other) = names.find(|name| *name != hpa.name_any()) {
+        return Some(format!("the HPA {other:?} has the same target"));
+    }
+    let inactive = hpa::condition(hpa, "ScalingActive", "False")?;
+    let is_ambiguous = inactive.reason.as_deref() == Some("AmbiguousSelector");
+    is_ambiguous.then(|| "another HPA selects the same pods (AmbiguousSelector)".to_owned())
+}
+
+/// What the leader reports.
+pub(super) struct LeaderView {
+    pub(super) hpas: TargetList,
+    pub(super) scaled_objects: Vec<TargetSummary>,
+    pub(super) pauses: Vec<String>,
+}
+
+impl LeaderView {
+    /// # Errors
+    /// No leader answers, or it is too old.
+    pub(super) async fn read(
+        scope: &Scope,
+        flags: &CoordinatorFlags,
+        cluster: &ClusterFlags,
+    ) -> Result<Self, CliError> {
+        let leader = Coordinator::find(ReplicaChoice::Leader, flags, cluster).await?;
+        let hpas = scope.list(&leader).await?;
+        let status: Option<Status> = if_allowed(&leader, "/api/v1/status", "pauses").await?;
+        if status
+            .as_ref()
+            .is_some_and(|status| status.leader.is_none())
+        {
+            return Err(CliError::client("the coordinator has no leader"));
+        }
+        let path = scope.list_path(ScalerKind::ScaledObject)?;
+        let targets: Option<TargetList> = if_allowed(&leader, &path, "ScaledObjects").await?;
+        Ok(Self {
+            hpas,
+            scaled_objects: targets.map(|list| list.targets).unwrap_or_default(),
+            pauses: status.unwrap_or_default().pauses,
+        })
+    }
+
+    pub(super) fn obstacle(&self, hpa: &Hpa) -> Option<String> {
+        let (namespace, name) = (hpa.namespace().unwrap_or_default(), hpa.name_any());
+        let mut reported = self.hpas.targets.iter();
+        let Some(own) = reported.find(|one| one.namespace == namespace && one.name == name) else {
+            return Some(hpa::NOT_REPORTED.to_owned());
+        };
+        if let Some(pause) = self.pause(&namespace) {
+            return Some(pause.clone());
+        }
+        let rival = self.scaled_objects.iter().find(|other| {
+            other.namespace == namespace
+                && (&other.target_kind, &other.target_name) == (&own.target_kind, &own.target_name)
+                && matches!(other.owner_kind.as_deref(), Some("neap" | "keda"))
+        });
+        if let Some(rival) = rival {
+            return Some(format!(
+                "the ScaledObject {:?} scales the same target",
+                rival.name
+            ));
+        }
+        // The edit removes the fault of a half-made adoption.
+        let mut own = own.clone();
+        own.fault
+            .take_if(|fault| fault.contains(ADOPT) && fault.contains("selectPolicy"));
+        match TriggerValues::of(&own, self.hpas.as_of.as_ref()) {
+            TriggerValues::NoPods(_) => None,
+            values => Some(format!("Neap cannot scale it: {}", values.reason()?)),
+        }
+    }
+
+    /// The status has pauses only as sentences, each with its reason in brackets at the end.
+    fn pause(&self, namespace: &str) -> Option<&String> {
+        let places = [ScalingPauses::ALL_NAMESPACES, namespace];
+        let places = places.map(|place| (place.to_owned(), String::new()));
+        let relevant = ScalingPauses::new(BTreeMap::from(places));
+        self.pauses.iter().find(|pause| {
+            let start = pause.split(" (").next();
+            relevant.iter().any(|sentence| start == Some(&**sentence))
+        })
+    }
+}
+
+/// A token for one namespace may not read everything. Its user should not need `--force`, and lose the other checks.
+async fn if_allowed<T: DeserializeOwned>(
+    leader: &Coordinator,
+    path: &str,
+    what: &str,
+) -> Result<Option<T>, CliError> {
+    match leader.get(path).await {
+        Err(CliError::Server { reason, message }) if reason == "Forbidden" => {
+            eprintln!("Warning: {what} are not checked: {message}");
+            Ok(None)
+        }
+        answer => answer,
+    }
+}

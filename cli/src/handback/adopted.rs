@@ -1,0 +1,142 @@
+//! Gives adopted HPAs back to the HPA controller.
+
+use std::io::Write;
+
+use kube::{Client, ResourceExt};
+use neap_engine::SelectPolicy;
+use neap_engine::hpa_spec::SelectPolicies;
+
+use super::api::ApiClient;
+use crate::cluster::{ScalerKind, Scope};
+use crate::error::CliError;
+use crate::hpa::{self, Edit, Hpa, Mode, full_name};
+
+const NOTHING_TO_RESTORE: &str = "selectPolicy is Disabled in both directions, so nothing scales it, and there is no annotation neap.dev/adopt with the policies to restore; set them in spec.behavior, where the default is Max";
+
+/// Reverses the adoptions in `scope`, and returns whether there are any. Continues with the others if one fails.
+pub(super) async fn hand_back(
+    client: &Client,
+    scope: &Scope,
+    mode: Mode,
+    out: &mut dyn Write,
+) -> Result<bool, CliError> {
+    let hpas = select(client, scope).await?;
+    if mode.print.is_some() && scope.named_kind.is_none() {
+        // The output is a list for kubectl apply, which must not get patches.
+        for name in hpas.iter().map(full_name) {
+            eprintln!("Warning: {name}: this adopted HPA is not printed; add --hpas for its patch");
+        }
+        return Ok(!hpas.is_empty());
+    }
+    let mut server = ApiClient::new(client.clone());
+    let (mut faults, mut patches, mut has_edited) = (Vec::new(), Vec::new(), false);
+    for hpa in &hpas {
+        let (label, name) = (full_name(hpa), ScalerKind::Hpa.qualified(&hpa.name_any()));
+        let policies = match policies_to_restore(hpa) {
+            Ok(policies) => policies,
+            Err(fault) => {
+                faults.push(format!("{label}: {fault}"));
+                continue;
+            }
+        };
+        let edit = Edit::HandBack(policies);
+        if mode.print.is_some() {
+            patches.push(edit.patch(hpa));
+            if may_be_stranded(hpa, policies) {
+                eprintln!("Warning: {label}: {}", advice_at_zero(hpa));
+            }
+            continue;
+        }
+        if !hpa::has_annotation(hpa) {
+            writeln!(out, "{name} unchanged")?;
+            continue;
+        }
+        if let Err(error) = edit.apply(client, hpa, mode).await {
+            faults.push(format!("{label}: {}", error.message()));
+            continue;
+        }
+        has_edited = true;
+        // After the edit, or a running Neap would scale the target down again.
+        let woken = match may_be_stranded(hpa, policies) {
+            true => server.wake(hpa, mode).await,
+            false => Ok(false),
+        };
+        writeln!(out, "{name} handed back{}", mode.suffix())?;
+        match woken {
+            Ok(true) => writeln!(out, "{} scaled from 0 to 1{}", target(hpa), mode.suffix())?,
+            Ok(false) => warn_if_inactive(hpa),
+            Err(error) => faults.push(format!(
+                "{label}: {}; {}",
+                error.message(),
+                advice_at_zero(hpa)
+            )),
+        }
+    }
+    if let Some(format) = mode.print {
+        hpa::write_patches(&patches, format, out)?;
+    }
+    if has_edited {
+        eprintln!(
+            "Warning: if an adoption is in Git or in a chart, remove it there too, or the next sync puts it back"
+        );
+    }
+    CliError::unless_empty(faults).map(|()| !hpas.is_empty())
+}
+
+/// Returns the HPAs that are named, or else those with the annotation.
+async fn select(client: &Client, scope: &Scope) -> Result<Vec<Hpa>, CliError> {
+    let mut hpas = hpa::in_scope(client, scope).await?;
+    let is_other = |hpa: &mut Hpa| scope.names.is_empty() && !hpa::has_annotation(&*hpa);
+    for other in hpas.extract_if(.., is_other) {
+        // Only a warning, because it may have been stopped on purpose.
+        if hpa::policies(&other) == SelectPolicies::DISABLED && hpa::creator(&other).is_none() {
+            eprintln!("Warning: {}: {NOTHING_TO_RESTORE}", full_name(&other));
+        }
+    }
+    Ok(hpas)
+}
+
+fn policies_to_restore(hpa: &Hpa) -> Result<SelectPolicies, String> {
+    let in_spec = hpa::policies(hpa);
+    let is_disabled = in_spec == SelectPolicies::DISABLED;
+    match hpa::annotated_policies(hpa)? {
+        Some(annotated) if is_disabled || annotated == in_spec => Ok(annotated),
+        Some(annotated) => Err(hpa::disagreement(hpa, annotated)),
+        None if is_disabled => Err(NOTHING_TO_RESTORE.to_owned()),
+        None => Ok(in_spec),
+    }
+}
+
+/// Whether Neap may have scaled the target to zero, and would have scaled it up again. The controller takes zero for
+/// "switched off", unless its own condition shows that it has scaled the target there.
+fn may_be_stranded(hpa: &Hpa, policies: SelectPolicies) -> bool {
+    hpa.spec.min_replicas == Some(0)
+        && hpa::policies(hpa) == SelectPolicies::DISABLED
+        && ![policies.up, policies.down].contains(&SelectPolicy::Disabled)
+        && hpa::condition(hpa, "ScaledToZero", "True").is_none()
+}
+
+fn advice_at_zero(hpa: &Hpa) -> String {
+    format!(
+        "if Neap has left the target at zero, the HPA controller keeps it there; then run kubectl scale {} -n {} --current-replicas=0 --replicas=1",
+        target(hpa),
+        hpa.namespace().unwrap_or_default()
+    )
+}
+
+/// The controller reads the metrics of an adopted HPA too. So its condition shows if they have ended with Neap.
+fn warn_if_inactive(hpa: &Hpa) {
+    if let Some(inactive) = hpa::condition(hpa, "ScalingActive", "False") {
+        let (name, why) = (
+            full_name(hpa),
+            inactive.message.as_deref().unwrap_or_default(),
+        );
+        eprintln!("Warning: {name}: the HPA controller reports that it cannot scale it: {why:?}");
+    }
+}
+
+fn target(hpa: &Hpa) -> String {
+    let target = &hpa.spec.scale_target_ref;
+    let text = format!("{}/{}", target.kind.to_lowercase(), target.name);
+    text.escape_debug().to_string()
+}

@@ -1,0 +1,136 @@
+//! Tests of `neap handback` for adopted HPAs, against a fake API server without KEDA's definitions.
+
+use http::Method;
+use kube::Client;
+use serde_json::{Value, json};
+
+use super::command::hand_back;
+use crate::cluster::Scope;
+use crate::hpa::Mode;
+use crate::hpa::fake::{BOTH_MAX, adopted, edits, hpa, outline, scope, serve};
+use crate::output::Structured;
+
+const SCALE: &str = "/apis/apps/v1/namespaces/shop/deployments/web/scale";
+const SCALED_OBJECTS: &str = "/apis/keda.sh/v1alpha1/namespaces/shop/scaledobjects";
+const DONE: &str = "horizontalpodautoscaler.autoscaling/web handed back\n";
+
+/// Returns the output, followed by the errors.
+async fn run(client: &Client, scope: Scope, mode: Mode) -> String {
+    let (mut out, now) = (Vec::new(), jiff::Timestamp::UNIX_EPOCH);
+    let result = hand_back(client.clone(), &scope, mode, now, &mut out).await;
+    let error = result.err().map(|error| error.to_string());
+    String::from_utf8(out).unwrap() + &error.unwrap_or_default()
+}
+
+async fn run_all(client: &Client) -> String {
+    run(client, scope(&[], false), Mode::default()).await
+}
+
+#[tokio::test]
+async fn the_policies_of_the_annotation_are_restored() {
+    for (scope, lists) in [
+        (scope(&[], false), 1),
+        (scope(&[], true), 0),
+        (scope(&["hpa/web"], false), 0),
+    ] {
+        let web = hpa(
+            "web",
+            Some("scaleUp=Min,scaleDown=Disabled"),
+            ["Disabled"; 2],
+        );
+        let (server, client) = serve(&[hpa("stopped", None, ["Disabled"; 2]), web]);
+        assert_eq!(run(&client, scope, Mode::default()).await, DONE);
+        assert_eq!(edits(&server), json!([[null, "Min", "Disabled"]]));
+        assert_eq!(server.count(SCALED_OBJECTS), lists);
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_guessed_and_the_others_are_handed_back() {
+    for (annotation, in_spec, expected) in [
+        (
+            Some("true"),
+            ["Disabled"; 2],
+            "kubectl annotate hpa odd -n shop",
+        ),
+        (
+            Some(BOTH_MAX),
+            ["Max", "Disabled"],
+            "shop/odd: its adoption is half made",
+        ),
+        (None, ["Disabled"; 2], "shop/odd: selectPolicy is Disabled"),
+        (None, ["Max"; 2], "odd unchanged"),
+    ] {
+        let (server, client) = serve(&[hpa("odd", annotation, in_spec), adopted("web")]);
+        let text = run(&client, scope(&["odd", "web"], true), Mode::default()).await;
+        assert!(text.contains(expected) && text.contains(DONE), "{text}");
+        assert_eq!(edits(&server), json!([[null, "Max", "Max"]]));
+    }
+}
+
+#[tokio::test]
+async fn only_a_target_that_neap_may_have_left_at_zero_is_woken() {
+    for (min, replicas, by_controller, is_woken) in [
+        (0, 0, "False", true),
+        (0, 0, "True", false),
+        (0, 3, "False", false),
+        (1, 0, "False", false),
+    ] {
+        let mut web = adopted("web");
+        web["spec"]["minReplicas"] = json!(min);
+        web["status"] = json!({"conditions": [{"type": "ScaledToZero", "status": by_controller}]});
+        let (server, client) = serve(&[web]);
+        let scale = json!({"metadata": {"resourceVersion": "7"}, "spec": {"replicas": replicas}});
+        server.get(SCALE, scale.clone());
+        server.handle(Method::PATCH, SCALE, move |_| {
+            (200, Vec::new(), scale.clone())
+        });
+        let text = run_all(&client).await;
+        if !is_woken {
+            assert_eq!((&*text, server.all(&Method::PATCH).len()), (DONE, 1));
+            continue;
+        }
+        assert_eq!(text, format!("{DONE}deployment/web scaled from 0 to 1\n"));
+        let expected = json!({"metadata": {"resourceVersion": "7"}, "spec": {"replicas": 1}});
+        assert_eq!(server.all(&Method::PATCH)[1].body, expected);
+
+        let dry_run = Mode {
+            dry_run: true,
+            print: None,
+        };
+        run(&client, scope(&[], true), dry_run).await;
+        assert!(server.last(SCALE).query.contains("dryRun=All"));
+
+        server.fail(SCALE, 403);
+        let text = run_all(&client).await;
+        assert!(
+            text.contains("kubectl scale deployment/web -n shop"),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn patches_are_not_mixed_into_the_list_of_new_hpas() {
+    let (server, client) = serve(&[adopted("web")]);
+    let mode = Mode {
+        dry_run: false,
+        print: Some(Structured::Json),
+    };
+    assert_eq!(run(&client, scope(&[], false), mode).await, "");
+    let patch: Value = serde_json::from_str(&run(&client, scope(&[], true), mode).await).unwrap();
+    assert_eq!(outline(&patch), json!([null, "Max", "Max"]));
+    assert_eq!(edits(&server), json!([]));
+}
+
+#[tokio::test]
+async fn a_metrics_only_object_gets_no_hpa_and_conflicts_with_none() {
+    let (server, client) = serve(&[adopted("web")]);
+    let objects = ["web", "other"].map(|name| {
+        json!({"metadata": {"namespace": "shop", "name": name, "annotations": {"neap.dev/metrics-only": "true"}},
+            "spec": {"scaleTargetRef": {"name": name}, "triggers": []}})
+    });
+    server.get(SCALED_OBJECTS, json!({"metadata": {}, "items": objects}));
+    assert_eq!(run_all(&client).await, DONE);
+    assert!(server.all(&Method::POST).is_empty());
+}
