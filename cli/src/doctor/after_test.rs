@@ -467,7 +467,7 @@ async fn the_leader_has_to_scale_each_adopted_hpa() {
 #[tokio::test]
 async fn the_optional_metrics_apis_have_to_answer_and_are_not_keda() {
     for kind in ["custom", "external"] {
-        let (cluster, id) = (FakeCluster::installed(), format!("{kind}-metrics-api"));
+        let (cluster, id) = (FakeCluster::installed(), format!("{kind}-metrics"));
         let register = |service: &str| {
             let path = format!(
                 "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.{kind}.metrics.k8s.io"

@@ -152,8 +152,8 @@ async fn add_served_metrics(
     report: &mut Report,
 ) {
     for (id, kind) in [
-        ("custom-metrics-api", "custom"),
-        ("external-metrics-api", "external"),
+        ("custom-metrics", "custom"),
+        ("external-metrics", "external"),
     ] {
         let check = served_metrics::check(api, kind, values, installed_in);
         report.add(id, Box::pin(check).await);
