@@ -93,7 +93,7 @@ pub(crate) struct ScenarioArgs {
     pub(crate) replicas: Option<i32>,
 
     /// When to evaluate: on events as the coordinator, at the rows of the load, or at an interval as the HPA
-    /// controller; default: events for a ScaledObject, 15s for an HPA
+    /// controller; default: events for a ScaledObject or an adopted HPA, 15s for another HPA
     #[arg(long, value_name = "events|rows|DURATION")]
     pub(crate) pace: Option<PaceArg>,
 

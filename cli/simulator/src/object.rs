@@ -1,11 +1,13 @@
 //! Converts the manifest of a ScaledObject or HPA to a spec for the engine.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_api::{Extensions, ScaledObject};
-use neap_decider::{CompiledSpec, ReplicaSchedule};
+use neap_api::{Extensions, ScaledObject, keys};
+use neap_decider::{ADAPTER_INTERVAL, CompiledSpec, HPA_CPU_WINDOW, ReplicaSchedule};
+use neap_engine::hpa_spec::Adoption;
 use neap_engine::hpa_validation::validate_hpa;
 use neap_engine::{MetricSpec, ScalingSpec, Settings, TriggerSpec, ZeroHandling};
 use neap_lint::{Coverage, Finding, Neighbours, Severity, offline};
@@ -195,6 +197,7 @@ fn scaled_object(
             | Source::Spool(_)
             | Source::Workload(_)
             | Source::Requests(_)
+            | Source::Adapter
             | Source::Invalid(_) => InputKind::Value,
         });
     }
@@ -241,7 +244,6 @@ fn request_parameters(settings: &metadata::Settings) -> Vec<(String, String)> {
 fn hpa(document: &Document, args: &ScenarioArgs) -> Result<SimulatedObject, CliError> {
     let spec =
         neap_lint::hpa_spec(document).map_err(|error| CliError::client(error.to_string()))?;
-    let pace = args.pace.unwrap_or(PaceArg::Every(HPA_SYNC_PERIOD));
     let faults = validate_hpa(&spec, false);
     if !faults.is_empty() {
         return Err(CliError::Several(
@@ -252,18 +254,38 @@ fn hpa(document: &Document, args: &ScenarioArgs) -> Result<SimulatedObject, CliE
         ));
     }
     let namespace = document.head.namespace().unwrap_or("default");
+    let annotations: BTreeMap<String, String> =
+        document.get("metadata.annotations").unwrap_or_default();
+    let adoption = Adoption::of(annotations.get(keys::ADOPT).map(String::as_str), &spec);
+    let (spec, pace, interval, window) = match adoption {
+        Adoption::None => (
+            spec,
+            PaceArg::Every(HPA_SYNC_PERIOD),
+            HPA_SYNC_PERIOD,
+            METRICS_SERVER_WINDOW,
+        ),
+        Adoption::Adopted(policies) => (
+            spec.with_select_policies(policies),
+            PaceArg::Events,
+            ADAPTER_INTERVAL,
+            HPA_CPU_WINDOW,
+        ),
+        Adoption::Refused(reason) => {
+            return Err(CliError::client(document.error(reason).to_string()));
+        }
+    };
+    let pace = args.pace.unwrap_or(pace);
     let spec = spec.to_scaling_spec(namespace, ZeroHandling::Disabled, settings(pace));
     check_requests(&spec, args)
         .map_err(|fault| CliError::client(document.error(fault).to_string()))?;
     let input_kinds = spec.triggers.iter().map(|trigger| match trigger.metric {
-        MetricSpec::Resource { .. } | MetricSpec::Pods { .. } => {
-            InputKind::PerPod(METRICS_SERVER_WINDOW)
-        }
+        MetricSpec::Resource { .. } => InputKind::PerPod(window),
+        MetricSpec::Pods { .. } => InputKind::PerPod(METRICS_SERVER_WINDOW),
         MetricSpec::Object { .. } | MetricSpec::External { .. } => InputKind::Value,
     });
     Ok(SimulatedObject {
         label: label(document),
-        pace: pace.pace(HPA_SYNC_PERIOD),
+        pace: pace.pace(interval),
         warnings: warnings(document, &Neighbours::new([], Coverage::Excerpt)),
         schedule: ReplicaSchedule::default(),
         input_kinds: input_kinds.collect(),

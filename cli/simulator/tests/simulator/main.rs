@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // clippy does not treat helper functions as tests
 
+mod adopted_hpas;
 mod command;
 mod pod_metrics;
 mod prometheus;
