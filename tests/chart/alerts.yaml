@@ -30,8 +30,6 @@ tests:
       - {series: 'kube_horizontalpodautoscaler_status_desired_replicas{job="neap", instance="a", horizontalpodautoscaler="keda-hpa-web"}', values: '9x200'}
       - {series: 'kube_horizontalpodautoscaler_spec_max_replicas{job="neap", instance="a", horizontalpodautoscaler="keda-hpa-web"}', values: '10x200'}
       - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="web"}', values: '1x200'}
-      # The controller still scales an HPA that has only the annotation.
-      - {series: 'neap_adoption_refused{job="neap", instance="a", namespace="shop", hpa="annotated"}', values: '1x200'}
       # Metrics of a follower, which it still has from its time as the leader, must not cause an alert.
       - {series: 'neap_targets_contested{job="neap", instance="b"}', values: '1x200'}
       - {series: 'neap_nodes_silent{job="neap", instance="b"}', values: '5x200'}
@@ -53,6 +51,7 @@ tests:
       - {eval_time: 25m45s, alertname: NeapDeletionBlocked}
       - {eval_time: 40m, alertname: NeapAdoptedHpaNotScaled}
       - {eval_time: 40m, alertname: NeapAdoptedHpaFailing}
+      - {eval_time: 40m, alertname: NeapAdoptionRefused}
   - name: one replica alone is a quorum
     interval: 15s
     input_series:
@@ -240,6 +239,7 @@ tests:
       - {series: 'neap_adopted_hpa{job="neap", instance="b", namespace="shop", hpa="web"}', values: '1x200'}
       - {series: 'neap_adoption_refused{job="neap", instance="a", namespace="shop", hpa="web"}', values: '1x200'}
       - {series: 'neap_adopted_hpa{job="neap", instance="a", namespace="shop", hpa="cart"}', values: '1x200'}
+      - {series: 'neap_adoption_refused{job="neap", instance="a", namespace="shop", hpa="annotated"}', values: '1x200'}
       - {series: 'neap_adopted_hpa_failing{job="neap", instance="a", namespace="shop", hpa="cart"}', values: '1x200'}
     alert_rule_test:
       - eval_time: 3m
@@ -255,9 +255,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, hpa: cart}
             exp_annotations:
-              summary: Neap cannot read the target or a metric of an adopted HPA
-              description: shop/cart is not scaled down, and scales up only on metrics that work.
+              summary: Neap cannot read a metric of an adopted HPA, or scale its target
+              description: shop/cart is not scaled down, and may not be scaled up.
               runbook: docs/runbook.md#neapadoptedhpafailing
+      - eval_time: 6m
+        alertname: NeapAdoptionRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, hpa: annotated}
+            exp_annotations:
+              summary: The adoption of an HPA is incomplete
+              description: Neap does not scale shop/annotated, and the HPA controller may be disabled in one direction.
+              runbook: docs/runbook.md#neapadoptionrefused
   - name: adopted HPAs are named for as long as every coordinator is dead
     interval: 1m
     input_series:

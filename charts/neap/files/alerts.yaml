@@ -141,6 +141,17 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Neap cannot read the target or a metric of an adopted HPA
-          description: '{{ $labels.namespace }}/{{ $labels.hpa }} is not scaled down, and scales up only on metrics that work.'
+          summary: Neap cannot read a metric of an adopted HPA, or scale its target
+          description: '{{ $labels.namespace }}/{{ $labels.hpa }} is not scaled down, and may not be scaled up.'
           runbook: docs/runbook.md#neapadoptedhpafailing
+      - alert: NeapAdoptionRefused
+        expr: >-
+          max by (namespace, hpa) (neap_adoption_refused and on (job, instance) neap_leader == 1)
+          unless hpa:neap_adopted_hpa:last
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The adoption of an HPA is incomplete
+          description: 'Neap does not scale {{ $labels.namespace }}/{{ $labels.hpa }}, and the HPA controller may be disabled in one direction.'
+          runbook: docs/runbook.md#neapadoptionrefused
