@@ -60,4 +60,4 @@ install_as_readme() {
 
 # upgrade ARGUMENTS: changes the release, as docs/install.md does.
 upgrade() { as_user "helm upgrade neap oci://\$REGISTRY/charts/neap --namespace neap --reset-then-reuse-values --wait $*"; }
-add_tour_values() { check "an upgrade turns on the features of the tour" upgrade --version "$version" --values "'$neap_root/tests/tour/values.yaml'"; }
+add_tour_values() { check "an upgrade turns on the features of the tour" upgrade --version "$version" --values "'$neap_root/tests/tour/values.yaml'" "$@"; }

@@ -2,6 +2,7 @@
 
 mod answers;
 mod faults;
+mod hpa;
 mod main_path;
 mod manifests;
 mod ownership;

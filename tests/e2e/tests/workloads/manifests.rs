@@ -12,7 +12,7 @@ use serde_json::json;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn manifest(name: &str) -> Result<PathBuf> {
+pub(crate) fn manifest(name: &str) -> Result<PathBuf> {
     let folder = std::env::var_os("NEAP_MANIFESTS").context("NEAP_MANIFESTS is not set")?;
     let path = PathBuf::from(folder).join(name);
     ensure!(path.is_file(), "{} does not exist", path.display());

@@ -1,0 +1,8 @@
+//! Plain HPAs, with the real HPA controller and metrics-server. Each module with tests is a part of `tests/run hpa`.
+
+mod adopted;
+mod app;
+mod commands;
+mod outages;
+mod served;
+mod speed;
