@@ -9,18 +9,24 @@ use neap_engine::replica_calculator::total;
 use neap_units::clock::BootTime;
 use neap_units::{MilliValue, PodUid};
 
-use super::api_usage::{INTERVAL, MAX_ANSWER_AGE, Read};
+use super::api_usage::{INTERVAL, MAX_ANSWER_AGE, MAX_BACKOFF, Read};
 use super::pods::PodView;
 
 /// Time from an answer until the next read, for an adopted HPA. Others are read as often as by the controller.
 pub const ADAPTER_INTERVAL: Duration = Duration::from_secs(5);
+/// Failures double that time up to this one. It is short, because Neap's own server fails for the first 15 s of a rate.
+const MAX_ADOPTED_BACKOFF: Duration = Duration::from_secs(15);
+/// The value of an adopted HPA is outdated after this time.
+const MAX_ADOPTED_AGE: Duration = Duration::from_secs(40);
 
 /// One `Pods`, `Object` or `External` metric.
 #[derive(Debug)]
 pub(super) struct AdapterMetric {
     pub(super) query: Arc<MetricQuery>,
     pub(super) read: Read,
-    /// The result of the last read, and its time. As in the HPA, a failure replaces the former values.
+    /// The delay after the last read.
+    delay: Duration,
+    /// The result of the last read, and when it is outdated. As in the HPA, a failure replaces the former values.
     answer: Option<(Result<AdapterValue, String>, BootTime)>,
 }
 
@@ -36,6 +42,7 @@ impl AdapterMetric {
         Self {
             query,
             read: Read::NotBefore(now),
+            delay: Duration::ZERO,
             answer: None,
         }
     }
@@ -48,20 +55,26 @@ impl AdapterMetric {
         is_adopted: bool,
         now: BootTime,
     ) {
-        let interval = if is_adopted {
-            ADAPTER_INTERVAL
+        let (interval, max_backoff, max_age) = if is_adopted {
+            (ADAPTER_INTERVAL, MAX_ADOPTED_BACKOFF, MAX_ADOPTED_AGE)
         } else {
-            INTERVAL
+            (INTERVAL, MAX_BACKOFF, MAX_ANSWER_AGE)
         };
-        self.read = Read::NotBefore(now + interval);
-        self.answer = Some((result.and_then(|items| self.value_of(&items, pods)), now));
+        self.delay = if result.is_ok() {
+            interval
+        } else {
+            (2 * self.delay.max(interval)).min(max_backoff)
+        };
+        self.read = Read::NotBefore(now + self.delay);
+        let value = result.and_then(|items| self.value_of(&items, pods));
+        self.answer = Some((value, now + max_age));
     }
 
     /// Returns the current value, or why there is none. `None` before the first answer.
     pub(super) fn value(&self, now: BootTime) -> Option<Result<&AdapterValue, &str>> {
         Some(match self.answer.as_ref()? {
             (Err(error), _) => Err(error.as_str()),
-            (Ok(_), at) if now >= *at + MAX_ANSWER_AGE => {
+            (Ok(_), outdated_at) if now >= *outdated_at => {
                 Err("the last answer of the adapter is outdated: too many reads wait for it")
             }
             (Ok(value), _) => Ok(value),
@@ -72,9 +85,7 @@ impl AdapterMetric {
     pub(super) fn next_change(&self, now: BootTime) -> Option<BootTime> {
         match self.read {
             Read::NotBefore(at) => Some(at),
-            Read::Queued | Read::Running => {
-                Some(self.answer.as_ref()?.1 + MAX_ANSWER_AGE).filter(|at| *at > now)
-            }
+            Read::Queued | Read::Running => Some(self.answer.as_ref()?.1).filter(|at| *at > now),
         }
     }
 
@@ -104,6 +115,39 @@ impl AdapterMetric {
                 let values: Vec<_> = items.iter().map(|item| item.value).collect();
                 Ok(AdapterValue::Total(total(&values)))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_delay_the_next_read_and_values_expire() {
+        let now = BootTime::default();
+        let query = Arc::new(MetricQuery {
+            name: "jobs".to_owned(),
+            selector: String::new(),
+            subject: MetricSubject::External,
+        });
+        for (is_adopted, delays, max_age) in
+            [(true, [10, 15, 15, 5], 40), (false, [30, 60, 60, 15], 55)]
+        {
+            let mut metric = AdapterMetric::new(query.clone(), now);
+            let item = MetricItem {
+                object: "".into(),
+                value: MilliValue::new(1),
+            };
+            let down = || Err("down".to_owned());
+            let waits = [down(), down(), down(), Ok(vec![item])].map(|result| {
+                metric.receive(result, &[], is_adopted, now);
+                metric.next_change(now).unwrap().since(now).as_secs()
+            });
+            assert_eq!(waits, delays);
+            let counts_at =
+                |age| matches!(metric.value(now + Duration::from_secs(age)), Some(Ok(_)));
+            assert!(counts_at(max_age - 1) && !counts_at(max_age));
         }
     }
 }

@@ -53,14 +53,26 @@ impl Target {
         self.conflicts = ConflictDetector::default();
         // The controller's recommendations are unknown, and may have been higher than Neap's.
         self.state.clear_history();
+        // An adopted HPA must not keep the queue and the backoff of an observed one.
+        self.forget_metrics_apis();
     }
 
-    /// Takes over whether the controller has scaled the target to zero. Its condition says nothing of Neap's changes.
+    /// Takes over whether the controller has scaled the target to zero, unless Neap knows better.
     pub(super) fn follow_controller(&mut self) {
-        if let Some(hpa) = &self.hpa
-            && (self.is_observed() || self.state.scaled_to_zero().is_none())
-        {
-            self.state.set_scaled_to_zero(hpa.scaled_to_zero);
+        if self.is_observed() || self.state.scaled_to_zero().is_none() {
+            self.infer_scaled_to_zero();
+        }
+    }
+
+    /// With `minReplicas: 0`, takes a zero of unknown origin for an autoscaler's: an outage is worse than a needless start.
+    ///
+    /// The controller's condition says nothing of Neap's changes, and does not exist before Kubernetes 1.36. The last
+    /// writer does not tell either, because the cache keeps the one before Neap.
+    pub(super) fn infer_scaled_to_zero(&mut self) {
+        if let (Some(hpa), Some(scale)) = (&self.hpa, &self.scale) {
+            let may_be_idle = hpa.spec.min_replicas == Some(0) && scale.replicas == 0;
+            self.state
+                .set_scaled_to_zero(hpa.scaled_to_zero || may_be_idle);
         }
     }
 

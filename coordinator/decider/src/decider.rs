@@ -48,7 +48,7 @@ use super::{cleanup, usage_reads};
 const USAGE_INTERVAL: Duration = Duration::from_millis(500);
 /// The same for the metrics that pods expose.
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(100);
-/// From this number of targets on, these times are twice as long.
+/// From this number of targets on, these times are twice as long. Observed HPAs do not count.
 const MANY_TARGETS: usize = 5_000;
 /// Sleep time when nothing is scheduled.
 const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
@@ -149,6 +149,7 @@ impl Decider {
             if self.context.cache_synced {
                 self.remove_orphaned_records();
                 self.evaluate_due_targets().await;
+                self.evaluate_observed_hpas().await;
             }
         }
         // Closes the channel first: a task that waits for space in it would never end.
@@ -185,6 +186,7 @@ impl Decider {
         }
         let next_evaluation = self.context.schedule.next_due().unwrap_or(idle_until);
         next_evaluation
+            .min(self.context.schedule.next_observed().unwrap_or(idle_until))
             .min(self.committer.due_at(&self.context))
             // Without a lease, nothing can be evaluated or committed.
             .max(self.next_lease_check)
@@ -234,7 +236,8 @@ impl Decider {
     }
 
     fn on_signal_changes(&mut self) {
-        let factor = if self.targets.len() < MANY_TARGETS {
+        let observed = self.context.schedule.observed_count();
+        let factor = if self.targets.len() < MANY_TARGETS + observed {
             1
         } else {
             2
@@ -334,6 +337,28 @@ impl Decider {
             self.commit_and_write(writes, &term, now).await;
         } else {
             self.postpone(&writes, now);
+        }
+    }
+
+    /// Evaluates one batch of observed HPAs. No write follows from that.
+    async fn evaluate_observed_hpas(&mut self) {
+        let now = self.context.parts.clock.boottime();
+        if self
+            .context
+            .schedule
+            .next_observed()
+            .is_none_or(|at| at > now)
+        {
+            return;
+        }
+        // The task of a write that was just sent may be waiting for this thread.
+        tokio::task::yield_now().await;
+        let Some(term) = self.context.term.filter(|term| self.holds_lease(term)) else {
+            return;
+        };
+        let now = self.context.parts.clock.boottime();
+        for key in self.context.schedule.take_observed(now) {
+            self.evaluate_target(&key, &term, now);
         }
     }
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{ClusterCache, Owner};
+use neap_cluster::ClusterCache;
 use neap_engine::{Condition, Evaluation, Observation, SelectorError};
 use neap_reporting::{DecisionLog, Verdict};
 use neap_units::clock::BootTime;
-use neap_units::{ObjectKey, PodUid, Timestamp};
+use neap_units::{ObjectKey, Timestamp};
 
 use super::commit::Committer;
 use super::context::{Context, LeaderTerm};
@@ -102,9 +102,22 @@ impl Evaluator {
             let ready = limits_only::while_pending(target, now, &mut context.schedule)?;
             evaluate_limits(target, ready, term, now, context)?
         } else {
-            let (evaluation, unmeasured) = self.evaluate_triggers(target, term, now, context)?;
-            self.usage_reads
-                .follow_unmeasured_pods(key, unmeasured, now, targets, context);
+            let (evaluation, readings) = self.evaluate_triggers(target, term, now, context)?;
+            self.serve_values(
+                targets.get(key)?,
+                &readings,
+                &evaluation,
+                now,
+                targets,
+                context,
+            );
+            self.usage_reads.follow_unmeasured_pods(
+                key,
+                readings.unmeasured_pods,
+                now,
+                targets,
+                context,
+            );
             self.usage_reads
                 .follow_adapter_metrics(key, now, targets, context);
             evaluation
@@ -118,15 +131,14 @@ impl Evaluator {
         Some(PlannedWrite { removal, ..write })
     }
 
-    /// Decides by the current readings, and schedules the next evaluation in case no input changes before. Also returns the
-    /// pods that no agent measures.
+    /// Decides by the current readings, and schedules the next evaluation in case no input changes before.
     fn evaluate_triggers(
         &self,
         target: &mut Target,
         term: &LeaderTerm,
         now: BootTime,
         context: &mut Context,
-    ) -> Option<(Evaluation, Vec<PodUid>)> {
+    ) -> Option<(Evaluation, CollectedReadings)> {
         let parts = &context.parts;
         if target.update_polling_intervals(&parts.settings.polling) {
             parts.poller.set(&target.key, target.polls.clone());
@@ -157,9 +169,7 @@ impl Evaluator {
             .record_evaluation(parts.clock.boottime().since(started));
 
         let (key, evaluation) = (&target.key, decision.evaluation);
-        served_values::publish(target, &readings, &evaluation, context);
-        // Served values have to fail when their objects become outdated, and no event reports that.
-        if outdated.is_some() || target.owner == Owner::MetricsOnly {
+        if outdated.is_some() {
             context
                 .schedule
                 .schedule_by(key, now + OUTDATED_RECHECK_INTERVAL);
@@ -192,7 +202,36 @@ impl Evaluator {
             target.activity.update(servers, &evaluation);
         }
         target.pods_without_agent = readings.pods_without_agent;
-        Some((evaluation, readings.unmeasured_pods))
+        Some((evaluation, readings))
+    }
+
+    /// Publishes the values for HPAs. What would keep Neap from scaling down makes them fail.
+    fn serve_values(
+        &mut self,
+        target: &Target,
+        readings: &CollectedReadings,
+        evaluation: &Evaluation,
+        now: BootTime,
+        targets: &TargetSet,
+        context: &mut Context,
+    ) {
+        if !served_values::is_served(target, context) {
+            return;
+        }
+        // No event reports that objects become outdated, or that other targets become inactive too.
+        context
+            .schedule
+            .schedule_by(&target.key, now + OUTDATED_RECHECK_INTERVAL);
+        if let Some(reason) = why_outdated(target, &context.parts.cache, now) {
+            return served_values::fail(target, &reason, context);
+        }
+        let (sources, decided_at) = (&mut self.source_activity, evaluation.explanation.at);
+        let is_lost = |server: &str| {
+            sources.refresh(targets.activities(), now);
+            !target.object.allows_mass_scale_down()
+                && sources.is_lost(server, &target.key.namespace, &target.activity, decided_at)
+        };
+        served_values::publish(target, readings, evaluation, is_lost, context);
     }
 
     /// Returns a reason if the target would be scaled down because a metrics server seems to have lost its data.
@@ -210,12 +249,7 @@ impl Evaluator {
         if !target.owner.is_neap() || target.object.allows_mass_scale_down() {
             return None;
         }
-        // Others are not evaluated.
-        let evaluated = targets
-            .iter()
-            .filter(|target| target.compiled().is_some() && target.scale.is_some());
-        let activities = evaluated.map(|target| (&target.key.namespace, &target.activity));
-        self.source_activity.refresh(activities, now);
+        self.source_activity.refresh(targets.activities(), now);
         let decided_at = evaluation.explanation.at;
         let lost = self
             .source_activity
@@ -274,11 +308,7 @@ impl Evaluator {
             log.record_fault(&target.key, problem);
         }
         target.state = evaluation.state_without_write().clone();
-        // After a pause, also a new leader continues with the state that was observed during it.
-        if restraints.is_owned
-            || matches!(target.owner, Owner::Paused { .. })
-            || target.hpa.is_some()
-        {
+        if target.needs_record() {
             committer.add_if_changed(target, term.clock.at(now));
         }
         None

@@ -1,21 +1,111 @@
 //! When each target is evaluated next.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
 
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
-/// A priority queue with one due time per target.
+/// Maximum number of observed HPAs for which another target may have to wait.
+const OBSERVED_BATCH: usize = 16;
+/// The next batch waits this long for each evaluation. So the more HPAs are due, the less often each has its turn.
+const OBSERVED_SPACING: Duration = Duration::from_millis(2);
+
+/// The due times of all targets. Observed HPAs have a queue of their own with a limited rate, so that they do not delay
+/// scaling.
 #[derive(Debug, Default)]
 pub(super) struct EvaluationSchedule {
+    regular: Queue,
+    observed: Queue,
+    /// All observed HPAs, scheduled or not.
+    observed_keys: HashSet<ObjectKey>,
+    next_observed_batch: BootTime,
+}
+
+impl EvaluationSchedule {
+    /// Chooses the queue of a target. It keeps its due time.
+    pub(super) fn set_observed(&mut self, key: &ObjectKey, is_observed: bool) {
+        let due = if is_observed {
+            self.observed_keys.insert(key.clone());
+            self.regular.remove(key)
+        } else {
+            self.observed_keys.remove(key);
+            self.observed.remove(key)
+        };
+        if let Some(at) = due {
+            self.schedule_by(key, at);
+        }
+    }
+
+    pub(super) fn observed_count(&self) -> usize {
+        self.observed_keys.len()
+    }
+
+    /// Schedules the target at `at`, unless it is due earlier.
+    pub(super) fn schedule_by(&mut self, key: &ObjectKey, at: BootTime) {
+        if self.observed_keys.contains(key) {
+            self.observed.schedule_by(key, at);
+        } else {
+            self.regular.schedule_by(key, at);
+        }
+    }
+
+    /// If the target is an observed HPA, schedules it before the others.
+    pub(super) fn prefer_observed(&mut self, key: &ObjectKey) {
+        if self.observed_keys.contains(key) {
+            self.observed.schedule_by(key, BootTime::default());
+        }
+    }
+
+    /// Forgets the target.
+    pub(super) fn remove(&mut self, key: &ObjectKey) {
+        self.regular.remove(key);
+        self.observed.remove(key);
+        self.observed_keys.remove(key);
+    }
+
+    /// Removes all due times.
+    pub(super) fn clear(&mut self) {
+        self.regular = Queue::default();
+        self.observed = Queue::default();
+    }
+
+    /// Returns the earliest due time, without observed HPAs.
+    pub(super) fn next_due(&self) -> Option<BootTime> {
+        self.regular.next_due()
+    }
+
+    /// Removes and returns the targets that are due at `now`, without observed HPAs.
+    pub(super) fn take_due(&mut self, now: BootTime) -> Vec<ObjectKey> {
+        self.regular.take_due(now, usize::MAX)
+    }
+
+    /// Returns when the next batch of observed HPAs is due.
+    pub(super) fn next_observed(&self) -> Option<BootTime> {
+        Some(self.observed.next_due()?.max(self.next_observed_batch))
+    }
+
+    /// Removes and returns that batch, if it is due.
+    pub(super) fn take_observed(&mut self, now: BootTime) -> Vec<ObjectKey> {
+        if now < self.next_observed_batch {
+            return Vec::new();
+        }
+        let batch = self.observed.take_due(now, OBSERVED_BATCH);
+        self.next_observed_batch = batch.iter().fold(now, |at, _| at + OBSERVED_SPACING);
+        batch
+    }
+}
+
+/// A priority queue with one due time per target.
+#[derive(Debug, Default)]
+struct Queue {
     due_times: HashMap<ObjectKey, BootTime>,
     /// The same entries, ordered by time.
     queue: BTreeSet<(BootTime, ObjectKey)>,
 }
 
-impl EvaluationSchedule {
-    /// Schedules the target at `at`, unless it is due earlier.
-    pub(super) fn schedule_by(&mut self, key: &ObjectKey, at: BootTime) {
+impl Queue {
+    fn schedule_by(&mut self, key: &ObjectKey, at: BootTime) {
         match self.due_times.get_mut(key) {
             Some(due) if *due <= at => return,
             Some(due) => {
@@ -29,28 +119,21 @@ impl EvaluationSchedule {
         self.queue.insert((at, key.clone()));
     }
 
-    /// Removes the target from the schedule.
-    pub(super) fn remove(&mut self, key: &ObjectKey) {
-        if let Some((key, due)) = self.due_times.remove_entry(key) {
-            self.queue.remove(&(due, key));
-        }
+    fn remove(&mut self, key: &ObjectKey) -> Option<BootTime> {
+        let (key, due) = self.due_times.remove_entry(key)?;
+        self.queue.remove(&(due, key));
+        Some(due)
     }
 
-    /// Removes all targets.
-    pub(super) fn clear(&mut self) {
-        self.due_times.clear();
-        self.queue.clear();
-    }
-
-    /// Returns the earliest due time.
-    pub(super) fn next_due(&self) -> Option<BootTime> {
+    fn next_due(&self) -> Option<BootTime> {
         self.queue.first().map(|(at, _)| *at)
     }
 
-    /// Removes and returns the targets that are due at `now`, in the order of their due times.
-    pub(super) fn take_due(&mut self, now: BootTime) -> Vec<ObjectKey> {
+    /// Removes and returns at most `limit` targets, in the order of their due times.
+    fn take_due(&mut self, now: BootTime, limit: usize) -> Vec<ObjectKey> {
         let mut due = Vec::new();
-        while self.next_due().is_some_and(|at| at <= now)
+        while due.len() < limit
+            && self.next_due().is_some_and(|at| at <= now)
             && let Some((_, key)) = self.queue.pop_first()
         {
             self.due_times.remove(&key);
@@ -88,12 +171,39 @@ mod tests {
     }
 
     #[test]
+    fn observed_hpas_take_turns_apart_from_other_targets() {
+        let mut schedule = EvaluationSchedule::default();
+        let hpas: Vec<_> = (100..200).map(|n| key(&n.to_string())).collect();
+        for hpa in &hpas {
+            schedule.set_observed(hpa, true);
+            schedule.schedule_by(hpa, at(10));
+        }
+        schedule.set_observed(&hpas[99], false);
+        assert_eq!(schedule.take_due(at(20)), hpas[99..], "it was adopted");
+        assert_eq!(schedule.take_observed(at(20)), hpas[..16]);
+
+        schedule.schedule_by(&hpas[0], at(20));
+        schedule.prefer_observed(&hpas[50]);
+        assert_eq!(schedule.take_observed(at(32_019)), []);
+        assert_eq!(schedule.next_observed(), Some(at(32_020)));
+        let batch = schedule.take_observed(at(32_020));
+        assert_eq!((&batch[0], &batch[1..]), (&hpas[50], &hpas[16..31]));
+
+        schedule.remove(&hpas[0]);
+        schedule.clear();
+        assert_eq!(
+            (schedule.observed_count(), schedule.next_observed()),
+            (98, None)
+        );
+    }
+
+    #[test]
     fn rescheduling_a_target_does_not_grow_the_queue() {
         let mut schedule = EvaluationSchedule::default();
         for n in (0..100_000).rev() {
             schedule.schedule_by(&key("a"), at(n));
         }
-        assert_eq!(schedule.queue.len(), 1);
+        assert_eq!(schedule.regular.queue.len(), 1);
         assert_eq!(schedule.take_due(at(0)), [key("a")]);
     }
 }

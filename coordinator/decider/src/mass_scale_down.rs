@@ -121,13 +121,23 @@ impl SourceActivity {
         target: &'a TargetActivity,
         now: Timestamp,
     ) -> Option<&'a str> {
-        let mut servers = target.0.iter();
-        let lost = servers.find(|(server, activity)| {
+        let mut servers = target.0.keys().map(|server| &**server);
+        servers.find(|server| self.is_lost(server, namespace, target, now))
+    }
+
+    /// Returns whether `server` is such a server.
+    pub(super) fn is_lost(
+        &self,
+        server: &str,
+        namespace: &str,
+        target: &TargetActivity,
+        now: Timestamp,
+    ) -> bool {
+        target.0.get(server).is_some_and(|activity| {
             !activity.is_active
                 && now.since(activity.last_active) < MAX_HOLD
                 && self.has_lost_data(server, namespace, activity.last_active)
-        });
-        lost.map(|(server, _)| &**server)
+        })
     }
 
     /// Returns whether an unusual share of the targets of `server` became inactive together with one in `namespace` that was

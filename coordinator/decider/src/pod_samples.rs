@@ -94,10 +94,14 @@ impl PodSamples {
         self.count == 0
     }
 
+    fn expect_covered_at(&mut self, at: BootTime) {
+        self.next_covered_at = self.next_covered_at.into_iter().chain([at]).min();
+    }
+
     fn push(&mut self, pod: &PodView, state: SampleState, sources: &ReadingSources<'_>) {
         self.current_pods += u32::from(pod.info.is_active());
         if let SampleState::CoveredAt(at) = state {
-            self.next_covered_at = self.next_covered_at.into_iter().chain([at]).min();
+            self.expect_covered_at(at);
         }
         let SampleState::Available(sample) = state else {
             self.per_pod.push(None);
@@ -223,13 +227,15 @@ pub(super) fn collect_pod_samples(
                 is_from_api |= sample.is_some();
                 state = sample.map_or(state, SampleState::Available);
             }
-            if matches!(state, SampleState::Available(_))
-                && let Some(end) = warm_up_end(compiled, &triggers[*index].source, pod)
-                && end > sources.now
-            {
-                state = SampleState::CoveredAt(end);
-            }
             let samples = &mut collected.per_trigger[*index];
+            if let SampleState::Available(sample) = &mut state
+                && let Some(end) = warm_up_end(compiled, &triggers[*index].source, pod)
+                && end > sample.at.min(sources.now)
+            {
+                // The window then starts before the pod was ready, so the engine counts it as unready.
+                sample.window = sample.window.max(RESOURCE_WINDOW);
+                samples.expect_covered_at(end);
+            }
             samples.lacks_agent |= lacks_agent;
             samples.push(pod, state, sources);
         }

@@ -49,14 +49,15 @@ pub(super) fn on_polled(
     let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
     let defaults = &context.parts.settings.polling;
     let interval = compiled.regular_interval(defaults, &compiled.triggers[trigger], replicas);
+    // A new leader, or a new query: the query or its predecessor has returned data if it activated the target. An HPA
+    // also scales on values that do not activate.
+    let may_have_had_data = target.state.last_active().is_some() || compiled.is_metrics_only;
     let mut reading = PolledReading {
         at: result.at,
         outdated_at: result.at + context.parts.poller.max_reading_age(interval),
         interval,
-        // A new leader, or a new query: the query or its predecessor has returned data if it activated the target.
-        had_data: former.map_or(target.state.last_active().is_some(), |former| {
-            former.had_data
-        }),
+        had_data: former.map_or(may_have_had_data, |former| former.had_data),
+        was_at_lowest: former.is_some_and(|former| former.was_at_lowest),
         missing_until: former.and_then(|former| former.missing_until),
         result: result.reading.map_err(|error| error.to_string()),
     };
@@ -67,7 +68,8 @@ pub(super) fn on_polled(
         }
         // An incomplete result does not show that the data is gone, so it must not use up the window.
         Ok(values) if reading.had_data && values.incomplete.is_none() => {
-            reading.missing_until = missing_until(target, &compiled.spec, reading.at);
+            reading.missing_until = Some(missing_until(&compiled.spec, reading.at));
+            reading.was_at_lowest = is_at_lowest(target, &compiled.spec);
             reading.had_data = false;
         }
         Ok(_) | Err(_) => {}
@@ -78,10 +80,8 @@ pub(super) fn on_polled(
     context.schedule_evaluation(target);
 }
 
-/// Returns until when a trigger has no value whose query returns no data since `at`: for one stabilization window.
-/// `None` if the target cannot be scaled down anyway, so that users are not warned when a query returns no data
-/// because the target was scaled to zero.
-fn missing_until(target: &Target, spec: &ScalingSpec, at: BootTime) -> Option<BootTime> {
+/// Whether the target cannot be scaled down.
+fn is_at_lowest(target: &Target, spec: &ScalingSpec) -> bool {
     let lowest = spec.idle_replicas.unwrap_or(spec.min_replicas);
     let scale = target.scale.as_ref();
     // The limits of an HPA that reads the value are unknown.
@@ -90,10 +90,12 @@ fn missing_until(target: &Target, spec: &ScalingSpec, at: BootTime) -> Option<Bo
     } else {
         lowest
     };
-    if scale.is_some_and(|scale| scale.replicas <= lowest) {
-        return None;
-    }
+    scale.is_some_and(|scale| scale.replicas <= lowest)
+}
+
+/// Returns until when a trigger has no value whose query returns no data since `at`: for one stabilization window.
+fn missing_until(spec: &ScalingSpec, at: BootTime) -> BootTime {
     let behavior = spec.behavior.as_ref();
     let window = behavior.and_then(|behavior| behavior.scale_down.stabilization_window);
-    Some(at + window.unwrap_or(spec.settings.downscale_stabilization))
+    at + window.unwrap_or(spec.settings.downscale_stabilization)
 }

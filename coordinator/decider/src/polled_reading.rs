@@ -22,11 +22,19 @@ pub(super) struct PolledReading {
     pub(super) had_data: bool,
     /// Until this time, the trigger has no value, because its query returned data before and returns none now.
     pub(super) missing_until: Option<BootTime>,
+    /// Whether the target could not be scaled down when the data ended. Its own decisions then use the 0 at once, so that
+    /// users are not warned when a query returns no data because the target was scaled to zero.
+    pub(super) was_at_lowest: bool,
 }
 
 impl PolledReading {
     /// Whether the query has recently stopped returning data, so that the 0 that replaces it does not count yet.
     pub(super) fn is_missing(&self, now: BootTime) -> bool {
+        !self.was_at_lowest && self.has_lost_data(now)
+    }
+
+    /// The same for an HPA that reads the value. It may scale another workload.
+    pub(super) fn has_lost_data(&self, now: BootTime) -> bool {
         self.missing_until.is_some_and(|until| now < until)
     }
 

@@ -27,6 +27,7 @@ use super::target::Target;
 
 /// Maximum time between two readings of an accept queue with a goal.
 const METER_INTERVAL: Duration = Duration::from_secs(1);
+const LOST_DATA: &str = "the query returned data before and returns none now";
 
 /// The readings of all triggers of a target.
 #[derive(Debug, Default)]
@@ -35,6 +36,8 @@ pub(super) struct CollectedReadings {
     readings: Vec<OwnedReading>,
     /// The positions of the readings that lack a part of the data, with the reasons.
     pub(super) incomplete: Vec<(usize, String)>,
+    /// The same for readings that are enough for this target, but may be too low for an HPA that reads them.
+    doubtful: Vec<(usize, String)>,
     /// When the readings may change although no new signal arrives, for example because a window slides.
     pub(super) recheck_after: Option<Duration>,
     /// The next time at which a `cron` trigger starts or ends.
@@ -89,7 +92,8 @@ impl CollectedReadings {
 
     /// Returns the value at `position`, or why it is missing or may be too low.
     pub(super) fn complete_total(&self, position: usize) -> Result<MilliValue, String> {
-        let incomplete = self.incomplete.iter().find(|(at, _)| *at == position);
+        let mut doubts = self.incomplete.iter().chain(&self.doubtful);
+        let incomplete = doubts.find(|(at, _)| *at == position);
         match (&self.readings[position], incomplete) {
             (OwnedReading::Failed { message, .. }, _) | (_, Some((_, message))) => {
                 Err(message.clone())
@@ -152,6 +156,13 @@ impl CollectedReadings {
     fn mark_next_as_incomplete(&mut self, reason: &str) {
         let message = format!("the result is incomplete, so it cannot scale down: {reason}");
         self.incomplete.push((self.readings.len(), message));
+    }
+
+    fn doubt_next(&mut self, reason: Option<impl ToString>) {
+        if let Some(reason) = reason {
+            self.doubtful
+                .push((self.readings.len(), reason.to_string()));
+        }
     }
 
     fn recheck_within(&mut self, delay: Option<Duration>) {
@@ -330,6 +341,7 @@ pub(super) fn collect_readings(
                 );
                 let metric_target = &trigger.metrics[metric].target;
                 let to_keep = enough_if_partial(metric_target);
+                collected.doubt_next(spool_reading.incompleteness());
                 match spool::count_files(&spool_reading, &source.path, to_keep, interval, now) {
                     Ok(files) => OwnedReading::count(files, None, now),
                     Err(failure) => {
@@ -350,6 +362,7 @@ pub(super) fn collect_readings(
                     if let Some(reason) = polled.incomplete(sources.now) {
                         collected.mark_next_as_incomplete(reason);
                     }
+                    collected.doubt_next(polled.has_lost_data(sources.now).then_some(LOST_DATA));
                     polled_reading(polled, metric, sources)
                 }
                 None => Failure::not_read_yet(now).into(),
@@ -375,6 +388,7 @@ pub(super) fn collect_readings(
                 let metric_target = &trigger.metrics[metric].target;
                 let to_keep = enough_if_partial(metric_target);
                 let request_metric = &source.metrics[metric];
+                collected.doubt_next(reading.incompleteness.as_ref());
                 match http_requests::measure(&reading, request_metric, to_keep, interval, now) {
                     Ok(value) => OwnedReading::Value {
                         values: [value],
@@ -485,9 +499,7 @@ fn polled_reading(
         at,
     };
     match &polled.result {
-        Ok(_) if polled.is_missing(sources.now) => {
-            empty("the query returned data before and returns none now", false)
-        }
+        Ok(_) if polled.is_missing(sources.now) => empty(LOST_DATA, false),
         Ok(reading) => match reading.values.get(metric) {
             Some(value) => OwnedReading::Value {
                 values: [*value],

@@ -1,10 +1,11 @@
 //! Publishes the values of a ScaledObject's triggers for `external.metrics.k8s.io`.
 
 use neap_engine::{Evaluation, MetricSpec};
-use neap_signals::trigger_values::{TriggerValue, TriggerValues};
+use neap_signals::trigger_values::TriggerValue;
 use neap_triggers::Source;
 
 use super::context::Context;
+use super::mass_scale_down::hold_reason;
 use super::readings::CollectedReadings;
 use super::target::Target;
 
@@ -12,13 +13,15 @@ use super::target::Target;
 const COMPOSITE_METRIC: &str = "composite-metric";
 
 /// Publishes the values of an evaluation. An HPA would scale down on one that is too low, so each doubt is an error.
+/// `is_lost` tells whether a metrics server seems to have lost its data.
 pub(super) fn publish(
     target: &Target,
     readings: &CollectedReadings,
     evaluation: &Evaluation,
+    mut is_lost: impl FnMut(&str) -> bool,
     context: &Context,
 ) {
-    let (Some(served), Some(compiled)) = (served(target, context), target.compiled()) else {
+    let Some(compiled) = target.compiled() else {
         return;
     };
     let (mut values, mut first_error) = (Vec::new(), None);
@@ -26,7 +29,13 @@ pub(super) fn publish(
         if !matches!(trigger.metric, MetricSpec::External { .. }) {
             continue;
         }
-        let total = readings.complete_total(position);
+        let mut total = readings.complete_total(position);
+        if total.is_ok()
+            && let Some(Some(server)) = compiled.metrics_servers.get(position)
+            && is_lost(server)
+        {
+            total = Err(hold_reason(server));
+        }
         if let Err(error) = &total {
             first_error.get_or_insert_with(|| format!("{}: {error}", trigger.metric_name));
         }
@@ -47,17 +56,18 @@ pub(super) fn publish(
             total: first_error.map_or(result, Err),
         });
     }
+    let served = context.parts.store.trigger_values();
     served.publish(&target.key, values);
 }
 
 /// Publishes why the target has no values.
 pub(super) fn fail(target: &Target, reason: &str, context: &Context) {
-    if let Some(served) = served(target, context) {
+    if is_served(target, context) {
+        let served = context.parts.store.trigger_values();
         served.fail(&target.key, reason);
     }
 }
 
-fn served<'a>(target: &Target, context: &'a Context) -> Option<&'a TriggerValues> {
-    let values = context.parts.store.trigger_values();
-    (values.is_enabled() && target.hpa.is_none()).then_some(values)
+pub(super) fn is_served(target: &Target, context: &Context) -> bool {
+    context.parts.store.trigger_values().is_enabled() && target.hpa.is_none()
 }

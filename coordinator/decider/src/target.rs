@@ -389,6 +389,9 @@ impl Target {
                 // The windows start from the last write of the HPA controller.
                 self.state.clear_history();
             }
+            if self.adopted_at.is_none() || self.handover_end(now).is_some() {
+                self.infer_scaled_to_zero();
+            }
         }
     }
 
@@ -556,6 +559,18 @@ impl Target {
                 .extend(of_pod);
         }
         requests
+    }
+
+    /// Whether a new leader needs the decision state.
+    pub(super) fn needs_record(&self) -> bool {
+        if self.hpa.is_some() {
+            return !self.is_observed();
+        }
+        // Scaling continues with the state from during a pause. Served values need the last activity to recognise lost data.
+        matches!(
+            self.owner,
+            Owner::Neap | Owner::Paused { .. } | Owner::MetricsOnly
+        )
     }
 
     /// Returns the record to commit, or `None` while the scale is unknown. The record includes the last

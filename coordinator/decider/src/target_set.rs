@@ -2,6 +2,7 @@
 //! or HPA with all that is known of its workload.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use kube_core::ResourceExt;
 use neap_cluster::{ChangeSet, TargetState};
@@ -14,6 +15,7 @@ use super::compilation::Compiler;
 use super::conflict_detector::ConflictDetector;
 use super::context::{Context, LeaderTerm};
 use super::invalid_spec::InvalidSpec;
+use super::mass_scale_down::TargetActivity;
 use super::restoration::restore_decision_state;
 use super::scale_client::MAX_WRITE_TIME;
 use super::scale_writes::report_contested_target;
@@ -59,6 +61,13 @@ impl TargetSet {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Target> {
         self.by_key.values().map(Box::as_ref)
+    }
+
+    /// Returns the namespace and the activity of each target whose triggers are evaluated.
+    pub(super) fn activities(&self) -> impl Iterator<Item = (&Arc<str>, &TargetActivity)> {
+        self.iter()
+            .filter(|target| target.compiled().is_some() && target.scale.is_some())
+            .map(|target| (&target.key.namespace, &target.activity))
     }
 
     #[cfg(test)]
@@ -316,6 +325,9 @@ fn refresh(
     committer: &Committer,
     context: &mut Context,
 ) {
+    context
+        .schedule
+        .set_observed(&target.key, target.is_observed());
     needs_compile |= refresh_workload(target, committer, context);
     needs_compile |= refresh_pods(target, context);
     if needs_compile || target.awaited == Some(Awaited::Listing) {
@@ -353,6 +365,8 @@ fn refresh_workload(target: &mut Target, committer: &Committer, context: &mut Co
             // A follower observes the writes of the leader.
             if replicas_changed && leads {
                 target.on_replicas_changed(now);
+                // A late evaluation would overstate how much sooner Neap wanted this change.
+                context.schedule.prefer_observed(&target.key);
             }
             report_contested_target(target, now, context);
             if is_first && leads {

@@ -1,7 +1,7 @@
 //! Reads `metrics.k8s.io` for the targets whose pods need it, and adapters for the metrics of HPAs. Only the leader does,
 //! because its evaluations start the reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ use super::tasks::{Answer, Lane, TaskResult};
 
 /// Maximum number of concurrent reads in a [`Lane`]. One namespace has at most half of them.
 const USAGE_READ_SLOTS: usize = 16;
+/// The same for observed HPAs. The controller, which scales them, needs the same servers.
+const OBSERVED_READ_SLOTS: usize = 4;
 /// A read keeps its slot at least for this long. That limits the rate if many targets are due at once, as after an election.
 const MIN_SLOT_TIME: Duration = Duration::from_millis(100);
 
@@ -27,8 +29,11 @@ const MIN_SLOT_TIME: Duration = Duration::from_millis(100);
 pub(super) struct UsageReads {
     /// The reads that wait, by namespace.
     lanes: BTreeMap<Lane, FairQueue<Arc<str>, QueuedRead>>,
+    /// The same reads. An edited metric takes the place of its predecessor, so edits do not grow a queue.
+    waiting: BTreeSet<(Lane, QueuedRead)>,
 }
 
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct QueuedRead {
     key: ObjectKey,
     /// The index of the trigger whose adapter is read. `None` for the usage of pods.
@@ -39,6 +44,7 @@ impl UsageReads {
     pub(super) fn new() -> Self {
         Self {
             lanes: BTreeMap::new(),
+            waiting: BTreeSet::new(),
         }
     }
 
@@ -139,17 +145,23 @@ impl UsageReads {
     }
 
     fn push(&mut self, lane: Lane, key: &ObjectKey, trigger: Option<usize>) {
+        let read = QueuedRead {
+            key: key.clone(),
+            trigger,
+        };
+        if !self.waiting.insert((lane, read.clone())) {
+            return;
+        }
+        let slots = if lane.is_observed {
+            OBSERVED_READ_SLOTS
+        } else {
+            USAGE_READ_SLOTS
+        };
         let queue = self
             .lanes
             .entry(lane)
-            .or_insert_with(|| FairQueue::new(USAGE_READ_SLOTS));
-        queue.push(
-            &key.namespace,
-            QueuedRead {
-                key: key.clone(),
-                trigger,
-            },
-        );
+            .or_insert_with(|| FairQueue::new(slots));
+        queue.push(&key.namespace, read);
     }
 
     /// Starts queued reads while there are free slots.
@@ -157,6 +169,7 @@ impl UsageReads {
         let (mut for_usage, mut for_adapters) = (0, 0);
         for (lane, queue) in &mut self.lanes {
             while let Some((namespace, read)) = queue.take_slot() {
+                self.waiting.remove(&(*lane, read.clone()));
                 if start_read(*lane, read, targets, context).is_none() {
                     queue.free_slot(&namespace);
                 }

@@ -127,6 +127,11 @@ async fn cpu_comes_from_the_agents_without_the_warm_up_of_new_pods() {
         coordinator.assert_writes(&[2]).await;
         coordinator.pod("web", 1);
         run(8, [45, 400]).await;
+        let evaluation = format!("{:?}", coordinator.hpa_evaluation());
+        assert!(
+            evaluation.contains("unready: 1, missing: 0"),
+            "{evaluation}"
+        );
         run(15, [45, 45]).await;
         coordinator.assert_writes(&[2]).await;
         run(6, [45, 100]).await;
@@ -293,29 +298,54 @@ async fn a_new_leader_does_not_use_the_window_of_an_earlier_adoption() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn zero_is_left_only_if_neap_or_the_controller_scaled_to_it() {
+async fn zero_is_left_unless_a_user_is_known_to_have_scaled_to_it() {
     let mut hpa = adopted(on_jobs(), BOTH);
     hpa["spec"]["minReplicas"] = json!(0);
+    // As after the loss of the log.
     let (coordinator, adapter) = start(&hpa, 0, &[2]).await;
-    coordinator.run_hpa(20).await;
-    coordinator.hpa_explains("ScalingDisabled").await;
-    coordinator.assert_writes(&[]).await;
-
-    let mut by_controller = hpa.clone();
-    by_controller["status"] = json!({"conditions": [{"type": "ScaledToZero", "status": "True"}]});
-    coordinator.apply_hpa(&by_controller);
     coordinator.assert_writes(&[2]).await;
-    // The controller's condition stays, but this zero is a user's.
     coordinator.run_hpa(2).await;
     coordinator.scale_as_other_client("web", 0);
     coordinator.run_hpa(20).await;
     coordinator.assert_writes(&[2]).await;
+    let coordinator = fail_over(coordinator, &adapter, &hpa, 0).await;
+    coordinator.run_hpa(20).await;
+    coordinator.hpa_explains("ScalingDisabled").await;
 
     coordinator.scale_as_other_client("web", 2);
     adapter.set("jobs", &[0]);
     coordinator.run_hpa(70).await;
-    coordinator.assert_writes(&[2, 0]).await;
+    coordinator.assert_writes(&[0]).await;
     let next = fail_over(coordinator, &adapter, &hpa, 0).await;
     adapter.set("jobs", &[1]);
     next.assert_writes(&[1]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_zero_from_before_the_adoption_is_left_if_the_controller_may_have_scaled_to_it() {
+    for (min, condition, writes) in [(0, "False", &[2][..]), (1, "True", &[2]), (1, "False", &[])] {
+        let mut hpa = on_jobs();
+        hpa["spec"]["minReplicas"] = json!(min);
+        hpa["status"] = json!({"conditions": [{"type": "ScaledToZero", "status": condition}]});
+        let (coordinator, _) = start(&hpa, 2, &[2]).await;
+        coordinator.run_hpa(2).await;
+        coordinator.scale_as_other_client("web", 0);
+        coordinator.apply_hpa(&adopted(hpa, BOTH));
+        coordinator.run_hpa(20).await;
+        coordinator.assert_writes(writes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renaming_metrics_does_not_grow_the_queue_of_a_silent_adapter() {
+    let (coordinator, adapter) = start(&on_jobs(), 2, &[4]).await;
+    coordinator.hpa_wants(4).await;
+    *adapter.hangs.lock().unwrap() = true;
+    // The namespace has two slots, and the first reads keep them.
+    for (edit, waiting) in [8, 10, 10].into_iter().enumerate() {
+        let metrics: Vec<_> = (0..10).map(|n| external(&format!("m{edit}-{n}"))).collect();
+        coordinator.apply_hpa(&hpa("web", &metrics));
+        coordinator.run_hpa(2).await;
+        assert_eq!(coordinator.metrics.adapter_reads_waiting.get(), waiting);
+    }
 }

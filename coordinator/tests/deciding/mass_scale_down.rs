@@ -10,7 +10,7 @@ use axum::response::Json;
 use axum::routing::get;
 use serde_json::{Value, json};
 
-use crate::test_coordinator::TestCoordinator;
+use crate::test_coordinator::{TestCoordinator, key};
 
 const TARGETS: usize = 12;
 
@@ -182,4 +182,40 @@ async fn a_lowered_maximum_and_a_pause_are_not_held() {
     let write = coordinator.advance_until(coordinator.scaler.write(1)).await;
     assert_eq!((write.target.as_str(), write.replicas), ("web1", 1));
     coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_values_of_a_prometheus_that_lost_its_data_are_not_served() {
+    let prometheus = Prometheus::start(5).await;
+    let names = || (0..TARGETS).map(|n| format!("web{n}"));
+    let create = |coordinator: &TestCoordinator, allowed: &str| {
+        coordinator.store.trigger_values().enable();
+        let annotations =
+            json!({"neap.dev/metrics-only": "true", "neap.dev/allow-mass-scale-down": allowed});
+        for name in names() {
+            coordinator.deployment(&name, 5);
+            coordinator.apply(
+                &name,
+                prometheus.spec(),
+                json!({"annotations": annotations}),
+            );
+        }
+    };
+    let all_serve = async |coordinator: &TestCoordinator, text: &str| {
+        let values = coordinator.store.trigger_values();
+        let serves =
+            |name: String| format!("{:?}", values.get(&key(&name), "s0-prometheus")).contains(text);
+        coordinator.until(text, || names().all(serves)).await;
+    };
+    let coordinator = TestCoordinator::start().await;
+    create(&coordinator, "false");
+    all_serve(&coordinator, "Ok").await;
+    prometheus.value.store(0, Ordering::Relaxed);
+    all_serve(&coordinator, "lost its data").await;
+
+    let next = TestCoordinator::start_at(coordinator.stop().await, 1_000, 300).await;
+    create(&next, "false");
+    all_serve(&next, "lost its data").await;
+    create(&next, "true");
+    all_serve(&next, "Ok").await;
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use neap_signals::Spool;
 use serde_json::json;
 
-use crate::test_coordinator::{NS, TestCoordinator};
+use crate::test_coordinator::{NS, TestCoordinator, key};
 
 const PATH: &str = "/var/spool/jobs";
 
@@ -124,6 +124,15 @@ async fn a_silent_agent_prevents_scaling_down_but_not_up() {
     one.set_gauge(on_one, 23);
     let write = coordinator.scaler.write(0);
     assert_eq!(coordinator.advance_until(write).await.replicas, 5);
+
+    // Enough to keep these replicas, but an HPA may have another target value.
+    let values = coordinator.store.trigger_values();
+    values.enable();
+    coordinator.advance(Duration::from_secs(1));
+    one.set_gauge(on_one, 25);
+    coordinator.evaluate("worker").await;
+    let served = values.get(&key("worker"), "s0-node-spool-var-spool-jobs");
+    assert_eq!(served.unwrap_err().to_string(), silent);
     coordinator.stop().await;
 }
 

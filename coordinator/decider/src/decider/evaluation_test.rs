@@ -1,8 +1,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::partial::hpa_info;
 use neap_cluster::testing::FakeSecrets;
 use neap_engine::DecisionState;
+use neap_units::ObjectKey;
 use neap_units::clock::BootClock;
 use serde_json::{Value, json};
 
@@ -122,4 +124,35 @@ async fn the_limits_of_an_invalid_object_leave_its_decision_state_as_it_is() {
         assert_eq!((write.to, &write.evaluation.state), (to, &state));
         assert_eq!(write.evaluation.after_failed_write("refused").state, state);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_observed_hpa_is_not_due_with_other_targets_and_has_no_record() {
+    let mut test = TestDecider::start().await;
+    test.set_leader(1, 1);
+    let hpa = json!({
+        "metadata": {"name": "web", "namespace": "ns", "uid": "hpa", "resourceVersion": "1"},
+        "spec": {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 5},
+    });
+    test.cache
+        .apply_hpa(hpa_info(&serde_json::from_value(hpa).unwrap()).unwrap());
+    test.observe_replicas(9);
+    let (key, now) = (ObjectKey::of_hpa("ns", "web"), test.clock.boottime());
+    let decider = &mut test.decider;
+    assert_eq!(decider.context.schedule.take_due(now), []);
+    assert!(decider.context.schedule.take_observed(now).contains(&key));
+    let term = decider.context.term.unwrap();
+    assert!(decider.evaluate_target(&key, &term, now).is_none());
+    assert!(decider.committer.take_uncommitted().changed.is_empty());
+    let latest = decider.context.parts.decision_log.latest();
+    assert_eq!(
+        latest
+            .get(&key)
+            .unwrap()
+            .evaluation
+            .as_ref()
+            .unwrap()
+            .desired,
+        5
+    );
 }

@@ -1,5 +1,6 @@
 //! Tests that outdated, missing and incomplete readings of event sources do not scale a target down.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::{LogPosition, NodeId, StateMachine};
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::leadership_test::{TestDecider, key};
 use crate::decision_table::Command;
+use crate::target::SpecState;
 
 fn reading(messages: Option<i64>) -> Reading {
     let value = messages.unwrap_or(0);
@@ -80,6 +82,11 @@ impl Queue {
                 return None;
             }
         }
+    }
+
+    fn served(&mut self) -> Option<MilliValue> {
+        let values = self.0.parts().store.trigger_values();
+        values.get(&key(), "s0-prometheus").ok()
     }
 
     fn metrics_without_data(&mut self) -> Vec<String> {
@@ -223,4 +230,39 @@ async fn the_window_for_missing_data_begins_with_a_complete_result() {
     queue.receive(None);
     assert_eq!(queue.metrics_without_data(), ["s0-prometheus"]);
     assert_eq!(queue.run(30), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_data_is_served_as_zero_only_after_one_window() {
+    for is_metrics_only in [false, true] {
+        let mut queue = Queue::start(json!({"minReplicaCount": 3})).await;
+        queue.0.parts().store.trigger_values().enable();
+        if !is_metrics_only {
+            queue.receive(Some(3));
+        } else if let SpecState::Ready(compiled) = &mut queue.0.target().spec {
+            // Like a new leader, it has no earlier reading.
+            Arc::make_mut(compiled).is_metrics_only = true;
+        }
+        for second in 0..=300 {
+            queue.receive(None);
+            assert_eq!(queue.run(1), None);
+            assert_eq!(queue.served(), (second == 300).then(|| MilliValue::new(0)));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_values_of_an_outdated_object_are_not_served() {
+    let mut queue = Queue::start(json!({"pollingInterval": 300})).await;
+    queue.0.parts().store.trigger_values().enable();
+    let now = queue.0.clock.boottime();
+    let _watch = queue
+        .0
+        .cache
+        .add_watch("horizontalpodautoscalers".into(), None, now);
+    queue.receive(Some(3));
+    queue.run(1);
+    assert_eq!(queue.served(), Some(MilliValue::from_units(3)));
+    queue.run(105);
+    assert_eq!(queue.served(), None);
 }
