@@ -206,6 +206,7 @@ impl Controllers<'_> {
             },
             leader_view: service.leader_view.clone(),
             api: self.api(),
+            lookup_api: self.api(),
             identity,
             service: (self.config.namespace.clone(), self.config.service.clone()),
             port,

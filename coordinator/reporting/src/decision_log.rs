@@ -1,5 +1,6 @@
 //! The last decision about each target, kept in memory by the replica that made it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +18,14 @@ use crate::answers::overview::{Health, Kind};
 use crate::answers::{ColdStart, Lead, Sample, TargetDetails, TargetSummary};
 use crate::health;
 use crate::history::{DecisionRow, History, LoggedDecision};
+use crate::hpa_budget::rows_that_fit;
 use crate::lead_meter::LeadMeter;
 use crate::report_replica::TargetRow;
 use crate::trigger_summary::summarize_triggers;
 
 /// Time for which each change is repeated in the reports to other replicas, so that one lost report loses no change.
 const REPEAT_CHANGES_FOR: Duration = Duration::from_secs(10);
-/// Maximum size of the decisions in one report, in bytes. Further decisions are left out.
+/// Maximum size of the decisions about ScaledObjects in one report, in bytes. Further decisions are left out.
 const MAX_REPORT_BYTES: usize = 16 << 20;
 
 /// Records the decisions of this process. Recording is cheap: JSON is rendered on request.
@@ -254,7 +256,7 @@ impl DecisionLog {
         })
     }
 
-    /// Returns the content of a report to other replicas: all targets, and the changes of the last seconds.
+    /// Returns the content of a report to other replicas: the targets, and the changes of the last seconds.
     ///
     /// The reports in the first seconds have all changes, because the other replicas may have just joined.
     pub(crate) fn report(&self) -> (Vec<TargetRow>, Vec<DecisionRow>) {
@@ -268,28 +270,43 @@ impl DecisionLog {
         let mut bytes = 0;
         let mut render_if_room = |key: &ObjectKey, decision: &LoggedDecision| {
             let row = (bytes < MAX_REPORT_BYTES).then(|| decision.to_row(key))??;
-            // That of an HPA is escaped once more, which at most doubles it.
-            bytes += row.decision.len() * if key.is_hpa() { 2 } else { 1 };
+            bytes += row.decision.len();
             (bytes <= MAX_REPORT_BYTES).then_some(row)
         };
-        let mut changes = self.history.own_since(since);
-        let mut entries = Vec::from_iter(self.entries());
-        // HPAs get the room that ScaledObjects leave.
-        changes.sort_by_key(|(key, _)| key.is_hpa());
-        entries.sort_by_key(|(key, _)| key.is_hpa());
+        let changes = self.history.own_since(since).into_iter();
+        let (hpa_changes, changes): (Vec<_>, Vec<_>) = changes.partition(|(key, _)| key.is_hpa());
+        let entries = self.entries().into_iter();
+        let (hpas, entries): (Vec<_>, Vec<_>) = entries.partition(|(key, _)| key.is_hpa());
         let changes = changes
             .into_iter()
             .filter_map(|(key, change)| render_if_room(&key, &change))
+            .chain(hpa_change_rows(hpa_changes))
             .collect();
-        let targets = entries.into_iter().map(|(key, entry)| TargetRow {
-            summary: serde_json::to_string(&entry.summary(&key)).unwrap_or_default(),
-            latest: entry
-                .latest
-                .and_then(|latest| Some(render_if_room(&key, &latest)?.decision)),
-            key,
+        let targets = entries.iter().map(|(key, entry)| {
+            entry.row(key, |latest| Some(render_if_room(key, latest)?.decision))
         });
-        (targets.collect(), changes)
+        (targets.chain(hpa_rows(&hpas)).collect(), changes)
     }
+}
+
+fn hpa_rows(hpas: &[(ObjectKey, TargetEntry)]) -> Vec<TargetRow> {
+    let is_adopted = |entry: &TargetEntry| entry.owner.as_ref().is_some_and(Owner::is_neap);
+    rows_that_fit(hpas, is_adopted, |key, entry| {
+        let row = entry.row(key, |latest| latest.json(key));
+        let bytes = row.summary.len() + row.latest.as_ref().map_or(0, String::len);
+        Some((row, bytes))
+    })
+}
+
+fn hpa_change_rows(mut changes: Vec<(ObjectKey, Arc<LoggedDecision>)>) -> Vec<DecisionRow> {
+    // The older ones are repeats.
+    changes.sort_by_key(|(_, change)| Reverse(change.at));
+    let is_adopted = |change: &Arc<LoggedDecision>| change.is_scaled;
+    rows_that_fit(&changes, is_adopted, |key, change| {
+        let row = change.to_row(key)?;
+        let bytes = row.decision.len();
+        Some((row, bytes))
+    })
 }
 
 impl State {
@@ -328,6 +345,18 @@ impl TargetEntry {
     fn shown_fault(&self) -> Option<String> {
         let panic = || Some(self.latest.as_ref()?.panic()?.to_string());
         self.fault.clone().or_else(panic)
+    }
+
+    fn row(
+        &self,
+        key: &ObjectKey,
+        render: impl FnOnce(&LoggedDecision) -> Option<String>,
+    ) -> TargetRow {
+        TargetRow {
+            key: key.clone(),
+            summary: serde_json::to_string(&self.summary(key)).unwrap_or_default(),
+            latest: self.latest.as_deref().and_then(render),
+        }
     }
 
     fn summary(&self, key: &ObjectKey) -> TargetSummary {

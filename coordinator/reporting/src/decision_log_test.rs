@@ -3,6 +3,7 @@ use neap_units::clock::{BootTime, ManualClock};
 
 use super::*;
 use crate::history::HistoryStore;
+use crate::hpa_budget;
 
 /// Returns a decision on `desired` replicas.
 pub(crate) fn evaluation(desired: i32) -> Evaluation {
@@ -109,4 +110,38 @@ async fn leads_survive_a_restart_and_none_spans_a_break_in_the_leadership() {
         wanted: Some(4),
     };
     assert_eq!(stored.leads(&hpa), [lead]);
+}
+
+#[test]
+fn many_hpas_neither_inflate_the_report_nor_displace_other_targets() {
+    let clock = ManualClock::new(BootTime::from_micros(0), Timestamp::UNIX_EPOCH);
+    let log = DecisionLog::new(Arc::new(clock), Arc::default());
+    for number in 0..5_000 {
+        observe(&log, &ObjectKey::of_hpa("many", &number.to_string()), 1, 2);
+    }
+    let huge = ObjectKey::of_hpa("huge", "web");
+    log.record_fault(&huge, &"x".repeat(hpa_budget::MAX_BYTES - 1_000));
+    let [adopted, modest] = ["many", "modest"].map(|namespace| ObjectKey::of_hpa(namespace, "web"));
+    let object = ObjectKey::new("many", "web");
+    observe(&log, &modest, 1, 2);
+    for key in [&adopted, &object] {
+        log.record(
+            key,
+            &Arc::new(evaluation(2)),
+            &Owner::Neap,
+            true,
+            &Arc::default(),
+        );
+    }
+
+    let (targets, changes) = log.report();
+    for key in [adopted, modest, object] {
+        assert!(targets.iter().any(|row| row.key == key), "{key}");
+        assert!(changes.iter().any(|row| row.key == key), "{key}");
+    }
+    assert!(targets.iter().all(|row| row.key != huge));
+    let bytes = postcard::to_extend(&(targets, changes), Vec::new())
+        .unwrap()
+        .len();
+    assert_eq!(bytes / hpa_budget::MAX_BYTES, 2);
 }

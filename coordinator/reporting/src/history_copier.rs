@@ -31,7 +31,7 @@ impl std::fmt::Debug for HistoryCopier {
 
 impl HistoryCopier {
     /// Returns a task that copies the history, and later the values again whenever reports were missed. From this call
-    /// on, the replica is not ready until it has the values, and the changes from its disk or from the copy.
+    /// on, the replica is not ready until it has the values, and the changes of ScaledObjects from its disk or from the copy.
     pub fn start(self) -> impl Future<Output = ()> {
         let history = self.state.replica.history();
         history.start_copy();
@@ -40,20 +40,21 @@ impl HistoryCopier {
             let state = &self.state;
             state.cache.wait_until_synced().await;
             let addresses = self.other_members().await;
-            let (history, mut targets) = (state.replica.history(), state.cache.target_keys());
-            // If the time is not enough for all, it goes to the ScaledObjects.
-            targets.sort_by_key(|key| key.is_hpa());
+            let (history, targets) = (state.replica.history(), state.cache.target_keys());
             let (clock, values) = (&*state.clock, history.values());
             let reader = Reader::new(&self.token_file, clock);
-            tokio::join!(
+            let copying_values = async {
+                values::copy(values, &addresses, &reader).await;
+                loop {
+                    values.needs_copy.notified().await;
+                    values::copy(values, &self.other_members().await, &reader).await;
+                    clock.sleep_until(clock.boottime() + COPY_INTERVAL).await;
+                }
+            };
+            let ((), ()) = tokio::join!(
                 copy(history, &targets, addresses.clone(), &reader),
-                values::copy(values, &addresses, &reader),
+                copying_values
             );
-            loop {
-                values.needs_copy.notified().await;
-                values::copy(values, &self.other_members().await, &reader).await;
-                clock.sleep_until(clock.boottime() + COPY_INTERVAL).await;
-            }
         }
     }
 

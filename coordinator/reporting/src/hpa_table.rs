@@ -36,6 +36,8 @@ struct Reported {
     uid: String,
     is_adopted: bool,
     is_failing: bool,
+    /// The last write has failed, and one is still needed.
+    cannot_write: bool,
     counts: StatusCounts,
     /// The last warning for each reason. There is a fixed set of reasons.
     warnings: HashMap<String, Warning>,
@@ -103,6 +105,8 @@ impl HpaTable {
         };
         reported.counts = counts;
         reported.is_failing = reported.is_adopted && !problems.is_empty();
+        let needs_write = matches!(&report.verdict, Verdict::Evaluated { evaluation, .. } if evaluation.write.is_some());
+        reported.cannot_write &= reported.is_adopted && report.owner.is_neap() && needs_write;
         for (reason, warning) in &mut reported.warnings {
             let lasts =
                 reason == RESCALE_FAILED || problems.iter().any(|(other, _)| other == reason);
@@ -131,6 +135,9 @@ impl HpaTable {
         let Some((reported, _)) = self.find(&event.regarding) else {
             return false;
         };
+        if event.reason == RESCALED || event.reason == RESCALE_FAILED {
+            reported.cannot_write = event.reason == RESCALE_FAILED;
+        }
         if event.reason == RESCALED
             && let Some(failure) = reported.warnings.get_mut(RESCALE_FAILED)
         {
@@ -166,9 +173,12 @@ impl HpaTable {
         self.hpas.values().for_each(|hpa| counts.add(hpa.counts));
     }
 
-    /// Returns the adopted HPAs whose workload or one of whose metrics cannot be read.
+    /// Returns the adopted HPAs whose workload or one of whose metrics cannot be read, or whose replicas cannot be written.
     pub(super) fn failing(&self) -> Vec<ObjectKey> {
-        let failing = self.hpas.iter().filter(|(_, hpa)| hpa.is_failing);
+        let failing = self
+            .hpas
+            .iter()
+            .filter(|(_, hpa)| hpa.is_failing || hpa.cannot_write);
         failing.map(|(key, _)| key.clone()).collect()
     }
 }

@@ -139,7 +139,11 @@ fn a_failing_metric_is_reported_when_it_returns_and_before_its_event_expires() {
 }
 
 #[test]
-fn retries_of_a_write_share_one_event_and_an_observed_hpa_gets_none() {
+fn failed_writes_count_as_failing_and_share_one_event() {
+    let mut writing = report(None);
+    if let Verdict::Evaluated { evaluation, .. } = &mut writing.verdict {
+        Arc::make_mut(evaluation).write = Some(5);
+    }
     let (mut adopted, mut observed) = (table(POLICIES, "Disabled"), table(None, "Max"));
     for (second, severity, reason, is_written) in [
         (0, EventSeverity::Warning, RESCALE_FAILED, true),
@@ -155,10 +159,13 @@ fn retries_of_a_write_share_one_event_and_an_observed_hpa_gets_none() {
             reason: reason.to_owned(),
             note: String::new(),
         };
-        adopted.update(&report(None));
         assert_eq!(adopted.admit(&event, at(second)), is_written, "{second}");
         assert!(!observed.admit(&event, at(second)));
+        adopted.update(&writing);
+        assert_eq!(adopted.failing().is_empty(), reason == RESCALED);
     }
+    adopted.update(&report(None));
+    assert!(adopted.failing().is_empty(), "no write is needed any more");
 }
 
 #[test]

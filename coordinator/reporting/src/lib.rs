@@ -15,6 +15,7 @@ mod health;
 mod history;
 mod history_copier;
 mod history_relay;
+mod hpa_budget;
 mod hpa_table;
 mod http;
 mod http_access;

@@ -6,7 +6,7 @@ use neap_units::MilliValue;
 use serde_json::{Value, json};
 
 /// An API that Neap can serve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MetricsApi {
     /// `metrics.k8s.io`: CPU and memory.
     Resource,

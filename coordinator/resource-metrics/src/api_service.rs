@@ -3,8 +3,13 @@
 //! The chart has only the APIServices of `metrics.k8s.io`. Applying the others would overwrite those of an installed
 //! adapter, so they are created here if they are absent.
 
-use neap_cluster::{ClusterCache, StatusError};
+use std::collections::HashMap;
+use std::time::Duration;
+
+use neap_cluster::{ClusterCache, KedaPresence, StatusError};
 use neap_kube::KubeStatusWriter;
+use neap_units::clock::{BootTime, Clock};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::api::MetricsApi;
@@ -13,6 +18,10 @@ const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
 const CLUSTER_ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
 /// The port of the chart's Service, whichever the pods have.
 const SERVICE_PORT: u16 = 9444;
+/// Among equal priorities, the API server prefers the newer version.
+const VERSION_PRIORITY: i64 = 100;
+/// Time for which an API stays with an adapter that is gone, because it may be reinstalled. The third check is later.
+const RESERVATION: Duration = Duration::from_secs(150);
 
 /// The APIServices of the APIs that are turned on.
 pub(crate) struct ApiServices<'a> {
@@ -22,6 +31,9 @@ pub(crate) struct ApiServices<'a> {
     pub(crate) service: &'a (String, String),
     /// Is told whether the external metrics really come from Neap.
     pub(crate) cache: &'a ClusterCache,
+    pub(crate) clock: &'a dyn Clock,
+    /// When another adapter last had each API.
+    pub(crate) last_taken: Mutex<HashMap<MetricsApi, BootTime>>,
 }
 
 impl ApiServices<'_> {
@@ -48,28 +60,45 @@ impl ApiServices<'_> {
         }
         let existing = || objects.iter().filter_map(|(_, object)| object.as_ref());
         self.record(api, existing().any(|object| self.is_own(object)));
-        // Clients use only the preferred version, so a further one would take them from the other adapter.
-        let is_taken = existing().any(|object| !self.is_own(object));
+        let others = || existing().filter(|object| !self.is_own(object));
+        let is_free = self.check_free(api, others().next().is_some());
+        // Clients use only the preferred version, which must be the other adapter's. Neap may not delete its own.
+        let priority = others()
+            .filter_map(|object| object["spec"]["versionPriority"].as_i64())
+            .max()
+            .map(|other| (other - 1).clamp(1, VERSION_PRIORITY))
+            .or(is_free.then_some(VERSION_PRIORITY));
         for (version, object) in &objects {
             let path = path(api, version);
             match (object, owner(api)) {
                 (Some(object), Some(owner)) if !self.is_own(object) => {
                     self.leave(&path, object, owner).await?;
                 }
-                (Some(object), _)
-                    if self.is_own(object) && object["spec"]["caBundle"] != *bundle =>
-                {
-                    let patch = json!({"spec": {"caBundle": bundle}});
-                    self.patch(&path, object, patch).await?;
+                (Some(object), owner) if self.is_own(object) => {
+                    // Without an owner, the priority is the chart's.
+                    self.update(&path, object, bundle, owner.and(priority))
+                        .await?;
                 }
-                (None, Some(owner)) if !is_taken => {
-                    self.create(api, version, owner, bundle).await?
-                }
+                (None, Some(owner)) if is_free => self.create(api, version, owner, bundle).await?,
                 (None, None) => return Err(StatusError::NotFound),
                 _ => {}
             }
         }
         Ok(())
+    }
+
+    /// Records whether another adapter has a version of `api` now. Returns whether Neap may take the API.
+    fn check_free(&self, api: MetricsApi, is_taken: bool) -> bool {
+        let is_kedas = api == MetricsApi::External
+            && matches!(self.cache.keda_presence(), KedaPresence::Running { .. });
+        let (now, mut last_taken) = (self.clock.boottime(), self.last_taken.lock());
+        if is_taken {
+            last_taken.insert(api, now);
+        }
+        !is_kedas
+            && last_taken
+                .get(&api)
+                .is_none_or(|at| now.since(*at) >= RESERVATION)
     }
 
     fn is_own(&self, object: &Value) -> bool {
@@ -107,14 +136,33 @@ impl ApiServices<'_> {
                 }],
             },
             "spec": {
-                // Among equal priorities, the API server prefers the newer version.
-                "group": api.group(), "version": version, "groupPriorityMinimum": 100, "versionPriority": 100,
+                "group": api.group(), "version": version, "groupPriorityMinimum": 100, "versionPriority": VERSION_PRIORITY,
                 "service": {"namespace": namespace, "name": name, "port": SERVICE_PORT}, "caBundle": bundle,
             },
         });
         self.client.apply(&path(api, version), object).await?;
         self.record(api, true);
         Ok(())
+    }
+
+    async fn update(
+        &self,
+        path: &str,
+        object: &Value,
+        bundle: &Value,
+        priority: Option<i64>,
+    ) -> Result<(), StatusError> {
+        let (spec, mut patch) = (&object["spec"], Value::Null);
+        if spec["caBundle"] != *bundle {
+            patch["spec"]["caBundle"] = bundle.clone();
+        }
+        if let Some(priority) = priority.filter(|priority| spec["versionPriority"] != *priority) {
+            patch["spec"]["versionPriority"] = priority.into();
+        }
+        if patch.is_null() {
+            return Ok(());
+        }
+        self.patch(path, object, patch).await
     }
 
     /// An APIService that another adapter has applied over Neap's must not be deleted with Neap.

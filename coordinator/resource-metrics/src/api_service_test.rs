@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use axum::http::Method;
 use neap_fakes::ApiServer;
-use neap_units::clock::SystemClock;
+use neap_units::clock::{ManualClock, SystemClock};
 
 use super::*;
 use crate::api::MetricsApi::{Custom, External, Resource};
@@ -10,12 +10,35 @@ use crate::api::MetricsApi::{Custom, External, Resource};
 fn api_service(service: &str, bundle: &str) -> Value {
     json!({
         "metadata": {"resourceVersion": "7"},
-        "spec": {"service": {"namespace": "neap", "name": service}, "caBundle": bundle},
+        "spec": {"service": {"namespace": "neap", "name": service}, "caBundle": bundle, "versionPriority": 100},
     })
 }
 
-/// Returns the result and the patches. The fake API server has only the ClusterRole for custom metrics.
+/// What a replica keeps between its checks.
+struct Replica {
+    cache: ClusterCache,
+    clock: ManualClock,
+    last_taken: HashMap<MetricsApi, BootTime>,
+}
+
+fn replica() -> Replica {
+    Replica {
+        cache: ClusterCache::new(),
+        clock: ManualClock::new(BootTime::default(), jiff::Timestamp::UNIX_EPOCH),
+        last_taken: HashMap::new(),
+    }
+}
+
 async fn reconcile(
+    apis: &[MetricsApi],
+    existing: &[(MetricsApi, &str, Value)],
+) -> (Result<(), String>, Vec<Value>) {
+    next_check(&mut replica(), apis, existing).await
+}
+
+/// Returns the result and the patches. The fake API server has only the ClusterRole for custom metrics.
+async fn next_check(
+    replica: &mut Replica,
     apis: &[MetricsApi],
     existing: &[(MetricsApi, &str, Value)],
 ) -> (Result<(), String>, Vec<Value>) {
@@ -38,9 +61,13 @@ async fn reconcile(
         apis,
         client: &KubeStatusWriter::new(client, Arc::new(SystemClock), "pod"),
         service: &("neap".to_owned(), "own".to_owned()),
-        cache: &ClusterCache::new(),
+        cache: &replica.cache,
+        clock: &replica.clock,
+        last_taken: replica.last_taken.clone().into(),
     };
     let result = services.reconcile(json!("new")).await;
+    replica.last_taken = services.last_taken.into_inner();
+    replica.clock.advance(Duration::from_secs(60));
     let patches = server.all(&Method::PATCH).into_iter();
     (result, patches.map(|sent| sent.body).collect())
 }
@@ -83,4 +110,39 @@ async fn an_adapter_with_one_version_keeps_the_whole_api() {
         json!([{"kind": "ClusterRole", "name": "neap-custom-metrics"}, other]);
     let patch = json!({"metadata": {"resourceVersion": "7", "ownerReferences": [other]}});
     assert_eq!(reconcile(&[Custom], &existing).await, (Ok(()), vec![patch]));
+}
+
+#[tokio::test]
+async fn the_own_version_gives_way_until_the_other_adapter_has_stayed_away() {
+    let mut replica = replica();
+    let mut priorities = async |existing: &[(MetricsApi, &str, Value)]| {
+        let (result, patches) = next_check(&mut replica, &[Custom], existing).await;
+        result.unwrap();
+        Value::from_iter(
+            patches
+                .iter()
+                .map(|patch| patch["spec"]["versionPriority"].clone()),
+        )
+    };
+    let mut existing = [
+        (Custom, "v1beta2", api_service("own", "new")),
+        (Custom, "v1beta1", api_service("prometheus-adapter", "old")),
+    ];
+    assert_eq!(priorities(&existing).await, json!([99]));
+    existing[0].2["spec"]["versionPriority"] = 99.into();
+    // The adapter is reinstalled, and then removed.
+    for versions in [2, 1, 2, 1, 1] {
+        assert_eq!(priorities(&existing[..versions]).await, json!([]));
+    }
+    assert_eq!(priorities(&existing[..1]).await, json!([100, 100]));
+}
+
+#[tokio::test]
+async fn the_external_api_is_left_to_a_running_keda() {
+    let (mut replica, namespace) = (replica(), "keda".into());
+    replica
+        .cache
+        .set_keda_presence(KedaPresence::Running { namespace });
+    let (result, created) = next_check(&mut replica, &[External, Custom], &[]).await;
+    assert_eq!((result, created.len()), (Ok(()), Custom.versions().len()));
 }

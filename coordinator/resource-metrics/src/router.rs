@@ -123,6 +123,7 @@ async fn adapter(replica: State<Arc<Replica>>, uri: Uri) -> Result<Response, Sta
                 .forwarder
                 .forward(&leader, FORWARDED_URI, &uri)
                 .await
+                .map_err(Status::without_retry)
         }
         None => adapter_as_leader(replica, Json(uri.to_string())).await,
     }
@@ -133,7 +134,9 @@ async fn adapter_as_leader(
     Json(uri): Json<String>,
 ) -> Result<Response, Status> {
     let query = AdapterQuery::parse(&uri.parse::<Uri>().map_err(Status::bad_request)?)?;
-    replica.check_can_answer(query.api)?;
+    replica
+        .check_can_answer(query.api)
+        .map_err(Status::without_retry)?;
     if query.api == MetricsApi::Custom {
         replica.custom.clone().answer(query).await
     } else {

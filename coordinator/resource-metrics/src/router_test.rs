@@ -104,7 +104,7 @@ async fn an_external_metric_is_the_total_of_a_trigger_or_an_error() {
         .fail(&ObjectKey::new("shop", "web"), "invalid spec");
     assert_refused(&leader.get(&orders()).await, 503, "invalid spec");
     store.begin_leadership(clock.boottime());
-    assert_eq!(leader.get(&orders()).await["retries"], true);
+    assert_refused(&leader.get(&orders()).await, 503, "leader is new");
     leader.clock.advance(std::time::Duration::from_secs(10));
     assert_refused(&leader.get(&orders()).await, 503, "not been evaluated");
 }
@@ -131,11 +131,12 @@ async fn a_caller_gets_only_what_the_api_server_has_authorized() {
         ("&labelSelector=a", 400, "duplicate"),
         ("&watch=true", 405, "no watch"),
         (",team%3Da", 400, "must be scaledobject.keda.sh/name=NAME"),
-        (":hpa", 400, "labelSelector"),
         (&",a".repeat(3_000), 400, "at most 4096 bytes"),
     ] {
         assert_refused(&leader.get(&(orders() + more)).await, code, text);
     }
+    let hpa = orders().replace("web", "hpa:web");
+    assert_refused(&leader.get(&hpa).await, 400, "labelSelector");
 }
 
 #[tokio::test]
@@ -180,4 +181,37 @@ async fn discovery_needs_no_leader_and_depends_on_no_object() {
     }
     // With this answer, the API server falls back to the discovery of each version.
     assert_refused(&leader.get("/apis").await, 404, "could not find");
+}
+
+#[tokio::test]
+async fn in_an_outage_only_requests_for_cpu_and_memory_are_repeated() {
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let other = Leader {
+        id: LeaderId {
+            term: 1,
+            node: NodeId(1),
+        },
+        name: "leader".to_owned(),
+        address: String::new(),
+    };
+    for (leader, text) in [(None, "no leader"), (Some(other), "cannot reach")] {
+        // Without certificates, forwarding fails before it connects.
+        let [ca, certificate, key] = <[String; 3]>::default();
+        let leadership = Leadership {
+            leader,
+            ..Leadership::default()
+        };
+        let follower = TestReplica::new(
+            leadership,
+            0,
+            PeerTls {
+                ca,
+                certificate,
+                key,
+            },
+        );
+        assert_refused(&follower.get(&orders()).await, 503, text);
+        let pods = follower.get("/apis/metrics.k8s.io/v1/pods").await;
+        assert_eq!(pods["retries"], true);
+    }
 }

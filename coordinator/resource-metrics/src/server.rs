@@ -43,6 +43,8 @@ pub struct MetricsApiServer {
     pub leader_view: watch::Receiver<LeaderView>,
     /// The API server.
     pub api: KubeStatusWriter,
+    /// The same for the lookups that tenants cause. A 429 for one of those must not delay `caBundle`.
+    pub lookup_api: KubeStatusWriter,
     /// The certificates.
     pub identity: Arc<Identity>,
     /// Namespace and name of the coordinators' Service.
@@ -63,6 +65,7 @@ impl MetricsApiServer {
             usage,
             leader_view,
             api,
+            lookup_api,
             identity,
             service,
             port,
@@ -81,19 +84,20 @@ impl MetricsApiServer {
         tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
         // A resumed session would skip the verifier.
         tls.send_tls13_tickets = 0;
-        let client = Arc::new(api);
         let replica = Replica {
             apis: apis.clone(),
             usage: usage.clone(),
-            custom: CustomMetrics::new(usage.clone(), client.clone(), demands.clone()),
+            custom: CustomMetrics::new(usage.clone(), lookup_api, demands.clone()),
             leader_view,
             forwarder: Forwarder::new(port, identity.peer_tls()),
         };
         let api_services = ApiServices {
             apis: &apis,
-            client: &client,
+            client: &api,
             service: &service,
             cache: &usage.cache,
+            clock: &*usage.clock,
+            last_taken: Default::default(),
         };
         let refreshing = apis
             .contains(&MetricsApi::Custom)
@@ -101,7 +105,7 @@ impl MetricsApiServer {
         let incoming = TlsIncoming::new(listener, tls.into());
         tokio::join!(
             serve_connections(incoming, replica.into_router()),
-            verifier.follow_front_proxy(&client),
+            verifier.follow_front_proxy(&api),
             identity.publish_ca_bundle("APIService", |bundle| api_services.reconcile(bundle)),
             OptionFuture::from(refreshing),
         );

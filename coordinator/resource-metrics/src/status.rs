@@ -56,6 +56,14 @@ impl Status {
         }
     }
 
+    /// For custom and external metrics. In an outage, their retries would also hold up the HPAs that do not need Neap.
+    pub(crate) fn without_retry(self) -> Self {
+        Self {
+            asks_for_retry: false,
+            ..self
+        }
+    }
+
     /// A metric has no value now. Retries would let one tenant occupy the few workers of the HPA controller.
     pub(crate) fn no_value(message: impl ToString) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, message)

@@ -76,7 +76,7 @@ impl TestReplica {
         let replica = Replica {
             apis: vec![MetricsApi::Custom, MetricsApi::External],
             usage: usage.clone(),
-            custom: CustomMetrics::new(usage.clone(), client.into(), demands.clone()),
+            custom: CustomMetrics::new(usage.clone(), client, demands.clone()),
             leader_view: watch::channel(LeaderView {
                 leadership,
                 members: Arc::default(),

@@ -52,13 +52,26 @@ struct Peer {
     error: Option<BoxError>,
 }
 
-/// Adds the changes of `targets` that the replicas at `addresses` have to `history`, and ends its wait for them.
+/// Adds the changes of `targets` that the replicas at `addresses` have to `history`. Its wait for them ends after
+/// the ScaledObjects, so that HPAs do not delay readiness.
 pub(crate) async fn copy(
     history: &History,
     targets: &[ObjectKey],
     addresses: Vec<String>,
     reader: &Reader<'_>,
 ) {
+    let (hpas, objects): (Vec<_>, Vec<_>) = targets.iter().cloned().partition(ObjectKey::is_hpa);
+    for targets in [objects, hpas] {
+        history.finish_copy(copy_changes(history, &targets, addresses.clone(), reader).await);
+    }
+}
+
+async fn copy_changes(
+    history: &History,
+    targets: &[ObjectKey],
+    addresses: Vec<String>,
+    reader: &Reader<'_>,
+) -> Gaps {
     let clock = reader.clock;
     let peers = addresses.into_iter().map(|address| Peer {
         address,
@@ -111,7 +124,7 @@ pub(crate) async fn copy(
     }
     // Each replica has its own times for the same gaps, so those of one are taken.
     let most_complete = peers.into_iter().max_by_key(|peer| peer.changes);
-    history.finish_copy(most_complete.map(|peer| peer.gaps).unwrap_or_default());
+    most_complete.map(|peer| peer.gaps).unwrap_or_default()
 }
 
 impl Peer {

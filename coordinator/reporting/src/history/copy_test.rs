@@ -208,3 +208,32 @@ async fn a_replica_that_offers_no_hpas_is_not_waited_for() {
     let (_, waited) = copy_from(addresses, &[ObjectKey::of_hpa("shop", "web")]).await;
     assert_eq!(waited, Duration::ZERO);
 }
+
+#[tokio::test]
+async fn hpas_and_their_gaps_are_copied_after_the_wait_has_ended() {
+    let (history, waits) = (
+        Arc::new(History::default()),
+        Arc::new(Mutex::new(Vec::new())),
+    );
+    let routes = Router::new().fallback({
+        let (history, waits) = (history.clone(), waits.clone());
+        move |uri: http::Uri| async move {
+            let is_hpa = uri.path().contains("/hpas/");
+            waits.lock().push((is_hpa, history.awaits_copy()));
+            let gap = json!({"from": "2100-01-01T00:00:00Z", "to": "2100-01-01T00:00:02Z"});
+            let mut answer = golden::answers("1e8d02b")["web"].clone();
+            answer["gaps"] = is_hpa.then_some(gap).into_iter().collect();
+            Json(answer)
+        }
+    });
+    let (token, clock) = (
+        tempfile::NamedTempFile::new().unwrap(),
+        SkippingClock(manual_clock()),
+    );
+    let reader = Reader::new(token.path(), &clock);
+    let targets = [ObjectKey::of_hpa("shop", "web"), key("web")];
+    history.start_copy();
+    copy(&history, &targets, vec![serve(routes).await], &reader).await;
+    assert_eq!(*waits.lock(), [(false, true), (true, false)]);
+    assert_eq!(history.changes(&targets[0]).1.len(), 1);
+}

@@ -1,6 +1,6 @@
 //! The history in memory.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -17,7 +17,7 @@ use crate::values::ValueHistory;
 
 /// Maximum number of changes kept per target.
 const MAX_CHANGES_PER_TARGET: usize = 50;
-/// Maximum size of all changes, in bytes.
+/// Maximum size of the changes of ScaledObjects, in bytes. HPAs get what those leave, and a quarter more.
 pub(super) const MAX_BYTES: usize = 32 << 20;
 
 /// The changes of one target.
@@ -37,7 +37,8 @@ pub struct History {
 #[derive(Debug, Default)]
 struct State {
     changes: HashMap<ObjectKey, TargetChanges>,
-    bytes: usize,
+    scaled_objects: Share,
+    hpas: Share,
     gaps: Gaps,
     /// Targets whose changes differ from those on disk.
     unwritten: HashSet<ObjectKey>,
@@ -45,6 +46,16 @@ struct State {
     was_stored: bool,
     /// Whether the history is incomplete until it has been copied from other replicas.
     awaits_copy: bool,
+    /// Whether the gaps have yet to come from that copy.
+    awaits_gaps: bool,
+}
+
+/// What the targets of one kind use.
+#[derive(Debug, Default)]
+struct Share {
+    bytes: usize,
+    /// The targets, by their number of changes.
+    by_count: BTreeSet<(usize, ObjectKey)>,
 }
 
 impl Default for History {
@@ -206,12 +217,14 @@ impl History {
     pub(crate) fn start_copy(&self) {
         let mut state = self.state.lock();
         state.awaits_copy = !state.was_stored;
+        state.awaits_gaps = state.awaits_copy;
     }
 
-    /// Records the end of the copy. A replica without a history of its own takes over the `gaps` of its source.
+    /// Ends the wait for the copy. A replica without a history of its own takes over the first `gaps` that it gets.
     pub(super) fn finish_copy(&self, gaps: Gaps) {
         let mut state = self.state.lock();
-        if std::mem::take(&mut state.awaits_copy) {
+        state.awaits_copy = false;
+        if !gaps.since(None).is_empty() && std::mem::take(&mut state.awaits_gaps) {
             state.gaps.merge(gaps);
         }
     }
@@ -245,35 +258,59 @@ impl State {
         if changes.contains_key(&change.at) {
             return false;
         }
-        self.bytes += change.size();
+        let (before, bytes) = (changes.len(), change.size());
         changes.insert(change.at, change);
-        if changes.len() > MAX_CHANGES_PER_TARGET {
+        self.recount(key, before).bytes += bytes;
+        if before >= MAX_CHANGES_PER_TARGET {
             self.remove_oldest(key);
         }
-        // The target with the most changes loses its oldest one, so that busy targets do not displace the others.
-        while self.bytes > max_bytes
-            && let Some((key, _)) = self.changes.iter().max_by_key(|(_, changes)| changes.len())
-        {
-            let key = key.clone();
+        while let Some(key) = self.next_to_shorten(max_bytes) {
             self.remove_oldest(&key);
         }
         true
     }
 
+    /// While a kind is above its limit, returns its target with the most changes. So busy ones do not displace the others.
+    fn next_to_shorten(&self, max_bytes: usize) -> Option<ObjectKey> {
+        let share = if self.scaled_objects.bytes > max_bytes {
+            &self.scaled_objects
+        } else if self.scaled_objects.bytes + self.hpas.bytes > max_bytes + max_bytes / 4 {
+            &self.hpas
+        } else {
+            return None;
+        };
+        share.by_count.last().map(|(_, key)| key.clone())
+    }
+
+    /// Updates the rank of a target that had `before` changes, and returns the share of its kind.
+    fn recount(&mut self, key: &ObjectKey, before: usize) -> &mut Share {
+        let share = if key.is_hpa() {
+            &mut self.hpas
+        } else {
+            &mut self.scaled_objects
+        };
+        share.by_count.remove(&(before, key.clone()));
+        if let Some(changes) = self.changes.get(key) {
+            share.by_count.insert((changes.len(), key.clone()));
+        }
+        share
+    }
+
     fn remove_oldest(&mut self, key: &ObjectKey) {
         if let Some(changes) = self.changes.get_mut(key) {
-            let oldest = changes.pop_first();
-            self.bytes -= oldest.map_or(0, |(_, oldest)| oldest.size());
+            let (before, oldest) = (changes.len(), changes.pop_first());
             if changes.is_empty() {
                 self.changes.remove(key);
             }
+            self.recount(key, before).bytes -= oldest.map_or(0, |(_, oldest)| oldest.size());
         }
         self.unwritten.insert(key.clone());
     }
 
     fn remove_target(&mut self, key: &ObjectKey) {
         let changes = self.changes.remove(key).unwrap_or_default();
-        self.bytes -= changes.values().map(|change| change.size()).sum::<usize>();
+        let bytes: usize = changes.values().map(|change| change.size()).sum();
+        self.recount(key, changes.len()).bytes -= bytes;
         self.unwritten.insert(key.clone());
     }
 }

@@ -95,6 +95,25 @@ fn a_busy_target_does_not_displace_the_changes_of_others() {
 }
 
 #[test]
+fn hpas_give_way_to_scaled_objects_but_keep_some_room() {
+    let history = History::with_max_bytes(4 * row("a", 1).decision.len());
+    let add_hpas = || {
+        for number in 0..9 {
+            let key = ObjectKey::of_hpa("ns", &number.to_string());
+            history.record_received(DecisionRow { key, ..row("", 1) });
+        }
+        history.all().iter().filter(|(key, _)| key.is_hpa()).count()
+    };
+    assert_eq!(add_hpas(), 5);
+    for at in 1..=9 {
+        history.record_received(row("a", at));
+    }
+    assert_eq!((add_hpas(), changes(&history, "a").len()), (1, 4));
+    history.forget(&key("a"));
+    assert_eq!(add_hpas(), 5);
+}
+
+#[test]
 fn gaps_before_the_oldest_change_are_not_returned() {
     let history = History::default();
     history.record_report(at(10), false);

@@ -61,7 +61,7 @@ impl Collector for FailingHpas {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         MetricWriter(encoder).family(
             "neap_adopted_hpa_failing",
-            "1 for each adopted HPA whose workload or one of whose metrics the leader cannot read",
+            "1 for each adopted HPA whose workload or one of whose metrics the leader cannot read, or whose replicas it cannot write",
             self.0.lock().iter().map(series),
         )
     }

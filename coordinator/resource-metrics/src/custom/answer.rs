@@ -11,6 +11,7 @@ use neap_units::MilliValue;
 use serde_json::{Value, json};
 
 use super::demands::Demands;
+use super::lookups::Lookups;
 use super::metric::{Metric, Sample};
 use super::subject::{POD, Pods, Subject};
 use crate::adapter_query::AdapterQuery;
@@ -18,7 +19,7 @@ use crate::api::quantity;
 use crate::resource::Usage;
 use crate::status::Status;
 
-/// Requests that are worked on at once.
+/// Answers that are computed at once.
 const SLOTS: usize = 8;
 /// Time limit of a request. A follower waits longer.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -26,16 +27,16 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 #[derive(Clone)]
 pub(crate) struct CustomMetrics {
     usage: Usage,
-    client: Arc<KubeStatusWriter>,
+    lookups: Arc<Lookups>,
     demands: Arc<Demands>,
     slots: FairSlots,
 }
 
 impl CustomMetrics {
-    pub(crate) fn new(usage: Usage, client: Arc<KubeStatusWriter>, demands: Arc<Demands>) -> Self {
+    pub(crate) fn new(usage: Usage, client: KubeStatusWriter, demands: Arc<Demands>) -> Self {
         Self {
             usage,
-            client,
+            lookups: Arc::new(Lookups::new(client)),
             demands,
             slots: FairSlots::new(SLOTS),
         }
@@ -46,8 +47,8 @@ impl CustomMetrics {
         let (subject, name) = Subject::parse(&query.segments, &query.label_selector)?;
         let name = name.to_owned();
         let answering = async move {
+            let pods = subject.pods(&self.lookups, &query.namespace).await?;
             let slot = self.slots.acquire(&query.namespace).await;
-            let pods = subject.pods(&self.client, &query.namespace).await?;
             // Thousands of pods would delay the heartbeats of Raft.
             let listing = tokio::task::spawn_blocking(move || {
                 let _slot = slot;

@@ -11,6 +11,7 @@ use crate::test_replica::{TestReplica, assert_refused};
 /// Numbers of the selectors.
 const GAUGE: u32 = 0;
 const COUNTER: u32 = 1;
+const SECONDS_COUNTER: u32 = 2;
 
 fn server(namespace: &str, name: &str, ports: &[(&str, u16)]) -> PodBuilder {
     pod(namespace, name)
@@ -141,13 +142,17 @@ async fn a_gauge_has_a_value_after_one_scrape_and_while_its_pod_is_read() {
 
 #[tokio::test]
 async fn a_rate_has_no_value_until_its_window_is_covered() {
-    for path in ["pods/a/requests", "pods/a/requests_per_second"] {
+    for (path, counter) in [
+        ("pods/a/requests", COUNTER),
+        ("pods/a/requests_per_second", COUNTER),
+        ("pods/a/requests", SECONDS_COUNTER),
+    ] {
         let mut leader = shop();
         for second in 0..15 {
             assert_refused(&ask(&leader, path).await, 503, "\"requests_total\"");
             scrape(
                 &mut leader,
-                COUNTER,
+                counter,
                 &[("a", f64::from(1_000 + 20 * second))],
             );
         }
@@ -194,6 +199,41 @@ async fn a_sum_needs_every_ready_pod() {
         scrape(&mut leader, GAUGE, &[("a", 3.0), ("b", 4.0)]);
         assert_refused(&ask(&leader, path).await, 503, "outdated");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lookups_that_hang_do_not_delay_a_request_for_pods() {
+    let leader = &shop();
+    let lookups = (0..100).map(|number| async move {
+        let service = format!("namespaces/n{number}/services/web");
+        leader.api_server.silence(&format!("/api/v1/{service}"));
+        let path = format!("/apis/custom.metrics.k8s.io/v1beta2/{service}/up");
+        leader.get(&path).await
+    });
+    let pods = async {
+        tokio::time::sleep(TIMEOUT / 2).await;
+        ask(leader, "pods/*/up").await
+    };
+    tokio::select! {
+        biased;
+        _ = futures::future::join_all(lookups) => panic!("the request has waited for the lookups"),
+        status = pods => assert_refused(&status, 503, "not been read"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_namespace_gets_forty_lookups_per_second() {
+    let leader = shop();
+    let asking = async {
+        for _ in 0..100 {
+            ask(&leader, "services/web/up").await;
+        }
+    };
+    tokio::time::timeout(Duration::from_millis(990), asking)
+        .await
+        .unwrap_err();
+    let path = "/api/v1/namespaces/shop/services/web";
+    assert_eq!(leader.api_server.count(path), 40);
 }
 
 #[tokio::test]
@@ -336,7 +376,7 @@ fn a_selector_of_series_becomes_matchers() {
         assert_eq!(
             metric.gauge_or_rate.text(),
             format!(
-                r#"sum({{__name__="vllm:up",{matcher}}}) or sum(rate({{__name__="vllm:up_total",{matcher}}}[15s]))"#
+                r#"sum({{__name__="vllm:up",{matcher}}}) or sum(rate({{__name__="vllm:up_total",{matcher}}}[15s])) or sum(rate({{__name__="vllm:up_seconds_total",{matcher}}}[15s]))"#
             )
         );
     }

@@ -14,7 +14,7 @@ use crate::status::Status;
 /// The period of the HPA controller, which thus sees each increase once.
 const RATE_WINDOW: Duration = Duration::from_secs(15);
 
-/// The gauge `M`, or else the rate of the counter `M_total`.
+/// The gauge `M`, or else the rate of the counter `M_total` or `M_seconds_total`.
 #[derive(Clone, Debug)]
 pub(super) struct Metric {
     /// Has a value after one scrape.
@@ -50,7 +50,9 @@ impl Metric {
         let window = RATE_WINDOW.as_secs();
         // In quotes, because a name may be a word of PromQL.
         let gauge = format!("sum({{__name__=\"{name}\"{matchers}}})");
-        let rate = format!("sum(rate({{__name__=\"{counter}_total\"{matchers}}}[{window}s]))");
+        let [rate, time_rate] = ["total", "seconds_total"].map(|suffix| {
+            format!("sum(rate({{__name__=\"{counter}_{suffix}\"{matchers}}}[{window}s]))")
+        });
         let parse = |text: &str| {
             Query::parse(text).map_err(|error| {
                 Status::bad_request(format!(
@@ -59,7 +61,7 @@ impl Metric {
             })
         };
         Ok(Self {
-            gauge_or_rate: parse(&format!("{gauge} or {rate}"))?,
+            gauge_or_rate: parse(&format!("{gauge} or {rate} or {time_rate}"))?,
             gauge: parse(&gauge)?,
         })
     }

@@ -5,6 +5,7 @@
 
 mod answer;
 mod demands;
+mod lookups;
 mod metric;
 mod subject;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use neap_api::validate::is_object_name;
 use neap_cluster::{ClusterCache, PodInfo, Selector};
-use neap_kube::KubeStatusWriter;
 use serde_json::{Value, json};
 
+use super::lookups::Lookups;
 use crate::MAX_SELECTOR_BYTES;
 use crate::status::Status;
 
@@ -85,8 +85,8 @@ impl Subject {
     /// The cache has only some Services and workloads, so their selectors come from the API server.
     pub(super) async fn pods(
         &self,
-        client: &KubeStatusWriter,
-        namespace: &str,
+        lookups: &Lookups,
+        namespace: &Arc<str>,
     ) -> Result<Pods, Status> {
         let (kind, name) = match self {
             Self::EachPod(selector) => return Ok(Pods::Matching(selector.clone())),
@@ -101,7 +101,7 @@ impl Subject {
             None => format!("/api/v1/namespaces/{namespace}/services/{name}"),
         };
         let what = format!("{} {namespace}/{name}", kind.name);
-        let object = (client.get(&path).await)
+        let object = (lookups.get(namespace, &path).await)
             .map_err(|error| Status::no_value(format!("cannot read {what}: {error}")))?
             .ok_or_else(|| Status::not_found(format!("{what} not found")))?;
         let selector = selector_of(&object).ok_or_else(|| {

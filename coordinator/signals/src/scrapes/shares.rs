@@ -69,14 +69,25 @@ impl Shares {
     /// Records that a history has changed its size. Returns whether the namespace is within its limit.
     pub(super) fn resize(&mut self, namespace: &Arc<str>, before: usize, after: usize) -> bool {
         self.total_bytes = self.total_bytes + after - before;
-        let limit = if self.total_bytes > MAX_TOTAL_BYTES {
-            MAX_BYTES.min(MAX_TOTAL_BYTES / self.namespaces.len().max(1))
-        } else {
-            MAX_BYTES
-        };
+        let limit = self.max_bytes(self.total_bytes);
         let share = self.of(namespace);
         share.bytes = share.bytes + after - before;
         share.bytes <= limit
+    }
+
+    /// The second half of each limit is only for its triggers.
+    pub(super) fn has_memory_for_guests(&self, namespace: &str) -> bool {
+        let share = self.namespaces.get(namespace);
+        share.is_none_or(|share| share.bytes <= self.max_bytes(2 * self.total_bytes) / 2)
+    }
+
+    /// Returns the limit of a namespace while all have `total_bytes`.
+    fn max_bytes(&self, total_bytes: usize) -> usize {
+        if total_bytes > MAX_TOTAL_BYTES {
+            MAX_BYTES.min(MAX_TOTAL_BYTES / self.namespaces.len().max(1))
+        } else {
+            MAX_BYTES
+        }
     }
 
     /// Returns the steps that a reading may take.

@@ -624,6 +624,26 @@ fn costly_queries_use_up_only_the_steps_and_the_memory_of_their_namespace() {
 }
 
 #[test]
+fn guests_leave_half_of_the_memory_to_triggers() {
+    let mut test = Test::with("sum(up)", &["a"]);
+    let (store, namespace) = (test.store.clone(), Arc::from("ns"));
+    let (scrapes, up, pods) = (
+        store.scrapes(),
+        Arc::new(metric("sum(up)")),
+        servers(&["a", "b"]),
+    );
+    let guest = ScrapeSubscription::new(0, &up, pods.clone());
+    scrapes.subscribe(&guest_key(&namespace, 0), vec![guest]);
+    let read = |now| scrapes.read_as_guest(&up, &up.query, &pods[1], now).value;
+    test.answer(&[1.0, 2.0]);
+    assert_eq!(read(test.now()), Ok(2.0));
+    scrapes.state.lock().shares.resize(&namespace, 0, 64 << 20);
+    test.answer(&[1.0, 2.0]);
+    assert!(read(test.now()).unwrap_err().contains("share of memory"));
+    test.assert_complete(1.0);
+}
+
+#[test]
 fn each_pod_has_a_value_of_its_own() {
     let mut test = Test::with("sum(waiting) or vector(0)", &["a", "b"]);
     test.answer(&[3.0]);

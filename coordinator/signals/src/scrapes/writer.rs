@@ -143,7 +143,10 @@ fn append(
     };
     let before = slot.history.bytes();
     let has_changed = slot.history.push(scrape, at, interval, window);
-    if !shares.resize(&slot.namespace, before, slot.history.bytes()) {
+    let fits = shares.resize(&slot.namespace, before, slot.history.bytes());
+    // A slot without readers may be a replay for a trigger.
+    let is_for_guests = !slot.readers.is_empty() && slot.readers.iter().all(is_guest);
+    if !fits || (is_for_guests && !shares.has_memory_for_guests(&slot.namespace)) {
         slot.clear(shares);
         return Err(NO_MEMORY.to_owned());
     }
