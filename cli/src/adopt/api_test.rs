@@ -173,6 +173,41 @@ error: shop/b: the HPA \"a\" has the same target; --force adopts it anyway";
 }
 
 #[tokio::test]
+async fn a_policy_that_the_next_deploy_would_put_back_is_refused() {
+    for (policy, operation, is_refused) in [
+        ("Min", None, true),
+        ("Max", Some("Apply"), true),
+        ("Max", Some("Update"), false),
+        ("Disabled", None, false),
+        ("Disabled", Some("Apply"), false),
+    ] {
+        let mut web = hpa("web", None, ["Max", policy]);
+        if let Some(operation) = operation {
+            let fields = json!({"f:spec": {"f:behavior": {"f:scaleDown": {"f:selectPolicy": {}}}}});
+            web["metadata"]["managedFields"] =
+                json!([{"operation": operation, "fieldsV1": fields}]);
+        } else {
+            let applied = json!({"spec": {"behavior": {"scaleDown": {"selectPolicy": policy}}}});
+            web["metadata"]["annotations"] =
+                json!({"kubectl.kubernetes.io/last-applied-configuration": applied.to_string()});
+        }
+        let (server, client) = serve(&[web]);
+        let text = run(&client, &[], &leader(|_| ()), EDIT).await;
+        assert_eq!(
+            text.contains("scaleDown.selectPolicy"),
+            is_refused,
+            "{text}"
+        );
+        assert_eq!(edits(&server) == json!([]), is_refused);
+        // Those of --force and of -o.
+        for checks in [Checks::None, Checks::Objects] {
+            let text = run(&client, &[], &checks, EDIT).await;
+            assert!(text.ends_with("adopted\n"), "{text}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_patch_and_a_dry_run_change_nothing() {
     let (server, client) = serve(&[plain("web"), adopted("done")]);
     let print = Some(Structured::Yaml);

@@ -108,12 +108,14 @@ pub(super) async fn adopt(
     let obstacle = |hpa: &Hpa| match checks {
         Checks::None => None,
         Checks::Objects => obstacles::in_objects(hpa, &neighbours),
-        Checks::All(view) => obstacles::in_objects(hpa, &neighbours).or_else(|| match view {
-            Ok(view) => view.obstacle(hpa),
-            Err(error) => Some(error.message()),
-        }),
+        Checks::All(view) => obstacles::in_objects(hpa, &neighbours)
+            .or_else(|| obstacles::in_manifest(hpa))
+            .or_else(|| match view {
+                Ok(view) => view.obstacle(hpa),
+                Err(error) => Some(error.message()),
+            }),
     };
-    let (mut faults, mut patches) = (Vec::new(), Vec::new());
+    let (mut faults, mut patches, mut has_edited) = (Vec::new(), Vec::new(), false);
     for hpa in &hpas {
         let (label, name) = (full_name(hpa), ScalerKind::Hpa.qualified(&hpa.name_any()));
         let policies = match policies_for_neap(hpa) {
@@ -143,11 +145,17 @@ pub(super) async fn adopt(
         } else if let Err(error) = edit.apply(client, hpa, mode).await {
             faults.push(format!("{label}: {}", error.message()));
         } else {
+            has_edited = true;
             writeln!(out, "{name} adopted{}", mode.suffix())?;
         }
     }
     if let Some(format) = mode.print {
         hpa::write_patches(&patches, format, out)?;
+    }
+    if has_edited {
+        eprintln!(
+            "Warning: if an HPA is in Git or in a chart, make the edit there too (-o yaml prints it); a deploy that restores only one selectPolicy leaves the other direction disabled"
+        );
     }
     CliError::unless_empty(faults)
 }

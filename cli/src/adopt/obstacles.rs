@@ -7,6 +7,7 @@ use neap_api::keys::ADOPT;
 use neap_cluster::ScalingPauses;
 use neap_reporting::answers::{Status, TargetList, TargetSummary};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use crate::cluster::{
     ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope,
@@ -14,6 +15,8 @@ use crate::cluster::{
 use crate::error::CliError;
 use crate::hpa::{self, Hpa, HpasByTarget};
 use crate::trigger_values::TriggerValues;
+
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Returns an obstacle that the HPAs themselves show.
 pub(super) fn in_objects(hpa: &Hpa, all: &HpasByTarget) -> Option<String> {
@@ -33,6 +36,31 @@ pub(super) fn in_objects(hpa: &Hpa, all: &HpasByTarget) -> Option<String> {
     let inactive = hpa::condition(hpa, "ScalingActive", "False")?;
     let is_ambiguous = inactive.reason.as_deref() == Some("AmbiguousSelector");
     is_ambiguous.then(|| "another HPA selects the same pods (AmbiguousSelector)".to_owned())
+}
+
+/// Returns an obstacle if the next deploy would put a policy back. If only that for scaling down returns, the target can
+/// only shrink.
+pub(super) fn in_manifest(hpa: &Hpa) -> Option<String> {
+    let text = hpa.annotations().get(LAST_APPLIED);
+    let applied: Value = text.and_then(|text| text.parse().ok()).unwrap_or_default();
+    let live = json!({"spec": hpa.spec});
+    let direction = ["scaleUp", "scaleDown"].into_iter().find(|direction| {
+        let path = format!("/spec/behavior/{direction}/selectPolicy");
+        let enables = |object: &Value| {
+            let policy = object.pointer(&path).and_then(Value::as_str);
+            policy.is_some_and(|policy| policy != "Disabled")
+        };
+        let is_owned = hpa
+            .managed_fields()
+            .iter()
+            .filter(|entry| entry.operation.as_deref() == Some("Apply"))
+            .filter_map(|entry| entry.fields_v1.as_ref())
+            .any(|fields| fields.0.pointer(&path.replace('/', "/f:")).is_some());
+        enables(&applied) || (is_owned && enables(&live))
+    })?;
+    Some(format!(
+        "its manifest sets spec.behavior.{direction}.selectPolicy, so the next deploy would break the adoption; make the edit there, with the patch that -o yaml prints"
+    ))
 }
 
 /// What the leader reports.

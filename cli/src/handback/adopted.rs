@@ -51,19 +51,27 @@ pub(super) async fn hand_back(
             writeln!(out, "{name} unchanged")?;
             continue;
         }
+        // Before the edit, because a second run skips an HPA without the annotation. A failure must not stop the edit.
+        let needs_wake = may_be_stranded(hpa, policies);
+        let was_woken = needs_wake && server.wake(hpa, mode).await.unwrap_or(false);
+        let scaled = format!("{} scaled from 0 to 1{}", target(hpa), mode.suffix());
+        if was_woken {
+            writeln!(out, "{scaled}")?;
+        }
         if let Err(error) = edit.apply(client, hpa, mode).await {
             faults.push(format!("{label}: {}", error.message()));
             continue;
         }
         has_edited = true;
-        // After the edit, or a running Neap would scale the target down again.
-        let woken = match may_be_stranded(hpa, policies) {
+        // And after it, because a running Neap may have scaled the target down again.
+        let woken = match needs_wake {
             true => server.wake(hpa, mode).await,
             false => Ok(false),
         };
         writeln!(out, "{name} handed back{}", mode.suffix())?;
         match woken {
-            Ok(true) => writeln!(out, "{} scaled from 0 to 1{}", target(hpa), mode.suffix())?,
+            Ok(_) if was_woken => {}
+            Ok(true) => writeln!(out, "{scaled}")?,
             Ok(false) => warn_if_inactive(hpa),
             Err(error) => faults.push(format!(
                 "{label}: {}; {}",

@@ -51,7 +51,7 @@ async fn nothing_is_guessed_and_the_others_are_handed_back() {
         (
             Some("true"),
             ["Disabled"; 2],
-            "kubectl annotate hpa odd -n shop",
+            "kubectl annotate hpa odd -n shop --overwrite neap.dev/adopt=scaleUp=Max,scaleDown=Max`",
         ),
         (
             Some(BOTH_MAX),
@@ -90,9 +90,11 @@ async fn only_a_target_that_neap_may_have_left_at_zero_is_woken() {
             assert_eq!((&*text, server.all(&Method::PATCH).len()), (DONE, 1));
             continue;
         }
-        assert_eq!(text, format!("{DONE}deployment/web scaled from 0 to 1\n"));
+        assert_eq!(text, format!("deployment/web scaled from 0 to 1\n{DONE}"));
         let expected = json!({"metadata": {"resourceVersion": "7"}, "spec": {"replicas": 1}});
-        assert_eq!(server.all(&Method::PATCH)[1].body, expected);
+        // The fake stays at zero, as if Neap had scaled the target down again.
+        let sent = server.all(&Method::PATCH);
+        assert_eq!([&sent[0].body, &sent[2].body], [&expected; 2]);
 
         let dry_run = Mode {
             dry_run: true,
@@ -106,6 +108,35 @@ async fn only_a_target_that_neap_may_have_left_at_zero_is_woken() {
         assert!(
             text.contains("kubectl scale deployment/web -n shop"),
             "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_target_is_woken_although_its_version_has_been_removed() {
+    for group in ["apps", "example.org"] {
+        let mut web = adopted("web");
+        web["spec"]["minReplicas"] = json!(0);
+        web["spec"]["scaleTargetRef"]["apiVersion"] = json!(format!("{group}/v1beta1"));
+        let (server, client) = serve(&[web]);
+        let version = json!({"groupVersion": "example.org/v1", "version": "v1"});
+        server.get(
+            "/apis",
+            json!({"groups": [{"name": "example.org", "versions": [version]}]}),
+        );
+        let resource = json!({"name": "deployments", "kind": "Deployment", "namespaced": true});
+        server.get(
+            "/apis/example.org/v1",
+            json!({"groupVersion": "example.org/v1", "resources": [resource]}),
+        );
+        for method in [Method::GET, Method::PATCH] {
+            server.handle(method, &SCALE.replace("apps", group), |_| {
+                (200, Vec::new(), json!({"metadata": {}}))
+            });
+        }
+        assert_eq!(
+            run_all(&client).await,
+            format!("deployment/web scaled from 0 to 1\n{DONE}")
         );
     }
 }

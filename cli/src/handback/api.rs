@@ -120,8 +120,12 @@ impl ApiClient {
             &hpa.spec.scale_target_ref,
             hpa.namespace().unwrap_or_default(),
         );
-        let api_version = target.api_version.as_deref().unwrap_or_default();
-        let kind = TargetKind::parse(api_version, &target.kind);
+        // Without a group, it is the core group, not `apps` as in a ScaledObject.
+        let with_group = target
+            .api_version
+            .as_deref()
+            .filter(|text| text.contains('/'));
+        let kind = TargetKind::parse(with_group.unwrap_or("v1"), &target.kind);
         // A tenant has written these, and they go into the path of a write with the rights of the user.
         let parts = [&kind.group, &kind.version, &kind.kind, &target.name];
         if let Some(part) = parts
@@ -132,7 +136,7 @@ impl ApiClient {
                 "spec.scaleTargetRef: {part:?} is not a valid name"
             )));
         }
-        let resource = self.resource(&kind, None).await?;
+        let resource = self.resource_in_any_version(kind).await?;
         let api: Api<DynamicObject> =
             Api::namespaced_with(self.client.clone(), &namespace, &resource);
         let scale = api.get_scale(&target.name).await.map_err(from_api)?;
@@ -145,6 +149,24 @@ impl ApiClient {
             .await
             .map_err(from_api)?;
         Ok(true)
+    }
+
+    /// The controller ignores the version of an HPA's target, so it may be one that has been removed.
+    async fn resource_in_any_version(
+        &mut self,
+        mut kind: TargetKind,
+    ) -> Result<ApiResource, CliError> {
+        if kind.group == "apps" {
+            kind.version = "v1".to_owned();
+        }
+        let error = match self.resource(&kind, None).await {
+            Ok(resource) => return Ok(resource),
+            Err(error) => error,
+        };
+        let group = discovery::group(&self.client, &kind.group).await;
+        let served = group.map_err(from_api)?.resources_by_stability();
+        let mut served = served.into_iter().map(|(resource, _)| resource);
+        served.find(|one| one.kind == kind.kind).ok_or(error)
     }
 
     /// Returns the resource of a target. It is taken from the status of the ScaledObject if possible, and otherwise

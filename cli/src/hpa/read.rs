@@ -122,8 +122,15 @@ pub(crate) fn disagreement(hpa: &Hpa, annotated: SelectPolicies) -> String {
 }
 
 fn state_the_policies(hpa: &Hpa) -> String {
+    let (which, value) = match policies(hpa) {
+        SelectPolicies::DISABLED => (
+            "the default policies",
+            "scaleUp=Max,scaleDown=Max".to_owned(),
+        ),
+        in_spec => ("the policies of its spec", in_spec.to_string()),
+    };
     format!(
-        "correct it with kubectl annotate hpa {} -n {} --overwrite {ADOPT}=VALUE, and run this again",
+        "for {which}, run `kubectl annotate hpa {} -n {} --overwrite {ADOPT}={value}`, and then this again",
         hpa.name_any(),
         hpa.namespace().unwrap_or_default()
     )

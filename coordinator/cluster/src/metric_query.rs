@@ -2,15 +2,13 @@
 
 use neap_units::MilliValue;
 
-use crate::Selector;
-
 /// A `Pods`, `Object` or `External` metric of an HPA.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetricQuery {
     /// Name of the metric.
     pub name: String,
-    /// Selects among its series.
-    pub selector: Selector,
+    /// Selects among its series. This is the text that the controller sends, because some adapters use it as a key.
+    pub selector: String,
     /// What it describes.
     pub subject: MetricSubject,
 }

@@ -152,6 +152,11 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
+    /// The lowest rank has the first claim. A ScaledObject that is being deleted comes last.
+    pub(crate) fn rank(&self) -> (bool, Option<jiff::Timestamp>, Arc<str>) {
+        (self.deleting, self.created, self.key.name.clone())
+    }
+
     /// Returns whether KEDA created `hpa` for this ScaledObject.
     fn is_parent_of(&self, hpa: &HpaInfo) -> bool {
         let parent = hpa.scaled_object.as_ref();
@@ -159,8 +164,8 @@ impl Claim {
     }
 }
 
-/// Determines who owns the target of `claim`, apart from pauses. `claims` and `hpas` are all ScaledObjects and HPAs
-/// with this target.
+/// Determines who owns the target of `claim`, apart from pauses. `hpas` are all HPAs with this target, and `claims`
+/// include the first claim to it.
 ///
 /// The first of these that exists is the owner: a running KEDA, an older ScaledObject, an HPA, Neap.
 pub(crate) fn owner_of<'a>(
@@ -184,12 +189,10 @@ pub(crate) fn owner_of<'a>(
         return evidence.map_or(Owner::MetricsOnly, Owner::Keda);
     }
     let claims = claims.filter(|other| !other.is_metrics_only);
-    // A ScaledObject that is being deleted comes last.
-    let rank = |claim: &Claim| (claim.deleting, claim.created, claim.key.name.clone());
-    let oldest = claims.min_by_key(|other| rank(other));
+    let oldest = claims.min_by_key(|other| other.rank());
     if let Some(oldest) = oldest
         && oldest.key != claim.key
-        && rank(oldest) < rank(claim)
+        && oldest.rank() < claim.rank()
     {
         return Owner::ScaledObject {
             name: oldest.key.name.clone(),

@@ -182,7 +182,30 @@ fn adapter_query(metric: &HpaMetric) -> Result<MetricQuery, String> {
     })
 }
 
-fn selector(given: LabelSelector) -> Result<Selector, String> {
+/// Writes a selector as the controller does: sorted, and with the given operators.
+fn selector_text(given: &LabelSelector) -> String {
+    let labels = given.match_labels.iter();
+    let mut parts: Vec<_> = labels
+        .map(|(key, value)| (key, format!("{key}={value}")))
+        .collect();
+    for expression in &given.match_expressions {
+        let (key, mut values) = (&expression.key, expression.values.clone());
+        values.sort();
+        let text = match expression.operator.as_str() {
+            "Exists" => key.clone(),
+            "DoesNotExist" => format!("!{key}"),
+            operator => format!("{key} {} ({})", operator.to_lowercase(), values.join(",")),
+        };
+        parts.push((key, text));
+    }
+    parts.sort_by_key(|(key, _)| *key);
+    let texts: Vec<_> = parts.into_iter().map(|(_, text)| text).collect();
+    texts.join(",")
+}
+
+/// Checks a selector, and returns its text.
+fn selector(given: LabelSelector) -> Result<String, String> {
+    let text = selector_text(&given);
     let expressions =
         given
             .match_expressions
@@ -198,6 +221,25 @@ fn selector(given: LabelSelector) -> Result<Selector, String> {
     };
     // The API server does not check its keys and values. The parser does.
     Selector::from_object(&object)
-        .and_then(|selector| Selector::parse(&selector.to_string()))
-        .map_err(|error| format!("metric.selector: {error}"))
+        .and_then(|_| Selector::parse(&text))
+        .map_err(|error| format!("metric.selector: {error}"))?;
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn a_selector_has_the_text_of_the_controller() {
+        let given = json!({"matchLabels": {"c": "1"}, "matchExpressions": [
+            {"key": "f", "operator": "DoesNotExist"},
+            {"key": "e", "operator": "Exists"},
+            {"key": "d", "operator": "In", "values": ["y", "x", "y"]},
+            {"key": "b", "operator": "NotIn", "values": ["x"]},
+            {"key": "a", "operator": "In", "values": ["x"]},
+        ]});
+        let text = super::selector(from_value(given).unwrap()).unwrap();
+        assert_eq!(text, "a in (x),b notin (x),c=1,d in (x,y,y),e,!f");
+    }
 }

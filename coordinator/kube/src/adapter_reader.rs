@@ -1,23 +1,30 @@
 //! Reads `custom.metrics.k8s.io` and `external.metrics.k8s.io`, with the requests that the HPA controller sends.
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
 use kube::Client;
 use neap_cluster::{MetricItem, MetricQuery, MetricSubject, Selector, TargetProblem};
 use neap_units::Quantity;
-use neap_units::clock::Clock;
+use neap_units::clock::{BootTime, Clock};
+use parking_lot::Mutex;
 use serde::Deserialize;
 
-use crate::metrics_request::{RequestError, escape, get, in_time};
+use crate::metrics_request::{RequestError, escape, get, in_time, served_versions};
 use crate::source::Discovery;
+
+/// Time for which the version of the custom metrics API is remembered, as in the controller.
+const VERSION_KNOWN_FOR: Duration = Duration::from_secs(15);
 
 pub(crate) struct AdapterReader {
     client: Client,
     discovery: Discovery,
-    /// Whether the last custom metric came from v1beta1. Older adapters have no v1beta2.
-    uses_v1beta1: AtomicBool,
+    clock: Arc<dyn Clock>,
+    /// The version of custom metrics, and when it was read. Locked during the request, so that others wait for it.
+    version: tokio::sync::Mutex<Option<(String, BootTime)>>,
+    /// When each throttled URL may be asked again. An adapter may throttle one tenant's metric, so others do not wait.
+    retry_at: Mutex<HashMap<String, BootTime>>,
 }
 
 /// What the lists of both APIs have in common, in all versions.
@@ -43,9 +50,11 @@ struct DescribedObject {
 impl AdapterReader {
     pub(crate) fn new(client: Client, clock: Arc<dyn Clock>) -> Self {
         Self {
-            discovery: Discovery::new(client.clone(), clock),
+            discovery: Discovery::new(client.clone(), clock.clone()),
             client,
-            uses_v1beta1: AtomicBool::new(false),
+            clock,
+            version: tokio::sync::Mutex::default(),
+            retry_at: Mutex::default(),
         }
     }
 
@@ -58,12 +67,7 @@ impl AdapterReader {
         let group = query.subject.api_group();
         let reading = async {
             let path = format!("namespaces/{namespace}/{}", self.path(pods, query).await?);
-            let list = match query.subject {
-                MetricSubject::External => {
-                    get(&self.client, &format!("/apis/{group}/v1beta1/{path}")).await
-                }
-                _ => self.get_in_either_version(group, &path).await,
-            };
+            let list = self.list(&query.subject, &path).await;
             list.map_err(|error| describe(error, group))
         };
         let list = in_time(reading)
@@ -79,10 +83,16 @@ impl AdapterReader {
     /// Returns the part of the URL that follows the namespace.
     async fn path(&self, pods: &Selector, query: &MetricQuery) -> Result<String, String> {
         let metric = segment("metric.name", &query.name)?;
-        let [pods, series] =
-            [pods, &query.selector].map(|selector| escape(&selector.to_string()).to_string());
+        let (pods, series) = (
+            escape(&pods.to_string()).to_string(),
+            escape(&query.selector),
+        );
         Ok(match &query.subject {
-            MetricSubject::External => format!("{metric}?labelSelector={series}"),
+            MetricSubject::External => {
+                // The name takes the place of a resource, which client-go sends in lower case.
+                let metric = query.name.to_lowercase();
+                format!("{}?labelSelector={series}", escape(&metric))
+            }
             MetricSubject::Pods => {
                 format!("pods/*/{metric}?labelSelector={pods}&metricLabelSelector={series}")
             }
@@ -106,18 +116,13 @@ impl AdapterReader {
     /// Returns the resource of a kind with its group, such as `ingresses.networking.k8s.io`.
     async fn resource(&self, api_version: &str, kind: &str) -> Result<String, String> {
         let group = api_version.split_once('/').map(|(group, _)| group);
-        let mut plural = self
+        if let Some(group) = group {
+            segment("describedObject.apiVersion", group)?;
+        }
+        let plural = self
             .discovery
             .plural(group.map_or("v1", |_| api_version), kind)
             .await;
-        // The controller ignores the version, so HPAs still work that name one which has been removed.
-        if let (Some(group), Ok(None)) = (group, &plural) {
-            let url = format!("/apis/{}", segment("describedObject.apiVersion", group)?);
-            let served = get::<APIGroup>(&self.client, &url).await.ok();
-            if let Some(preferred) = served.and_then(|served| served.preferred_version) {
-                plural = self.discovery.plural(&preferred.group_version, kind).await;
-            }
-        }
         let plural = plural.as_ref().map_err(TargetProblem::to_string)?;
         match (plural, group) {
             (Some(plural), Some(group)) => Ok(format!("{plural}.{group}")),
@@ -128,20 +133,41 @@ impl AdapterReader {
         }
     }
 
-    async fn get_in_either_version(&self, group: &str, path: &str) -> Result<List, RequestError> {
-        let url = |is_v1beta1| {
-            let version = if is_v1beta1 { "v1beta1" } else { "v1beta2" };
-            format!("/apis/{group}/{version}/{path}")
+    async fn list(&self, subject: &MetricSubject, path: &str) -> Result<List, RequestError> {
+        let group = subject.api_group();
+        let version = match subject {
+            MetricSubject::External => "v1beta1".to_owned(),
+            _ => self.custom_version(group).await?,
         };
-        let usual = self.uses_v1beta1.load(Ordering::Relaxed);
-        let message = match get(&self.client, &url(usual)).await {
-            Err(RequestError::NotFound(message)) => message,
-            result => return result,
-        };
-        match get(&self.client, &url(!usual)).await {
-            Err(RequestError::NotFound(other)) => Err(RequestError::NotFound(message.or(other))),
-            result => result.inspect(|_| self.uses_v1beta1.store(!usual, Ordering::Relaxed)),
+        let url = format!("/apis/{group}/{version}/{path}");
+        let retry_at = self.retry_at.lock().get(&url).copied();
+        if retry_at.is_some_and(|at| self.clock.boottime() < at) {
+            return Err(RequestError::other(
+                "it has answered 429, and asked to wait",
+            ));
         }
+        let result = get(&self.client, &url).await;
+        if let Err(RequestError::Throttled(_, delay)) = &result {
+            let (now, mut retry_at) = (self.clock.boottime(), self.retry_at.lock());
+            retry_at.retain(|_, at| now < *at);
+            retry_at.insert(url, now + *delay);
+        }
+        result
+    }
+
+    /// Different adapters may serve the two versions, so it must be the one that the controller reads.
+    async fn custom_version(&self, group: &str) -> Result<String, RequestError> {
+        let mut known = self.version.lock().await;
+        if let Some((version, read_at)) = &*known
+            && self.clock.boottime().since(*read_at) < VERSION_KNOWN_FOR
+        {
+            return Ok(version.clone());
+        }
+        let mut served = served_versions(&self.client, group).await?.into_iter();
+        let version = served.find(|version| matches!(version.as_str(), "v1beta1" | "v1beta2"));
+        let version = version.ok_or(RequestError::NotFound(None))?;
+        *known = Some((version.clone(), self.clock.boottime()));
+        Ok(version)
     }
 }
 
@@ -167,7 +193,7 @@ fn describe(error: RequestError, group: &str) -> String {
         RequestError::Forbidden(message) => format!(
             "the coordinator may not read {group} ({message}): grant that right, as the chart does"
         ),
-        RequestError::Other(message) => format!(
+        RequestError::Throttled(message, _) | RequestError::Other(message) => format!(
             "{group} cannot be read ({message}): check its adapter with `kubectl get apiservices`"
         ),
     }

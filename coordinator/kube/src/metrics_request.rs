@@ -4,11 +4,15 @@ use std::time::Duration;
 
 use http::StatusCode;
 use http_body_util::{BodyExt, Limited};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
 use kube::Client;
 use kube::client::Body;
+use neap_api::validate::is_object_name;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use crate::{DEFAULT_RETRY_AFTER, retry_after};
 
 /// Time limit of one read, with all its requests.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,6 +27,8 @@ pub(crate) enum RequestError {
     /// Has no message if nobody serves the API.
     NotFound(Option<String>),
     Forbidden(String),
+    /// With the time that the server has asked to wait.
+    Throttled(String, Duration),
     Other(String),
 }
 
@@ -51,8 +57,33 @@ pub(crate) async fn get<T: DeserializeOwned>(
     Err(match parts.status {
         StatusCode::NOT_FOUND => RequestError::NotFound(message),
         StatusCode::FORBIDDEN => RequestError::Forbidden(message.unwrap_or_else(code)),
+        StatusCode::TOO_MANY_REQUESTS => {
+            let delay = retry_after(&parts.headers).unwrap_or(DEFAULT_RETRY_AFTER);
+            RequestError::Throttled(message.unwrap_or_else(code), delay)
+        }
         _ => RequestError::Other(message.unwrap_or_else(code)),
     })
+}
+
+/// Returns the versions of an API group, the preferred one first.
+pub(crate) async fn served_versions(
+    client: &Client,
+    group: &str,
+) -> Result<Vec<String>, RequestError> {
+    // It becomes part of a path.
+    if !is_object_name(group) {
+        return Err(RequestError::NotFound(None));
+    }
+    let APIGroup {
+        mut versions,
+        preferred_version,
+        ..
+    } = match get(client, &format!("/apis/{group}")).await {
+        Err(RequestError::NotFound(_)) => return Err(RequestError::NotFound(None)),
+        result => result?,
+    };
+    versions.sort_by_key(|one| Some(one) != preferred_version.as_ref());
+    Ok(versions.into_iter().map(|one| one.version).collect())
 }
 
 /// Runs `read` within the time limit.

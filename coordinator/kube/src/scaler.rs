@@ -62,7 +62,7 @@ impl KubeScaler {
 
     async fn resolve(&self, target: &TargetRef) -> Result<Arc<ScaleResource>, ScaleError> {
         self.discovery
-            .resolve(target)
+            .resolve_in_group(target)
             .await
             .map_err(|problem| match problem {
                 TargetProblem::Unreadable { reason, .. } => ScaleError::Unreachable(reason),

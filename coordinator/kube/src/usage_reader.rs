@@ -151,7 +151,9 @@ impl From<RequestError> for UsageError {
         match error {
             RequestError::NotFound(_) => Self::NotServed,
             RequestError::Forbidden(message) => Self::Forbidden(message),
-            RequestError::Other(message) => Self::Unavailable(message),
+            RequestError::Throttled(message, _) | RequestError::Other(message) => {
+                Self::Unavailable(message)
+            }
         }
     }
 }

@@ -109,12 +109,20 @@ async fn read_metric(
 ) -> Result<Vec<MetricItem>, String> {
     let query = MetricQuery {
         name: name.into(),
-        selector: "verb=GET".parse().unwrap(),
+        selector: "verb=GET".into(),
         subject,
     };
     reader
         .metric("shop", &"app=web".parse().unwrap(), &query)
         .await
+}
+
+fn serve_group(api: &ApiServer, group: &str, versions: &[&str], preferred: &str) {
+    let entry =
+        |version: &str| json!({"groupVersion": format!("{group}/{version}"), "version": version});
+    let versions: Vec<_> = versions.iter().copied().map(entry).collect();
+    let body = json!({"name": group, "versions": versions, "preferredVersion": entry(preferred)});
+    api.get(&format!("/apis/{group}"), body);
 }
 
 fn object(api_version: &str, kind: &str, name: &str) -> MetricSubject {
@@ -135,11 +143,8 @@ async fn each_kind_of_metric_is_read_at_the_path_of_the_controller() {
         let resource = json!({"name": plural, "singularName": "", "kind": kind, "namespaced": true, "verbs": []});
         api.get(path, json!({"groupVersion": "v1", "resources": [resource]}));
     }
-    let preferred = json!({"groupVersion": "net.io/v1", "version": "v1"});
-    api.get(
-        "/apis/net.io",
-        json!({"name": "net.io", "versions": [], "preferredVersion": preferred}),
-    );
+    serve_group(&api, "net.io", &["v1"], "v1");
+    serve_group(&api, "custom.metrics.k8s.io", &["v1beta2"], "v1beta2");
     let series = "metricLabelSelector=verb%3DGET";
     let of_pods = format!("labelSelector=app%3Dweb&{series}");
     for (subject, base, path, query) in [
@@ -169,7 +174,8 @@ async fn each_kind_of_metric_is_read_at_the_path_of_the_controller() {
             series,
         ),
     ] {
-        let path = format!("{base}{path}/a%7Cb%3F");
+        let letter = if base == EXTERNAL { "a" } else { "A" };
+        let path = format!("{base}{path}/{letter}%7Cb%3F");
         api.get(
             &path,
             json!({"items": [{"describedObject": {"name": "web"}, "value": "1500m"}]}),
@@ -179,7 +185,7 @@ async fn each_kind_of_metric_is_read_at_the_path_of_the_controller() {
             value: MilliValue::new(1_500),
         };
         assert_eq!(
-            read_metric(&reader, "a|b?", subject).await,
+            read_metric(&reader, "A|b?", subject).await,
             Ok(vec![expected])
         );
         assert_eq!(api.last(&path).query, query);
@@ -187,17 +193,35 @@ async fn each_kind_of_metric_is_read_at_the_path_of_the_controller() {
 }
 
 #[tokio::test]
-async fn an_adapter_without_v1beta2_is_asked_for_it_once() {
-    let (api, _, reader) = start(None);
-    let path = format!("{CUSTOM}/pods/*/load");
-    api.get(&path.replace("v1beta2", "v1beta1"), json!({"items": []}));
-    for _ in 0..3 {
-        assert_eq!(
-            read_metric(&reader, "load", MetricSubject::Pods).await,
-            Ok(Vec::new())
-        );
+async fn only_the_preferred_version_is_asked() {
+    let (api, clock, reader) = start(None);
+    let read = async || read_metric(&reader, "load", MetricSubject::Pods).await;
+    assert!(read().await.unwrap_err().contains("install an adapter"));
+    let (group, both) = ("custom.metrics.k8s.io", ["v1beta2", "v1beta1"]);
+    api.get(&format!("{CUSTOM}/pods/*/load"), json!({"items": []}));
+    for preferred in ["v1beta1", "v1beta2"] {
+        serve_group(&api, group, &both, preferred);
+        assert!(read().await.unwrap_err().contains("v1beta1"));
     }
-    assert_eq!(api.count(&path), 1);
+    clock.advance(Duration::from_secs(15));
+    assert_eq!(read().await, Ok(Vec::new()));
+}
+
+#[tokio::test]
+async fn only_a_throttled_metric_waits() {
+    let (api, clock, reader) = start(None);
+    let read = async |name| read_metric(&reader, name, MetricSubject::External).await;
+    let path = format!("{EXTERNAL}/load");
+    api.handle(http::Method::GET, &path, |_| {
+        (429, vec![("retry-after", "30".into())], json!({}))
+    });
+    api.get(&format!("{EXTERNAL}/other"), json!({"items": []}));
+    for requests in [1, 1, 2] {
+        assert!(read("load").await.unwrap_err().contains("429"));
+        assert_eq!(api.count(&path), requests);
+        assert_eq!(read("other").await, Ok(Vec::new()));
+        clock.advance(Duration::from_secs(15));
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -78,20 +78,19 @@ impl State {
             Adoption::Adopted(_) if info.deleting => return Some(Obstacle::Deleting),
             Adoption::Adopted(_) => {}
         }
-        for other in self.scaled_objects_of(&info.target) {
-            match self.owner(other) {
+        // This comes first, so that the ScaledObjects are searched for at most one HPA of a target.
+        let mut hpas = self.hpas_of(&info.target);
+        if let Some(other) = hpas.find(|other| other.name != info.name) {
+            return Some(Obstacle::OtherHpa(&other.name));
+        }
+        for (other, owner) in self.owners_of(&info.target) {
+            match owner {
                 Owner::Keda(_) => return Some(Obstacle::Keda(&other.name)),
                 Owner::Neap => return Some(Obstacle::ScaledObject(&other.name)),
                 // Also during a transfer: the ScaledObject starts to scale only when this HPA is gone.
                 _ => {}
             }
         }
-        match self
-            .hpas_of(&info.target)
-            .find(|other| other.name != info.name)
-        {
-            Some(other) => Some(Obstacle::OtherHpa(&other.name)),
-            None => hpa.shares_pods().then_some(Obstacle::SharedPods),
-        }
+        hpa.shares_pods().then_some(Obstacle::SharedPods)
     }
 }

@@ -219,6 +219,22 @@ fn an_exempt_hpa_yields_to_a_scaled_object_that_scales() {
 }
 
 #[test]
+fn the_rival_of_an_hpa_is_found_among_many_scaled_objects() {
+    let mut exempt = adopted(hpa("web"));
+    exempt["metadata"]["annotations"][keys::HPA_OWNERSHIP_VALIDATION] = json!("false");
+    let cache = cache_with(&exempt);
+    for number in 0..1_000 {
+        let mut object = scaled_object(json!({keys::METRICS_ONLY: (number < 900).to_string()}));
+        object.metadata.name = Some(format!("s{number}"));
+        cache.apply_scaled_object(object);
+    }
+    assert_refused(&cache, "the ScaledObject 's900' scales");
+    exempt["metadata"]["name"] = json!("second");
+    apply(&cache, &exempt);
+    assert_refused(&cache, "the HPA 'second'");
+}
+
+#[test]
 fn a_transferred_hpa_is_scaled_until_it_is_deleted() {
     let cache = cache_with(&adopted(hpa("web")));
     cache.apply_scaled_object(scaled_object(json!({keys::TRANSFER_HPA_OWNERSHIP: "true"})));

@@ -100,6 +100,8 @@ struct State {
     hpas_by_target: HashMap<TargetId, BTreeSet<ObjectKey>>,
     /// Only HPAs with `neap.dev/adopt` have an entry in `scaled_objects`.
     skips_observed_hpas: bool,
+    /// Names of the watches that only HPAs without `neap.dev/adopt` need.
+    observing_watches: BTreeSet<String>,
     /// The APIService of external metrics points to Neap.
     serves_external_metrics: bool,
     routes: Routes,

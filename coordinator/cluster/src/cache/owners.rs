@@ -154,22 +154,44 @@ impl State {
             return Owner::Neap;
         };
         let id = TargetId::from(&entry.target);
-        let claims: Vec<Claim> = self
-            .scaled_objects_of(&id)
-            .filter_map(|key| Some(claim_of(key, self.scaled_objects.get(key)?)))
-            .collect();
-        let keda = self.keda_presence_in(&key.namespace);
+        let claim = claim_of(key, entry);
+        if claim.is_metrics_only {
+            return self.owner_of_claim(&id, &claim, None);
+        }
+        self.owner_of_claim(&id, &claim, self.first_claim(&id).as_ref())
+    }
+
+    /// Returns each ScaledObject of a target with its owner. A call of `owner` for each would take quadratic time.
+    pub(super) fn owners_of(&self, id: &TargetId) -> impl Iterator<Item = (&ObjectKey, Owner)> {
+        let first = self.first_claim(id);
+        self.scaled_objects_of(id).filter_map(move |key| {
+            let claim = claim_of(key, self.scaled_objects.get(key)?);
+            Some((key, self.owner_of_claim(id, &claim, first.as_ref())))
+        })
+    }
+
+    /// Returns the claim of the only ScaledObject that may scale a target.
+    fn first_claim(&self, id: &TargetId) -> Option<Claim> {
+        self.scaled_objects_of(id)
+            .filter_map(|key| self.scaled_objects.get_key_value(key))
+            .filter(|(_, entry)| !entry.object.is_metrics_only())
+            .map(|(key, entry)| claim_of(key, entry))
+            .min_by_key(Claim::rank)
+    }
+
+    fn owner_of_claim(&self, id: &TargetId, claim: &Claim, first: Option<&Claim>) -> Owner {
+        let keda = self.keda_presence_in(&id.namespace);
         owner_of(
-            &claim_of(key, entry),
-            claims.iter(),
-            self.hpas_of(&id),
+            claim,
+            first.into_iter(),
+            self.hpas_of(id),
             &keda,
             self.serves_external_metrics,
         )
     }
 
     /// Returns the keys of the ScaledObjects with this target.
-    pub(super) fn scaled_objects_of(&self, id: &TargetId) -> impl Iterator<Item = &ObjectKey> {
+    fn scaled_objects_of(&self, id: &TargetId) -> impl Iterator<Item = &ObjectKey> {
         let target = self.targets.get(id).into_iter();
         target
             .flat_map(|target| target.scaled_objects.iter())
@@ -178,8 +200,9 @@ impl State {
 
     /// Returns whether a target has an HPA that has to be deleted before Neap scales it.
     pub(super) fn has_leftover_hpa(&self, id: &TargetId) -> bool {
-        self.scaled_objects_of(id)
-            .any(|key| matches!(self.owner(key), Owner::LeftoverHpa(_)))
+        self.first_claim(id).is_some_and(|first| {
+            matches!(self.owner_of_claim(id, &first, None), Owner::LeftoverHpa(_))
+        })
     }
 }
 

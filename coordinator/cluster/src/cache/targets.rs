@@ -10,7 +10,10 @@ use tokio::sync::watch;
 use super::pods::SelectorId;
 use super::{CachedTarget, ClusterCache, State};
 use crate::sorted_set::SortedSet;
-use crate::{ChangeSet, TargetId, TargetInfo, TargetProblem, TargetState, is_older_version};
+use crate::{
+    ChangeSet, ScaledObjectEntry, TargetId, TargetInfo, TargetProblem, TargetState,
+    is_older_version,
+};
 
 impl ClusterCache {
     /// Returns the state of `target`. It is always pending if no ScaledObject or plain HPA refers to it.
@@ -29,13 +32,21 @@ impl ClusterCache {
     pub fn referenced_targets(&self) -> BTreeMap<TargetId, TargetRef> {
         let state = self.state.lock();
         let ids = state.targets.keys();
-        ids.filter_map(|id| Some((id.clone(), state.referenced_target(id)?.clone())))
+        ids.filter_map(|id| Some((id.clone(), state.referrer(id)?.target.clone())))
             .collect()
     }
 
-    /// Returns the target `id` as [`referenced_targets`](Self::referenced_targets) contains it.
-    pub fn referenced_target(&self, id: &TargetId) -> Option<TargetRef> {
-        self.state.lock().referenced_target(id).cloned()
+    /// Returns the entry whose reference to `id` is in [`referenced_targets`](Self::referenced_targets).
+    pub fn referrer(&self, id: &TargetId) -> Option<ScaledObjectEntry> {
+        self.state.lock().referrer(id).cloned()
+    }
+
+    /// Returns whether only HPAs without `neap.dev/adopt` refer to a target.
+    pub fn is_only_observed(&self, id: &TargetId) -> bool {
+        let state = self.state.lock();
+        state
+            .referrer(id)
+            .is_some_and(ScaledObjectEntry::is_observed)
     }
 
     /// Returns a receiver whose value changes whenever [`referenced_targets`](Self::referenced_targets) may have
@@ -100,17 +111,16 @@ impl ClusterCache {
 }
 
 impl State {
-    fn referenced_target(&self, id: &TargetId) -> Option<&TargetRef> {
+    fn referrer(&self, id: &TargetId) -> Option<&ScaledObjectEntry> {
         let keys = self.targets.get(id)?.scaled_objects.iter();
-        let first = keys
+        keys
             // The name becomes part of a path, and no webhook has checked that of an HPA.
             .filter(|key| !key.is_hpa() || is_object_name(&id.name))
             .filter_map(|key| self.scaled_objects.get(key))
             .min_by_key(|entry| {
                 let never_scales = entry.is_observed() || entry.object.is_metrics_only();
                 (never_scales, entry.hpa.is_some())
-            })?;
-        Some(&first.target)
+            })
     }
 
     /// Adds a ScaledObject to its target. Creates the target if it is the first one.

@@ -1,6 +1,6 @@
 //! The watches that fill the cache: their ages, and namespaces that they may not read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +25,15 @@ impl ClusterCache {
 
     /// Returns the time since the objects of each resource were last current.
     pub fn watch_ages(&self, now: BootTime) -> BTreeMap<Arc<str>, Duration> {
-        self.watch_ages.by_resource(now)
+        let mut ages = self.watch_ages.by_resource(now);
+        let state = self.state.lock();
+        ages.retain(|name, _| !state.observing_watches.contains(&**name));
+        ages
+    }
+
+    /// Names the watches that only observed HPAs need. [`watch_ages`](Self::watch_ages) omits them, so they fire no alert.
+    pub fn set_observing_watches(&self, names: BTreeSet<String>) {
+        self.state.lock().observing_watches = names;
     }
 
     /// Returns a resource whose cached objects may be outdated, if decisions on a target of kind `target` in `namespace`

@@ -87,8 +87,8 @@ fn reference_of(spec: &Value) -> ObjectReference {
     let part = |field: &str| truncate(spec["scaleTargetRef"][field].as_str().unwrap_or_default());
     let api_version = match part("apiVersion") {
         // The core group, not `apps` as in a ScaledObject.
-        "" => "v1",
-        // The controller ignores the version, so HPAs with one that is no longer served still work.
+        given if !given.contains('/') => "v1",
+        // The controller ignores the version. For other groups, the object source finds one that is served.
         given if given.starts_with("apps/") => "apps/v1",
         given => given,
     };

@@ -11,6 +11,8 @@ use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
 
+use crate::metrics_request::{RequestError, in_time, served_versions};
+
 /// An unknown kind is requested again after this time, because its CRD may have been created meanwhile.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout of one request.
@@ -23,7 +25,16 @@ const MAX_UNKNOWN_VERSIONS: usize = 256;
 pub struct Discovery {
     client: kube::Client,
     clock: Arc<dyn Clock>,
-    cache: Mutex<HashMap<String, GroupVersion>>,
+    cache: Mutex<HashMap<Versions, GroupVersion>>,
+}
+
+/// Where a kind is looked for.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Versions {
+    /// In this group version.
+    One(String),
+    /// In all versions of this group, the preferred one first.
+    All(Arc<str>),
 }
 
 /// The cached result of the last request for a group version.
@@ -35,7 +46,7 @@ struct GroupVersion {
 }
 
 /// A kind with all names that `kubectl` accepts for it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Kind {
     resource: Arc<ScaleResource>,
     singular: String,
@@ -68,7 +79,20 @@ impl Discovery {
     /// be reached.
     pub async fn resolve(&self, target: &TargetRef) -> Result<Arc<ScaleResource>, TargetProblem> {
         let api_version = api_version_of(target);
-        self.look_up(&api_version, |kinds| find(kinds, &api_version, target))
+        self.look_up(Versions::One(api_version.clone()), |kinds| {
+            find(kinds, &api_version, target)
+        })
+        .await
+    }
+
+    /// Like [`resolve`](Self::resolve), but takes another version if that of `target` lacks the kind. The HPA controller
+    /// ignores the version, so HPAs still work that name one which has been removed.
+    pub(crate) async fn resolve_in_group(
+        &self,
+        target: &TargetRef,
+    ) -> Result<Arc<ScaleResource>, TargetProblem> {
+        let api_version = api_version_of(target);
+        self.look_up_in_group(&api_version, |kinds| find(kinds, &api_version, target))
             .await
     }
 
@@ -90,23 +114,48 @@ impl Discovery {
                     allowed: String::new(),
                 })
         };
-        match self.look_up(api_version, find).await {
+        match self.look_up_in_group(api_version, find).await {
             Err(problem @ TargetProblem::Unreadable { .. }) => Err(problem),
             result => Ok(result.ok().map(|resource| resource.plural.clone())),
         }
     }
 
-    /// Lets `find` choose among the kinds of a group version. They are read again if it fails.
-    async fn look_up(
+    /// Looks in `api_version`, and then in the other versions of its group.
+    async fn look_up_in_group(
         &self,
         api_version: &str,
+        find: impl Fn(&[Kind]) -> Result<Arc<ScaleResource>, TargetProblem>,
+    ) -> Result<Arc<ScaleResource>, TargetProblem> {
+        let one = Versions::One(api_version.to_owned());
+        let Some((group, _)) = api_version.split_once('/') else {
+            return self.look_up(one, find).await;
+        };
+        let all = Versions::All(group.into());
+        let cached = |versions| find(&self.cached_kinds(versions)?).ok();
+        if let Some(resource) = cached(&one).or_else(|| cached(&all)) {
+            return Ok(resource);
+        }
+        let problem = match self.look_up(one, &find).await {
+            result @ (Ok(_) | Err(TargetProblem::Unreadable { .. })) => return result,
+            Err(problem) => problem,
+        };
+        match self.look_up(all, find).await {
+            Err(TargetProblem::UnknownApiVersion { .. }) => Err(problem),
+            result => result,
+        }
+    }
+
+    /// Lets `find` choose among the kinds of `versions`. They are read again if it fails.
+    async fn look_up(
+        &self,
+        versions: Versions,
         find: impl Fn(&[Kind]) -> Result<Arc<ScaleResource>, TargetProblem>,
     ) -> Result<Arc<ScaleResource>, TargetProblem> {
         let now = self.clock.boottime();
         let cached = self
             .cache
             .lock()
-            .get(api_version)
+            .get(&versions)
             .map(|cached| (cached.kinds.clone(), cached.read_at));
         if let Some((kinds, read_at)) = cached {
             let resource = kinds.and_then(|kinds| find(&kinds));
@@ -115,12 +164,15 @@ impl Discovery {
             }
         }
         // The lock is not held during the request: other targets need not wait for it.
-        let kinds = self.read_kinds(api_version).await;
+        let kinds = match &versions {
+            Versions::One(api_version) => self.read_kinds(api_version).await,
+            Versions::All(group) => self.read_group(group).await,
+        };
         let resource = kinds.clone().and_then(|kinds| find(&kinds));
         // Failed requests are not cached: the next call tries again.
         if !matches!(kinds, Err(TargetProblem::Unreadable { .. })) {
             let read_at = now;
-            self.add(api_version.to_owned(), GroupVersion { kinds, read_at });
+            self.add(versions, GroupVersion { kinds, read_at });
         }
         resource
     }
@@ -128,20 +180,52 @@ impl Discovery {
     /// Returns the resource of a target's kind if it is cached.
     pub(super) fn cached(&self, target: &TargetRef) -> Option<Arc<ScaleResource>> {
         let api_version = api_version_of(target);
-        let kinds = self.cache.lock().get(&api_version)?.kinds.clone().ok()?;
+        let kinds = self.cached_kinds(&Versions::One(api_version.clone()))?;
         find(&kinds, &api_version, target).ok()
     }
 
-    fn add(&self, api_version: String, group_version: GroupVersion) {
+    /// Returns the resource of a target's kind in any version, if its whole group is cached.
+    pub(super) fn cached_in_group(&self, target: &TargetRef) -> Option<Arc<ScaleResource>> {
+        let api_version = api_version_of(target);
+        let (group, _) = api_version.split_once('/')?;
+        let kinds = self.cached_kinds(&Versions::All(group.into()))?;
+        find(&kinds, &api_version, target).ok()
+    }
+
+    fn cached_kinds(&self, versions: &Versions) -> Option<Arc<Vec<Kind>>> {
+        self.cache.lock().get(versions)?.kinds.clone().ok()
+    }
+
+    fn add(&self, versions: Versions, group_version: GroupVersion) {
         let mut cache = self.cache.lock();
-        cache.insert(api_version, group_version);
+        cache.insert(versions, group_version);
         let unknown = || cache.iter().filter(|(_, cached)| cached.kinds.is_err());
         if unknown().count() > MAX_UNKNOWN_VERSIONS {
             let oldest = unknown().min_by_key(|(_, cached)| cached.read_at);
-            if let Some(oldest) = oldest.map(|(api_version, _)| api_version.clone()) {
+            if let Some(oldest) = oldest.map(|(versions, _)| versions.clone()) {
                 cache.remove(&oldest);
             }
         }
+    }
+
+    async fn read_group(&self, group: &str) -> Result<Arc<Vec<Kind>>, TargetProblem> {
+        let versions = in_time(served_versions(&self.client, group)).await;
+        let versions = versions.flatten().map_err(|error| match error {
+            RequestError::NotFound(_) => TargetProblem::UnknownApiVersion {
+                api_version: group.to_owned(),
+            },
+            RequestError::Forbidden(reason)
+            | RequestError::Throttled(reason, _)
+            | RequestError::Other(reason) => TargetProblem::Unreadable {
+                target: format!("the versions of {group}"),
+                reason,
+            },
+        })?;
+        let mut kinds = Vec::new();
+        for version in versions {
+            kinds.extend_from_slice(&self.read_kinds(&format!("{group}/{version}")).await?);
+        }
+        Ok(Arc::new(kinds))
     }
 
     async fn read_kinds(&self, api_version: &str) -> Result<Arc<Vec<Kind>>, TargetProblem> {
@@ -230,6 +314,7 @@ fn find(
             .map(|kind| kind.resource.kind.as_ref())
             .collect();
         names.sort_unstable();
+        names.dedup();
         if names.is_empty() {
             "none".to_owned()
         } else {

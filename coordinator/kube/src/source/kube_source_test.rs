@@ -13,6 +13,8 @@ use super::*;
 
 #[path = "kube_source_heartbeat_test.rs"]
 mod heartbeat;
+#[path = "kube_source_hpa_test.rs"]
+mod hpas;
 
 const SCALED_OBJECTS: &str = "/apis/keda.sh/v1alpha1/scaledobjects";
 const AUTHENTICATIONS: &str = "/apis/keda.sh/v1alpha1/triggerauthentications";

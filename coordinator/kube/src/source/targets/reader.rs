@@ -14,10 +14,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::resource::{ObjectName, TargetResource};
 use super::watches::TargetWatches;
-use crate::source::scope::includes;
 
 /// Interval between reads of targets that cannot be watched, or whose last read failed.
 const READ_INTERVAL: Duration = Duration::from_secs(15);
+/// That interval for targets that may not be read, and to which only observed HPAs refer.
+const REFUSED_INTERVAL: Duration = Duration::from_secs(600);
 /// Timeout for all requests that read one target.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -26,6 +27,7 @@ impl TargetWatches {
     /// repeats failed reads.
     pub(super) async fn run_reader(&self, resource: Arc<TargetResource>, stop: CancellationToken) {
         let mut next_interval = self.clock.boottime() + READ_INTERVAL;
+        let mut retry_refused_at = self.clock.boottime() + REFUSED_INTERVAL;
         let mut reads = FuturesUnordered::new();
         loop {
             while let Some(object) = resource.start_read() {
@@ -36,12 +38,29 @@ impl TargetWatches {
                 () = resource.read_requested.notified() => {}
                 Some(()) = reads.next() => {}
                 () = self.clock.sleep_until(next_interval) => {
-                    next_interval = self.clock.boottime() + READ_INTERVAL;
-                    queue_unwatched(&resource);
-                    resource.queue_reads(resource.failed_reads());
+                    let now = self.clock.boottime();
+                    next_interval = now + READ_INTERVAL;
+                    let mut due = due_reads(&resource);
+                    if now < retry_refused_at {
+                        due.retain(|object| !self.is_observed_in_vain(&resource, object));
+                    } else {
+                        retry_refused_at = now + REFUSED_INTERVAL;
+                    }
+                    resource.queue_reads(due);
                 }
             }
         }
+    }
+
+    fn is_observed_in_vain(&self, resource: &TargetResource, object: &ObjectName) -> bool {
+        let ids = resource.target_ids(object);
+        let is_refused = |id| match self.cache.target(&resource.target_ref(id)) {
+            TargetState::Unavailable(problem) => {
+                matches!(*problem, TargetProblem::Forbidden { .. })
+            }
+            TargetState::Pending | TargetState::Found(_) => false,
+        };
+        ids.iter().any(is_refused) && self.is_only_observed(&ids)
     }
 
     /// Reads one object and updates the cache.
@@ -121,6 +140,10 @@ impl TargetWatches {
             Api::namespaced_with(self.client.clone(), namespace, &api_resource);
         let scale = api.get_scale(name).await?;
         let mut info = scale_info(&resource.resource, &scale, None);
+        // An HPA needs no template, and whoever may not watch a kind usually may not get it either.
+        if resource.is_unwatched(object) && self.is_only_observed(&resource.target_ids(object)) {
+            return Ok(Some(info));
+        }
         match api.get_opt(name).await {
             Ok(found) => info.template = found.as_ref().and_then(template_of),
             // The target can be scaled without its pod template. Only the triggers that need it fail.
@@ -186,16 +209,12 @@ fn template_error(resource: &ScaleResource, error: &kube::Error) -> Arc<str> {
     .into()
 }
 
-/// Queues reads of the targets in namespaces that cannot be watched.
-fn queue_unwatched(resource: &TargetResource) {
-    let unwatched = resource.unwatched.lock().clone();
-    let objects: Vec<_> = resource.targets.lock().keys().cloned().collect();
-    let is_unwatched = |(namespace, _): &ObjectName| {
-        unwatched
-            .iter()
-            .any(|unwatched| includes(unwatched.as_deref(), namespace))
-    };
-    resource.queue_reads(objects.into_iter().filter(is_unwatched));
+/// Returns the targets that cannot be watched, and those whose last read failed.
+fn due_reads(resource: &TargetResource) -> Vec<ObjectName> {
+    let mut objects: Vec<_> = resource.targets.lock().keys().cloned().collect();
+    objects.retain(|object| resource.is_unwatched(object));
+    objects.extend(resource.failed_reads());
+    objects
 }
 
 fn problem_of(

@@ -9,6 +9,8 @@ use neap_units::TargetRef;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::source::scope::includes;
+
 /// Maximum number of concurrent reads per resource. One namespace has at most half of them.
 const READ_SLOTS: usize = 16;
 
@@ -150,6 +152,14 @@ impl TargetResource {
         let reads = self.reads.lock();
         let mut pending = [&reads.queued, &reads.running, &reads.failed].into_iter();
         pending.any(|objects| objects.contains(object))
+    }
+
+    /// Returns whether the namespace of an object cannot be watched.
+    pub(super) fn is_unwatched(&self, (namespace, _): &ObjectName) -> bool {
+        let unwatched = self.unwatched.lock();
+        unwatched
+            .iter()
+            .any(|scope| includes(scope.as_deref(), namespace))
     }
 
     /// Returns whether objects of this resource contain their scale.

@@ -9,7 +9,7 @@ use futures::{FutureExt, StreamExt};
 use kube::api::Api;
 use kube::core::{ApiResource, DynamicResourceScope};
 use neap_cluster::{
-    ClusterCache, MAX_WATCH_AGE, ScaleResource, TargetId, TargetProblem, TargetState,
+    ClusterCache, MAX_WATCH_AGE, ObjectKind, ScaleResource, TargetId, TargetProblem, TargetState,
 };
 use neap_units::TargetRef;
 use neap_units::clock::Clock;
@@ -51,6 +51,13 @@ type Unresolved = BTreeMap<Arc<str>, Vec<(TargetId, TargetRef)>>;
 impl TargetWatches {
     /// Runs until `shutdown` is cancelled.
     pub(in crate::source) async fn run(self, shutdown: CancellationToken) {
+        if shutdown
+            .run_until_cancelled(self.wait_for_references())
+            .await
+            .is_none()
+        {
+            return;
+        }
         let this = Arc::new(self);
         let mut targets_changed = this.cache.watch_referenced_targets();
         let mut watched: HashMap<Arc<ScaleResource>, WatchedResource> = HashMap::new();
@@ -63,6 +70,7 @@ impl TargetWatches {
         loop {
             targets_changed.mark_unchanged();
             let (targets, unresolved) = this.group_targets();
+            this.mark_observing_watches(&targets);
             this.update_watches(targets, &mut watched, &mut tasks, &shutdown);
             for (namespace, targets) in unresolved {
                 if looked_up.insert(namespace.clone()) {
@@ -90,12 +98,49 @@ impl TargetWatches {
         while tasks.join_next().await.is_some() {}
     }
 
+    /// Waits until the first lists of ScaledObjects and HPAs have ended. Each target that becomes known after its watch
+    /// has begun costs a request.
+    async fn wait_for_references(&self) {
+        let mut status = self.cache.sync_status();
+        let ended = status.wait_for(|kinds| {
+            [ObjectKind::ScaledObjects, ObjectKind::Hpas]
+                .iter()
+                .filter_map(|kind| kinds.get(kind))
+                .all(|status| status.synced || status.refused)
+        });
+        // Waiting fails only without a sender, and the cache owns it.
+        let _ = ended.await;
+    }
+
+    fn mark_observing_watches(&self, targets: &HashMap<Arc<ScaleResource>, TargetIds>) {
+        let names = targets
+            .iter()
+            .filter(|(_, ids)| ids.values().all(|ids| self.is_only_observed(ids)))
+            .map(|(resource, _)| resource.watch_name());
+        self.cache.set_observing_watches(names.collect());
+    }
+
+    /// Returns whether only observed HPAs refer to the object with these ids.
+    pub(super) fn is_only_observed(&self, ids: &[TargetId]) -> bool {
+        ids.iter().all(|id| self.cache.is_only_observed(id))
+    }
+
+    /// An HPA may name a version that is not served. For a ScaledObject, that is an error.
+    fn accepts_any_version(&self, id: &TargetId) -> bool {
+        let referrer = self.cache.referrer(id);
+        referrer.is_some_and(|entry| entry.hpa.is_some())
+    }
+
     /// Groups all targets of known kinds by resource.
     fn group_targets(&self) -> (HashMap<Arc<ScaleResource>, TargetIds>, Unresolved) {
         let mut targets: HashMap<Arc<ScaleResource>, TargetIds> = HashMap::new();
         let mut unresolved = Unresolved::new();
         for (id, reference) in self.cache.referenced_targets() {
-            if let Some(resource) = self.discovery.cached(&reference) {
+            let cached = match self.discovery.cached(&reference) {
+                None if self.accepts_any_version(&id) => self.discovery.cached_in_group(&reference),
+                cached => cached,
+            };
+            if let Some(resource) = cached {
                 let object = (id.namespace.clone(), id.name.clone());
                 let ids = targets.entry(resource).or_default();
                 ids.entry(object)
@@ -120,7 +165,11 @@ impl TargetWatches {
         for (id, reference) in targets {
             // Fails only if the semaphore is closed, which never happens.
             let _slot = slots.acquire().await;
-            match self.discovery.resolve(&reference).await {
+            let resolved = match self.accepts_any_version(&id) {
+                true => self.discovery.resolve_in_group(&reference).await,
+                false => self.discovery.resolve(&reference).await,
+            };
+            match resolved {
                 Ok(_) => return namespace,
                 Err(problem) => self.report_problem(&id, &reference, problem),
             }
@@ -132,7 +181,8 @@ impl TargetWatches {
 
     /// Records why a target cannot be scaled, unless its ScaledObject has changed meanwhile.
     fn report_problem(&self, id: &TargetId, reference: &TargetRef, problem: TargetProblem) {
-        if self.cache.referenced_target(id).as_ref() != Some(reference) {
+        let referrer = self.cache.referrer(id);
+        if referrer.is_none_or(|entry| entry.target != *reference) {
             return;
         }
         // An unreachable API server does not invalidate a cached target.
