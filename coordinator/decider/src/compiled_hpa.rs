@@ -21,9 +21,9 @@ use super::invalid_spec::InvalidSpec;
 use super::invalid_triggers;
 use super::replica_schedule::ReplicaSchedule;
 
-/// The CPU usage of an HPA's pods is averaged over this time. An HPA has no field for it, and is adopted to react sooner:
-/// with the 15 s of a `cpu` trigger, a moderate step of the load would take 10 s to show.
-pub const HPA_CPU_WINDOW: Duration = Duration::from_secs(5);
+/// The CPU usage of an HPA's pods is averaged over this time. An HPA has no field for it. A longer one delays moderate
+/// steps of the load. A shorter one turns peaks into replicas that the controller would not add.
+pub const HPA_CPU_WINDOW: Duration = Duration::from_secs(10);
 
 /// Compiles a spec that the API server has accepted. A metric that cannot be read always fails, as in the controller, so
 /// the others can only scale up.

@@ -123,7 +123,7 @@ async fn cpu_comes_from_the_agents_without_the_warm_up_of_new_pods() {
         };
         run(20, [0, 0]).await;
         // The average over 15 s would still be below the target.
-        run(6, [90, 0]).await;
+        run(8, [90, 0]).await;
         coordinator.assert_writes(&[2]).await;
         coordinator.pod("web", 1);
         run(8, [45, 400]).await;
