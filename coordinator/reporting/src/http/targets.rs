@@ -19,14 +19,15 @@ use crate::target_list::target_list;
 use crate::{health, pod_values};
 
 pub(super) fn routes() -> Router<HttpState> {
-    let of = |kind: Kind, path: &str| {
-        Router::new()
-            .route(path, get(list))
-            .route(&format!("{path}/{{namespace}}/{{name}}"), get(details))
-            .route_layer(Extension(kind))
-    };
-    of(Kind::ScaledObject, "/api/v1/targets")
-        .merge(of(Kind::HorizontalPodAutoscaler, "/api/v1/hpas"))
+    let scaled_objects = Router::new()
+        .route("/api/v1/targets", get(list))
+        .route("/api/v1/targets/{namespace}/{name}", get(details))
+        .route_layer(Extension(Kind::ScaledObject));
+    let hpas = Router::new()
+        .route("/api/v1/hpas", get(list))
+        .route("/api/v1/hpas/{namespace}/{name}", get(details))
+        .route_layer(Extension(Kind::HorizontalPodAutoscaler));
+    scaled_objects.merge(hpas)
 }
 
 /// The targets of the namespace in the parameter `namespace`, or of all namespaces.
