@@ -126,7 +126,8 @@ async fn cpu_comes_from_the_agents_without_the_warm_up_of_new_pods() {
         run(8, [90, 0]).await;
         coordinator.assert_writes(&[2]).await;
         coordinator.pod("web", 1);
-        run(8, [45, 400]).await;
+        run(4, [45, 400]).await;
+        run(8, [45, 45]).await;
         let evaluation = format!("{:?}", coordinator.hpa_evaluation());
         assert!(
             evaluation.contains("unready: 1, missing: 0"),
@@ -134,7 +135,7 @@ async fn cpu_comes_from_the_agents_without_the_warm_up_of_new_pods() {
         );
         run(15, [45, 45]).await;
         coordinator.assert_writes(&[2]).await;
-        run(6, [45, 100]).await;
+        run(10, [45, 100]).await;
         coordinator.assert_writes(&[2, 3]).await;
     }
 }
