@@ -23,10 +23,8 @@ pub struct ScaledObjectEntry {
 }
 
 impl ScaledObjectEntry {
-    /// Returns whether this is an HPA without `neap.dev/adopt`. Neap explains it, and writes nothing because of it.
+    /// Returns whether this is an [observed](PlainHpa::is_observed) HPA.
     pub fn is_observed(&self) -> bool {
-        self.hpa
-            .as_ref()
-            .is_some_and(|hpa| !hpa.adoption.is_requested())
+        self.hpa.as_deref().is_some_and(PlainHpa::is_observed)
     }
 }

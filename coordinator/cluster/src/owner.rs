@@ -164,13 +164,13 @@ impl Claim {
     }
 }
 
-/// Determines who owns the target of `claim`, apart from pauses. `hpas` are all HPAs with this target, and `claims`
-/// include the first claim to it.
+/// Determines who owns the target of `claim`, apart from pauses. `hpas` are all HPAs with this target, and `first` is
+/// the claim with the lowest rank.
 ///
 /// The first of these that exists is the owner: a running KEDA, an older ScaledObject, an HPA, Neap.
 pub(crate) fn owner_of<'a>(
     claim: &Claim,
-    claims: impl Iterator<Item = &'a Claim>,
+    first: Option<&Claim>,
     hpas: impl Iterator<Item = &'a HpaInfo>,
     keda: &KedaPresence,
     serves_external_metrics: bool,
@@ -188,14 +188,9 @@ pub(crate) fn owner_of<'a>(
             .find_map(evidence_of);
         return evidence.map_or(Owner::MetricsOnly, Owner::Keda);
     }
-    let claims = claims.filter(|other| !other.is_metrics_only);
-    let oldest = claims.min_by_key(|other| other.rank());
-    if let Some(oldest) = oldest
-        && oldest.key != claim.key
-        && oldest.rank() < claim.rank()
-    {
+    if let Some(first) = first.filter(|first| first.key != claim.key) {
         return Owner::ScaledObject {
-            name: oldest.key.name.clone(),
+            name: first.key.name.clone(),
         };
     }
     let keda_may_run = *keda == KedaPresence::Unknown;
@@ -278,13 +273,8 @@ mod tests {
     }
 
     fn owner(of: &Claim, claims: &[&Claim], hpas: &[&HpaInfo], keda: &KedaPresence) -> Owner {
-        owner_of(
-            of,
-            claims.iter().copied(),
-            hpas.iter().copied(),
-            keda,
-            false,
-        )
+        let first = claims.iter().copied().min_by_key(|claim| claim.rank());
+        owner_of(of, first, hpas.iter().copied(), keda, false)
     }
 
     #[test]

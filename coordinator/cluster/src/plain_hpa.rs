@@ -21,6 +21,11 @@ pub struct PlainHpa {
 }
 
 impl PlainHpa {
+    /// Returns whether it lacks `neap.dev/adopt`. Neap then explains it, and writes nothing because of it.
+    pub fn is_observed(&self) -> bool {
+        !self.adoption.is_requested()
+    }
+
     /// Returns whether the controller has found pods of the target that another HPA selects too.
     pub(crate) fn shares_pods(&self) -> bool {
         let problem = self.controller_problem.as_deref();

@@ -15,11 +15,9 @@ use super::target::Target;
 const HANDOVER_TIME: Duration = Duration::from_secs(5);
 
 impl Target {
-    /// Whether this is an HPA without the annotation. It is only explained.
+    /// Whether this is an [observed](PlainHpa::is_observed) HPA.
     pub(super) fn is_observed(&self) -> bool {
-        self.hpa
-            .as_ref()
-            .is_some_and(|hpa| !hpa.adoption.is_requested())
+        self.hpa.as_deref().is_some_and(PlainHpa::is_observed)
     }
 
     /// Whether `latest` has another spec than the target.
@@ -83,7 +81,7 @@ impl Target {
 
     /// Returns why Neap does not scale an HPA that has the annotation.
     pub(super) fn adoption_problem(&self, cache: &ClusterCache, now: BootTime) -> Option<String> {
-        if !self.hpa.as_ref()?.adoption.is_requested() {
+        if self.hpa.as_ref()?.is_observed() {
             return None;
         }
         cache.adoption_problem(&self.key).or_else(|| {

@@ -325,7 +325,7 @@ impl Decider {
             .next_due()
             .map_or(Duration::ZERO, |due| now.since(due));
         for key in self.context.schedule.take_due(now) {
-            if key.hpa_name().is_none() {
+            if !key.is_hpa() {
                 self.context.parts.metrics.compat.record_delay(&key, delay);
             }
             writes.extend(self.evaluate_target(&key, &term, now));

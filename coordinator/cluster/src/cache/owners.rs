@@ -183,7 +183,7 @@ impl State {
         let keda = self.keda_presence_in(&id.namespace);
         owner_of(
             claim,
-            first.into_iter(),
+            first,
             self.hpas_of(id),
             &keda,
             self.serves_external_metrics,
