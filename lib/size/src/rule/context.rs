@@ -1,0 +1,111 @@
+//! What holds for all pods of a workload. It is gathered once for each plan.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{ContainerPolicy, Mode, Pod, Recommended, Settings, Surge, Workload};
+use crate::{PerResource, Recommendation, Resource};
+
+/// In the mode `Initial`, pods are sized up to this age.
+const INITIAL_PERIOD: Duration = Duration::from_mins(5);
+/// An OOM kill counts as recent for so long.
+pub(super) const RECENT_KILL: Duration = Duration::from_hours(24);
+
+pub(super) struct Context<'a> {
+    pub(super) workload: &'a Workload,
+    pub(super) settings: Settings,
+    /// Has the name of each container of each pod.
+    pub(super) siblings: BTreeMap<&'a str, Siblings<'a>>,
+    /// How many more pods may shrink now.
+    pub(super) budget: usize,
+}
+
+/// The containers of one name.
+pub(super) struct Siblings<'a> {
+    pub(super) policy: &'a ContainerPolicy,
+    pub(super) recommended: Option<&'a Recommended>,
+    /// The smallest request among the pods that are not new.
+    pub(super) smallest: PerResource<Option<u64>>,
+    /// The most memory that one of them is known to have held.
+    pub(super) memory_peak: Option<u64>,
+    pub(super) recently_killed: bool,
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn new(workload: &'a Workload, settings: Settings, budget: usize) -> Self {
+        let mut context = Self {
+            workload,
+            settings,
+            siblings: BTreeMap::new(),
+            budget,
+        };
+        for pod in &workload.pods {
+            context.add(pod);
+        }
+        context
+    }
+
+    fn add(&mut self, pod: &'a Pod) {
+        let is_new = self.is_new(pod);
+        for container in &pod.containers {
+            let entry = self.siblings.entry(&container.name);
+            let siblings = entry.or_insert_with(|| Siblings::new(self.workload, &container.name));
+            siblings.memory_peak = siblings.memory_peak.max(container.usage.memory);
+            siblings.recently_killed |= container
+                .oom_killed_ago
+                .is_some_and(|ago| ago < RECENT_KILL);
+            if is_new {
+                continue;
+            }
+            for resource in Resource::ALL {
+                let requests = [
+                    siblings.smallest[resource],
+                    container.spec[resource].request,
+                ];
+                siblings.smallest[resource] = requests.into_iter().flatten().min();
+            }
+        }
+    }
+
+    pub(super) fn is_new(&self, pod: &Pod) -> bool {
+        match self.workload.policy.mode {
+            Mode::Initial => pod.age < INITIAL_PERIOD,
+            _ => pod.age < self.settings.settle,
+        }
+    }
+
+    /// Returns the surge after which the load has not settled yet, and the time until it has.
+    pub(super) fn surge(&self) -> Option<(Surge, Duration)> {
+        let (surge, ago) = self.workload.surge?;
+        let wait = self.settings.settle.saturating_sub(ago);
+        (ago.is_zero() || !wait.is_zero()).then_some((surge, wait))
+    }
+}
+
+impl<'a> Siblings<'a> {
+    fn new(workload: &'a Workload, name: &str) -> Self {
+        let recommended = workload
+            .recommended
+            .iter()
+            .find(|one| one.container == name);
+        Self {
+            policy: workload.policy.container(name),
+            recommended,
+            smallest: PerResource::default(),
+            memory_peak: recommended.and_then(|one| one.memory_peak),
+            recently_killed: false,
+        }
+    }
+
+    /// Returns the recommendation within the policy.
+    pub(super) fn recommendation(&self, resource: Resource) -> Option<Recommendation> {
+        let mut recommendation = self.recommended?.resources[resource]?;
+        // Zero would mean that there is no request, or no limit.
+        recommendation.target = resource.round_up(recommendation.target.max(1));
+        recommendation.lower_bound = recommendation.lower_bound.min(recommendation.target);
+        recommendation.upper_bound = recommendation.upper_bound.max(recommendation.target);
+        self.policy
+            .controls(resource)
+            .then(|| self.policy.cap(resource, recommendation))
+    }
+}

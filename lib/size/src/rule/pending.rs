@@ -1,0 +1,97 @@
+//! What becomes of a resize that the kubelet has not finished.
+
+use std::time::Duration;
+
+use super::pod::Step;
+use super::request::Request;
+use super::{Cause, Pending, Pod, Progress, Reason, Size, Verdict};
+use crate::Resource;
+
+/// The kubelet normally needs a second or two. It gets the time to settle, but at least this.
+const MIN_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Waits for the kubelet, unless waiting would do harm. `wanted` is the step if no resize were pending.
+pub(super) fn follow_up(
+    pod: &Pod,
+    pending: &Pending,
+    requests: &[Request<'_>],
+    wanted: Step,
+    settle: Duration,
+) -> Step {
+    if let Step::Resize(sizes, Cause::OomKill) = &wanted {
+        let mut both = pod.containers.iter().zip(sizes);
+        let adds_memory = both
+            .clone()
+            .any(|(one, size)| size.memory.request > one.spec.memory.request);
+        let frees_cpu = both.any(|(one, size)| size.cpu.request < one.spec.cpu.request);
+        if adds_memory || (frees_cpu && pending.progress == Progress::Deferred) {
+            return Step::Resize(keeping_requests(pod, sizes.clone()), Cause::OomKill);
+        }
+    }
+    let is_harmful = match pending.progress {
+        Progress::Infeasible => true,
+        Progress::Deferred => requests
+            .iter()
+            .any(|one| lowers_a_limit_in_use(one) || waits_for_too_much(one)),
+        Progress::InProgress | Progress::Error => requests.iter().any(lowers_a_limit_in_use),
+    };
+    let sizes = keeping_requests(pod, pod.sizes());
+    let differs = pod
+        .containers
+        .iter()
+        .zip(&sizes)
+        .any(|(one, size)| one.spec != *size);
+    let verdict = verdict_of(pending, settle.max(MIN_PATIENCE));
+    // If Neap never resized the pod, the resize is somebody else's.
+    if is_harmful && differs && pod.resized_ago.is_some() {
+        Step::TakeBack(sizes, verdict)
+    } else {
+        Step::Hold(verdict)
+    }
+}
+
+/// The kubelet would apply such a limit when the usage dips, and the next peak would be killed.
+fn lowers_a_limit_in_use(request: &Request<'_>) -> bool {
+    let limit = request.container.spec.memory.limit;
+    request.resource == Resource::Memory
+        && limit < request.limit
+        && limit <= request.container.usage.memory
+}
+
+/// The scheduler and quotas count a deferred request, and it blocks a smaller one that may fit.
+fn waits_for_too_much(request: &Request<'_>) -> bool {
+    let asked = request.container.spec[request.resource].request;
+    let recommendation = request.siblings.recommendation(request.resource);
+    request.container.oom_killed_ago.is_none()
+        && recommendation.is_some_and(|one| asked > Some(one.upper_bound.max(request.amount)))
+}
+
+/// Nothing can be removed from the spec. So a request that was added becomes as small as possible.
+fn keeping_requests(pod: &Pod, mut sizes: Vec<Size>) -> Vec<Size> {
+    for (container, size) in pod.containers.iter().zip(&mut sizes) {
+        for resource in Resource::ALL {
+            let (spec, size) = (container.spec[resource], &mut size[resource]);
+            size.request = size
+                .request
+                .or(spec.request.map(|one| one.min(resource.round_up(1))));
+            size.limit = size.limit.or(spec.limit);
+        }
+    }
+    sizes
+}
+
+fn verdict_of(pending: &Pending, patience: Duration) -> Verdict {
+    let (reason, summary) = match pending.progress {
+        Progress::Infeasible => (Reason::Infeasible, "its node cannot apply the resize"),
+        Progress::Deferred => (Reason::Deferred, "its node has no room for the resize now"),
+        Progress::Error => (Reason::Stuck, "the kubelet fails to apply the resize"),
+        Progress::InProgress if pending.age >= patience => {
+            (Reason::Stuck, "the kubelet does not finish the resize")
+        }
+        Progress::InProgress => (Reason::InProgress, "the kubelet is resizing it"),
+    };
+    match pending.message.as_str() {
+        "" => Verdict::new(reason, summary),
+        message => Verdict::new(reason, message).about(summary),
+    }
+}

@@ -1,0 +1,171 @@
+//! What becomes of one pod.
+
+use super::context::Context;
+use super::request::Request;
+use super::{Cause, ChangeRequirement, Mode, Pod, Reason, Refusal, Size, Verdict, guards};
+use crate::Resource;
+
+/// The work for a pod grows with the square of its containers.
+const MAX_CONTAINERS: usize = 64;
+
+pub(super) enum Step {
+    /// Nothing is due.
+    Keep,
+    /// Something is due, but cannot be done now.
+    Hold(Verdict),
+    Resize(Vec<Size>, Cause),
+    /// Return to these sizes, from a resize that has this verdict.
+    TakeBack(Vec<Size>, Verdict),
+}
+
+/// Moves each request that is due.
+pub(super) fn resize(
+    context: &Context<'_>,
+    pod: &Pod,
+    requests: &[Request<'_>],
+    mut sizes: Vec<Size>,
+) -> Result<Step, Verdict> {
+    let mut due: Vec<_> = requests
+        .iter()
+        .filter_map(|request| Some((request, request.due()?)))
+        .collect();
+    if due.is_empty() || (context.workload.policy.mode == Mode::Initial && !context.is_new(pod)) {
+        return Ok(Step::Keep);
+    }
+    check_support(pod)?;
+    check_update_policy(context, pod, requests)?;
+
+    // What shrinks makes room in a LimitRange for what grows.
+    due.sort_by_key(|(request, target)| (!request.answers_kill(), *target > request.amount));
+    let (mut cause, mut obstacles) = (None, Vec::new());
+    for (request, target) in due {
+        // A resize is all or nothing. No other request may get the answer to a kill deferred.
+        if cause == Some(Cause::OomKill) && !request.answers_kill() {
+            break;
+        }
+        let (kind, verb) = match target > request.amount {
+            true if request.answers_kill() => (Cause::OomKill, "grow after an OOM kill"),
+            true => (Cause::Grow, "grow"),
+            false => (Cause::Shrink, "shrink"),
+        };
+        match furthest(request, target, &sizes) {
+            Ok(amount) => {
+                sizes[request.index][request.resource] = request.at(amount);
+                cause = cause.or(Some(kind));
+            }
+            Err(obstacle) => {
+                let (resource, name) = (request.resource.name(), &request.container.name);
+                obstacles.push(obstacle.about(&format!("{resource} of {name} does not {verb}")));
+            }
+        }
+    }
+    let Some(cause) = cause else {
+        let obstacle = obstacles.into_iter().min_by_key(|one| one.reason);
+        return obstacle.map_or(Ok(Step::Keep), Err);
+    };
+    check_limit_ranges(context, requests, &sizes)?;
+    match &pod.refused {
+        Some(refusal) if repeats(refusal, requests, &sizes) => {
+            Err(Verdict::new(refusal.reason, &refusal.message))
+        }
+        _ => Ok(Step::Resize(sizes, cause)),
+    }
+}
+
+/// Returns the amount nearest to `target` that the guards allow, or what forbids even a small move.
+fn furthest(request: &Request<'_>, target: u64, sizes: &[Size]) -> Result<u64, Verdict> {
+    let check = |amount| guards::check(request, amount, sizes);
+    if check(target).is_ok() {
+        return Ok(target);
+    }
+    let (from, change) = (request.amount, request.worthwhile_change());
+    let nearest = target.clamp(from.saturating_sub(change), from.saturating_add(change));
+    check(nearest)?;
+    let (mut allowed, mut forbidden) = (nearest, target);
+    loop {
+        let middle = request.resource.round_up(allowed.midpoint(forbidden));
+        if middle <= allowed.min(forbidden) || middle >= allowed.max(forbidden) {
+            return Ok(allowed);
+        }
+        match check(middle) {
+            Ok(()) => allowed = middle,
+            Err(_) => forbidden = middle,
+        }
+    }
+}
+
+fn check_support(pod: &Pod) -> Result<(), Verdict> {
+    let message = match &pod.unsupported {
+        Some(why) => why.clone(),
+        None if pod.containers.len() > MAX_CONTAINERS => {
+            format!("it has more than {MAX_CONTAINERS} containers")
+        }
+        None => return Ok(()),
+    };
+    Err(Verdict::new(Reason::ResizeUnsupported, message))
+}
+
+fn check_update_policy(
+    context: &Context<'_>,
+    pod: &Pod,
+    requests: &[Request<'_>],
+) -> Result<(), Verdict> {
+    let policy = &context.workload.policy;
+    if context.workload.pods.len() < policy.min_replicas {
+        let message = format!("minReplicas is {}, and fewer pods run", policy.min_replicas);
+        return Err(Verdict::new(Reason::UpdatePolicy, message));
+    }
+    let meets = |request: &Request<'_>, required: &ChangeRequirement| {
+        let target = request
+            .siblings
+            .recommendation(request.resource)
+            .map(|one| one.target);
+        let direction = request.due().or(target).map(|to| to.cmp(&request.amount));
+        required.resources[request.resource] && direction == Some(required.direction)
+    };
+    let meets_all = |container: &[Request<'_>]| {
+        policy
+            .requirements
+            .iter()
+            .all(|required| container.iter().any(|request| meets(request, required)))
+    };
+    // The VPA sizes new pods without an eviction.
+    if context.is_new(pod) || requests.chunks(Resource::ALL.len()).any(meets_all) {
+        return Ok(());
+    }
+    Err(Verdict::new(
+        Reason::UpdatePolicy,
+        "no container meets all evictionRequirements",
+    ))
+}
+
+/// The API server also checks what a resize does not change.
+fn check_limit_ranges(
+    context: &Context<'_>,
+    requests: &[Request<'_>],
+    sizes: &[Size],
+) -> Result<(), Verdict> {
+    for request in requests {
+        let mut ranges = context.workload.limit_ranges.iter();
+        if let Some(field) =
+            ranges.find_map(|range| range.violated(sizes, request.index, request.resource))
+        {
+            let (resource, name) = (request.resource.name(), &request.container.name);
+            let message = format!(
+                "{resource} of {name} violates the {field} of a LimitRange, also after a resize"
+            );
+            return Err(Verdict::new(Reason::LimitRange, message));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether `sizes` move each request at least as far as the refused resize did.
+fn repeats(refusal: &Refusal, requests: &[Request<'_>], sizes: &[Size]) -> bool {
+    requests.iter().all(|request| {
+        let amount = |sizes: &[Size]| sizes.get(request.index)?[request.resource].request;
+        let [refused, wanted] =
+            [&refusal.sizes[..], sizes].map(|sizes| amount(sizes).unwrap_or(request.amount));
+        (request.amount.min(wanted)..=request.amount.max(wanted)).contains(&refused)
+    })
+}
