@@ -5,8 +5,7 @@
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Value, json};
 
-/// Pattern of quantities in the schemas of Kubernetes.
-const QUANTITY: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$";
+use crate::quantities::QUANTITY;
 
 /// Returns the schema of the field `behavior`.
 pub(crate) fn behavior(_: &mut SchemaGenerator) -> Schema {

@@ -1,8 +1,8 @@
 //! The custom resources that Neap reads: types, defaults, validation and generated definitions (CRDs).
 //!
-//! [`CapacityPolicy`] is Neap's own. The others follow KEDA 2.21 and its HTTP add-on, so existing manifests apply
-//! unchanged, and each system works with the other's definitions. Watch the types as [`kube_core::DeserializeGuard`], so
-//! that one invalid object does not prevent reading the others.
+//! [`CapacityPolicy`] is Neap's own. The others follow KEDA 2.21, its HTTP add-on and the Vertical Pod Autoscaler, so
+//! existing manifests apply unchanged, and each system works with the other's definitions. Watch the types as
+//! [`kube_core::DeserializeGuard`], so that one invalid object does not prevent reading the others.
 
 pub mod cloud_event_source;
 pub mod condition;
@@ -13,12 +13,14 @@ pub mod keys;
 pub mod schema;
 pub mod trigger_authentication;
 pub mod validate;
+pub mod vpa;
 
 mod advanced;
 mod behavior_schema;
 mod capacity_policy;
 mod job_schema;
 mod open_enum;
+mod quantities;
 mod scale_target;
 mod scaled_job;
 mod scaled_object;

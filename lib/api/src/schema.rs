@@ -73,7 +73,9 @@ pub enum Problem<'a> {
 pub fn all() -> &'static [Schema] {
     static ALL: LazyLock<Vec<Schema>> = LazyLock::new(|| {
         let metadata = schema_of::<ObjectMeta>();
-        let custom = crd::all().into_iter();
+        let custom = crd::all()
+            .into_iter()
+            .chain([crd::vertical_pod_autoscaler()]);
         let mut all: Vec<_> = custom.map(|crd| Schema::custom(crd, &metadata)).collect();
         all.push(Schema::built_in::<v2::HorizontalPodAutoscaler>());
         all.push(Schema::built_in::<v1::HorizontalPodAutoscaler>());

@@ -1,4 +1,4 @@
-//! KEDA's admission rules, with its reasons and messages.
+//! The admission rules. Those for KEDA's kinds have its reasons and messages.
 //!
 //! The rules are pure functions of an object and related objects in its namespace. They are applied to every object
 //! before Neap scales its target. All violations are returned, in a fixed order; the first one is the one to show.
@@ -18,6 +18,7 @@ mod scaling_modifiers;
 mod size;
 mod surroundings;
 mod triggers;
+mod vpa;
 mod warnings;
 
 pub use authentication::{trigger_authentication, unknown_fields};
@@ -32,6 +33,7 @@ pub use size::{MAX_OBJECT_BYTES, size};
 pub use surroundings::{
     ContainerResources, HpaSummary, NamespaceDefaults, ScaledObjectSummary, Surroundings, Workload,
 };
+pub use vpa::vertical_pod_autoscaler;
 pub use warnings::{irrelevant_fields, scaled_object as scaled_object_warnings};
 
 use kube_core::Resource;

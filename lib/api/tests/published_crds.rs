@@ -10,12 +10,17 @@ use serde_json::{Value, json};
 const MAX_BYTES: usize = 200 * 1024;
 
 fn chart_directory() -> PathBuf {
-    PathBuf::from("../../charts/neap/charts/neap-crds/crds")
+    PathBuf::from("../../charts/neap")
+}
+
+fn definitions() -> impl Iterator<Item = Value> {
+    crd::all()
+        .into_iter()
+        .chain([crd::vertical_pod_autoscaler()])
 }
 
 fn definition(kind: &str) -> Value {
-    crd::all()
-        .into_iter()
+    definitions()
         .find(|d| d["spec"]["names"]["kind"] == kind)
         .unwrap_or_else(|| panic!("no definition of {kind}"))
 }
@@ -23,9 +28,9 @@ fn definition(kind: &str) -> Value {
 #[test]
 fn the_definitions_in_the_chart_are_up_to_date() {
     let files = crd::files().unwrap();
-    assert_eq!(files.len(), 9);
+    assert_eq!(files.len(), 10);
     for file in &files {
-        let path = chart_directory().join(&file.name);
+        let path = chart_directory().join(file.folder).join(&file.name);
         let committed = std::fs::read_to_string(&path)
             .unwrap_or_else(|e| panic!("{}: {e}; run crdgen", path.display()));
         assert!(
@@ -40,17 +45,19 @@ fn the_definitions_in_the_chart_are_up_to_date() {
             file.yaml.len()
         );
     }
-    let found = std::fs::read_dir(chart_directory()).unwrap().count();
+    let found = std::fs::read_dir(chart_directory().join(files[0].folder))
+        .unwrap()
+        .count();
     assert_eq!(
         found,
-        files.len(),
+        crd::all().len(),
         "the chart has a file for which there is no type"
     );
 }
 
 #[test]
 fn definitions_survive_conversion_to_yaml() {
-    for (file, definition) in crd::files().unwrap().iter().zip(crd::all()) {
+    for (file, definition) in crd::files().unwrap().iter().zip(definitions()) {
         let read: Value = serde_saphyr::from_str(&file.yaml).unwrap();
         assert_eq!(read, definition, "{}", file.name);
         let typed: k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition =
@@ -176,7 +183,7 @@ fn schemas_are_structural_and_reject_null() {
             }
         }
     }
-    for definition in crd::all() {
+    for definition in definitions() {
         let kind = definition["spec"]["names"]["kind"]
             .as_str()
             .unwrap()

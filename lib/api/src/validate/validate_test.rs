@@ -241,3 +241,87 @@ fn a_request_of_the_whole_pod_is_enough_unless_a_container_is_named() {
     });
     assert_eq!(refused, [false, true, true]);
 }
+
+/// Returns a VPA's spec with every field.
+fn full_vpa() -> Value {
+    json!({
+        "targetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+        "recommenders": [{"name": "neap"}],
+        "startupBoost": {"cpu": {"type": "Factor", "factor": 2, "durationSeconds": 10}},
+        "updatePolicy": {"updateMode": "InPlace", "minReplicas": 1, "evictAfterOOMSeconds": 60,
+            "evictionRequirements": [{"resources": ["cpu"], "changeRequirement": "TargetHigherThanRequests"}]},
+        "resourcePolicy": {"containerPolicies": [{
+            "containerName": "*", "mode": "Auto", "controlledResources": [], "controlledValues": "RequestsOnly",
+            "minAllowed": {"cpu": "0.1", "memory": "1.5Gi"}, "maxAllowed": {"cpu": "2", "memory": "4G"},
+            "oomBumpUpRatio": "1.5", "oomMinBumpUp": "1Mi",
+            "memoryAggregationIntervalSeconds": 60, "memoryAggregationIntervalCount": 2,
+            "startupBoost": {"cpu": {"type": "Quantity", "quantity": "1"}},
+        }]},
+    })
+}
+
+#[test]
+fn a_vpa_keeps_every_field() {
+    let spec = serde_json::from_value(full_vpa()).unwrap();
+    assert_eq!(vertical_pod_autoscaler(&spec), []);
+    assert_eq!(json!(spec), full_vpa());
+    assert_eq!(spec.unapplied_fields().len(), 7);
+    let mut schemas = crate::schema::all().iter();
+    let schema = schemas.find(|schema| schema.kind == "VerticalPodAutoscaler");
+    assert_eq!(schema.unwrap().check(&json!({"spec": full_vpa()})), []);
+}
+
+#[test]
+fn an_invalid_vpa_is_told_the_field_the_value_and_what_is_allowed() {
+    let policy = |field: &str| format!("/resourcePolicy/containerPolicies/0/{field}");
+    for (pointer, value, expected) in [
+        (
+            "/targetRef/name".to_owned(),
+            json!(""),
+            r#"spec.targetRef.name = ""; allowed: the name"#,
+        ),
+        (
+            "/updatePolicy/updateMode".to_owned(),
+            json!("off"),
+            "updateMode = off; allowed: Off, Initial",
+        ),
+        (
+            "/updatePolicy/minReplicas".to_owned(),
+            json!(0),
+            "minReplicas = 0; allowed: 1 or more",
+        ),
+        (
+            "/startupBoost/cpu/type".to_owned(),
+            json!("Quantity"),
+            "type = Quantity; allowed: Factor with",
+        ),
+        (
+            policy("minAllowed/cpu"),
+            json!(3),
+            "[0].maxAllowed.cpu = 2; allowed: 3 or more",
+        ),
+        (
+            policy("minAllowed/cpu"),
+            json!("-1"),
+            "cpu = -1; allowed: 0 or more",
+        ),
+        (
+            policy("maxAllowed/memory"),
+            json!("512m"),
+            "memory = 512m; allowed: whole bytes",
+        ),
+        (
+            policy("maxAllowed/memory"),
+            json!("4GB"),
+            "memory = 4GB; allowed: a number",
+        ),
+    ] {
+        let mut spec = full_vpa();
+        *spec.pointer_mut(&pointer).unwrap() = value;
+        let refusals = vertical_pod_autoscaler(&serde_json::from_value(spec).unwrap());
+        assert!(
+            matches!(&refusals[..], [only] if only.to_string().contains(expected)),
+            "{refusals:?}"
+        );
+    }
+}
