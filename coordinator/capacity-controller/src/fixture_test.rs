@@ -320,7 +320,7 @@ impl Fixture {
                 memory: None,
             },
             tcp_ports: Arc::default(),
-            named_tcp_ports: Arc::default(),
+            ..Container::default()
         };
         let pod = testing::pod(namespace, name).label("app", app).with(|pod| {
             pod.node = NodeName::new(node).ok();

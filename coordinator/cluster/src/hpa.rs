@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{ScaledObjectEntry, TargetId};
+use crate::{HorizontalScaling, ScaledObjectEntry, TargetId};
 
 /// The cached fields of a HorizontalPodAutoscaler.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,6 +27,8 @@ pub struct HpaInfo {
     pub deleting: bool,
     /// The HPA as a target of the decider. `None` if its ScaledObject explains it already.
     pub plain: Option<ScaledObjectEntry>,
+    /// Its maximum, and its targets on CPU and memory.
+    pub scaling: HorizontalScaling,
 }
 
 impl HpaInfo {
@@ -39,6 +41,7 @@ impl HpaInfo {
             && self.external_metrics_active == other.external_metrics_active
             && self.deleting == other.deleting
             && self.plain == other.plain
+            && self.scaling == other.scaling
     }
 
     /// Returns whether it has the annotation `neap.dev/adopt`, valid or not.

@@ -18,6 +18,7 @@ mod expansion;
 mod fair_queue;
 mod fair_slots;
 mod heartbeat;
+mod horizontal;
 mod host_owners;
 mod hpa;
 mod interner;
@@ -34,10 +35,13 @@ mod pod;
 mod pod_shape;
 mod pod_template;
 mod probe;
+mod resize_record;
+mod resource_version;
 mod route;
 mod scaler;
 mod selector;
 mod service;
+mod sizing;
 mod small_list;
 mod sorted_set;
 mod status_writer;
@@ -48,8 +52,9 @@ mod target_problem;
 pub mod testing;
 mod usage_reader;
 mod watch_age;
+mod workload;
 
-/// Field manager of all writes.
+/// Field manager of all writes but resizes.
 pub const FIELD_MANAGER: &str = "neap";
 
 pub use cache::{CachedAuthentication, ChangedRoutes, ClusterCache, ObjectCounts, WatchAccess};
@@ -66,12 +71,14 @@ pub use expansion::expand_references;
 pub use fair_queue::FairQueue;
 pub use fair_slots::{FairSlot, FairSlots};
 pub use heartbeat::Heartbeat;
+pub use horizontal::{HorizontalScaling, ResourceGoal, Threshold};
 pub use host_owners::{HostOwners, RouteHosts};
 pub use hpa::{HpaInfo, RemovableHpa};
 pub use labels::Labels;
 pub use metric_query::{MetricItem, MetricQuery, MetricSubject};
 pub use metrics_consent::MetricsConsent;
 pub use neap_api::keys::{METRICS_LOOPBACK_PORTS, METRICS_PATHS};
+pub use neap_engine::Resource;
 pub use node::{NodeInfo, PROTECTED_LABEL, PROTECTION_ANNOTATIONS};
 pub use object_source::{ObjectSource, SourceError};
 pub use owner::{KedaEvidence, KedaPresence, Owner};
@@ -84,6 +91,8 @@ pub use pod::{
 pub use pod_shape::PodShape;
 pub use pod_template::{EnvVar, PodTemplate, TemplateContainer};
 pub use probe::Probe;
+pub use resize_record::RESIZE_MANAGER;
+pub use resource_version::ResourceVersion;
 pub use route::{
     Excess, MAX_BODY_BYTES, RouteEntry, RouteManifest, RouteObject, RouteRecord, RouteSize, Verdict,
 };
@@ -92,6 +101,9 @@ pub use selector::{Requirement, Selector, SelectorError};
 pub use service::{
     AppProtocol, Endpoint, Endpoints, IpFamily, PublishedPort, ServiceInfo, ServiceName, TargetPort,
 };
+pub use sizing::{
+    ActualSize, OomKill, PendingResize, PodSizing, QosClass, ResizeRestarts, ResizeState,
+};
 pub use small_list::SmallList;
 pub use status_writer::{EventRecord, EventSeverity, StatusError, StatusWriter};
 pub use sync_status::{ObjectKind, SyncStatus};
@@ -99,3 +111,4 @@ pub use target::{ScaleResource, TargetId, TargetInfo, TargetState, is_older_vers
 pub use target_problem::TargetProblem;
 pub use usage_reader::{ContainerUsage, PodUsage, UsageError, UsageReader};
 pub use watch_age::{MAX_WATCH_AGE, WatchAge};
+pub use workload::Workload;

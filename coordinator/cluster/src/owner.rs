@@ -269,6 +269,7 @@ mod tests {
             external_metrics_active: false,
             deleting: false,
             plain: None,
+            scaling: crate::HorizontalScaling::default(),
         }
     }
 

@@ -5,7 +5,11 @@ use std::sync::Arc;
 
 use neap_units::{Bytes, ContainerId, MilliValue, NodeName, PodUid};
 
-use crate::{Labels, MetricsConsent, Probe, SmallList};
+use crate::workload::{CONTROLLER_REVISION, DEPLOYMENT_REVISION, ROLLOUT_REVISION};
+use crate::{
+    Labels, MetricsConsent, PodSizing, Probe, QosClass, ResizeRestarts, ResourceVersion, SmallList,
+    Workload,
+};
 
 /// `status.phase` of a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -64,10 +68,23 @@ pub struct Requests {
     pub memory: Option<Bytes>,
 }
 
+impl Requests {
+    /// Returns the CPU.
+    pub fn millicores(self) -> Option<u64> {
+        self.cpu?.get().try_into().ok()
+    }
+
+    /// Returns the memory.
+    pub fn bytes(self) -> Option<u64> {
+        self.memory.map(Bytes::get)
+    }
+}
+
 /// The list of a pod's spec that contains a container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum ContainerRole {
     /// `spec.containers`.
+    #[default]
     App,
     /// `spec.initContainers` with `restartPolicy: Always`. Runs as long as the pod.
     Sidecar,
@@ -78,7 +95,7 @@ pub enum ContainerRole {
 }
 
 /// One container of a pod's spec.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Container {
     /// Name.
     pub name: Arc<str>,
@@ -86,13 +103,26 @@ pub struct Container {
     pub role: ContainerRole,
     /// Requests. The API server has set absent ones to the limits.
     pub requests: Requests,
+    /// Limits.
+    pub limits: Requests,
+    /// The requests before Neap first resized the pod, if it has and could record them.
+    pub recorded_requests: Option<Requests>,
+    /// The resources whose resize restarts the container.
+    pub restarts: ResizeRestarts,
     /// Declared TCP ports.
     pub tcp_ports: Arc<[u16]>,
     /// Those with a name, which Services may refer to.
     pub named_tcp_ports: Arc<[(Arc<str>, u16)]>,
 }
 
-/// The part of a pod's spec that is the same for all pods of a template. They share it.
+impl Container {
+    /// Returns the requests without Neap's resizes.
+    pub fn original_requests(&self) -> Requests {
+        self.recorded_requests.unwrap_or(self.requests)
+    }
+}
+
+/// The part of a pod's spec that is the same for all pods of one template and size. They share it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct PodSpec {
     /// App containers, sidecars, init containers and ephemeral containers, in this order.
@@ -107,6 +137,10 @@ pub struct PodSpec {
     pub probes: Option<Box<[Probe]>>,
     /// From the annotations, which come from the template too.
     pub metrics_consent: MetricsConsent,
+    /// `status.qosClass`, which follows from the resources.
+    pub qos: QosClass,
+    /// Why the pod can never be resized, as a clause.
+    pub resize_obstacle: Option<&'static str>,
 }
 
 // Needed to share equal specs between pods.
@@ -117,14 +151,18 @@ impl AsRef<PodSpec> for PodSpec {
 }
 
 impl PodSpec {
+    /// Returns the app containers and the sidecars.
+    pub fn long_running(&self) -> impl Iterator<Item = &Container> {
+        let containers = self.containers.iter();
+        containers.filter(|container| {
+            matches!(container.role, ContainerRole::App | ContainerRole::Sidecar)
+        })
+    }
+
     /// Returns the TCP ports that app containers and sidecars declare, sorted and without duplicates.
     pub fn declared_tcp_ports(&self) -> Vec<u16> {
         let mut ports: Vec<u16> = self
-            .containers
-            .iter()
-            .filter(|container| {
-                matches!(container.role, ContainerRole::App | ContainerRole::Sidecar)
-            })
+            .long_running()
             .flat_map(|container| container.tcp_ports.iter().copied())
             .collect();
         ports.sort_unstable();
@@ -203,12 +241,24 @@ pub struct PodInfo {
     pub spec: Arc<PodSpec>,
     /// Kind of the controller.
     pub owner: Option<PodOwner>,
+    /// The topmost owner.
+    pub workload: Arc<Workload>,
+    /// `metadata.resourceVersion`.
+    pub resource_version: ResourceVersion,
+    /// `None` unless it was resized or OOM-killed.
+    pub sizing: Option<Box<PodSizing>>,
 }
 
 impl PodInfo {
     /// Returns whether the pod is pending or running, and not being deleted.
     pub fn is_active(&self) -> bool {
         !self.deleting && !self.phase.is_terminated()
+    }
+
+    /// Returns the hash of its template. During a rollout, the pods of a workload have several.
+    pub fn revision(&self) -> Option<&str> {
+        let keys = [DEPLOYMENT_REVISION, ROLLOUT_REVISION, CONTROLLER_REVISION];
+        keys.into_iter().find_map(|key| self.labels.get(key))
     }
 }
 
@@ -223,7 +273,7 @@ mod tests {
             role,
             requests: Requests::default(),
             tcp_ports: ports.into(),
-            named_tcp_ports: Arc::default(),
+            ..Container::default()
         };
         let spec = PodSpec {
             containers: vec![

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use neap_units::{NodeName, PodUid};
 
-use crate::{Labels, PodInfo, PodPhase, Readiness, SmallList};
+use crate::{Labels, PodInfo, PodPhase, Readiness, ResourceVersion, SmallList, Workload};
 
 pub use fake_secrets::FakeSecrets;
 
@@ -39,6 +39,13 @@ pub fn pod(namespace: &str, name: &str) -> PodBuilder {
             ips: SmallList::default(),
             spec: Arc::default(),
             owner: None,
+            workload: Arc::new(Workload {
+                group: "".into(),
+                kind: "Pod".into(),
+                name: name.into(),
+            }),
+            resource_version: ResourceVersion::default(),
+            sizing: None,
         },
         labels: Vec::new(),
     }
@@ -55,6 +62,16 @@ impl PodBuilder {
     /// Adds a label.
     pub fn label(mut self, key: &str, value: &str) -> Self {
         self.labels.push((key.to_owned(), value.to_owned()));
+        self
+    }
+
+    /// Makes it a pod of a workload in the group `apps`.
+    pub fn workload(mut self, kind: &str, name: &str) -> Self {
+        self.pod.workload = Arc::new(Workload {
+            group: "apps".into(),
+            kind: kind.into(),
+            name: name.into(),
+        });
         self
     }
 

@@ -29,7 +29,7 @@ fn pod(namespace: &str, name: &str, containers: &[&str]) -> Arc<PodInfo> {
         role: ContainerRole::App,
         requests: Requests::default(),
         tcp_ports: Arc::from([]),
-        named_tcp_ports: Arc::from([]),
+        ..Container::default()
     };
     let shape = PodSpec {
         containers: containers.iter().map(container).collect(),

@@ -87,6 +87,7 @@ async fn the_list_shows_another_owner_and_the_replicas_that_neap_would_set() {
     let coordinator = start_with_three_producers().await;
     coordinator.cache.apply_hpa(HpaInfo {
         plain: None,
+        scaling: neap_cluster::HorizontalScaling::default(),
         namespace: NS.into(),
         name: "mine".into(),
         uid: "hpa-mine".into(),

@@ -60,7 +60,7 @@ pub(crate) fn pod(name: &str, n: i32) -> PodInfo {
             memory: Some(Bytes::new(1 << 20)),
         },
         tcp_ports: Arc::from([8080]),
-        named_tcp_ports: Arc::from([]),
+        ..Container::default()
     };
     PodInfo {
         uid: uid.clone(),
@@ -86,5 +86,12 @@ pub(crate) fn pod(name: &str, n: i32) -> PodInfo {
             ..PodSpec::default()
         }),
         owner: None,
+        workload: Arc::new(neap_cluster::Workload {
+            group: "apps".into(),
+            kind: "Deployment".into(),
+            name: name.into(),
+        }),
+        resource_version: neap_cluster::ResourceVersion::default(),
+        sizing: None,
     }
 }

@@ -20,6 +20,7 @@ fn spec() -> serde_json::Value {
 pub(crate) fn hpa(name: &str, of: Option<&str>) -> HpaInfo {
     HpaInfo {
         plain: None,
+        scaling: neap_cluster::HorizontalScaling::default(),
         namespace: NS.into(),
         name: name.into(),
         uid: format!("hpa-{name}").into(),

@@ -71,6 +71,7 @@ fn hpa_of_web() -> HpaInfo {
         external_metrics_active: false,
         deleting: false,
         plain: None,
+        scaling: crate::HorizontalScaling::default(),
     }
 }
 

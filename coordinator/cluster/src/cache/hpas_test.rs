@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::partial::hpa_info;
 use crate::{
     ChangeSet, ClusterCache, KedaPresence, MAX_WATCH_AGE, ObjectKind, Owner, ScalingPauses,
+    Threshold, testing,
 };
 
 const POLICIES: &str = "scaleUp=Min,scaleDown=Disabled";
@@ -320,4 +321,60 @@ fn the_hpas_of_a_silent_watch_are_outdated() {
     let end = start + MAX_WATCH_AGE;
     assert!(cache.has_current_hpas(&"shop".into(), end));
     assert!(!cache.has_current_hpas(&"shop".into(), end + Duration::from_secs(1)));
+}
+
+/// Returns the thresholds for the pods of `web`, and whether Neap scales on them.
+fn thresholds(cache: &ClusterCache) -> Vec<(Threshold, bool)> {
+    let pod = testing::pod("shop", "p").workload("Deployment", "web");
+    let goals = cache.horizontal_scaling(&pod.done()).goals.into_iter();
+    goals.map(|goal| (goal.threshold, goal.by_neap)).collect()
+}
+
+#[test]
+fn the_goals_of_an_hpa_count_even_if_it_is_not_observed() {
+    let cache = ClusterCache::new();
+    cache.set_observes_hpas(false);
+    assert_eq!(thresholds(&cache), []);
+    for (hpa, by_neap) in [
+        (hpa_of_keda(), false),
+        (adopted(hpa("web")), true),
+        (hpa("web"), false),
+    ] {
+        apply(&cache, &hpa);
+        assert_eq!(thresholds(&cache), [(Threshold::Utilization(80), by_neap)]);
+    }
+    let mut unreadable = hpa("web");
+    unreadable["spec"]["metrics"] = json!("many");
+    apply(&cache, &unreadable);
+    assert_eq!(
+        thresholds(&cache),
+        [(Threshold::Utilization(100), false); 2]
+    );
+}
+
+#[test]
+fn the_goals_of_a_scaled_object_are_those_of_its_owner() {
+    let cache = ClusterCache::new();
+    let mut object = scaled_object(json!({keys::RESOURCES_IN_FORMULA: "true"}));
+    object.spec = serde_json::from_value(json!({
+        "scaleTargetRef": {"name": "web"},
+        "advanced": {"scalingModifiers": {"formula": "load", "target": "1"}},
+        "triggers": [
+            {"type": "cron", "metadata": {}},
+            {"type": "cpu", "metricType": "Utilization", "metadata": {"value": "60"}},
+            {"type": "cpu", "metricType": "Utilization", "metadata": {"value": "1"}, "name": "load"},
+            {"type": "memory", "metricType": "AverageValue", "metadata": {"value": "1Ki"}},
+        ],
+    })).unwrap();
+    cache.apply_scaled_object(object);
+    let expected = [
+        Threshold::Utilization(60),
+        Threshold::Utilization(100),
+        Threshold::AverageValue(1024),
+    ];
+    assert_eq!(thresholds(&cache), expected.map(|one| (one, true)));
+    cache.set_keda_presence(KedaPresence::Running {
+        namespace: "keda".into(),
+    });
+    assert_eq!(thresholds(&cache), expected.map(|one| (one, false)));
 }

@@ -22,6 +22,7 @@ mod routes;
 mod scaled_objects;
 mod targets;
 mod watches;
+mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use neap_api::{ClusterTriggerAuthentication, TriggerAuthentication};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 pub use self::access::WatchAccess;
 pub use self::authentications::CachedAuthentication;
@@ -44,7 +45,7 @@ use crate::interner::Interner;
 use crate::sorted_set::SortedSet;
 use crate::watch_age::WatchAges;
 use crate::{
-    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, ScaledObjectEntry,
+    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, PodInfo, ScaledObjectEntry,
     ScalingPauses, SyncStatus, TargetId, TargetState,
 };
 
@@ -84,6 +85,7 @@ pub struct ClusterCache {
     config_changes: ConfigChanges,
     /// Incremented when an HTTPScaledObject, an InterceptorRoute or a ScaledObject may have changed.
     route_objects_version: watch::Sender<u64>,
+    pod_events: broadcast::Sender<Arc<PodInfo>>,
 }
 
 #[derive(Debug, Default)]
@@ -147,6 +149,7 @@ impl ClusterCache {
             changed_routes: ChangedRoutes::default(),
             config_changes: ConfigChanges::default(),
             route_objects_version: watch::Sender::new(0),
+            pod_events: broadcast::Sender::new(pods::MAX_POD_EVENTS),
         }
     }
 

@@ -171,7 +171,7 @@ impl State {
     }
 
     /// Returns the claim of the only ScaledObject that may scale a target.
-    fn first_claim(&self, id: &TargetId) -> Option<Claim> {
+    pub(super) fn first_claim(&self, id: &TargetId) -> Option<Claim> {
         self.scaled_objects_of(id)
             .filter_map(|key| self.scaled_objects.get_key_value(key))
             .filter(|(_, entry)| !entry.object.is_metrics_only())
@@ -179,7 +179,12 @@ impl State {
             .min_by_key(Claim::rank)
     }
 
-    fn owner_of_claim(&self, id: &TargetId, claim: &Claim, first: Option<&Claim>) -> Owner {
+    pub(super) fn owner_of_claim(
+        &self,
+        id: &TargetId,
+        claim: &Claim,
+        first: Option<&Claim>,
+    ) -> Owner {
         let keda = self.keda_presence_in(&id.namespace);
         owner_of(
             claim,

@@ -1,4 +1,4 @@
-//! Indexes pods by UID, by label, and by registered selectors.
+//! Indexes pods by UID, by label, by workload, and by registered selectors.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -43,6 +43,11 @@ impl LabelHash {
     fn new(key: &str, value: &str) -> Self {
         Self(BuildHasherDefault::<DefaultHasher>::default().hash_one((key, value)))
     }
+
+    /// A workload is indexed like a label.
+    fn of_workload(pod: &PodInfo) -> Self {
+        Self::new(&pod.workload.kind, &pod.workload.name)
+    }
 }
 
 /// The pods and selectors of one namespace.
@@ -51,6 +56,7 @@ struct NamespaceIndex<S> {
     pods: PodSet<ByName>,
     /// Pods by label key and value. Has only the keys that selectors have required, because pods have many other labels.
     by_label: HashMap<Arc<str>, HashMap<LabelHash, SortedSet<PodUid>>>,
+    by_workload: HashMap<LabelHash, SortedSet<PodUid>>,
     /// Selectors that require a label with one value, by that key and value.
     selectors_by_label: HashMap<LabelHash, Vec<S>>,
     /// All other selectors.
@@ -62,6 +68,7 @@ impl<S> Default for NamespaceIndex<S> {
         Self {
             pods: PodSet::default(),
             by_label: HashMap::new(),
+            by_workload: HashMap::new(),
             selectors_by_label: HashMap::new(),
             other_selectors: Vec::new(),
         }
@@ -106,13 +113,16 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
             .get(&pod.namespace)
             .and_then(|index| index.pods.get(&pod.name))
             .cloned();
-        if previous.as_deref() == Some(pod.as_ref()) {
+        if let Some(same) = previous.as_ref().filter(|previous| **previous == pod) {
+            same.resource_version.advance_to(&pod.resource_version);
             return Vec::new();
         }
         let mut affected = Vec::new();
-        let stays_selected = previous
-            .as_ref()
-            .is_some_and(|previous| previous.uid == pod.uid && previous.labels == pod.labels);
+        let stays_selected = previous.as_ref().is_some_and(|previous| {
+            previous.uid == pod.uid
+                && previous.labels == pod.labels
+                && previous.workload == pod.workload
+        });
         if stays_selected {
             affected = self.matching_selectors(&pod.namespace, &pod.labels);
             for selector in &affected {
@@ -149,6 +159,8 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
     /// Adds a pod to the labels and selections of its namespace. Returns the selectors that match it.
     fn add_to_selections(&mut self, pod: &Arc<PodInfo>) -> Vec<S> {
         let index = self.namespaces.entry(pod.namespace.clone()).or_default();
+        let siblings = index.by_workload.entry(LabelHash::of_workload(pod));
+        siblings.or_default().insert(pod.uid.clone());
         for (key, value) in pod.labels.iter() {
             if let Some(values) = index.by_label.get_mut(key) {
                 values
@@ -190,6 +202,13 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
                 index.by_label.remove(key);
             }
         }
+        let workload = LabelHash::of_workload(&pod);
+        if let Some(uids) = index.by_workload.get_mut(&workload) {
+            uids.remove(&pod.uid);
+            if uids.is_empty() {
+                index.by_workload.remove(&workload);
+            }
+        }
         self.by_uid.remove(pod.uid.as_str());
         if self
             .by_cgroup_uid
@@ -221,7 +240,7 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
     }
 
     /// Returns the registered selectors of `namespace` that match `labels`.
-    fn matching_selectors(&self, namespace: &str, labels: &Labels) -> Vec<S> {
+    pub(super) fn matching_selectors(&self, namespace: &str, labels: &Labels) -> Vec<S> {
         let Some(index) = self.namespaces.get(namespace) else {
             return Vec::new();
         };
@@ -348,6 +367,25 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
         }
     }
 
+    /// Returns the pods of a workload, sorted by UID.
+    pub(super) fn of_workload(&self, namespace: &str, kind: &str, name: &str) -> Vec<Arc<PodInfo>> {
+        let index = self.namespaces.get(namespace);
+        let uids = index.and_then(|index| index.by_workload.get(&LabelHash::new(kind, name)));
+        uids.into_iter()
+            .flat_map(SortedSet::iter)
+            .filter_map(|uid| self.by_uid.get(uid.as_str()))
+            .filter(|pod| *pod.workload.kind == *kind && *pod.workload.name == *name)
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn first_of_each_workload(&self) -> impl Iterator<Item = &Arc<PodInfo>> {
+        self.namespaces
+            .values()
+            .flat_map(|index| index.by_workload.values())
+            .filter_map(|uids| self.by_uid.get(uids.first()?.as_str()))
+    }
+
     /// Returns the pod with this UID in the names of its cgroups.
     pub(super) fn by_cgroup_uid(&self, uid: &PodUid) -> Option<&Arc<PodInfo>> {
         let pod = self
@@ -369,114 +407,5 @@ impl<S: Clone + Eq + Hash> PodIndex<S> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::pod;
-
-    fn names(pods: &[Arc<PodInfo>]) -> Vec<String> {
-        let mut names: Vec<String> = pods.iter().map(|pod| pod.name.to_string()).collect();
-        names.sort();
-        names
-    }
-
-    #[test]
-    fn selections_follow_changes_of_pods_and_selectors() {
-        let mut index = PodIndex::<&str>::default();
-        assert!(index.set_selector("shop", "a".into(), "app=shop,tier!=db".parse().unwrap()));
-        assert!(
-            !index.set_selector("shop", "a".into(), "app=shop,tier!=db".parse().unwrap()),
-            "the selector has not changed"
-        );
-        index.set_selector("all", "a".into(), "tier".parse().unwrap());
-
-        assert_eq!(
-            index.apply(pod("a", "web-1").label("app", "shop").done()),
-            ["shop"]
-        );
-        assert_eq!(
-            index.apply(
-                pod("a", "web-2")
-                    .label("app", "shop")
-                    .label("tier", "web")
-                    .done()
-            ),
-            ["shop", "all"]
-        );
-        assert!(
-            index
-                .apply(pod("b", "web-3").label("app", "shop").done())
-                .is_empty(),
-            "another namespace"
-        );
-        assert_eq!(names(&index.selected(&"shop")), ["web-1", "web-2"]);
-
-        assert!(
-            index
-                .apply(pod("a", "web-1").label("app", "shop").done())
-                .is_empty(),
-            "the pod has not changed"
-        );
-        let relabelled = pod("a", "web-2")
-            .label("app", "shop")
-            .label("tier", "db")
-            .done();
-        assert_eq!(index.apply(relabelled), ["shop", "all"]);
-        assert_eq!(names(&index.selected(&"shop")), ["web-1"]);
-        assert_eq!(names(&index.selected(&"all")), ["web-2"]);
-
-        index.set_selector("shop", "a".into(), "tier=db".parse().unwrap());
-        assert_eq!(names(&index.selected(&"shop")), ["web-2"]);
-        assert_eq!(index.remove("a", "web-2"), ["shop", "all"]);
-        assert!(index.selected(&"shop").is_empty());
-    }
-
-    #[test]
-    fn a_pod_with_the_same_name_and_another_uid_replaces_the_first_one() {
-        let mut index = PodIndex::<&str>::default();
-        index.set_selector("db", "a".into(), "app=db".parse().unwrap());
-        let first = pod("a", "db-0").uid("first").label("app", "db").done();
-        let second = pod("a", "db-0").uid("second").label("app", "db").done();
-        index.apply(first.clone());
-        assert_eq!(index.apply(second.clone()), ["db"]);
-        assert!(index.by_uid.get(first.uid.as_str()).is_none());
-        assert_eq!(index.selected(&"db").len(), 1);
-        assert_eq!(index.len(), 1);
-        assert_eq!(
-            index.by_cgroup_uid(&second.uid).map(|pod| &pod.uid),
-            Some(&second.uid)
-        );
-    }
-
-    #[test]
-    fn the_index_is_empty_after_all_pods_and_selectors_are_removed() {
-        let mut index = PodIndex::<u32>::default();
-        for n in 0..100_u32 {
-            index.set_selector(n, format!("ns{n}").into(), "app=x".parse().unwrap());
-            index.apply(
-                pod(&format!("ns{n}"), "p")
-                    .uid(&format!("u{n}"))
-                    .label("app", "x")
-                    .done(),
-            );
-        }
-        for n in 0..100_u32 {
-            assert_eq!(index.remove(&format!("ns{n}"), "p"), [n]);
-            index.remove_selector(&n);
-        }
-        assert!(index.namespaces.is_empty());
-        assert!(index.selections.is_empty());
-        assert_eq!(index.len(), 0);
-        assert!(index.by_cgroup_uid.is_empty());
-    }
-
-    #[test]
-    fn a_pod_with_unchanged_labels_stays_selected_and_is_updated() {
-        let mut index = PodIndex::<&str>::default();
-        index.set_selector("g", "a".into(), "app=x".parse().unwrap());
-        index.apply(pod("a", "p").label("app", "x").done());
-        assert!(!index.selected(&"g").iter().any(|pod| pod.deleting));
-        let deleting = pod("a", "p").label("app", "x").deleting().done();
-        assert_eq!(index.apply(deleting), ["g"]);
-        assert!(index.selected(&"g").iter().all(|pod| pod.deleting));
-    }
-}
+#[path = "pod_index_test.rs"]
+mod tests;

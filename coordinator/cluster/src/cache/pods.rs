@@ -5,9 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use neap_units::{NodeName, ObjectKey, PodUid, TargetRef};
+use tokio::sync::broadcast;
 
 use super::{ClusterCache, State};
 use crate::{ChangeSet, PodInfo, Selector, TargetId};
+
+/// A receiver that is further behind loses the oldest events, and is told so.
+pub(super) const MAX_POD_EVENTS: usize = 1024;
 
 /// Identifies a selector whose pods are indexed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -60,11 +64,26 @@ impl ClusterCache {
         }
     }
 
+    /// Subscribes to pods whose containers have started or stopped, or whose readiness or resize has changed.
+    pub fn pod_events(&self) -> broadcast::Receiver<Arc<PodInfo>> {
+        self.pod_events.subscribe()
+    }
+
     /// Adds or replaces a pod.
     pub fn apply_pod(&self, pod: Arc<PodInfo>) {
         let mut state = self.state.lock();
+        let is_event = self.pod_events.receiver_count() > 0
+            && state
+                .pods
+                .by_cgroup_uid(&pod.cgroup_uid)
+                .is_none_or(|known| run_state(known) != run_state(&pod));
+        let event = is_event.then(|| pod.clone());
         let selectors = state.pods.apply(pod);
         self.notify_selectors(&mut state, &selectors);
+        if let Some(pod) = event {
+            // The last receiver may have gone meanwhile.
+            let _ = self.pod_events.send(pod);
+        }
     }
 
     /// Sets the address of a pod, which the agent of `node` has found before the kubelet published it. The next version of
@@ -129,4 +148,8 @@ impl State {
             self.pods.remove_selector(&id);
         }
     }
+}
+
+fn run_state(pod: &PodInfo) -> impl PartialEq {
+    (pod.phase, pod.ready, &pod.started_containers, &pod.sizing)
 }

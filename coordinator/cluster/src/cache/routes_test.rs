@@ -87,6 +87,7 @@ fn endpoints_are_the_pods_of_the_service_with_the_target_port() {
         requests: Requests::default(),
         tcp_ports: [9898].into(),
         named_tcp_ports: [("http".into(), 9898)].into(),
+        ..Container::default()
     };
     let spec = Arc::new(PodSpec {
         containers: vec![container],
@@ -211,6 +212,7 @@ fn the_address_of_a_service_has_the_port_to_which_its_name_leads() {
             requests: Requests::default(),
             tcp_ports: [port].into(),
             named_tcp_ports: [("http".into(), port)].into(),
+            ..Container::default()
         };
         let pod = pod("shop", name).label("app", "web");
         let pod = pod.with(|pod| Arc::make_mut(&mut pod.spec).containers = vec![container]);

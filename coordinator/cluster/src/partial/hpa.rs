@@ -5,7 +5,7 @@ use neap_api::keys;
 
 use super::PartialHpa;
 use super::plain_hpa::entry_of;
-use crate::{HpaInfo, TargetId};
+use crate::{HorizontalScaling, HpaInfo, TargetId};
 
 /// Converts an HPA. Returns `None` if it lacks metadata that the API server always sets.
 pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
@@ -40,6 +40,7 @@ pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
             .is_some_and(|value| value == "false"),
         external_metrics_active: has_external_values && is_scaling_active,
         deleting: meta.deletion_timestamp.is_some(),
+        scaling: HorizontalScaling::of(&entry),
         // The annotation is never ignored: with its disabled policies, nobody would scale the target or say why.
         plain: (!is_explained || !entry.is_observed()).then_some(entry),
     })

@@ -8,7 +8,10 @@ mod node;
 mod objects;
 mod plain_hpa;
 mod pod;
+mod pod_fields;
+mod pod_owner;
 mod pod_shape;
+mod pod_sizing;
 mod probe;
 mod service;
 mod template;
@@ -17,10 +20,9 @@ mod workload;
 pub use hpa::hpa_info;
 pub use managed_fields::{ManagedFields, last_writer};
 pub use node::node_info;
-pub use objects::{
-    PartialHpa, PartialNode, PartialPod, PartialService, PartialWorkload, TargetMeta,
-};
+pub use objects::{PartialHpa, PartialNode, PartialService, PartialWorkload, TargetMeta};
 pub use pod::PodConverter;
+pub use pod_fields::PartialPod;
 pub use service::service_info;
 pub use template::pod_template;
 pub use workload::{scale_info, template_of, workload_info, workload_info_from_json};

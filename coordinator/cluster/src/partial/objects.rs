@@ -14,12 +14,11 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use super::managed_fields::{ManagedFields, last_writer};
-use super::probe::PartialProbe;
 
 /// Metadata without finalizers. `M` determines how much of the managed fields is decoded.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct PartialMeta<M> {
+pub(super) struct PartialMeta<M> {
     name: Option<String>,
     namespace: Option<String>,
     uid: Option<String>,
@@ -33,7 +32,7 @@ struct PartialMeta<M> {
     annotations: Option<BTreeMap<String, String>>,
     #[serde(default)]
     owner_references: Option<Vec<OwnerReference>>,
-    managed_fields: Option<M>,
+    pub(super) managed_fields: Option<M>,
 }
 
 impl<M> From<PartialMeta<M>> for ObjectMeta {
@@ -79,7 +78,7 @@ impl<'de> Deserialize<'de> for TargetMeta {
 }
 
 /// Decodes null as the default value, as the API server does.
-fn or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+pub(super) fn or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: Deserialize<'de> + Default,
@@ -125,114 +124,7 @@ macro_rules! impl_resource {
     };
 }
 
-/// The fields of a Pod that Neap reads.
-#[derive(Debug, Clone, Deserialize)]
-pub struct PartialPod {
-    /// Standard metadata, without finalizers and managed fields.
-    #[serde(deserialize_with = "partial_meta")]
-    pub metadata: ObjectMeta,
-    #[serde(default)]
-    pub(super) spec: PartialPodSpec,
-    #[serde(default)]
-    pub(super) status: PartialPodStatus,
-}
-impl_resource!(PartialPod, "", "v1", "Pod", "pods");
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialPodSpec {
-    pub(super) node_name: Option<String>,
-    pub(super) host_network: Option<bool>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) readiness_gates: Vec<IgnoredAny>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) containers: Vec<PartialContainer>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) init_containers: Vec<PartialContainer>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) ephemeral_containers: Vec<PartialContainer>,
-    pub(super) resources: Option<PartialResources>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) overhead: BTreeMap<String, String>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialContainer {
-    pub(super) name: String,
-    pub(super) restart_policy: Option<String>,
-    pub(super) startup_probe: Option<Box<PartialProbe>>,
-    pub(super) readiness_probe: Option<Box<PartialProbe>>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) ports: Vec<PartialPort>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) resources: PartialResources,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialPort {
-    pub(super) name: Option<String>,
-    pub(super) container_port: i32,
-    pub(super) protocol: Option<String>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct PartialResources {
-    #[serde(deserialize_with = "or_default")]
-    pub(super) requests: BTreeMap<String, String>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) limits: BTreeMap<String, String>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialPodStatus {
-    pub(super) phase: Option<String>,
-    pub(super) start_time: Option<Time>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) conditions: Vec<PartialCondition>,
-    #[serde(rename = "podIPs", deserialize_with = "or_default")]
-    pub(super) pod_ips: Vec<PartialPodIp>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) container_statuses: Vec<PartialContainerStatus>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) init_container_statuses: Vec<PartialContainerStatus>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) ephemeral_container_statuses: Vec<PartialContainerStatus>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct PartialCondition {
-    #[serde(rename = "type")]
-    pub(super) type_: String,
-    pub(super) status: String,
-    pub(super) last_transition_time: Option<Time>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct PartialPodIp {
-    pub(super) ip: String,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct PartialContainerStatus {
-    pub(super) name: String,
-    #[serde(rename = "containerID")]
-    pub(super) container_id: Option<String>,
-    #[serde(deserialize_with = "or_default")]
-    pub(super) state: PartialContainerState,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct PartialContainerState {
-    pub(super) running: Option<serde::de::IgnoredAny>,
-}
+pub(super) use impl_resource;
 
 /// The fields of a HorizontalPodAutoscaler that Neap reads.
 #[derive(Debug, Clone, Deserialize)]

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use neap_units::{Bytes, ContainerId, NodeName, PodUid, Quantity};
 use serde_json::Value;
 
-use super::objects::{PartialContainer, PartialPod, PartialPort};
+use super::pod_fields::{PartialContainer, PartialPod, PartialPort};
+use super::{pod_owner, pod_sizing};
 use crate::interner::Interner;
 use crate::{
-    Container, ContainerRole, Labels, MetricsConsent, PodInfo, PodOwner, PodPhase, PodSpec,
-    Readiness, Requests, SmallList, StartedContainer,
+    Container, ContainerRole, Labels, MetricsConsent, PodInfo, PodPhase, PodSpec, QosClass,
+    Readiness, Requests, ResizeRestarts, ResourceVersion, SmallList, StartedContainer, Workload,
 };
 
 /// Annotation of a mirror pod with the config hash of the static pod.
@@ -23,6 +24,7 @@ const CONFIG_MIRROR: &str = "kubernetes.io/config.mirror";
 pub struct PodConverter {
     strings: Interner<str>,
     specs: Interner<PodSpec>,
+    workloads: Interner<Workload>,
     nodes: BTreeMap<String, NodeName>,
 }
 
@@ -46,6 +48,8 @@ impl PodConverter {
             .iter()
             .find(|condition| condition.type_ == "Ready");
         let labels: Labels = meta.labels.iter().flatten().collect();
+        let spec = self.spec(pod);
+        let [group, kind, name] = pod_owner::workload(pod).map(|part| self.strings.intern(part));
         Some(PodInfo {
             uid,
             cgroup_uid,
@@ -76,8 +80,11 @@ impl PodConverter {
                 .iter()
                 .filter_map(|ip| ip.ip.parse().ok())
                 .collect(),
-            spec: self.spec(pod),
-            owner: owner(pod),
+            sizing: pod_sizing::sizing(pod, &spec),
+            spec,
+            owner: pod_owner::owner(pod),
+            workload: self.workloads.intern(Workload { group, kind, name }),
+            resource_version: ResourceVersion::parse(meta.resource_version.as_deref()),
         })
     }
 
@@ -133,7 +140,7 @@ impl PodConverter {
                 .map(|c| self.container(c, ContainerRole::Ephemeral)),
         );
         let annotations = pod.metadata.annotations.as_ref();
-        let spec = PodSpec {
+        let mut spec = PodSpec {
             containers,
             pod_requests: spec
                 .resources
@@ -146,7 +153,14 @@ impl PodConverter {
             metrics_consent: annotations
                 .map(MetricsConsent::from_annotations)
                 .unwrap_or_default(),
+            qos: match pod.status.qos_class.as_deref() {
+                Some("Guaranteed") => QosClass::Guaranteed,
+                Some("BestEffort") => QosClass::BestEffort,
+                _ => QosClass::Burstable,
+            },
+            resize_obstacle: pod_sizing::resize_obstacle(pod),
         };
+        pod_sizing::set_recorded_requests(pod, &mut spec);
         self.specs.intern(spec)
     }
 
@@ -156,28 +170,28 @@ impl PodConverter {
             let number = u16::try_from(port.container_port).ok()?;
             Some((port.name.as_deref(), number))
         });
+        let restarts = |resource: &str| {
+            let mut policies = container.resize_policy.iter();
+            policies.any(|policy| {
+                policy.resource_name == resource && policy.restart_policy == "RestartContainer"
+            })
+        };
         Container {
             name: self.strings.intern(container.name.as_str()),
             role,
             requests: requests_of(&container.resources.requests),
+            limits: requests_of(&container.resources.limits),
+            recorded_requests: None,
+            restarts: ResizeRestarts {
+                cpu: restarts("cpu"),
+                memory: restarts("memory"),
+            },
             tcp_ports: tcp_ports.clone().map(|(_, number)| number).collect(),
             named_tcp_ports: tcp_ports
                 .filter_map(|(name, number)| Some((self.strings.intern(name?), number)))
                 .collect(),
         }
     }
-}
-
-fn owner(pod: &PartialPod) -> Option<PodOwner> {
-    let mut owners = pod.metadata.owner_references.iter().flatten();
-    let controller = owners.find(|owner| owner.controller == Some(true))?;
-    Some(match controller.kind.as_str() {
-        "ReplicaSet" => PodOwner::ReplicaSet,
-        "Job" => PodOwner::Job,
-        "DaemonSet" => PodOwner::DaemonSet,
-        "Node" => PodOwner::Node,
-        _ => PodOwner::Other,
-    })
 }
 
 /// Returns the UID in the cgroups of a static pod, given its mirror pod.
@@ -226,6 +240,7 @@ fn parse_container_id(text: &str) -> Option<ContainerId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::PodOwner;
     use neap_units::MilliValue;
     use serde_json::json;
 

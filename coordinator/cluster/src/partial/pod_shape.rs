@@ -7,7 +7,7 @@ use neap_units::Quantity;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::objects::{PartialContainer, PartialResources};
+use super::pod_fields::{PartialContainer, PartialResources};
 use crate::{PodShape, Selector};
 
 /// Maximum size of the constraints, in bytes. A template with more has no shape.

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::HTTPGetAction;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 
-use super::objects::{PartialContainer, PartialPodSpec};
+use super::pod_fields::{PartialContainer, PartialPodSpec};
 use crate::Probe;
 
 /// Limits of the probes of one pod, which are sent to all interceptors.

@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::objects::PartialResources;
 use super::pod::requests_of;
+use super::pod_fields::PartialResources;
 use super::pod_shape::pod_shape;
 use crate::{EnvVar, PodTemplate, TemplateContainer};
 

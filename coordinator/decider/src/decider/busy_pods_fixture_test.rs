@@ -111,7 +111,7 @@ pub(super) fn web_pod(number: usize) -> PodBuilder {
         role: ContainerRole::App,
         requests: Requests::default(),
         tcp_ports: [PORT].into(),
-        named_tcp_ports: Arc::default(),
+        ..Container::default()
     };
     let pod = pod("ns", &format!("web-{number}")).label("app", "web");
     pod.node(NODE).with(|pod| {

@@ -29,6 +29,7 @@ fn server(namespace: &str, name: &str, ports: &[(&str, u16)]) -> PodBuilder {
                     .iter()
                     .map(|&(name, port)| (name.into(), port))
                     .collect(),
+                ..Container::default()
             }];
         })
 }

@@ -39,6 +39,7 @@ fn server(namespace: &str, name: &str) -> PodBuilder {
             requests: Default::default(),
             tcp_ports: [8000].into(),
             named_tcp_ports: [("http".into(), 8000)].into(),
+            ..Container::default()
         }];
     })
 }

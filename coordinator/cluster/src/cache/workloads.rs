@@ -1,0 +1,73 @@
+//! Pods by their workload, and what scales them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use neap_units::ObjectKey;
+
+use super::pods::SelectorId;
+use super::{ClusterCache, State};
+use crate::{HorizontalScaling, Owner, PodInfo, TargetId, TargetState, Workload};
+
+impl ClusterCache {
+    /// Returns the workloads that have pods, with their namespaces, in no particular order.
+    pub fn workloads(&self) -> Vec<(Arc<str>, Arc<Workload>)> {
+        let state = self.state.lock();
+        let pods = state.pods.first_of_each_workload();
+        pods.map(|pod| (pod.namespace.clone(), pod.workload.clone()))
+            .collect()
+    }
+
+    /// Returns the pods of a [`Workload`], sorted by UID.
+    pub fn pods_of_workload(&self, namespace: &str, kind: &str, name: &str) -> Vec<Arc<PodInfo>> {
+        self.state.lock().pods.of_workload(namespace, kind, name)
+    }
+
+    /// Returns what the autoscalers that measure `pod` scale on.
+    pub fn horizontal_scaling(&self, pod: &PodInfo) -> HorizontalScaling {
+        let mut targets = BTreeSet::from([TargetId {
+            namespace: pod.namespace.clone(),
+            group: pod.workload.group.clone(),
+            kind: pod.workload.kind.to_ascii_lowercase().into(),
+            name: pod.workload.name.clone(),
+        }]);
+        let state = self.state.lock();
+        // An autoscaler may also scale a custom resource that owns the workload.
+        for selector in state.pods.matching_selectors(&pod.namespace, &pod.labels) {
+            if let SelectorId::Target(id) = selector {
+                targets.insert(id);
+            }
+        }
+        let mut scaling = HorizontalScaling::default();
+        for id in &targets {
+            state.add_autoscalers(id, &mut scaling);
+        }
+        scaling
+    }
+}
+
+impl State {
+    fn add_autoscalers(&self, id: &TargetId, scaling: &mut HorizontalScaling) {
+        for hpa in self.hpas_of(id) {
+            let key = ObjectKey::of_hpa(hpa.namespace.clone(), &hpa.name);
+            scaling.add(hpa.scaling.clone(), self.owner_of_hpa(&key).is_neap());
+        }
+        if let Some(first) = self.first_claim(id)
+            && let Some(entry) = self.scaled_objects.get(&first.key)
+        {
+            match self.owner_of_claim(id, &first, None) {
+                Owner::Neap | Owner::LeftoverHpa(_) => {
+                    scaling.add(HorizontalScaling::of(entry), true)
+                }
+                // KEDA removes its HPA during a pause, and creates it again.
+                Owner::Keda(_) if self.hpas_of(id).next().is_none() => {
+                    scaling.add(HorizontalScaling::of(entry), false)
+                }
+                _ => {}
+            }
+        }
+        if let Some(TargetState::Found(info)) = self.targets.get(id).map(|target| &target.state) {
+            scaling.target.get_or_insert_with(|| info.clone());
+        }
+    }
+}
