@@ -349,7 +349,9 @@ fn workload(input: &CompileInput<'_>) -> Workload {
         let in_pod = pod_containers
             .iter()
             .find(|in_pod| in_pod.role == ContainerRole::App && in_pod.name == container.name);
-        let pod_requests = in_pod.map(|in_pod| in_pod.requests).unwrap_or_default();
+        let pod_requests = in_pod
+            .map(neap_cluster::Container::original_requests)
+            .unwrap_or_default();
         requested(
             &container.name,
             &[container.requests, container.limits, pod_requests],

@@ -1,6 +1,6 @@
 //! cpu and memory as variables of a formula. KEDA cannot offer that, because only the HPA reads them there.
 
-use neap_cluster::{PodInfo, Readiness, Requests};
+use neap_cluster::{Readiness, Requests};
 use neap_engine::{MetricSpec, Sample, TriggerSpec, ValueTarget};
 use neap_signals::pod_sample::measured_containers;
 use neap_triggers::{ResourceKind, ResourceSource, ResourceTarget, Target};
@@ -38,14 +38,14 @@ pub(super) fn average(
         }
     );
     let (mut usage, mut divisor) = (0.0, 0.0);
-    for (pod, sample) in pods.iter().map(|view| &view.info).zip(samples) {
+    for (view, sample) in pods.iter().zip(samples) {
         if let Some(sample) = sample
-            && pod.is_active()
-            && pod.ready == Readiness::True
+            && view.info.is_active()
+            && view.info.ready == Readiness::True
         {
             usage += sample.value.as_f64();
             divisor += if is_percent {
-                request(pod, source)? / 100.0
+                request(view, source)? / 100.0
             } else {
                 1.0
             };
@@ -55,7 +55,8 @@ pub(super) fn average(
 }
 
 /// Returns the request of the whole pod, or else of the measured containers, in cores or bytes.
-fn request(pod: &PodInfo, source: &ResourceSource) -> Option<f64> {
+fn request(view: &PodView, source: &ResourceSource) -> Option<f64> {
+    let pod = &view.info;
     let amount = |requests: Requests| match source.resource {
         ResourceKind::Cpu => requests.cpu.map(MilliValue::as_f64),
         ResourceKind::Memory => requests.memory.map(|bytes| bytes.get() as f64),
@@ -63,7 +64,7 @@ fn request(pod: &PodInfo, source: &ResourceSource) -> Option<f64> {
     let of_pod = pod.spec.pod_requests.filter(|_| source.container.is_none());
     of_pod.and_then(amount).or_else(|| {
         measured_containers(pod, source)
-            .map(|container| amount(container.requests))
+            .map(|container| amount(view.base.requests(container)))
             .sum()
     })
 }

@@ -3,18 +3,44 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use neap_cluster::{ContainerRole, PodInfo, PodPhase as Phase, Readiness};
+use neap_cluster::{ContainerRole, Owner, PodInfo, PodPhase as Phase, Readiness};
 use neap_engine::{Container, ContainerKind, Pod, PodPhase, Ready, ReadyStatus, Requests};
 use neap_units::PodUid;
 use neap_units::clock::{BootTime, Clock};
 
 use super::decision_clock::{DecisionClock, boottime_of_wall};
 
+/// The requests of which a utilisation is a percentage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum UtilizationBase {
+    /// Those before Neap's resizes, so that a resize does not change the replicas.
+    Original,
+    /// Those in the spec, as the HPA controller has it. Neap only explains what that does.
+    Current,
+}
+
+impl UtilizationBase {
+    pub(super) fn of(owner: &Owner) -> Self {
+        match owner {
+            Owner::Keda(_) | Owner::Hpa { .. } => Self::Current,
+            _ => Self::Original,
+        }
+    }
+
+    pub(super) fn requests(self, container: &neap_cluster::Container) -> neap_cluster::Requests {
+        match self {
+            Self::Original => container.original_requests(),
+            Self::Current => container.requests,
+        }
+    }
+}
+
 /// A pod as the cache and as the engine represent it.
 #[derive(Debug, Clone)]
 pub(super) struct PodView {
     pub(super) info: Arc<PodInfo>,
     pub(super) pod: Pod,
+    pub(super) base: UtilizationBase,
     /// When the pod started. Boot time, because a replica may observe pods before it receives the
     /// decision time.
     started_at: Option<BootTime>,
@@ -25,13 +51,15 @@ pub(super) struct PodView {
 impl PodView {
     fn new(
         info: &Arc<PodInfo>,
+        base: UtilizationBase,
         started_at: Option<BootTime>,
         ready_changed_at: Option<BootTime>,
         decision_clock: &DecisionClock,
     ) -> Self {
         let mut view = Self {
             info: info.clone(),
-            pod: engine_pod(info),
+            pod: engine_pod(info, base),
+            base,
             started_at,
             ready_changed_at,
         };
@@ -65,6 +93,7 @@ pub(super) fn update_views(
     pods: &[Arc<PodInfo>],
     former: Vec<PodView>,
     is_listing: bool,
+    base: UtilizationBase,
     decision_clock: &DecisionClock,
     clock: &dyn Clock,
 ) -> Vec<PodView> {
@@ -73,7 +102,7 @@ pub(super) fn update_views(
     let mut former: HashMap<PodUid, PodView> =
         former.map(|view| (view.info.uid.clone(), view)).collect();
     let update = |info: &Arc<PodInfo>| match former.remove(&info.uid) {
-        Some(view) if Arc::ptr_eq(&view.info, info) => view,
+        Some(view) if Arc::ptr_eq(&view.info, info) && view.base == base => view,
         Some(view) => {
             let started_at = view.started_at.or(info.started.map(|_| now));
             let ready_changed_at = if view.info.ready == info.ready {
@@ -81,24 +110,24 @@ pub(super) fn update_views(
             } else {
                 Some(now)
             };
-            PodView::new(info, started_at, ready_changed_at, decision_clock)
+            PodView::new(info, base, started_at, ready_changed_at, decision_clock)
         }
         None if is_listing => {
             let boottime = |wall: jiff::Timestamp| boottime_of_wall(wall, clock);
             let started_at = info.started.map(boottime);
             let ready_changed_at = info.ready_changed.map(boottime);
-            PodView::new(info, started_at, ready_changed_at, decision_clock)
+            PodView::new(info, base, started_at, ready_changed_at, decision_clock)
         }
         None => {
             let started_at = info.started.map(|_| now);
-            PodView::new(info, started_at, Some(now), decision_clock)
+            PodView::new(info, base, started_at, Some(now), decision_clock)
         }
     };
     pods.iter().map(update).collect()
 }
 
 /// Converts a pod. [`PodView::update_timestamps`] sets its times.
-fn engine_pod(info: &PodInfo) -> Pod {
+fn engine_pod(info: &PodInfo, base: UtilizationBase) -> Pod {
     let ready = |status| {
         Some(Ready {
             status,
@@ -117,7 +146,7 @@ fn engine_pod(info: &PodInfo) -> Pod {
         Some(Container {
             name: container.name.to_string(),
             kind,
-            requests: requests(&container.requests),
+            requests: requests(&base.requests(container)),
         })
     }));
     Pod {
@@ -157,6 +186,7 @@ mod tests {
 
     use neap_units::Timestamp;
 
+    use super::UtilizationBase::Original;
     use super::*;
     use crate::decision_clock::{CommittedTime, LogOpenTime};
     use neap_cluster::testing;
@@ -175,12 +205,26 @@ mod tests {
                 .done()
         };
         let old = pod(Readiness::True, "old");
-        let first = update_views(std::slice::from_ref(&old), Vec::new(), true, &time, &clock);
+        let first = update_views(
+            std::slice::from_ref(&old),
+            Vec::new(),
+            true,
+            Original,
+            &time,
+            &clock,
+        );
         assert_eq!(first[0].pod.started, Some(Timestamp::from_millis(-300_000)));
 
         clock.advance(Duration::from_secs(10));
         let new = pod(Readiness::False, "new");
-        let second = update_views(&[old.clone(), new.clone()], first, false, &time, &clock);
+        let second = update_views(
+            &[old.clone(), new.clone()],
+            first,
+            false,
+            Original,
+            &time,
+            &clock,
+        );
         assert_eq!(
             second[0].pod.started,
             Some(Timestamp::from_millis(-300_000))
@@ -193,7 +237,7 @@ mod tests {
 
         clock.advance(Duration::from_secs(5));
         let ready = pod(Readiness::True, "new");
-        let third = update_views(&[old, ready], second, false, &time, &clock);
+        let third = update_views(&[old, ready], second, false, Original, &time, &clock);
         assert_eq!(third[1].pod.started, Some(Timestamp::from_millis(10_000)));
         let became = third[1].pod.ready.unwrap();
         assert_eq!(
@@ -212,7 +256,7 @@ mod tests {
             .ready(Readiness::False, wall(9_990))
             .with(|info| info.started = Some(wall(9_940)))
             .done();
-        let mut views = update_views(&[starting], Vec::new(), true, &unknown, &clock);
+        let mut views = update_views(&[starting], Vec::new(), true, Original, &unknown, &clock);
 
         clock.advance(Duration::from_secs(5));
         let committed = CommittedTime {

@@ -430,3 +430,53 @@ async fn a_namespace_with_many_targets_leaves_slots_for_others() {
     let waiting = cluster.test.parts().metrics.metrics_api_reads_waiting.get();
     assert_eq!((cluster.reads(), waiting), (9, 0));
 }
+
+/// Returns a pod whose container `app` Neap has grown from 50m to 150m.
+fn resized_pod(number: i32) -> Value {
+    let mut pod = pod(number);
+    pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = json!("150m");
+    pod["metadata"]["managedFields"] =
+        json!([{"manager": "neap-resize 50m/-,50m/-", "time": "1970-01-01T00:00:00Z"}]);
+    pod
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_resize_changes_the_utilization_only_for_another_owner() {
+    let mut cluster = Cluster::start(cpu_trigger(), 2, 40).await;
+    cluster.run(20).await;
+    (0..2).for_each(|number| cluster.apply_pod(resized_pod(number)));
+    cluster.run(60).await;
+    assert_eq!(cluster.value(), Ok(MetricValue::Utilization(50)));
+    assert_eq!(cluster.decided, None);
+
+    let keda = neap_cluster::KedaPresence::Running {
+        namespace: "keda".into(),
+    };
+    cluster.test.cache.set_keda_presence(keda);
+    cluster.test.process_changes();
+    cluster.run(20).await;
+    assert_eq!(cluster.value(), Ok(MetricValue::Utilization(25)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_formula_gets_the_utilization_of_the_original_requests() {
+    let mut cluster = Cluster::start(cpu_trigger(), 1, 40).await;
+    cluster.apply_pod(resized_pod(0));
+    let target = cluster.test.target();
+    let trigger = &target.compiled().unwrap().triggers[0];
+    let neap_triggers::Source::Resource(source) = &trigger.source else {
+        panic!("not a cpu trigger")
+    };
+    let samples = [Some(neap_engine::Sample {
+        value: MilliValue::new(50),
+        at: neap_units::Timestamp::from_millis(0),
+        window: source.window,
+    })];
+    let percent = crate::formula_resources::average(
+        source,
+        &trigger.metrics[0].target,
+        &target.pods,
+        &samples,
+    );
+    assert_eq!(percent, Some(MilliValue::from_units(50)));
+}
