@@ -29,7 +29,10 @@ A CSV file has a column of times, and one column of values for each trigger. Tha
 it: its name, its metric name such as s0-prometheus, or its type. If there is only one trigger, any
 name is allowed. Values for cpu, memory and Neap's node triggers are the sum over all pods. An empty
 cell means that the source did not answer. The column \"spec.replicas\" sets the replicas externally,
-as kubectl scale does.";
+as kubectl scale does.
+
+If the file also has a VerticalPodAutoscaler for the target, the pods are resized. Their usage is the
+load of a cpu or memory trigger, or a column named cpu or memory.";
 
 /// `neap simulate`.
 #[derive(Debug, Args)]

@@ -14,6 +14,7 @@ use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject, reading_interval}
 use crate::period::Period;
 use crate::query_words;
 use crate::replay::{self, Replay};
+use crate::size::{Sizing, Vpa};
 use crate::workload::PodModel;
 
 /// KEDA's default for `pollingInterval`.
@@ -27,7 +28,8 @@ pub(crate) struct Experiment<'a> {
     pub(crate) spec: ScalingSpec,
     schedule: ReplicaSchedule,
     pub(crate) inputs: Vec<Input<'a>>,
-    /// The column of the load that each trigger reads.
+    pub(crate) sizing: Option<Sizing<'a>>,
+    /// The columns of the load that are read: that of each trigger, and then those of `sizing`.
     columns: Vec<Option<usize>>,
     external_replicas: Option<&'a Series>,
     pods: PodModel,
@@ -60,12 +62,20 @@ impl<'a> Experiment<'a> {
         if let Some((replay, at)) = queue {
             columns[at] = Some(replay.column);
         }
+        let inputs = object.inputs(load, &columns);
+        let mut sizing = None;
+        if let Some(vpa) = &object.vpa {
+            let usage = Vpa::columns(&object.spec, load, &columns);
+            columns.extend([usage.cpu, usage.memory]);
+            sizing = vpa.sizing(load, usage);
+        }
         let mut all = load.columns.iter();
         let external_replicas = all.find(|column| column.name == EXTERNAL_REPLICAS_COLUMN);
         let mut experiment = Self {
             spec: object.spec.clone(),
             schedule: object.schedule.clone(),
-            inputs: object.inputs(load, &columns),
+            inputs,
+            sizing,
             columns,
             external_replicas: external_replicas.map(|column| &column.series),
             pods: args.pods,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! manifest ──▶ object ──┐                        ┌─▶ engine ─┐
-//!                       ├─▶ experiment ─▶ drive ─┤  workload ├─▶ summary, forecast ──▶ print, chart
+//!                       ├─▶ experiment ─▶ drive ─┤  workload ├─▶ summary, forecast, size ──▶ print, chart
 //! gather ────▶ load ────┘                        └── queue ──┘
 //! ```
 //!
@@ -28,6 +28,7 @@ mod query_words;
 pub mod queue;
 mod replay;
 mod run;
+pub mod size;
 mod summary;
 mod tune;
 mod workload;

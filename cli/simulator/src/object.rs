@@ -20,6 +20,7 @@ use super::inputs::Input;
 use super::{drive, placeholder};
 use crate::error::CliError;
 use crate::load::Load;
+use crate::size::Vpa;
 
 /// Approximate window of the samples of metrics-server, which an HPA uses.
 const METRICS_SERVER_WINDOW: Duration = Duration::from_secs(30);
@@ -45,6 +46,9 @@ pub(super) struct SimulatedObject {
     pub(super) queries: Vec<Option<Query>>,
     /// `None` for an HPA.
     pub(super) compiled: Option<CompiledSpec>,
+    /// Whether Neap decides the replicas, and not the HPA controller.
+    neap_scales: bool,
+    pub(super) vpa: Option<Vpa>,
 }
 
 /// The kind of input of a trigger. See [`Input`].
@@ -66,11 +70,19 @@ pub(super) struct Query {
     pub(super) gaps_are_zero: bool,
 }
 
-/// Reads the object from the file `path`. `args` may contain its name.
+/// Reads the object from the file `path`, with the VerticalPodAutoscaler of its target. `args` may contain its name.
 pub(super) fn read_object(path: &Path, args: &ScenarioArgs) -> Result<SimulatedObject, CliError> {
     let documents =
         neap_manifest::read(path).map_err(|error| CliError::client(error.to_string()))?;
-    object_in(&documents, path, args)
+    let mut object = object_in(&documents, path, args)?;
+    match Vpa::find(&documents, &object.spec, object.neap_scales) {
+        Ok(vpa) => object.vpa = vpa,
+        // The replicas do not depend on it.
+        Err(why) => object
+            .warnings
+            .push(format!("the VerticalPodAutoscaler is ignored: {why}")),
+    }
+    Ok(object)
 }
 
 /// Returns the object among the `documents` of the file `path`.
@@ -218,6 +230,8 @@ fn scaled_object(
         input_kinds,
         queries,
         compiled: Some(kept),
+        neap_scales: !args.keda,
+        vpa: None,
     })
 }
 
@@ -257,6 +271,7 @@ fn hpa(document: &Document, args: &ScenarioArgs) -> Result<SimulatedObject, CliE
     let annotations: BTreeMap<String, String> =
         document.get("metadata.annotations").unwrap_or_default();
     let adoption = Adoption::of(annotations.get(keys::ADOPT).map(String::as_str), &spec);
+    let neap_scales = matches!(adoption, Adoption::Adopted(_));
     let (spec, pace, interval, window) = match adoption {
         Adoption::None => (
             spec,
@@ -291,6 +306,8 @@ fn hpa(document: &Document, args: &ScenarioArgs) -> Result<SimulatedObject, CliE
         input_kinds: input_kinds.collect(),
         queries: vec![None; spec.triggers.len()],
         compiled: None,
+        neap_scales,
+        vpa: None,
         spec,
     })
 }

@@ -12,6 +12,7 @@ use super::summary::Summary;
 use crate::duration;
 use crate::period::Period;
 use crate::queue::QueueSummary;
+use crate::size::{self, SizeOutcome};
 use crate::table::Table;
 
 /// If there are more changes than this, they are summarized by period.
@@ -25,6 +26,8 @@ pub(super) struct SimulationResult {
     pub(super) outcome: Outcome,
     /// Empty without `--forecast`.
     pub(super) forecasts: Vec<ForecastCost>,
+    /// `None` without a VerticalPodAutoscaler.
+    pub(super) size: Option<SizeOutcome>,
 }
 
 /// Writes tables.
@@ -78,6 +81,9 @@ pub(super) fn text(
             write_changes(&result.outcome, period, out)?;
         } else {
             write_periods(&result.outcome, period, out)?;
+        }
+        if let Some(outcome) = &result.size {
+            size::print::text(outcome, period, out)?;
         }
     }
     Ok(())
@@ -248,6 +254,8 @@ struct JsonSimulation<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     forecasts: &'a [ForecastCost],
     changes: Vec<JsonChange<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    size: Option<serde_json::Value>,
 }
 
 #[derive(Serialize)]
@@ -269,6 +277,10 @@ pub(super) fn json(
         name: &result.label,
         figures: &result.outcome.summary,
         forecasts: &result.forecasts,
+        size: result
+            .size
+            .as_ref()
+            .map(|outcome| size::print::json(outcome, period)),
         changes: result
             .outcome
             .changes

@@ -11,7 +11,7 @@ use super::object::read_object;
 use super::period::Period;
 use super::print::{self, SimulationResult};
 use super::replay::Replay;
-use super::{chart, forecast};
+use super::{chart, forecast, size};
 use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::load::Load;
@@ -46,7 +46,15 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
     let started = (clock.elapsed)();
     let mut results = Vec::new();
     for (object, experiment) in objects.into_iter().zip(&experiments) {
-        let outcome = simulate(&experiment.scenario(period));
+        let scenario = experiment.scenario(period);
+        let outcome = simulate(&scenario);
+        let sizing = experiment.sizing.as_ref();
+        if object.vpa.is_some() && sizing.is_none() {
+            eprintln!(
+                "Warning: {}: the VerticalPodAutoscaler is ignored: give the usage of all pods in a column named cpu or memory",
+                object.label
+            );
+        }
         // As in the capacity controller, a scheduled maximum does not apply to buffers.
         let max_replicas = experiment.spec.max_replicas;
         let compare =
@@ -54,6 +62,7 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
         results.push(SimulationResult {
             label: object.label,
             forecasts: args.forecast.map(compare).unwrap_or_default(),
+            size: sizing.map(|sizing| size::resize(sizing, &scenario, &outcome.track)),
             outcome,
         });
     }

@@ -97,7 +97,7 @@ pub(super) struct Workload {
 }
 
 /// Age of the initial pods, longer than any period of the engine.
-const INITIAL_AGE: Duration = Duration::from_secs(86_400);
+pub(super) const INITIAL_AGE: Duration = Duration::from_secs(86_400);
 
 impl Workload {
     /// Creates a workload with `replicas` ready pods. Individual pods are only available if `tracks_pods` is set.

@@ -8,5 +8,6 @@ mod pod_metrics;
 mod prometheus;
 mod queues;
 mod sequences;
+mod sizes;
 mod tune;
 mod without_load;
