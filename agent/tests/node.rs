@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use neap_proto::node::{AcceptQueue, Directives, PodDirective, SeriesKind};
 use support::kernel::Kubepods;
-use support::{Agent, AgentProcess, Coordinator, Pki};
+use support::{Agent, AgentProcess, AgentStream, Coordinator, Pki};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -72,6 +72,84 @@ async fn a_busy_pod_is_measured_through_its_cgroups() {
     stream
         .value(SeriesKind::NodeCpuUsage, PATIENCE, |micros| micros > 0)
         .await;
+    agent.stop().await;
+}
+
+/// Executes each line of its input. Sizes are in MiB. cgroup v1 does not count faults of huge pages.
+const ALLOCATOR: &str = "exec python3 -c '
+import mmap, sys, tempfile
+def memory(size):
+    pages = mmap.mmap(-1, size << 20, mmap.MAP_PRIVATE)
+    pages.madvise(mmap.MADV_NOHUGEPAGE)
+    for at in range(0, size << 20, 4096): pages[at] = 1
+    return pages
+def file(size, folder):
+    written, block = tempfile.TemporaryFile(dir=folder), bytes(1 << 20)
+    for _ in range(size): written.write(block)
+    return written
+for line in sys.stdin: exec(line)'";
+
+/// Waits for a working set of `held` MiB and an interpreter. Returns its recent peak in MiB.
+async fn peak_at(stream: &mut AgentStream, series: u32, held: u64) -> u64 {
+    let found = tokio::time::timeout(PATIENCE, async {
+        loop {
+            for point in stream.samples(PATIENCE).await.gauges {
+                if point.series == series && (held..held + 30).contains(&(point.last >> 20)) {
+                    return point.recent_peak.max(point.last) >> 20;
+                }
+            }
+        }
+    });
+    found.await.expect("no such working set was reported")
+}
+
+#[tokio::test]
+#[ignore = "needs cgroups, python3: tests/run unit"]
+async fn a_short_peak_counts_without_page_cache_until_the_container_is_replaced() {
+    let kubepods = Kubepods::new("peak");
+    let pki = Pki::new();
+    let mut leader = Coordinator::start(&pki).await;
+    let agent = Agent::on_this_node(&pki, &kubepods.root(), &leader.address);
+    let mut stream = leader.accept(PATIENCE).await;
+    stream.lead(1, &[]);
+    stream.direct(Directives {
+        generation: 1,
+        pods: vec![PodDirective {
+            pod_uid: uid(1),
+            memory_interval_ms: 2_000,
+            ..Default::default()
+        }],
+        ..Default::default()
+    });
+    let mut pod = kubepods.start(&uid(1), ALLOCATOR);
+    let first = stream.defined(SeriesKind::MemoryWorkingSet, PATIENCE).await;
+
+    // Each step ends by holding more memory, which shows that it is over. /tmp may be a tmpfs.
+    let folder = env!("CARGO_TARGET_TMPDIR");
+    pod.tell(&format!(
+        "file(200, {folder:?}).close(); kept = file(100, {folder:?}); a = memory(40)"
+    ));
+    let peak = peak_at(&mut stream, first.id, 40).await;
+    assert!(peak < 80, "page cache counted: {peak} MiB");
+
+    pod.tell("memory(200).close(); b = memory(40)");
+    // A reading may fall into the allocation.
+    let seen = async { while peak_at(&mut stream, first.id, 80).await < 230 {} };
+    assert!(tokio::time::timeout(PATIENCE, seen).await.is_ok());
+
+    // Less than the kernel's high-water mark.
+    pod.resize(280 << 20);
+    pod.tell("c = memory(40)");
+    let peak = peak_at(&mut stream, first.id, 120).await;
+    assert!((230..280).contains(&peak), "{peak} MiB");
+
+    pod.replace_container();
+    pod.tell("pass");
+    let second = stream.defined(SeriesKind::MemoryWorkingSet, PATIENCE).await;
+    assert_ne!(first.container_id, second.container_id);
+    pod.tell("d = memory(40)");
+    let peak = peak_at(&mut stream, second.id, 40).await;
+    assert!(peak < 80, "the former container counted: {peak} MiB");
     agent.stop().await;
 }
 

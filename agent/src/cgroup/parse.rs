@@ -10,6 +10,17 @@ pub struct Pressure {
     pub full_us: Option<u64>,
 }
 
+/// Values of `memory.stat`, including those of child cgroups.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemoryStat {
+    /// Inactive file cache, bytes.
+    pub inactive_file: u64,
+    /// Page faults that the kernel has counted.
+    pub faults: u64,
+    /// Those that are known to have allocated a huge page. cgroup v1 does not tell.
+    pub huge_faults: u64,
+}
+
 /// Parses a decimal number. Surrounding whitespace is ignored.
 pub fn number(bytes: &[u8]) -> Option<u64> {
     let digits = bytes.trim_ascii();
@@ -36,18 +47,22 @@ pub fn cpu_usage_us(bytes: &[u8]) -> Option<u64> {
     keyed(bytes).find_map(|(key, value)| (key == b"usage_usec").then_some(value))
 }
 
-/// Returns the inactive file cache from `memory.stat`, bytes, including that of child cgroups:
-/// `inactive_file` in v2, `total_inactive_file` in v1.
-pub fn inactive_file(bytes: &[u8]) -> Option<u64> {
-    let mut inactive = None;
+/// Parses `memory.stat`. In v1 the keys with `total_` include child cgroups, and come last.
+pub fn memory_stat(bytes: &[u8]) -> Option<MemoryStat> {
+    let (mut inactive_file, mut faults, mut huge_faults) = (None, 0, 0);
     for (key, value) in keyed(bytes) {
         match key {
-            b"total_inactive_file" => return Some(value),
-            b"inactive_file" => inactive = Some(value),
+            b"inactive_file" | b"total_inactive_file" => inactive_file = Some(value),
+            b"pgfault" | b"total_pgfault" => faults = value,
+            b"thp_fault_alloc" => huge_faults = value,
             _ => {}
         }
     }
-    inactive
+    Some(MemoryStat {
+        inactive_file: inactive_file?,
+        faults,
+        huge_faults,
+    })
 }
 
 /// Parses a PSI file: `some avg10=0.00 avg60=0.00 avg300=0.00 total=123`.
@@ -84,16 +99,13 @@ mod tests {
     }
 
     #[test]
-    fn inactive_file_includes_child_cgroups() {
-        assert_eq!(
-            inactive_file(b"anon 1\ninactive_file 4096\nactive_file 2\n"),
-            Some(4096)
-        );
-        assert_eq!(
-            inactive_file(b"cache 1\ninactive_file 1\ntotal_inactive_file 8192\n"),
-            Some(8192)
-        );
-        assert_eq!(inactive_file(b"anon 1\n"), None);
+    fn memory_stat_includes_child_cgroups() {
+        let values = |stat: MemoryStat| (stat.inactive_file, stat.faults, stat.huge_faults);
+        let v2 = b"anon 1\ninactive_file 4096\nactive_file 2\npgfault 7\nthp_fault_alloc 3\n";
+        assert_eq!(memory_stat(v2).map(values), Some((4096, 7, 3)));
+        let v1 = b"pgfault 1\ninactive_file 1\ntotal_pgfault 7\ntotal_inactive_file 8192\n";
+        assert_eq!(memory_stat(v1).map(values), Some((8192, 7, 0)));
+        assert_eq!(memory_stat(b"anon 1\n"), None);
     }
 
     #[test]

@@ -11,9 +11,9 @@ use neap_proto::node::SeriesKind;
 use neap_units::clock::BootTime;
 
 use super::context::ReadContext;
+use super::memory_peak::{MemoryPeak, Reading};
 use super::usage::{CpuFile, MemoryFile};
-use crate::cgroup::file::CgroupFile;
-use crate::cgroup::parse;
+use crate::cgroup::parse::MemoryStat;
 use crate::process;
 use crate::series::slot::Slot;
 use crate::series::table::{Definition, Table};
@@ -30,7 +30,9 @@ pub(super) struct Container {
     has_run: bool,
     cpu_file: CpuFile,
     memory_file: MemoryFile,
-    memory_stat: CgroupFile,
+    high_water_file: MemoryFile,
+    memory_stat: MemoryFile<MemoryStat>,
+    peak: MemoryPeak,
     cpu: Slot,
     working_set: Slot,
 }
@@ -53,8 +55,10 @@ impl Container {
             process: pid.map(|pid| Process { pid, cpu_us: 0 }),
             has_run: false,
             cpu_file: CpuFile::default(),
-            memory_file: MemoryFile::default(),
-            memory_stat: CgroupFile::default(),
+            memory_file: MemoryFile::usage(),
+            high_water_file: MemoryFile::high_water(),
+            memory_stat: MemoryFile::stat(),
+            peak: MemoryPeak::default(),
             cpu: Slot::default(),
             working_set: Slot::default(),
         }
@@ -96,7 +100,7 @@ impl Container {
         self.cpu.record_unchanged(table, at);
     }
 
-    /// Reads the working set.
+    /// Reads the working set, and records it with its recent peak.
     pub(super) fn read_memory(
         &mut self,
         pod: &Arc<str>,
@@ -105,43 +109,59 @@ impl Container {
         context: &mut ReadContext<'_>,
     ) {
         let working_set = match &self.process {
-            Some(process) => {
-                process::usage(context.proc_root, process.pid).map(|used| used.resident)
-            }
-            None => self.cgroup_working_set(keep_open(interval), context),
+            Some(process) => process::usage(context.proc_root, process.pid)
+                .map(|used| used.resident)
+                .inspect(|resident| self.peak.add(*resident, at)),
+            None => self.cgroup_working_set(keep_open(interval), at, context),
         };
         self.working_set.record(context.table, working_set, at, || {
             Definition::of_container(SeriesKind::MemoryWorkingSet, pod, &self.id, interval)
         });
+        self.working_set
+            .set_recent_peak(context.table, self.peak.highest());
     }
 
+    /// Reads the working set if the cheap usage counter suggests a peak. The next
+    /// [`read_memory`](Self::read_memory) reports it.
+    pub(super) fn check_peak(&mut self, at: BootTime, context: &mut ReadContext<'_>) {
+        let usage = self.memory_file.read(&self.cgroup, false, context);
+        if usage.is_some_and(|usage| self.peak.may_be_exceeded_by(usage)) {
+            self.cgroup_working_set(false, at, context);
+        }
+    }
+
+    /// Returns the working set, and adds it to the peak.
     fn cgroup_working_set(
         &mut self,
         keep_open: bool,
+        at: BootTime,
         context: &mut ReadContext<'_>,
     ) -> Option<u64> {
-        if !self.has_run {
-            self.cgroup_cpu(keep_open, context)?;
+        if !self.has_run && self.cgroup_cpu(keep_open, context).is_none() {
+            // Makes the peak of its start count.
+            self.peak.add_reading(Reading::unused(), at);
+            return None;
         }
-        let usage = self.memory_file.read(&self.cgroup, keep_open, context)?;
-        let hierarchies = context.hierarchies;
-        let root = hierarchies
-            .memory
-            .as_ref()
-            .or(hierarchies.unified.as_ref())?;
-        let stat = self.memory_stat.read(
-            root,
-            &self.cgroup,
-            "memory.stat",
-            keep_open,
-            context.scratch,
-        )?;
-        Some(usage.saturating_sub(parse::inactive_file(stat)?))
+        // The statistics come last, so that they include all cache that the counters do.
+        let mut reading = Reading {
+            usage: self.memory_file.read(&self.cgroup, keep_open, context)?,
+            high_water: self.high_water_file.read(&self.cgroup, keep_open, context),
+            stat: self.memory_stat.read(&self.cgroup, keep_open, context)?,
+        };
+        if reading.working_set() > self.peak.highest() {
+            // Cache that was freed between the reads would look like a peak.
+            let usage = self.memory_file.read(&self.cgroup, keep_open, context)?;
+            reading.usage = reading.usage.min(usage);
+        }
+        self.peak.add_reading(reading, at);
+        Some(reading.working_set())
     }
 
     /// Records that the working set has not changed.
-    pub(super) fn record_unchanged_memory(&self, at: BootTime, table: &mut Table) {
+    pub(super) fn record_unchanged_memory(&mut self, at: BootTime, table: &mut Table) {
+        self.peak.add_unchanged(at);
         self.working_set.record_unchanged(table, at);
+        self.working_set.set_recent_peak(table, self.peak.highest());
     }
 
     pub(super) fn set_intervals(&self, cpu: Duration, memory: Duration, table: &mut Table) {

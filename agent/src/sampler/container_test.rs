@@ -235,3 +235,22 @@ fn hybrid_mode_reads_cpu_from_v1_if_the_runtime_creates_no_v2_cgroups() {
         assert_eq!(fixture.table.len(), 1);
     }
 }
+
+#[test]
+fn a_peak_before_the_first_value_counts_if_the_agent_saw_the_container_start() {
+    for (saw_start, peak) in [(true, 9_000), (false, 1_000)] {
+        let mut fixture = Fixture::new(
+            &["cgroup.controllers"],
+            &[("pod/c1/cpu.stat", "usage_usec 0\n")],
+        );
+        if saw_start {
+            fixture.read(1);
+        }
+        fixture.write("pod/c1/cpu.stat", "usage_usec 700\n");
+        fixture.write("pod/c1/memory.current", "1000\n");
+        fixture.write("pod/c1/memory.peak", "9000\n");
+        fixture.write("pod/c1/memory.stat", "inactive_file 0\npgfault 3\n");
+        fixture.read(10);
+        assert_eq!(fixture.container.peak.highest(), peak);
+    }
+}

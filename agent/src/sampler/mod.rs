@@ -11,6 +11,7 @@ mod connections;
 mod container;
 mod context;
 mod mailbox;
+mod memory_peak;
 mod node_series;
 mod pod;
 mod pod_index;

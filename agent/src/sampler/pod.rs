@@ -51,6 +51,9 @@ pub(super) const IDLE_PRESSURE_SKIPS: u8 = 5;
 /// node's reclaim may have moved file cache to the inactive list without freeing it.
 pub(super) const IDLE_MEMORY_SKIPS: u8 = 5;
 
+/// Interval at which a pod's memory is checked for a peak, between the readings of its working sets.
+const PEAK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// One pod.
 #[derive(Debug)]
 pub(super) struct Pod {
@@ -69,9 +72,12 @@ pub(super) struct Pod {
     last_cpu_and_memory: Option<(u64, u64)>,
     /// Intervals for which memory is still not read.
     memory_skips: u8,
+    /// Memory of the pod's cgroup at the last reading or check for a peak.
+    last_memory: Option<u64>,
     sockets: Sockets,
     cpu_due: BootTime,
     memory_due: BootTime,
+    peak_due: BootTime,
 }
 
 #[derive(Debug, Default)]
@@ -104,12 +110,14 @@ impl Pod {
             last_cpu: None,
             pressure: Default::default(),
             pressure_skips: 0,
-            memory_file: MemoryFile::default(),
+            memory_file: MemoryFile::usage(),
             last_cpu_and_memory: None,
             memory_skips: 0,
+            last_memory: None,
             sockets,
             cpu_due: now,
             memory_due: now,
+            peak_due: now,
         }
     }
 
@@ -178,7 +186,10 @@ impl Pod {
 
     /// Time of the next reading of any kind.
     pub(super) fn due(&self) -> BootTime {
-        self.cpu_due.min(self.memory_due).min(self.sockets.due())
+        self.cpu_due
+            .min(self.memory_due)
+            .min(self.peak_due)
+            .min(self.sockets.due())
     }
 
     /// Reads the sockets that are due.
@@ -206,23 +217,30 @@ impl Pod {
         clock: &dyn Fn() -> BootTime,
         context: &mut ReadContext<'_>,
     ) {
+        let mut is_idle = false;
         if self.cpu_due <= now {
-            self.read_cpu_and_pressure(clock, context);
+            is_idle = self.read_cpu_and_pressure(clock, context);
             self.cpu_due = now.next_multiple(self.plan.interval);
         }
         if self.memory_due <= now {
             self.read_memory(clock, context);
             self.memory_due = now.next_multiple(self.plan.memory_interval);
+        } else if self.peak_due <= now && !is_idle {
+            self.check_peaks(now, context);
+        }
+        if self.peak_due <= now {
+            self.peak_due = now.next_multiple(PEAK_INTERVAL);
         }
     }
 
     /// Reads the pod's own cgroup first. Its CPU time includes all containers, so the containers'
-    /// files are read only if it has changed. Most pods of most nodes are idle.
+    /// files are read only if it has changed. Most pods of most nodes are idle. Returns whether this
+    /// one is.
     fn read_cpu_and_pressure(
         &mut self,
         clock: &dyn Fn() -> BootTime,
         context: &mut ReadContext<'_>,
-    ) {
+    ) -> bool {
         let interval = self.plan.interval;
         let at = clock();
         let cpu = self
@@ -241,7 +259,7 @@ impl Pod {
         }
         if is_idle && self.pressure_skips > 0 {
             self.pressure_skips -= 1;
-            return;
+            return true;
         }
         let was_stalled = self.read_pressure(interval, clock(), context);
         self.pressure_skips = if is_idle && !was_stalled {
@@ -249,6 +267,17 @@ impl Pod {
         } else {
             0
         };
+        is_idle
+    }
+
+    /// Checks the containers for peaks if the pod's memory has grown.
+    fn check_peaks(&mut self, now: BootTime, context: &mut ReadContext<'_>) {
+        let memory = self.memory_file.read(&self.cgroup, true, context);
+        if memory > std::mem::replace(&mut self.last_memory, memory) {
+            for container in &mut self.containers {
+                container.check_peak(now, context);
+            }
+        }
     }
 
     /// Reads the pod's own cgroup first, as for CPU time.
@@ -261,12 +290,13 @@ impl Pod {
         let memory = self
             .memory_file
             .read(&self.cgroup, keep_open(interval), context);
+        self.last_memory = memory;
         let cpu_and_memory = cpu.zip(memory);
         let is_idle = cpu_and_memory.is_some() && cpu_and_memory == self.last_cpu_and_memory;
         self.last_cpu_and_memory = cpu_and_memory;
         if is_idle && self.memory_skips > 0 {
             self.memory_skips -= 1;
-            for container in &self.containers {
+            for container in &mut self.containers {
                 container.record_unchanged_memory(at, context.table);
             }
             return;

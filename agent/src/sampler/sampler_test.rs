@@ -567,3 +567,47 @@ fn container_memory_is_read_when_the_pods_cpu_or_memory_changes() {
         Some(4_000)
     );
 }
+
+#[test]
+fn a_peak_between_readings_is_sent_and_replayed_until_it_expires() {
+    let mut fixture = Fixture::new();
+    let set = |fixture: &Fixture, cpu: u64, usage: u64, cache: u64| {
+        for cgroup in [pod_path(), format!("{}/{}", pod_path(), container())] {
+            let write = |file, text: String| fixture.write(&format!("{cgroup}/{file}"), &text);
+            write("cpu.stat", format!("usage_usec {cpu}"));
+            write("memory.current", usage.to_string());
+            write("memory.stat", format!("inactive_file {cache}"));
+        }
+    };
+    set(&fixture, 1, 100, 0);
+    let mut stream = fixture.start_stream(64);
+    fixture.step_at(1.0);
+    let first = samples(&mut stream);
+    let id = defined(&first, SeriesKind::MemoryWorkingSet).unwrap().id;
+    let sent = |stream: &mut _| -> Vec<_> {
+        let points = samples(stream).into_iter().flat_map(|batch| batch.gauges);
+        let points = points.filter(|point| point.series == id);
+        points
+            .map(|point| (point.last, point.recent_peak))
+            .collect()
+    };
+    for (second, usage, cache) in [(2, 500, 0), (3, 900, 800), (4, 100, 0), (10, 100, 0)] {
+        set(&fixture, second, usage, cache);
+        fixture.step_at(second as f64);
+    }
+    assert_eq!(sent(&mut stream), [(100, 500)]);
+
+    let mut stream = fixture.start_stream(64);
+    fixture.step_at(11.0);
+    let Some(Message::Replay(replay)) = stream.try_recv().unwrap().message else {
+        panic!("the first message is not a replay")
+    };
+    let history = replay.series.iter().find(|history| history.series == id);
+    assert_eq!(history.unwrap().recent_peak, 500);
+
+    // The pod is idle by now, and its container is not read.
+    fixture.step_at(110.0);
+    assert_eq!(sent(&mut stream), []);
+    fixture.step_at(120.0);
+    assert_eq!(sent(&mut stream), [(100, 0)]);
+}

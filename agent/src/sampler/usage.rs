@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::context::ReadContext;
 use crate::cgroup::file::CgroupFile;
-use crate::cgroup::parse;
+use crate::cgroup::parse::{self, MemoryStat};
 
 /// CPU time: `cpu.stat` of cgroup v2, otherwise `cpuacct.usage` of v1.
 #[derive(Debug, Default)]
@@ -39,27 +39,55 @@ impl CpuFile {
     }
 }
 
-/// Memory: `memory.usage_in_bytes` of cgroup v1 where it is mounted, otherwise `memory.current`.
-#[derive(Debug, Default)]
-pub(super) struct MemoryFile(CgroupFile);
+/// A file of the memory controller: of cgroup v1 where that is mounted, otherwise of v2.
+#[derive(Debug)]
+pub(super) struct MemoryFile<T = u64> {
+    file: CgroupFile,
+    /// In v1 and in v2.
+    names: &'static [&'static str; 2],
+    parse: fn(&[u8]) -> Option<T>,
+}
 
 impl MemoryFile {
-    /// Returns the memory charged to the cgroup, bytes.
+    /// The memory charged to the cgroup, bytes.
+    pub(super) fn usage() -> Self {
+        Self::new(&["memory.usage_in_bytes", "memory.current"], parse::number)
+    }
+
+    /// The highest usage ever. cgroup v2 has it since Linux 5.19.
+    pub(super) fn high_water() -> Self {
+        Self::new(&["memory.max_usage_in_bytes", "memory.peak"], parse::number)
+    }
+}
+
+impl MemoryFile<MemoryStat> {
+    /// The statistics. They are expensive, because the kernel collects them from all CPUs.
+    pub(super) fn stat() -> Self {
+        Self::new(&["memory.stat"; 2], parse::memory_stat)
+    }
+}
+
+impl<T> MemoryFile<T> {
+    fn new(names: &'static [&'static str; 2], parse: fn(&[u8]) -> Option<T>) -> Self {
+        let file = CgroupFile::default();
+        Self { file, names, parse }
+    }
+
     pub(super) fn read(
         &mut self,
         cgroup: &Path,
         keep_open: bool,
         context: &mut ReadContext<'_>,
-    ) -> Option<u64> {
+    ) -> Option<T> {
         let hierarchies = context.hierarchies;
         let (root, name) = match (&hierarchies.memory, &hierarchies.unified) {
-            (Some(root), _) => (root, "memory.usage_in_bytes"),
-            (None, Some(root)) => (root, "memory.current"),
+            (Some(root), _) => (root, self.names[0]),
+            (None, Some(root)) => (root, self.names[1]),
             (None, None) => return None,
         };
         let bytes = self
-            .0
+            .file
             .read(root, cgroup, name, keep_open, context.scratch)?;
-        parse::number(bytes)
+        (self.parse)(bytes)
     }
 }

@@ -34,6 +34,13 @@ impl Slot {
         }
     }
 
+    /// Sets the highest recent value of a gauge.
+    pub fn set_recent_peak(&self, table: &mut Table, peak: u64) {
+        if let Some(id) = self.0 {
+            table.set_recent_peak(id, peak);
+        }
+    }
+
     /// Removes the series, if there is one.
     pub fn remove(&mut self, table: &mut Table) {
         if let Some(id) = self.0.take() {

@@ -119,6 +119,8 @@ struct Series {
     is_gauge: bool,
     /// The last reading.
     last: Point,
+    /// The highest recent value if it exceeds the last reading, otherwise 0.
+    recent_peak: u64,
     /// The last point that was sent on the current stream. `None` if the receiver does not know the
     /// series.
     sent: Option<SentPoint>,
@@ -180,6 +182,7 @@ impl Table {
             is_gauge: is_gauge(definition.kind),
             definition,
             last: first,
+            recent_peak: 0,
             sent: None,
             is_definition_sent: false,
             is_changed: false,
@@ -247,6 +250,17 @@ impl Table {
         if let Some(Some(series)) = self.series.get(id as usize) {
             let value = series.last.value;
             self.record(id, value, at);
+        }
+    }
+
+    /// Sets the highest recent value of a gauge, after each of its readings.
+    pub fn set_recent_peak(&mut self, id: SeriesId, peak: u64) {
+        let Some(Some(series)) = self.series.get_mut(id as usize) else {
+            return;
+        };
+        let peak = if peak > series.last.value { peak } else { 0 };
+        if std::mem::replace(&mut series.recent_peak, peak) != peak {
+            self.mark_changed(id);
         }
     }
 
@@ -416,6 +430,7 @@ impl Series {
                 age_us,
                 integral,
                 last: value,
+                recent_peak: self.recent_peak,
             });
         } else {
             let unchanged_us = match self.sent {
@@ -440,6 +455,7 @@ impl Series {
         let points = self.ring.points();
         let mut history = node::ReplaySeries {
             series: id,
+            recent_peak: self.recent_peak,
             ..node::ReplaySeries::default()
         };
         let latest =

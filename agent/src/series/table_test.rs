@@ -112,7 +112,8 @@ fn a_gauge_is_sent_as_its_integral_and_its_last_value() {
             series: id,
             age_us: 0,
             integral: 5.0,
-            last: 4
+            last: 4,
+            recent_peak: 0
         }]
     );
     table.record(id, 4, at(3.0));
@@ -125,7 +126,8 @@ fn a_gauge_is_sent_as_its_integral_and_its_last_value() {
             series: id,
             age_us: 0,
             integral: 11.0,
-            last: 0
+            last: 0,
+            recent_peak: 0
         }]
     );
 }

@@ -1,5 +1,6 @@
 //! Pods made of real cgroups and of processes in network namespaces.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -76,18 +77,16 @@ impl Kubepods {
             .unwrap();
         let mut pod = Pod {
             child,
+            container: "cd".repeat(32),
             cgroups: Vec::new(),
         };
         for directory in self.pod_cgroups(uid) {
             std::fs::create_dir(&directory).unwrap();
             let _ = std::fs::write(directory.join("cgroup.subtree_control"), "+cpu +memory +io");
-            let cgroup = directory.join("cd".repeat(32));
-            std::fs::create_dir(&cgroup).unwrap();
-            std::fs::write(cgroup.join("cgroup.procs"), pod.child.id().to_string()).unwrap();
+            pod.add_container(&directory);
             pod.cgroups.push(directory);
         }
-        use std::io::Write;
-        pod.child.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
+        pod.tell("");
         pod
     }
 }
@@ -103,12 +102,41 @@ impl Drop for Kubepods {
 /// A pod that runs until it is dropped.
 pub(crate) struct Pod {
     child: Child,
+    container: String,
     cgroups: Vec<PathBuf>,
 }
 
 impl Pod {
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
+    }
+
+    /// Writes a line to the standard input of its process.
+    pub(crate) fn tell(&mut self, line: &str) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
+    /// Changes the container's memory limit in place.
+    pub(crate) fn resize(&self, bytes: u64) {
+        let names = ["memory.max", "memory.limit_in_bytes"];
+        let containers = self.cgroups.iter().map(|pod| pod.join(&self.container));
+        let mut files = containers.flat_map(|cgroup| names.map(|name| cgroup.join(name)));
+        std::fs::write(files.find(|file| file.exists()).unwrap(), bytes.to_string()).unwrap();
+    }
+
+    /// Replaces the container's cgroup by one with another id, as a restart does. The process stays.
+    pub(crate) fn replace_container(&mut self) {
+        let former = std::mem::replace(&mut self.container, "ef".repeat(32));
+        for pod in &self.cgroups {
+            self.add_container(pod);
+            remove(&pod.join(&former));
+        }
+    }
+
+    fn add_container(&self, pod: &Path) {
+        let cgroup = pod.join(&self.container);
+        std::fs::create_dir(&cgroup).unwrap();
+        std::fs::write(cgroup.join("cgroup.procs"), self.pid().to_string()).unwrap();
     }
 }
 

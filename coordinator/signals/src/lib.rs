@@ -11,6 +11,7 @@
 
 mod changed_targets;
 mod clock_offset;
+mod container_usage;
 pub mod ingest;
 mod limits;
 mod node_spools;
@@ -34,6 +35,7 @@ mod subscriptions;
 pub mod trigger_values;
 
 pub use changed_targets::ChangedTargets;
+pub use container_usage::{CpuTime, MemoryUsage};
 pub use limits::SignalLimits;
 // Part of this crate's API: `Signal` and `SamplingPlan` contain them.
 pub use neap_triggers::{PressureKind, PressureResource, Spool};

@@ -1,6 +1,6 @@
 //! The series of one node.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use neap_triggers::Spool;
@@ -8,6 +8,7 @@ use neap_units::clock::BootTime;
 use neap_units::{BootId, NodeName, PodUid};
 
 use super::clock_offset::ClockOffset;
+use super::container_usage::MemoryUsage;
 use super::limits::SignalLimits;
 use super::node_spools::{NodeSpools, SpoolCount};
 use super::series::{MetricKind, Series};
@@ -39,6 +40,8 @@ pub(super) struct NodeState {
     /// The targets that use the node's spools have been marked as changed because the counts are outdated.
     pub(super) are_spools_outdated: bool,
     slots: SeriesSlots,
+    /// Recent peaks of working sets, bytes. Few series have one, so a field in each would take more memory.
+    peaks: BTreeMap<Slot, u64>,
     /// Number of points of all series.
     pub(super) points: usize,
     pub(super) spools: NodeSpools,
@@ -57,6 +60,7 @@ impl NodeState {
             is_staleness_reported: false,
             are_spools_outdated: false,
             slots: SeriesSlots::default(),
+            peaks: BTreeMap::new(),
             points: 0,
             spools: NodeSpools::default(),
         }
@@ -129,6 +133,7 @@ impl NodeState {
     /// Removes a series. Returns its key.
     fn remove(&mut self, slot: Slot) -> Option<SeriesKey> {
         let (key, series) = self.slots.remove(slot)?;
+        self.peaks.remove(&slot);
         self.points -= series.points();
         Some(key)
     }
@@ -156,6 +161,24 @@ impl NodeState {
     pub(super) fn series(&self, key: &SeriesKey) -> Option<&Series> {
         let slot = self.slots.find(key)?;
         Some(&self.slots.get(slot)?.series)
+    }
+
+    /// Sets the recent peak of a series. 0 removes it.
+    pub(super) fn set_recent_peak(&mut self, slot: Slot, peak: u64) {
+        if peak == 0 {
+            self.peaks.remove(&slot);
+        } else {
+            self.peaks.insert(slot, peak);
+        }
+    }
+
+    /// Returns the last value and the recent peak of a working set, if the current stream has defined it.
+    pub(super) fn memory(&self, key: &SeriesKey) -> Option<MemoryUsage> {
+        let slot = self.slots.find(key)?;
+        let series = &self.slots.get(slot)?.series;
+        let working_set = series.last_value().filter(|_| series.is_current())?;
+        let peak = working_set.max(self.peaks.get(&slot).copied().unwrap_or(0));
+        Some(MemoryUsage { working_set, peak })
     }
 
     /// Returns the pods that have series.

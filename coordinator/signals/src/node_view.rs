@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use neap_units::PodUid;
 use neap_units::clock::BootTime;
+use neap_units::{ContainerId, PodUid};
 
 use super::clock_offset::ClockOffset;
+use super::container_usage::{CpuTime, MemoryUsage};
 use super::node_state::NodeState;
 use super::series::Series;
-use super::series_key::SeriesKey;
+use super::series_key::{SeriesKey, Signal};
 
 /// Value of a series over a window.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -73,6 +74,26 @@ impl<'a> NodeView<'a> {
     /// Returns the last value: the total of a counter, or the value of a gauge.
     pub fn last(&self, key: &SeriesKey) -> Option<u64> {
         self.series(key)?.last_value()
+    }
+
+    /// Returns the CPU time that a container has used since it started.
+    pub fn cpu_time(&self, pod: &PodUid, container: &ContainerId) -> Option<CpuTime> {
+        let series = self.series(&SeriesKey::container(pod, container, Signal::CpuUsage))?;
+        let (used_us, at) = series.last_total(self.state.last_batch_at)?;
+        Some(CpuTime {
+            container: *container,
+            at,
+            used_us,
+        })
+    }
+
+    /// Returns the working set of a container, and its recent peak.
+    pub fn memory(&self, pod: &PodUid, container: &ContainerId) -> Option<MemoryUsage> {
+        self.state.memory(&SeriesKey::container(
+            pod,
+            container,
+            Signal::MemoryWorkingSet,
+        ))
     }
 
     /// Returns the increase of the total over the `window` that ends at `end`. The total of a gauge is its integral.

@@ -223,6 +223,12 @@ impl Series {
         self.history.last().map(|_| self.last_value)
     }
 
+    /// Returns the total of a counter, and the latest time at which it is known to have had it.
+    pub(super) fn last_total(&self, last_batch_at: i64) -> Option<(u64, i64)> {
+        let at = self.known_until(self.history.last()?, last_batch_at, last_batch_at);
+        Some((self.last_value, at))
+    }
+
     /// Returns the time until which the total is known. The agent has confirmed that all readings up to `last_batch_at`
     /// succeeded. `now` is the current time.
     fn known_until(&self, last: Point, last_batch_at: i64, now: i64) -> i64 {

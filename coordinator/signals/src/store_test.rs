@@ -528,3 +528,35 @@ fn the_point_that_resets_a_series_counts_as_stored() {
         (2, 2, 1)
     );
 }
+
+#[test]
+fn cpu_time_spans_more_than_the_kept_points_and_goes_on_while_idle() {
+    let store = SignalStore::new(SignalLimits::default());
+    let mut stream = store.connect(node(), boot("b"), 1, at(0)).unwrap();
+    let container = ContainerId::from("main");
+    let key = SeriesKey::container(&pod(), &container, Signal::CpuUsage);
+    let interval = Duration::from_secs(10);
+    stream
+        .batch()
+        .unwrap()
+        .define_series(1, key, interval, false)
+        .unwrap();
+    let mut send = |second: u64, used_us: Option<u64>| {
+        let (created, now) = (NodeTime::from_nanos(second * SECOND), at(second as i64));
+        let mut batch = stream.batch().unwrap();
+        if let Some(used_us) = used_us {
+            batch.append_counter(1, created, used_us, 0);
+        }
+        batch.heartbeat(created, now);
+        drop(batch);
+        let time = store.read(&node(), now, |view| view.cpu_time(&pod(), &container));
+        time.flatten().unwrap()
+    };
+    let mut kept = send(0, Some(0));
+    assert_eq!(kept.advance(send(9, None)), None, "not read again yet");
+    for second in (10..=60).step_by(10) {
+        send(second, Some(second * 200_000));
+    }
+    assert_eq!(kept.advance(send(65, None)), Some((200, 6 * interval)));
+    assert_eq!(kept.advance(send(120, None)), Some((0, 5 * interval)));
+}

@@ -238,6 +238,13 @@ impl Batch<'_> {
         });
     }
 
+    /// Sets the highest recent value of a working set, which applies until the next call. 0 stands for its last value.
+    pub fn set_recent_peak(&mut self, id: u32, peak: u64) {
+        if let Some(slot) = self.slots_by_id.get(id) {
+            self.state.set_recent_peak(slot, peak);
+        }
+    }
+
     /// Merges the recent history of a series, oldest point first. `last_value` is the value at the last point.
     ///
     /// If the series already has points of a previous stream, older and newer ones are added.

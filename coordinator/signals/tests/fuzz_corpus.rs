@@ -103,6 +103,7 @@ fn samples(second: u64) -> Content {
                 age_us: 9,
                 integral: second as f64,
                 last: second,
+                recent_peak: 0,
             })
             .collect(),
         spool_problems: vec![SpoolProblem {
@@ -119,6 +120,7 @@ fn replay() -> Content {
         series: series.id,
         ages_us: vec![8_000_000, 4_000_000, 0],
         values: vec![1, 2, 3],
+        recent_peak: 0,
         integrals: if series.id % 2 == 0 {
             vec![1.0, 2.0, 3.0]
         } else {

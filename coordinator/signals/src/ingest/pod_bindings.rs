@@ -42,6 +42,7 @@ pub(super) enum LastPoint {
         at: NodeTime,
         integral: f64,
         value: u64,
+        recent_peak: u64,
     },
 }
 

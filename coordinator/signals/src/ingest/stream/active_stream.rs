@@ -225,9 +225,13 @@ impl ActiveStream {
                         at,
                         integral,
                         value,
+                        recent_peak: point.recent_peak,
                     });
                 }
-                None => batch.append_gauge(point.series, at, integral, value),
+                None => {
+                    batch.append_gauge(point.series, at, integral, value);
+                    batch.set_recent_peak(point.series, point.recent_peak);
+                }
             }
         }
         for report in samples.spool_problems {
@@ -264,7 +268,10 @@ impl ActiveStream {
                 ));
             };
             match (bindings.pending_mut(series.series), points.last()) {
-                (None, _) => batch.append_replay(series.series, &points, last_value),
+                (None, _) => {
+                    batch.append_replay(series.series, &points, last_value);
+                    batch.set_recent_peak(series.series, series.recent_peak);
+                }
                 (Some(_), None) => {}
                 (Some(pending), Some(last)) => {
                     let (at, value) = (last.at, last_value);
@@ -274,6 +281,7 @@ impl ActiveStream {
                             at,
                             integral,
                             value,
+                            recent_peak: series.recent_peak,
                         }
                     } else {
                         LastPoint::Counter { at, value }
@@ -373,7 +381,11 @@ fn define_stored(batch: &mut Batch<'_>, series: DefinedSeries) -> Result<(), Sta
             at,
             integral,
             value,
-        }) => batch.append_gauge(id, at, integral, value),
+            recent_peak,
+        }) => {
+            batch.append_gauge(id, at, integral, value);
+            batch.set_recent_peak(id, recent_peak);
+        }
     }
     Ok(())
 }

@@ -186,6 +186,63 @@ async fn a_replay_covers_windows_at_once() {
 }
 
 #[tokio::test]
+async fn a_peak_applies_until_the_next_point_and_ends_with_its_container() {
+    let server = start_server().await;
+    server
+        .cache
+        .apply_pod(pod("shop", "mine").uid("mine").node("n1").done());
+    let mut agent = server.agent("n1").await;
+    let working_set = |container| SeriesDefinition {
+        kind: SeriesKind::MemoryWorkingSet.into(),
+        ..cpu(1, "mine", container)
+    };
+    let memory = |container: &str| {
+        let (node, pod) = (NodeName::new("n1").unwrap(), PodUid::new("mine").unwrap());
+        let now = server.clock.boottime();
+        let usage = server
+            .store
+            .read(&node, now, |view| view.memory(&pod, &container.into()));
+        usage.flatten().map(|usage| (usage.working_set, usage.peak))
+    };
+    let replay = Replay {
+        boottime_ns: 0,
+        defined: vec![working_set("c1")],
+        series: vec![ReplaySeries {
+            series: 1,
+            ages_us: vec![0],
+            values: vec![10],
+            integrals: vec![0.0],
+            recent_peak: 50,
+        }],
+        last: true,
+    };
+    agent.send(FromAgent::Replay(replay)).await;
+    send_and_wait(&server, &mut agent, 1, samples(1, 1, vec![], &[])).await;
+    assert_eq!(memory("c1"), Some((10, 50)));
+
+    // Older agents always send 0.
+    for (sequence, container, recent_peak, peak) in
+        [(2, "c1", 0, 20), (3, "c1", 70, 70), (4, "c2", 0, 20)]
+    {
+        let samples = Samples {
+            sequence,
+            boottime_ns: sequence * SECOND,
+            defined: vec![working_set(container)],
+            gauges: vec![GaugePoint {
+                series: 1,
+                last: 20,
+                recent_peak,
+                ..GaugePoint::default()
+            }],
+            ..Samples::default()
+        };
+        send_and_wait(&server, &mut agent, sequence, FromAgent::Samples(samples)).await;
+        assert_eq!(memory(container), Some((20, peak)));
+    }
+    assert_eq!(memory("c1"), None);
+}
+
+#[tokio::test]
 async fn directives_follow_the_sampling_plan_and_the_leader() {
     let server = start_server().await;
     let mut agent = server.agent("n1").await;

@@ -201,6 +201,7 @@ impl Queue {
             age_us: 0,
             integral: last.integral_at(now),
             last: last.connections,
+            recent_peak: 0,
         })
     }
 }
