@@ -1,6 +1,7 @@
 //! Gets the history from the other replicas after each start.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::history::copy;
@@ -32,7 +33,7 @@ impl std::fmt::Debug for HistoryCopier {
 impl HistoryCopier {
     /// Returns a task that copies the history, and later the values again whenever reports were missed. From this call
     /// on, the replica is not ready until it has the values, and the changes of ScaledObjects from its disk or from the copy.
-    pub fn start(self) -> impl Future<Output = ()> {
+    pub fn start(self: Arc<Self>) -> impl Future<Output = ()> {
         let history = self.state.replica.history();
         history.start_copy();
         history.values().set_awaits_copy(true);
@@ -59,7 +60,7 @@ impl HistoryCopier {
     }
 
     /// Waits until this replica is a voter, and returns the addresses of the other members.
-    async fn other_members(&self) -> Vec<String> {
+    pub async fn other_members(&self) -> Vec<String> {
         let clock = &self.state.clock;
         loop {
             let status = self.state.consensus.status();

@@ -27,10 +27,11 @@ pub struct HttpAccess {
 
 /// A refused request.
 #[derive(Debug)]
-pub(crate) struct Refusal(pub(crate) StatusCode, pub(crate) String);
+pub struct Refusal(pub StatusCode, pub String);
 
 impl Refusal {
-    pub(crate) fn bad_request(reason: String) -> Self {
+    /// Refuses a request that is malformed.
+    pub fn bad_request(reason: String) -> Self {
         Self(StatusCode::BAD_REQUEST, reason)
     }
 }
@@ -46,7 +47,7 @@ impl HttpAccess {
     }
 
     /// Admits a request that reads the ScaledObjects of `namespace`, or of all namespaces.
-    pub(crate) async fn admit(
+    pub async fn admit(
         &self,
         headers: &HeaderMap,
         namespace: Option<&str>,

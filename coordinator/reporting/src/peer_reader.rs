@@ -15,17 +15,19 @@ use neap_units::clock::Clock;
 /// Time limit for one answer. The other replica may wait 9 s for the API server to check the token.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) type BoxError = Box<dyn Error + Send + Sync>;
+/// Why a replica cannot be read.
+pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// Sends requests to other replicas.
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     client: Client<HttpConnector, Body>,
     token_file: &'a Path,
     pub(crate) clock: &'a dyn Clock,
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(token_file: &'a Path, clock: &'a dyn Clock) -> Self {
+    /// Reads `token_file` for each request, because the token is rotated.
+    pub fn new(token_file: &'a Path, clock: &'a dyn Clock) -> Self {
         Self {
             // The HTTP port serves one request on each connection.
             client: Client::builder(TokioExecutor::new())
@@ -37,7 +39,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the answer of the replica at `host:port`, if it has at most `max_bytes`.
-    pub(crate) async fn get(
+    pub async fn get(
         &self,
         address: &str,
         path: &str,
@@ -57,6 +59,6 @@ impl<'a> Reader<'a> {
 }
 
 /// Returns the error for an answer with an unexpected status.
-pub(crate) fn unexpected(status: StatusCode, body: &[u8]) -> BoxError {
+pub fn unexpected(status: StatusCode, body: &[u8]) -> BoxError {
     format!("{status}: {:.200}", String::from_utf8_lossy(body)).into()
 }

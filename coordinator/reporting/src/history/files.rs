@@ -8,12 +8,12 @@ use std::{fs, io};
 const MAX_KEPT: usize = 3;
 
 /// Renames a file to `STEM.LABEL`, or to `STEM.LABEL2` and so on if that exists. Fails rather than replace a file.
-pub(super) fn set_aside(path: &Path, label: &str, reason: &dyn Display) -> io::Result<()> {
+pub fn set_aside(path: &Path, label: &str, reason: &dyn Display) -> io::Result<()> {
     let first = path.with_extension(label);
     let further = (2..=MAX_KEPT).map(|n| path.with_extension(format!("{label}{n}")));
     for renamed in [first.clone()].into_iter().chain(further) {
         if !renamed.try_exists()? {
-            tracing::warn!(file = %path.display(), renamed = %renamed.display(), %reason, "setting aside a file of the history of decisions");
+            tracing::warn!(file = %path.display(), renamed = %renamed.display(), %reason, "setting aside a file of the history");
             return fs::rename(path, renamed);
         }
     }

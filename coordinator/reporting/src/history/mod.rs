@@ -18,5 +18,6 @@ pub(crate) use copy::copy;
 #[cfg(test)]
 pub(crate) use copy::tests::{SkippingClock, serve};
 pub(crate) use decision::{DecisionRow, LoggedDecision};
+pub use files::set_aside;
 pub use memory::History;
 pub use store::HistoryStore;

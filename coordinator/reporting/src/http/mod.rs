@@ -157,7 +157,8 @@ impl HttpState {
         Ok(text)
     }
 
-    pub(crate) fn is_leading(&self) -> bool {
+    /// Returns whether this replica leads.
+    pub fn is_leading(&self) -> bool {
         self.leader_view.borrow().leadership.is_self
     }
 
@@ -336,7 +337,7 @@ async fn top(
 }
 
 /// Computes an answer that may visit many objects, which would block other requests on this thread.
-pub(crate) async fn answer_on_own_thread<T: IntoResponse>(
+pub async fn answer_on_own_thread<T: IntoResponse>(
     task: &'static str,
     slot: OwnedSemaphorePermit,
     answer: impl FnOnce() -> T + Send + 'static,

@@ -38,6 +38,7 @@ pub use hpas::HpaCollector;
 pub use raft::RaftCollector;
 pub(crate) use scaler_name::scaler_name;
 pub use scaler_traffic::ScalerTraffic;
+pub use writer::MetricWriter;
 
 /// Label `result`.
 #[derive(Debug, Clone, Hash, PartialEq, Eq, EncodeLabelSet)]

@@ -7,7 +7,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 /// Writes metrics without registering them.
-pub(super) struct MetricWriter<'a>(pub(super) DescriptorEncoder<'a>);
+pub struct MetricWriter<'a>(pub DescriptorEncoder<'a>);
 
 impl MetricWriter<'_> {
     pub(super) fn metric(
@@ -23,7 +23,7 @@ impl MetricWriter<'_> {
     }
 
     /// Writes one series for each set of labels, and nothing if there is none.
-    pub(super) fn family(
+    pub fn family(
         &mut self,
         name: &str,
         help: &str,
@@ -37,12 +37,14 @@ impl MetricWriter<'_> {
         series.try_for_each(|(labels, metric)| metric.encode(encoder.encode_family(&labels)?))
     }
 
-    pub(super) fn gauge(&mut self, name: &str, help: &str, value: usize) -> fmt::Result {
+    /// Writes a gauge without labels.
+    pub fn gauge(&mut self, name: &str, help: &str, value: usize) -> fmt::Result {
         let value = i64::try_from(value).unwrap_or(i64::MAX);
         self.metric(name, help, &ConstGauge::new(value))
     }
 
-    pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
+    /// Writes a counter without labels.
+    pub fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
         self.metric(name, help, &ConstCounter::new(value))
     }
 }

@@ -18,4 +18,5 @@ mod words;
 
 pub use catalog::Catalog;
 pub(crate) use handlers::routes;
+pub use query::PageQuery;
 pub use scaled_job::{JobRound, JobState};

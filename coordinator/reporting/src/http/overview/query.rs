@@ -1,4 +1,4 @@
-//! Query parameters of `/api/v1/overview`.
+//! Query parameters of `/api/v1/overview` and `/api/v1/sizes`.
 
 use std::collections::HashMap;
 
@@ -19,18 +19,30 @@ pub(super) struct Filter {
 
 /// Selects one page of rows.
 #[derive(Debug)]
-pub(super) struct PageQuery {
+pub struct PageQuery {
     pub(super) filter: Filter,
-    pub(super) offset: usize,
-    pub(super) limit: usize,
+    /// The number of rows to skip.
+    pub offset: usize,
+    /// The maximum number of rows.
+    pub limit: usize,
 }
 
 impl PageQuery {
+    /// Returns `None` for all namespaces.
+    pub fn namespace(&self) -> Option<&str> {
+        self.filter.namespace.as_deref()
+    }
+
+    /// Returns a part of `NAMESPACE/NAME`, in lower case.
+    pub fn search(&self) -> &str {
+        &self.filter.search
+    }
+
     /// An empty parameter counts as absent, as forms send it. Unknown ones may come from a later `neap`.
     ///
     /// # Errors
     /// The message names the parameter, its value and what is allowed.
-    pub(super) fn parse(parameters: &HashMap<String, String>) -> Result<Self, String> {
+    pub fn parse(parameters: &HashMap<String, String>) -> Result<Self, String> {
         let get = |name: &str| {
             parameters
                 .get(name)
