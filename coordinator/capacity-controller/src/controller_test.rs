@@ -1,5 +1,7 @@
 // The time of the runtime is paused, so no request can time out on a busy machine.
 
+use std::sync::Arc;
+
 use neap_cluster::{BufferId, BufferKind, BufferState, ScaleUpEvent, StatusError};
 use neap_units::{NodeName, ObjectKey};
 use serde_json::json;
@@ -280,6 +282,18 @@ async fn usage_beyond_the_requests_counts_on_hot_nodes_only() {
     test.report_usage("a", 30, &[(&own, 2_500), (&neighbour, 5_000)]);
     test.report_usage("b", 20, &[(&test.set_pod("web-2", "b"), 5_000)]);
     assert_eq!(test.run(2).await, ["all PlaceholderPods 2"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_excess_of_a_shrunk_pod_counts_in_pods_of_the_template() {
+    let mut test = Fixture::new(json!({}));
+    let mut pod = test.set_pod("web-1", "a");
+    let container = &mut Arc::make_mut(&mut Arc::make_mut(&mut pod).spec).containers[0];
+    container.recorded_requests = Some(container.requests);
+    container.requests.cpu = Some(neap_units::MilliValue::new(100));
+    test.cache.apply_pod(pod.clone());
+    test.report_usage("a", 30, &[(&pod, 900)]);
+    assert_eq!(test.run(2).await, ["all PlaceholderPods 1"]);
 }
 
 #[tokio::test(start_paused = true)]

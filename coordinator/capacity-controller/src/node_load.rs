@@ -1,6 +1,6 @@
 //! How much of a node its pods have requested.
 
-use neap_cluster::{ContainerRole, NodeInfo, PodInfo, PodShape, Requests};
+use neap_cluster::{Container, ContainerRole, NodeInfo, PodInfo, PodShape, Requests};
 
 /// Sums of requests, in the units of [`PodShape::requests`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -12,6 +12,15 @@ pub(crate) struct NodeLoad {
 
 /// Returns the CPU and the memory that a running pod requests, in the same units.
 pub(crate) fn requests(pod: &PodInfo) -> [i64; 2] {
+    total(pod, |container| pod.reserved_requests(container))
+}
+
+/// Returns the same without Neap's resizes: what a new replica requests.
+pub(crate) fn original_requests(pod: &PodInfo) -> [i64; 2] {
+    total(pod, Container::original_requests)
+}
+
+fn total(pod: &PodInfo, requests_of: impl Fn(&Container) -> Requests) -> [i64; 2] {
     let amounts: [fn(Requests) -> Option<i64>; 2] = [
         |requests| Some(requests.cpu?.get()),
         |requests| requests.memory?.get().try_into().ok(),
@@ -20,7 +29,7 @@ pub(crate) fn requests(pod: &PodInfo) -> [i64; 2] {
         let containers = pod.spec.containers.iter();
         let running = containers.filter(|container| container.role != ContainerRole::Init);
         let sum = running
-            .filter_map(|container| amount(container.requests))
+            .filter_map(|container| amount(requests_of(container)))
             .fold(0, i64::saturating_add);
         let own = pod.spec.pod_requests.and_then(amount).unwrap_or(sum);
         own.saturating_add(amount(pod.spec.overhead).unwrap_or(0))

@@ -11,7 +11,7 @@ use neap_signals::{
 use neap_triggers::{RESOURCE_WINDOW, ResourceKind, ResourceSource};
 
 use crate::context::Context;
-use crate::node_load::requests;
+use crate::node_load::{original_requests, requests};
 
 /// Returns how much a pod uses, in thousandths of a core or in bytes.
 pub(crate) fn usage(context: &Context, pod: &PodInfo, resource: ResourceKind) -> Option<f64> {
@@ -46,13 +46,16 @@ pub(crate) fn hot_pods(context: &Context, spec: &CapacityPolicySpec, pods: &[Arc
     ];
     let excesses = pods.iter().filter(|pod| pod.is_active()).map(|pod| {
         let mut excess = 0.0_f64;
-        for ((resource, stalled_on, threshold), request) in resources.into_iter().zip(requests(pod))
+        // The buffer counts pods of the template, however small this one has become.
+        let sizes = requests(pod).into_iter().zip(original_requests(pod));
+        for ((resource, stalled_on, threshold), (request, original)) in
+            resources.into_iter().zip(sizes)
         {
-            if request > 0
+            if original > 0
                 && node_pressure(context, pod, stalled_on) > Some(f64::from(threshold))
                 && let Some(used) = usage(context, pod, resource)
             {
-                excess = excess.max(used / request as f64 - 1.0);
+                excess = excess.max((used - request as f64) / original as f64);
             }
         }
         excess
