@@ -9,7 +9,7 @@ use neap_identity::{Identity, LocalCredentials};
 use neap_poller::PollLimits;
 use neap_reporting::{DecisionLog, HttpAccess};
 use neap_service::{
-    EventSourceSettings, Ports, Service, ServiceConfig, follow_routes, serve_agents,
+    EventSourceSettings, Ports, Service, ServiceConfig, SizeSettings, follow_routes, serve_agents,
 };
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;
@@ -98,6 +98,7 @@ impl LocalCoordinator {
             Arc::new(ClusterCache::new()),
         )
         .await?;
+        service.recommend(SizeSettings::local());
         let http = service
             .serve_http(config.http, HttpAccess::new(None))
             .await?;
