@@ -12,6 +12,7 @@ mod bypass_slices;
 mod capacity;
 mod client;
 mod coordinator_pods;
+mod dynamic_watch;
 mod event;
 mod finalizer_remover;
 mod leader_labeler;
@@ -37,6 +38,7 @@ pub use capacity::{
 };
 pub use client::{ClientError, infer_client};
 pub use coordinator_pods::coordinator_pods;
+pub use dynamic_watch::{DynamicWatch, Observed};
 pub(crate) use event::{NewEvent, Regarding};
 pub use finalizer_remover::FinalizerRemover;
 pub use kube::Client;
@@ -46,13 +48,13 @@ pub use node_labels::NodeLabels;
 pub use object_page::{ObjectPage, UndecodableObject};
 pub(crate) use retry_after::{DEFAULT_RETRY_AFTER, retry_after};
 pub use route_controller::RouteController;
-pub use scaler::KubeScaler;
+pub use scaler::{KubeScaler, scale_path};
 pub use source::{Discovery, KubeReader, KubeSource, Scope};
 pub use stateful_set::{
     BootstrapPods, CoordinatorPod, RECOVER_ANNOTATION, StatefulSetClient, StatefulSetError,
     StatefulSetState,
 };
-pub use status_writer::{EventObserver, KubeStatusWriter};
+pub use status_writer::{ApiRefusal, EventObserver, KubeStatusWriter};
 pub use usage_reader::KubeUsageReader;
 pub(crate) use user_agent::user_agent;
 pub use watched_objects::{

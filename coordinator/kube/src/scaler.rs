@@ -182,7 +182,7 @@ fn patch_body(replicas: i32, precondition: Precondition<'_>) -> (&'static str, V
 }
 
 /// Returns the URL path of the target's scale subresource.
-fn scale_path(resource: &ScaleResource, target: &TargetRef) -> String {
+pub fn scale_path(resource: &ScaleResource, target: &TargetRef) -> String {
     let prefix = if resource.group.is_empty() {
         "/api"
     } else {

@@ -22,6 +22,7 @@ use neap_cluster::{
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -39,6 +40,7 @@ const MAX_PAGES: usize = 100;
 
 const JSON: &str = "application/json";
 const MERGE_PATCH: &str = "application/merge-patch+json";
+const STRATEGIC_PATCH: &str = "application/strategic-merge-patch+json";
 const APPLY_PATCH: &str = "application/apply-patch+yaml";
 const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
@@ -46,6 +48,15 @@ const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadata;g=meta.k8
 pub trait EventObserver: Send + Sync {
     /// Called with an Event about an object of this kind. It must not block.
     fn observe(&self, kind: &str, event: &EventRecord, time: jiff::Timestamp);
+}
+
+/// A response that blames the request.
+#[derive(Debug, Clone)]
+pub struct ApiRefusal {
+    /// The HTTP status code.
+    pub code: u16,
+    /// The API server's message.
+    pub message: String,
 }
 
 /// Writes status and events through an API server.
@@ -102,6 +113,19 @@ impl KubeStatusWriter {
         request: Builder,
         body: Option<Value>,
     ) -> Result<Vec<u8>, StatusError> {
+        let response = self.submit(request, body).await?;
+        response.map_err(|refusal| match refusal.code {
+            404 => StatusError::NotFound,
+            _ => StatusError::Refused(refusal.message),
+        })
+    }
+
+    /// Like [`exchange`](Self::exchange), but returns all of a refusal.
+    async fn submit(
+        &self,
+        request: Builder,
+        body: Option<Value>,
+    ) -> Result<Result<Vec<u8>, ApiRefusal>, StatusError> {
         let now = self.clock.boottime();
         let throttled_until = *self.throttled_until.lock();
         if let Some(until) = throttled_until.filter(|until| *until > now) {
@@ -133,21 +157,23 @@ impl KubeStatusWriter {
         let status = parts.status;
         let retry_after = retry_after(&parts.headers).unwrap_or(DEFAULT_RETRY_AFTER);
         if status.is_success() {
-            return Ok(bytes.into());
+            return Ok(Ok(bytes.into()));
         }
         let content: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         let message = content["message"]
             .as_str()
             .map_or_else(|| status.to_string(), str::to_owned);
-        Err(match status {
-            StatusCode::NOT_FOUND => StatusError::NotFound,
+        match status {
             StatusCode::TOO_MANY_REQUESTS => {
                 *self.throttled_until.lock() = Some(self.clock.boottime() + retry_after);
-                StatusError::Throttled { retry_after }
+                Err(StatusError::Throttled { retry_after })
             }
-            status if status.is_server_error() => StatusError::Unreachable(message),
-            _ => StatusError::Refused(message),
-        })
+            status if status.is_server_error() => Err(StatusError::Unreachable(message)),
+            status => Ok(Err(ApiRefusal {
+                code: status.as_u16(),
+                message,
+            })),
+        }
     }
 
     /// Reads an object or a list. Returns `None` if it does not exist.
@@ -204,6 +230,23 @@ impl KubeStatusWriter {
         let path = format!("{path}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
         let request = Request::patch(path).header(CONTENT_TYPE, MERGE_PATCH);
         self.send(request, Some(patch)).await
+    }
+
+    /// Sends a strategic merge patch as the field manager `manager`. Returns the refusal, if there is one.
+    ///
+    /// # Errors
+    /// [`StatusError::Throttled`] and [`StatusError::Unreachable`].
+    pub async fn patch_as(
+        &self,
+        manager: &str,
+        path: &str,
+        patch: Value,
+    ) -> Result<Option<ApiRefusal>, StatusError> {
+        let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
+        let timeout = TIMEOUT.as_secs();
+        let path = format!("{path}?fieldManager={manager}&timeout={timeout}s");
+        let request = Request::patch(path).header(CONTENT_TYPE, STRATEGIC_PATCH);
+        Ok(self.submit(request, Some(patch)).await?.err())
     }
 
     /// Creates or updates an object by server-side apply, and takes over its fields.

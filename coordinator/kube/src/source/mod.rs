@@ -22,4 +22,4 @@ pub use kube_source::KubeSource;
 pub use reader::KubeReader;
 pub use scope::Scope;
 pub(crate) use scope::{NamespacedApis, includes};
-pub(crate) use watch::{Watch, WatchHandler, run_watch};
+pub(crate) use watch::{Watch, WatchError, WatchHandler, is_unwatchable, run_watch};

@@ -41,7 +41,7 @@ impl Scope {
     }
 
     /// Returns the namespace of each watch. `None` is a watch of all namespaces.
-    pub(crate) fn namespaces(&self) -> Vec<Option<Arc<str>>> {
+    pub fn namespaces(&self) -> Vec<Option<Arc<str>>> {
         match self {
             Self::Cluster => vec![None],
             Self::Namespaces(list) => list.iter().cloned().map(Some).collect(),

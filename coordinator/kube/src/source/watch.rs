@@ -38,6 +38,9 @@ pub(crate) trait WatchHandler {
     /// Restricts the watch to objects with these labels.
     const LABEL_SELECTOR: Option<&'static str> = None;
 
+    /// Whether it is normal that the API server does not serve the resource. That is not logged then.
+    const MAY_BE_ABSENT: bool = false;
+
     /// Called when a list starts. [`list_completed`](Self::list_completed) ends it.
     fn list_started(&mut self) {}
 
@@ -444,8 +447,9 @@ where
         let now = self.clock.boottime();
         self.handler
             .failed(*self.failing_since.get_or_insert(now), error);
+        let is_expected = H::MAY_BE_ABSENT && is_unwatchable(error);
         let error = error.to_string();
-        if error != self.last_error {
+        if error != self.last_error && !is_expected {
             tracing::warn!(
                 resource,
                 error,
@@ -495,7 +499,7 @@ pub(super) fn is_forbidden(error: &WatchError) -> bool {
 }
 
 /// Returns whether the API server does not serve the resource, or does not support watching it.
-pub(super) fn is_unwatchable(error: &WatchError) -> bool {
+pub(crate) fn is_unwatchable(error: &WatchError) -> bool {
     matches!(status_code(error), Some(404 | 405))
 }
 

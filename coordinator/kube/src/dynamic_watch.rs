@@ -1,0 +1,122 @@
+//! Watches a resource that the cluster may lack, for a controller that keeps only what it needs of each object.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::api::{ApiResource, DynamicObject};
+use kube::{Api, ResourceExt};
+use neap_units::ObjectKey;
+use neap_units::clock::BootTime;
+
+use crate::ObjectWatcher;
+use crate::source::{Watch, WatchError, WatchHandler, includes, is_unwatchable, run_watch};
+
+/// What to watch.
+#[derive(Debug, Clone)]
+pub struct DynamicWatch {
+    /// The resource.
+    pub resource: ApiResource,
+    /// `None` means all namespaces.
+    pub namespace: Option<Arc<str>>,
+    /// Restricts the watch to objects with this name.
+    pub name: Option<&'static str>,
+    /// A watch that is silent for this long has failed.
+    pub max_age: Duration,
+}
+
+/// What a [`DynamicWatch`] reports. The keys of cluster-scoped objects have an empty namespace.
+pub enum Observed<'a> {
+    /// An object was listed, added or modified.
+    Applied(ObjectKey, &'a DynamicObject),
+    /// An object was deleted.
+    Deleted(ObjectKey),
+    /// A list is complete. The function returns whether a known object is still there, or belongs to another watch.
+    Listed(&'a dyn Fn(&ObjectKey) -> bool),
+    /// The objects are listed, and the watch works.
+    Working,
+    /// The API server does not serve the resource. The watch begins once it does.
+    NotServed,
+    /// The watch has failed with this error, and is retried.
+    Failed(String),
+}
+
+impl ObjectWatcher {
+    /// Passes all that happens to `observe`, which must not block.
+    pub async fn watch_dynamic(
+        &self,
+        what: &DynamicWatch,
+        observe: &(dyn Fn(Observed<'_>) + Sync),
+    ) {
+        let (client, plural) = (self.client.clone(), &what.resource.plural);
+        let label = what
+            .name
+            .map_or_else(|| plural.clone(), |name| format!("{plural}/{name}"));
+        let watch = Watch {
+            api: match &what.namespace {
+                Some(namespace) => Api::namespaced_with(client, namespace, &what.resource),
+                None => Api::all_with(client, &what.resource),
+            },
+            object_name: what.name,
+            age: self
+                .cache
+                .add_watch(label.into(), what.namespace.clone(), self.clock.boottime()),
+            max_age: what.max_age,
+            is_optional: true,
+        };
+        run_watch(
+            watch,
+            &mut Handler { what, observe },
+            self.clock.as_ref(),
+            &self.stop,
+        )
+        .await;
+    }
+}
+
+struct Handler<'a> {
+    what: &'a DynamicWatch,
+    observe: &'a (dyn Fn(Observed<'_>) + Sync),
+}
+
+fn key_of(object: &DynamicObject) -> ObjectKey {
+    ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any())
+}
+
+impl WatchHandler for Handler<'_> {
+    type Object = DynamicObject;
+    type Key = ObjectKey;
+
+    const MAY_BE_ABSENT: bool = true;
+
+    fn apply(&mut self, object: DynamicObject) -> Option<ObjectKey> {
+        let key = key_of(&object);
+        (self.observe)(Observed::Applied(key.clone(), &object));
+        Some(key)
+    }
+
+    fn remove(&mut self, object: DynamicObject) {
+        (self.observe)(Observed::Deleted(key_of(&object)));
+    }
+
+    fn list_completed(&mut self, listed: &HashSet<ObjectKey>) {
+        (self.observe)(Observed::Listed(&|key| {
+            listed.contains(key)
+                || !includes(self.what.namespace.as_deref(), &key.namespace)
+                || self.what.name.is_some_and(|name| name != &*key.name)
+        }));
+        self.succeeded();
+    }
+
+    fn succeeded(&mut self) {
+        (self.observe)(Observed::Working);
+    }
+
+    fn failed(&mut self, _: BootTime, error: &WatchError) {
+        (self.observe)(if is_unwatchable(error) {
+            Observed::NotServed
+        } else {
+            Observed::Failed(error.to_string())
+        });
+    }
+}
