@@ -1,0 +1,36 @@
+//! Tenants see these errors, so those of a query name neither the address nor credentials.
+
+use std::error::Error;
+
+use reqwest::StatusCode;
+
+/// Why history cannot be imported.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    /// The operator must change a setting.
+    #[error("size.prometheus.{0}: {1}")]
+    Setting(&'static str, String),
+    /// There was no complete answer.
+    #[error("cannot reach Prometheus: {0}")]
+    Unreachable(String),
+    /// The answer was an error.
+    #[error("Prometheus answered {0}: {1}")]
+    Refused(StatusCode, String),
+    /// Something else answers at the address, or a part of the data is missing.
+    #[error("cannot use the answer of Prometheus: {0}")]
+    Unusable(String),
+    /// A limit of Neap or of Prometheus was reached.
+    #[error("the workload has too many series in Prometheus")]
+    TooLarge,
+}
+
+impl From<reqwest::Error> for ImportError {
+    fn from(error: reqwest::Error) -> Self {
+        let error = error.without_url();
+        let mut cause: &dyn Error = &error;
+        while let Some(source) = cause.source() {
+            cause = source;
+        }
+        Self::Unreachable(cause.to_string())
+    }
+}

@@ -1,0 +1,192 @@
+//! Which queries are sent, and how their results become histories.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use neap_size::{ContainerHistory, PerResource, RETENTION, Resource};
+use neap_units::Timestamp;
+use reqwest::Url;
+use serde_json::json;
+
+use super::client::{Client, Series};
+use super::{ImportError, pod_names};
+
+/// Long enough for a rate at any usual scrape interval.
+const STEP: Duration = Duration::from_mins(5);
+/// The time that one query covers. The next is tried when an answer is too large. Each divides the one before.
+const SPANS: [Duration; 3] = [
+    Duration::from_hours(24),
+    Duration::from_hours(6),
+    Duration::from_hours(1),
+];
+const MAX_CONTAINER_NAMES: usize = 256;
+
+type Histories = BTreeMap<String, ContainerHistory>;
+
+/// Where past usage is read.
+#[derive(Debug, Clone)]
+pub struct PrometheusConfig {
+    /// The address, without `/api/v1`.
+    pub url: String,
+    /// Label matchers for every query, such as `cluster="west"`. May be empty.
+    pub matchers: String,
+    /// A folder that may hold `ca.crt`, and `token` or `username` and `password`. Each import reads it again.
+    pub credentials: Option<PathBuf>,
+}
+
+/// A source of past usage.
+#[derive(Debug, Clone)]
+pub struct Prometheus {
+    endpoint: Url,
+    matchers: String,
+    credentials: Option<PathBuf>,
+}
+
+impl Prometheus {
+    /// Checks the settings without connecting. Prometheus itself checks the syntax of the matchers.
+    pub fn new(config: PrometheusConfig) -> Result<Self, ImportError> {
+        let PrometheusConfig {
+            url,
+            matchers,
+            credentials,
+        } = config;
+        if url.contains('@') {
+            let reason = "must not hold a user or a password; put them into the Secret";
+            return Err(ImportError::Setting("url", reason.to_owned()));
+        }
+        let mut endpoint = Url::parse(&url)
+            .ok()
+            .filter(|url| matches!(url.scheme(), "http" | "https"))
+            .ok_or_else(|| {
+                ImportError::Setting("url", format!("{url:?} must be an http or https URL"))
+            })?;
+        let path = format!(
+            "{}/api/v1/query_range",
+            endpoint.path().trim_end_matches('/')
+        );
+        endpoint.set_path(&path);
+        if !matchers.is_empty()
+            && !matchers
+                .trim_end_matches([',', ' '])
+                .ends_with(['"', '\'', '`'])
+        {
+            let reason = format!(
+                r#"`{matchers}` must be label matchers without braces, such as cluster="west""#
+            );
+            return Err(ImportError::Setting("matchers", reason));
+        }
+        Ok(Self {
+            endpoint,
+            matchers,
+            credentials,
+        })
+    }
+
+    /// Returns the eight days `before` a time, by container name. One failed query fails the whole import.
+    pub async fn history(
+        &self,
+        namespace: &str,
+        kind: &str,
+        name: &str,
+        before: Timestamp,
+    ) -> Result<Histories, ImportError> {
+        let mut histories = Histories::new();
+        let Some(pods) = pod_names::pattern(kind, name) else {
+            return Ok(histories);
+        };
+        let queries = self.queries(namespace, &pods);
+        let client = Client::new(&self.endpoint, self.credentials.as_deref()).await?;
+        let mut from = before - RETENTION;
+        for span in SPANS {
+            loop {
+                match self.read(&client, &queries, from, from + span).await {
+                    Err(ImportError::TooLarge) => break,
+                    series => add(&mut histories, &series?, from, from + span)?,
+                }
+                from = from + span;
+                if from >= before {
+                    return Ok(histories);
+                }
+            }
+        }
+        Err(ImportError::TooLarge)
+    }
+
+    fn queries(&self, namespace: &str, pods: &str) -> PerResource<String> {
+        // A string of JSON is also one of PromQL. The containers "" and "POD" are the whole pod and its sandbox.
+        let range = format!(
+            r#"{{namespace={},pod=~{},container!="",container!="POD",{}}}[{}s]"#,
+            json!(namespace),
+            json!(pods),
+            self.matchers,
+            STEP.as_secs()
+        );
+        // Not a sum: a container has two series after a restart, or if two jobs scrape it.
+        let max = "max by (pod, container)";
+        PerResource {
+            cpu: format!("round(1000 * {max} (rate(container_cpu_usage_seconds_total{range})))"),
+            memory: format!("{max} (max_over_time(container_memory_working_set_bytes{range}))"),
+        }
+    }
+
+    async fn read(
+        &self,
+        client: &Client,
+        queries: &PerResource<String>,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> Result<PerResource<Vec<Series>>, ImportError> {
+        let seconds = |at: Timestamp| (at.as_millis() / 1000).to_string();
+        let mut series = PerResource::default();
+        for resource in Resource::ALL {
+            let mut url = self.endpoint.clone();
+            url.query_pairs_mut()
+                .append_pair("query", &queries[resource])
+                .append_pair("start", &seconds(from + STEP))
+                .append_pair("end", &seconds(to))
+                .append_pair("step", &STEP.as_secs().to_string());
+            series[resource] = client.query(url).await?;
+        }
+        Ok(series)
+    }
+}
+
+/// Adds the samples after `from` and up to `to`, in the order of time.
+fn add(
+    histories: &mut Histories,
+    series: &PerResource<Vec<Series>>,
+    from: Timestamp,
+    to: Timestamp,
+) -> Result<(), ImportError> {
+    let mut containers = BTreeMap::<&str, Vec<_>>::new();
+    for resource in Resource::ALL {
+        for Series { metric, values } in &series[resource] {
+            let pod = BuildHasherDefault::<DefaultHasher>::new().hash_one(&metric.pod);
+            let samples = values.iter().filter_map(|(seconds, amount)| {
+                let at = Timestamp::from_millis((seconds * 1000.0) as i64);
+                (from < at && at <= to).then_some((at, resource, pod, amount.0?))
+            });
+            containers
+                .entry(&metric.container)
+                .or_default()
+                .extend(samples);
+        }
+    }
+    containers.retain(|_, samples| !samples.is_empty());
+    for (name, mut samples) in containers {
+        samples.sort_unstable_by_key(|(at, ..)| *at);
+        let history = histories.entry(name.to_owned()).or_default();
+        for (at, resource, pod, amount) in samples {
+            match resource {
+                Resource::Cpu => history.add_cpu(at, amount, STEP),
+                Resource::Memory => history.add_memory(pod, at, amount, STEP),
+            }
+        }
+        if histories.len() > MAX_CONTAINER_NAMES {
+            return Err(ImportError::TooLarge);
+        }
+    }
+    Ok(())
+}

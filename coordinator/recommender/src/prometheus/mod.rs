@@ -1,0 +1,11 @@
+//! Reads the past usage of a workload from cAdvisor's metrics in a Prometheus.
+
+mod client;
+mod error;
+mod import;
+#[cfg(test)]
+mod import_test;
+mod pod_names;
+
+pub use error::ImportError;
+pub use import::{Prometheus, PrometheusConfig};
