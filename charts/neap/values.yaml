@@ -2,7 +2,7 @@
 # docs/install.md describes the most important ones, and docs/platforms.md those that a platform needs.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
-valuesVersion: 7
+valuesVersion: 8
 
 global:
   # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
@@ -230,6 +230,32 @@ hpas:
   # Whether Neap evaluates every plain HPA, to explain it. That changes nothing, but reads its custom and external
   # metrics every 15 s. HPAs with the annotation neap.dev/adopt are scaled in any case. See docs/hpa.md.
   observe: true
+
+# The requests of containers. See docs/size.md.
+size:
+  # Whether to recommend CPU and memory for every workload, from what the agents measure. That changes nothing.
+  enabled: true
+  # Whether to write the status of VerticalPodAutoscalers, while the real VPA does not run. With crds.install, this also
+  # installs their definition, unless the real VPA's definitions exist.
+  vpa: false
+  # Whether to resize their pods in place. Needs vpa, and adds the right to patch pods/resize.
+  resize: false
+  # Seconds between two samples of a container, at most 60.
+  interval: 60
+  # Seconds after a scale-out, a rollout or a change of the leader until running pods are resized.
+  settle: 300
+  # Seconds of data without which nothing shrinks.
+  minHistory: 86400
+  # The smallest recommendation for a pod. Its containers share it.
+  minCpu: 25m
+  minMemory: 250Mi
+  prometheus:
+    # A Prometheus with cAdvisor's metrics, from which the past of each workload is imported once.
+    url: ""
+    # Further label matchers, such as cluster="west".
+    matchers: ""
+    # A Secret in the namespace of the release, with token, or username and password. It may also have ca.crt.
+    secretName: ""
 
 resourceMetrics:
   # Serves metrics.k8s.io for HPAs, VPAs and kubectl top. Uninstall metrics-server first. See docs/resource-metrics.md.

@@ -31,6 +31,15 @@ prometheusRule: {enabled: true, labels: {release: prometheus}}
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
 dashboard: {enabled: true}
 hpas: {observe: false}
+size:
+  vpa: true
+  resize: true
+  interval: 30
+  settle: 600
+  minHistory: 3600
+  minCpu: 0.01
+  minMemory: 67108864
+  prometheus: {url: "https://prometheus.monitoring:9090", matchers: 'cluster="west"', secretName: prometheus}
 customMetrics: {enabled: true}
 externalMetrics: {enabled: true}
 otlp: {endpoint: "http://collector.monitoring:4317", protocol: grpc}

@@ -1,6 +1,6 @@
 # The defaults of all settings that the first release did not have, for templates/_defaults.tpl. Add each new setting here
 # too, and raise valuesVersion in both files. tests/chart/run compares this file with values.yaml.
-valuesVersion: 7
+valuesVersion: 8
 clusterDomain: cluster.local
 assignedUsers: false
 rbac: {watchSecrets: true, clusterObjectNamespace: ''}
@@ -45,6 +45,16 @@ clusterName: kubernetes-default
 scaledJobs: {enabled: true}
 webhook: {enabled: true}
 hpas: {observe: true}
+size:
+  enabled: true
+  vpa: false
+  resize: false
+  interval: 60
+  settle: 300
+  minHistory: 86400
+  minCpu: 25m
+  minMemory: 250Mi
+  prometheus: {url: '', matchers: '', secretName: ''}
 resourceMetrics: {enabled: false}
 customMetrics: {enabled: false}
 externalMetrics: {enabled: false}

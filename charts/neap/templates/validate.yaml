@@ -21,6 +21,17 @@
 {{- if and .Values.customMetrics.enabled (not (and .Values.agent.enabled .Values.agent.podMetrics.enabled)) }}
 {{- fail "customMetrics.enabled: true: needs agent.enabled and agent.podMetrics.enabled, because the agents read the metrics of pods" }}
 {{- end }}
+{{- if and .Values.size.resize (not .Values.size.vpa) }}
+{{- fail "size.resize: true: needs size.vpa, because Neap resizes only the pods of VerticalPodAutoscalers" }}
+{{- end }}
+{{- if and .Values.size.vpa (not (and .Values.size.enabled .Values.agent.enabled)) }}
+{{- fail "size.vpa: true: needs size.enabled and agent.enabled, because recommendations come from what the agents measure" }}
+{{- end }}
+{{- range $name, $value := omit .Values.size.prometheus "url" }}
+{{- if and $value (not $.Values.size.prometheus.url) }}
+{{- fail (printf "size.prometheus.%s: %s: needs size.prometheus.url" $name $value) }}
+{{- end }}
+{{- end }}
 {{- if and .Values.networkPolicy.egress.enabled (not .Values.networkPolicy.enabled) }}
 {{- fail "networkPolicy.egress.enabled: true: needs networkPolicy.enabled, which creates the policies" }}
 {{- end }}

@@ -34,6 +34,8 @@ fn every_object_has_only_known_fields_and_the_common_labels() {
             let parsed = match kind(object) {
                 "ClusterRole" => parse_and_serialize::<ClusterRole>(object),
                 "ClusterRoleBinding" => parse_and_serialize::<ClusterRoleBinding>(object),
+                // crdgen writes it from its type.
+                "CustomResourceDefinition" => object.clone(),
                 "DaemonSet" => parse_and_serialize::<DaemonSet>(object),
                 "Deployment" => parse_and_serialize::<Deployment>(object),
                 "NetworkPolicy" => parse_and_serialize::<NetworkPolicy>(object),

@@ -220,6 +220,8 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
             return vec![];
         }
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes" => false,
+        "size.vpa" | "size.resize" if value(when).is_none() => return vec![],
+        "size.vpa" | "size.resize" => false,
         "any metrics API" if settings.iter().any(|s| s.ends_with("Metrics.enabled=true")) => false,
         "any metrics API" => return vec![],
         "rbac.secrets=cluster" if secrets != "cluster" => return vec![],

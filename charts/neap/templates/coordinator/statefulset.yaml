@@ -127,6 +127,7 @@ spec:
             - name: NEAP_OBSERVE_HPAS
               value: "false"
             {{- end }}
+            {{- include "neap.size.env" .Values.size | nindent 12 }}
             {{- if .Values.scaledJobs.enabled }}
             - name: NEAP_SCALED_JOBS
               value: "true"
@@ -254,6 +255,11 @@ spec:
               mountPath: /var/run/neap-ca
               readOnly: true
             {{- end }}
+            {{- if .Values.size.prometheus.secretName }}
+            - name: size-prometheus
+              mountPath: /var/run/neap-prometheus
+              readOnly: true
+            {{- end }}
             {{- with include "neap.eventSources.mounts" . }}
             {{- . | trim | nindent 12 }}
             {{- end }}
@@ -296,6 +302,14 @@ spec:
             items:
               - key: {{ .Values.coordinator.extraCaBundle.key }}
                 path: ca.crt
+        {{- end }}
+        {{- with .Values.size.prometheus.secretName }}
+        # Optional, because scaling must not wait for it.
+        - name: size-prometheus
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288 # 0440
+            optional: true
         {{- end }}
         {{- with include "neap.eventSources.volumes" . }}
         {{- . | trim | nindent 8 }}

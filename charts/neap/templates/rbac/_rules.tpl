@@ -59,6 +59,19 @@
   resourceNames: [extension-apiserver-authentication]
   verbs: [get]
 {{- end }}
+{{- if .Values.size.vpa }}
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [vpa-admission-controller, vpa-recommender, vpa-recommender-lease, vpa-updater, vpa-updater-lease]
+  verbs: [list, watch]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations]
+  verbs: [list, watch]
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [verticalpodautoscalers.autoscaling.k8s.io]
+  verbs: [list, watch]
+{{- end }}
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
   verbs: [get]
@@ -173,6 +186,19 @@
   resources: [secrets, configmaps]
   verbs: [list, watch]
 {{- end }}
+{{- end }}
+{{- if .Values.size.vpa }}
+- apiGroups: [autoscaling.k8s.io]
+  resources: [verticalpodautoscalers, verticalpodautoscalercheckpoints]
+  verbs: [list, watch]
+- apiGroups: [autoscaling.k8s.io]
+  resources: [verticalpodautoscalers/status]
+  verbs: [patch]
+{{- end }}
+{{- if .Values.size.resize }}
+- apiGroups: [""]
+  resources: [pods/resize]
+  verbs: [patch]
 {{- end }}
 {{- if .Values.scaledJobs.enabled }}
 - apiGroups: [keda.sh]

@@ -83,6 +83,12 @@ pub(crate) const MATRIX: &[&[&str]] = &[
     &["agent.profile=restricted", "rbac.watchSecrets=false"],
     &["customMetrics.enabled=true", "hpas.observe=false"],
     &["externalMetrics.enabled=true", "watchNamespaces={shop}"],
+    &["size.vpa=true", "watchNamespaces={shop}"],
+    &[
+        "size.vpa=true",
+        "size.resize=true",
+        "size.prometheus.url=https://prometheus,size.prometheus.secretName=login",
+    ],
     AUTHENTICATION,
     &["interceptor.enabled=true"],
     &[
