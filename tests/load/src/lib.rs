@@ -6,7 +6,9 @@ mod figure;
 mod process;
 pub mod replicas;
 mod tls;
+mod traces;
 
 pub use figure::{figure, percentile};
 pub use process::{Usage, usage};
 pub use tls::install_tls_provider;
+pub use traces::traces;

@@ -3,16 +3,15 @@
 //! The queue is like a Redis stream with `lagCount`. The goal has one setting for all traces, and has to learn the rate
 //! of a pod and its start time. The threshold is chosen for each row, with hindsight.
 
-use std::fs::File;
-use std::io::{self, BufReader};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use neap_console::table::Table;
 use neap_engine::{MetricSpec, ScalingSpec, TriggerSpec, ValueTarget, WaitGoal};
-use neap_load::figure;
-use neap_simulator::load::{Series, parse_csv};
+use neap_load::{figure, traces};
+use neap_simulator::load::Series;
 use neap_simulator::queue::{Measure, QueueInput, QueueModel, QueueSource};
 use neap_simulator::{Input, Pace, PodModel, Scenario, Summary, summarize_all};
 use neap_units::MilliValue;
@@ -68,8 +67,8 @@ fn main() -> Result<()> {
         .context("SECONDS")?;
     ensure!(polling > 0, "SECONDS must be at least 1");
     let mut results = Vec::new();
-    for path in csv_files(Path::new(&folder))? {
-        let trace = Trace::read(&path)?;
+    for (name, arrivals) in traces(Path::new(&folder))? {
+        let trace = Trace::new(name, arrivals)?;
         eprintln!("{}: {:.1?} per message", trace.name, trace.time_per_message);
         for start in START_TIMES {
             let rows = trace.compare(start, Duration::from_secs(polling))?;
@@ -82,31 +81,8 @@ fn main() -> Result<()> {
     print(&results)
 }
 
-fn csv_files(folder: &Path) -> Result<Vec<PathBuf>> {
-    let entries = folder
-        .read_dir()
-        .with_context(|| folder.display().to_string())?;
-    let mut paths = entries
-        .map(|entry| Ok(entry?.path()))
-        .collect::<Result<Vec<_>>>()?;
-    paths.retain(|path| path.extension().is_some_and(|end| end == "csv"));
-    paths.sort();
-    ensure!(!paths.is_empty(), "{} has no CSV file", folder.display());
-    Ok(paths)
-}
-
 impl Trace {
-    fn read(path: &Path) -> Result<Self> {
-        let name = path
-            .file_stem()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        let load = parse_csv(&name, BufReader::new(File::open(path)?))?;
-        let column = load.columns.into_iter().find(|one| one.name == "arrivals");
-        let arrivals = column
-            .with_context(|| format!("{name} has no column arrivals"))?
-            .series;
+    fn new(name: String, arrivals: Series) -> Result<Self> {
         let (last, end) = (arrivals.points().len() - 1, arrivals.end());
         let rate = arrivals.mean(last, end, end.since(arrivals.start()));
         let seconds = f64::from(MEAN_NEED) / rate.map_or(0.0, MilliValue::as_f64);
