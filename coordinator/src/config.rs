@@ -14,6 +14,8 @@ use neap_process::LogFormat;
 use neap_resource_metrics::MetricsApi;
 use neap_service::EventSourceFlags;
 
+use crate::size_flags::SizeFlags;
+
 /// Maximum number of members that form a new cluster. Further ones join it.
 const MAX_FOUNDERS: usize = 9;
 
@@ -180,6 +182,8 @@ pub struct Config {
     pub token_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) event_sources: EventSourceFlags,
+    #[command(flatten)]
+    pub(crate) sizes: SizeFlags,
     /// Tolerance of the ratio of current to desired metric value, as in the HPA.
     #[arg(long, env = "NEAP_TOLERANCE", default_value_t = 0.1, value_parser = tolerance)]
     pub tolerance: f64,
@@ -401,6 +405,21 @@ mod tests {
     }
 
     #[test]
+    fn sizes_are_only_recommended_by_default() {
+        let settings = |flags: &[&str]| parse(flags).unwrap().sizes.settings();
+        let default = Some(neap_service::SizeSettings::default());
+        assert_eq!(
+            format!("{:?}", settings(&[]).unwrap()),
+            format!("{default:?}")
+        );
+        assert!(settings(&["--size=false"]).unwrap().is_none());
+        let resizes = |flags: &[&str]| settings(flags).unwrap().unwrap().resizes;
+        assert!(resizes(&["--size-vpa", "--size-resize"]) && !resizes(&["--size-resize"]));
+        let error = settings(&["--size-prometheus-url=nowhere"]).unwrap_err();
+        assert!(error.to_string().starts_with("size.prometheus.url"));
+    }
+
+    #[test]
     fn the_address_alone_serves_only_resource_metrics() {
         let served = |flags: &[&str]| {
             let config = parse(flags).unwrap();
@@ -443,6 +462,9 @@ mod tests {
             ("--keda-namespace", "Keda", "a-z, 0-9 and -"),
             ("--pod-name", "coordinator", "such as neap-coordinator-0"),
             ("--metrics-apis", "pods", "resource, custom or external"),
+            ("--size-interval", "61", "1..=60"),
+            ("--size-min-cpu", "25Mi", "such as 25m"),
+            ("--size-min-memory", "250m", "such as 250Mi"),
             ("--node-listen", "9700", "invalid socket address"),
         ] {
             let mut args = vec!["neap-coordinator"];

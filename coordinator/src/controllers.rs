@@ -1,5 +1,5 @@
 //! Starts the parts that exist only in a cluster: ScaledJobs, CloudEvents, the bypass of interceptors, the admission webhook,
-//! and the metrics APIs.
+//! VerticalPodAutoscalers and the metrics APIs.
 
 use std::sync::Arc;
 
@@ -15,8 +15,9 @@ use neap_kube::{
     ObjectWatcher, ScaledJobs, Scope, WatchedKind, WatchedObjects,
 };
 use neap_poller::StreamSlots;
+use neap_resizer::ResizerContext;
 use neap_resource_metrics::{MetricsApi, MetricsApiServer, Usage};
-use neap_service::{INTERCEPTORS, Service};
+use neap_service::{INTERCEPTORS, Service, SizeSettings};
 use neap_units::clock::Clock;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -81,6 +82,39 @@ impl Controllers<'_> {
         let running = neap_jobs::run(context, service.consensus.clone(), objects.clone());
         service.spawn_until_stopped("ScaledJobs", running);
         objects
+    }
+
+    /// Starts to recommend sizes, and to serve VerticalPodAutoscalers if that is enabled.
+    pub(crate) fn start_sizes(&self, service: &mut Service, settings: SizeSettings) {
+        let recommender = service.recommend(settings);
+        if !recommender.settings().serves_vpas {
+            return;
+        }
+        let consensus = service.consensus.clone();
+        let context = ResizerContext {
+            api: KubeStatusWriter::new(
+                self.client.clone(),
+                self.clock.clone(),
+                &self.config.pod_name,
+            ),
+            discovery: Discovery::new(self.client.clone(), self.clock.clone()),
+            cache: service.cache.clone(),
+            watches: Arc::default(),
+            recommender,
+            settle: self.config.sizes.settle(),
+            tolerance: self.config.tolerance,
+            has_lease: Box::new(move || consensus.lease().is_some()),
+            metrics: Arc::default(),
+            clock: self.clock.clone(),
+        };
+        let (watches, metrics) = (context.watches.clone(), context.metrics.clone());
+        service.metrics.add_collector(Box::new(metrics.clone()));
+        let watcher = self.watcher(service);
+        service.spawn("VerticalPodAutoscaler watches", async move {
+            watches.run(&watcher, &metrics).await
+        });
+        let running = neap_resizer::run(context, service.consensus.clone());
+        service.spawn_until_stopped("resizer", running);
     }
 
     pub(crate) fn start_authentications(

@@ -18,6 +18,7 @@ use neap_membership::{
     Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus, recover,
 };
 use neap_poller::PollLimits;
+use neap_recommender::ImportError;
 use neap_reporting::metrics::CertificateCollector;
 use neap_reporting::{HistoryCopier, HttpAccess};
 use neap_resource_metrics::MetricsApi;
@@ -57,6 +58,9 @@ pub enum RunError {
         #[source]
         source: std::io::Error,
     },
+    /// A setting for the import of past usage is invalid.
+    #[error(transparent)]
+    Import(#[from] ImportError),
     /// The service failed.
     #[error(transparent)]
     Service(#[from] ServiceError),
@@ -145,6 +149,7 @@ async fn serve(
         stateful_set,
         pods,
     } = prerequisites;
+    let sizes = config.sizes.settings()?;
     let cache = ClusterCache::new().with_route_budget(config.route_budget());
     let cache = Arc::new(cache.with_endpoint_budget(config.budget_route_endpoints));
     cache.set_observes_hpas(config.observe_hpas);
@@ -176,6 +181,9 @@ async fn serve(
             address.port(),
             identity.clone(),
         );
+    }
+    if let Some(settings) = sizes {
+        controllers.start_sizes(&mut service, settings);
     }
     capacity.start(&mut service);
     export_metrics(&mut service, config);
@@ -307,7 +315,7 @@ fn copy_history(service: &mut Service, config: &Config) {
         }),
         token_file,
     };
-    service.spawn_until_stopped("history copier", copier.start());
+    service.copy_history(copier);
 }
 
 fn export_metrics(service: &mut Service, config: &Config) {

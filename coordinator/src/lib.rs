@@ -7,4 +7,5 @@ pub mod process;
 
 mod capacity;
 mod controllers;
+mod size_flags;
 mod startup_health;

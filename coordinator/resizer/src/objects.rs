@@ -1,0 +1,162 @@
+//! All VerticalPodAutoscalers, and which of them governs each workload.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use neap_recommender::WorkloadKey;
+use neap_units::ObjectKey;
+
+use crate::vpa::Vpa;
+
+/// Further objects of a namespace are not served.
+const MAX_PER_NAMESPACE: usize = 10_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Objects {
+    namespaces: HashMap<Arc<str>, HashMap<Arc<str>, Entry>>,
+    claims: BTreeSet<(WorkloadKey, Rank)>,
+    /// The objects to reconcile. `None` on a follower.
+    changed: Option<HashSet<ObjectKey>>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    vpa: Arc<Vpa>,
+    workloads: Vec<WorkloadKey>,
+}
+
+/// The lowest governs. As in the VPA, an object that only recommends never displaces one that resizes.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_off: bool,
+    created: Option<Timestamp>,
+    name: Arc<str>,
+}
+
+impl Entry {
+    fn claims(&self) -> impl Iterator<Item = (WorkloadKey, Rank)> {
+        self.workloads.iter().map(|workload| {
+            let rank = Rank {
+                is_off: self.vpa.is_off(),
+                created: self.vpa.created,
+                name: self.vpa.key.name.clone(),
+            };
+            (workload.clone(), rank)
+        })
+    }
+}
+
+impl Objects {
+    fn entry(&self, key: &ObjectKey) -> Option<&Entry> {
+        self.namespaces.get(&key.namespace)?.get(&key.name)
+    }
+
+    pub(crate) fn get(&self, key: &ObjectKey) -> Option<Arc<Vpa>> {
+        Some(self.entry(key)?.vpa.clone())
+    }
+
+    pub(crate) fn keys(&self) -> Vec<ObjectKey> {
+        let entries = self.namespaces.values().flat_map(HashMap::values);
+        entries.map(|entry| entry.vpa.key.clone()).collect()
+    }
+
+    /// Returns the object that decides the size of a workload's pods.
+    pub(crate) fn governor(&self, workload: &WorkloadKey) -> Option<Arc<Vpa>> {
+        let first = self
+            .claims
+            .range((workload.clone(), Rank::default())..)
+            .next();
+        let (_, rank) = first.filter(|(claimed, _)| claimed == workload)?;
+        self.get(&ObjectKey::new(
+            workload.namespace.clone(),
+            rank.name.clone(),
+        ))
+    }
+
+    /// Returns the workloads whose pods an object selected last.
+    pub(crate) fn workloads(&self, key: &ObjectKey) -> Vec<WorkloadKey> {
+        self.entry(key)
+            .map(|entry| entry.workloads.clone())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn set_workloads(&mut self, vpa: &Vpa, workloads: Vec<WorkloadKey>) {
+        if let Some(entry) = self.entry(&vpa.key)
+            && entry.vpa.has_spec_of(vpa)
+            && entry.workloads != workloads
+        {
+            self.replace(entry.vpa.clone(), workloads);
+        }
+    }
+
+    /// Returns false if the namespace has no room for the object.
+    pub(crate) fn apply(&mut self, vpa: Vpa) -> bool {
+        let entries = self
+            .namespaces
+            .entry(vpa.key.namespace.clone())
+            .or_default();
+        let is_full = entries.len() >= MAX_PER_NAMESPACE;
+        let workloads = match entries.get_mut(&vpa.key.name) {
+            None if is_full => return false,
+            Some(entry) if entry.vpa.has_spec_of(&vpa) => {
+                entry.vpa = Arc::new(vpa);
+                return true;
+            }
+            Some(entry) if entry.vpa.target == vpa.target => entry.workloads.clone(),
+            _ => vec![vpa.workload()],
+        };
+        self.replace(Arc::new(vpa), workloads);
+        true
+    }
+
+    fn replace(&mut self, vpa: Arc<Vpa>, workloads: Vec<WorkloadKey>) {
+        let key = vpa.key.clone();
+        self.remove(&key);
+        let entry = Entry { vpa, workloads };
+        self.mark_changed(&entry);
+        self.claims.extend(entry.claims());
+        self.namespaces
+            .entry(key.namespace)
+            .or_default()
+            .insert(key.name, entry);
+    }
+
+    pub(crate) fn remove(&mut self, key: &ObjectKey) {
+        let Some(entries) = self.namespaces.get_mut(&key.namespace) else {
+            return;
+        };
+        let entry = entries.remove(&key.name);
+        if entries.is_empty() {
+            self.namespaces.remove(&key.namespace);
+        }
+        if let Some(entry) = entry {
+            for claim in entry.claims() {
+                self.claims.remove(&claim);
+            }
+            self.mark_changed(&entry);
+        }
+    }
+
+    /// Marks an object, and those that govern its workloads without it.
+    fn mark_changed(&mut self, entry: &Entry) {
+        let rivals = entry
+            .workloads
+            .iter()
+            .filter_map(|workload| self.governor(workload));
+        let rivals: Vec<_> = rivals.collect();
+        if let Some(changed) = &mut self.changed {
+            changed.extend(rivals.iter().chain([&entry.vpa]).map(|vpa| vpa.key.clone()));
+        }
+    }
+
+    /// Returns the objects that have changed since the last call, also deleted ones. At first, it returns all.
+    pub(crate) fn take_changed(&mut self) -> HashSet<ObjectKey> {
+        let changed = self.changed.replace(HashSet::new());
+        changed.unwrap_or_else(|| self.keys().into_iter().collect())
+    }
+
+    pub(crate) fn stop_tracking_changes(&mut self) {
+        self.changed = None;
+    }
+}

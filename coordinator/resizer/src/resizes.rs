@@ -1,0 +1,238 @@
+//! Sends the resizes of one target, and remembers those that were refused.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_cluster::{ContainerRole, EventSeverity, PodInfo, RESIZE_MANAGER};
+use neap_kube::ApiRefusal;
+use neap_size::Resource;
+use neap_size::rule::{self, Reason, Refusal, Resize, Size};
+use neap_units::PodUid;
+use neap_units::clock::BootTime;
+use serde_json::{Value, json};
+
+use crate::fields::shorten;
+use crate::vpa::Vpa;
+use crate::{ResizerContext, rule_input};
+
+/// After so many requests, other targets get their turn.
+const MAX_BATCH: u32 = 10;
+/// An older plan is made again, from current readings.
+const MAX_PLAN_AGE: Duration = Duration::from_secs(5);
+/// How long the watch of pods may take to show a resize.
+const MAX_WATCH_LAG: Duration = Duration::from_secs(30);
+/// A refused resize is tried again after the time to settle, but no sooner than this.
+const MIN_RETRY: Duration = Duration::from_secs(10);
+
+/// The message of a 404 for a subresource. That for a pod has its name.
+const NO_SUBRESOURCE: &str = "could not find the requested resource";
+
+/// Parts of the API server's messages. Only they tell its validation and its admission plugins apart.
+const REASONS: [(&str, Reason); 13] = [
+    ("enough allocatable resources", Reason::Infeasible),
+    ("exceeded quota", Reason::QuotaExceeded),
+    ("failed quota", Reason::QuotaExceeded),
+    ("insufficient quota", Reason::QuotaExceeded),
+    (" usage per ", Reason::LimitRange),
+    ("limit to request ratio per", Reason::LimitRange),
+    ("QOS Class may not change", Reason::QosClass),
+    (NO_SUBRESOURCE, Reason::ResizeUnsupported),
+    ("cannot be resized", Reason::ResizeUnsupported),
+    ("without support for resize", Reason::ResizeUnsupported),
+    ("only supported on linux", Reason::ResizeUnsupported),
+    ("pods with pod-level resources", Reason::ResizeUnsupported),
+    ("update requires features", Reason::ResizeUnsupported),
+];
+
+#[derive(Debug, Default)]
+pub(crate) struct Resizes {
+    /// Each with the time at which it is forgotten.
+    refused: HashMap<PodUid, (Refusal, BootTime)>,
+    /// Until then, the API server counts as one that cannot resize any pod.
+    unsupported_until: Option<BootTime>,
+    /// The versions of pods that were resized last, and when.
+    replaced: Vec<(PodUid, Option<String>, BootTime)>,
+}
+
+impl Resizes {
+    /// Returns whether the cache still lacks a resize. A plan would not count that pod among those that are shrinking.
+    pub(crate) fn awaits_watch(&mut self, pods: &[Arc<PodInfo>], now: BootTime) -> bool {
+        self.replaced.retain(|(uid, version, at)| {
+            let is_old =
+                |pod: &Arc<PodInfo>| pod.uid == *uid && pod.resource_version.get() == *version;
+            now.since(*at) < MAX_WATCH_LAG && pods.iter().any(is_old)
+        });
+        self.replaced.shrink_to_fit();
+        !self.replaced.is_empty()
+    }
+
+    /// Adds the refusals that still count to the descriptions of `pods`.
+    pub(crate) fn recall(
+        &mut self,
+        pods: &[Arc<PodInfo>],
+        described: &mut [rule::Pod],
+        now: BootTime,
+    ) {
+        if self.refused.is_empty() {
+            return;
+        }
+        let existing: HashSet<_> = pods.iter().map(|pod| &pod.uid).collect();
+        self.refused
+            .retain(|uid, (_, until)| now < *until && existing.contains(uid));
+        for (pod, described) in pods.iter().zip(described) {
+            described.refused = self
+                .refused
+                .get(&pod.uid)
+                .map(|(refusal, _)| refusal.clone());
+            if self.unsupported_until > Some(now) {
+                described.unsupported = Some(
+                    "the API server does not serve pods/resize, which needs Kubernetes 1.33"
+                        .to_owned(),
+                );
+            }
+        }
+    }
+
+    /// Sends the first few of `resizes`. Returns how many.
+    pub(crate) async fn send(
+        &mut self,
+        context: &ResizerContext,
+        vpa: &Vpa,
+        pods: &[Arc<PodInfo>],
+        resizes: &[Resize],
+    ) -> u32 {
+        let planned = context.clock.boottime();
+        let (mut sent, mut notes) = (0, Vec::new());
+        for resize in resizes {
+            let (pod, now) = (&pods[resize.pod], context.clock.boottime());
+            if sent == MAX_BATCH
+                || now.since(planned) > MAX_PLAN_AGE
+                || self.unsupported_until > Some(now)
+                || context.pause_in(&pod.namespace).is_some()
+                || !context.may_write(vpa)
+            {
+                break;
+            }
+            // The rule insists on taking a resize back, even if that was refused.
+            if self
+                .refused
+                .get(&pod.uid)
+                .is_some_and(|(refusal, _)| refusal.sizes == resize.sizes)
+            {
+                continue;
+            }
+            sent += 1;
+            if self.send_one(context, pod, resize).await {
+                tracing::info!(object = %vpa.key, pod = &*pod.name, cause = ?resize.cause, change = resize.message, "resized a pod");
+                notes.push(format!("pod {}: {}", pod.name, resize.message));
+            }
+        }
+        if !notes.is_empty() {
+            context
+                .record_event(vpa, EventSeverity::Normal, "Resized", notes.join("; "))
+                .await;
+        }
+        sent
+    }
+
+    /// Returns whether the API server accepted it.
+    async fn send_one(&mut self, context: &ResizerContext, pod: &PodInfo, resize: &Resize) -> bool {
+        let path = format!(
+            "/api/v1/namespaces/{}/pods/{}/resize",
+            pod.namespace, pod.name
+        );
+        let manager = pod
+            .resize_record()
+            .unwrap_or_else(|| RESIZE_MANAGER.to_owned());
+        let version = pod.resource_version.get();
+        let patch = json!({
+            // The resize applies only to the pod as the rule saw it.
+            "metadata": {"uid": pod.uid.to_string(), "resourceVersion": version},
+            "spec": changes(pod, &resize.sizes),
+        });
+        let response = context.api.patch_as(&manager, &path, patch).await;
+        let now = context.clock.boottime();
+        let retry_at = |reason| match reason {
+            // A pod stays on its node.
+            Reason::Infeasible => now + Duration::MAX,
+            _ => now + context.settle.max(MIN_RETRY),
+        };
+        let (reason, message, until) = match response {
+            Ok(None) => {
+                context.metrics.count_resize("Accepted");
+                self.replaced.push((pod.uid.clone(), version, now));
+                if let Some(refusal) = &resize.takes_back {
+                    self.refused
+                        .insert(pod.uid.clone(), (refusal.clone(), retry_at(refusal.reason)));
+                }
+                return true;
+            }
+            Ok(Some(refusal)) => {
+                let Some(reason) = reason_of(&refusal) else {
+                    context.metrics.count_resize("Conflict");
+                    self.replaced.push((pod.uid.clone(), version, now));
+                    return false;
+                };
+                context.metrics.count_resize(&reason.to_string());
+                if refusal.code == 404 {
+                    self.unsupported_until = Some(retry_at(reason));
+                }
+                (reason, refusal.message, retry_at(reason))
+            }
+            // If it was applied after all, the precondition keeps it from being applied twice.
+            Err(error) => {
+                context.metrics.count_resize("Failed");
+                (Reason::Refused, error.to_string(), now + MIN_RETRY)
+            }
+        };
+        let refusal = Refusal {
+            reason,
+            message: shorten(&message),
+            sizes: resize.sizes.clone(),
+        };
+        self.refused.insert(pod.uid.clone(), (refusal, until));
+        false
+    }
+}
+
+/// Returns `None` if the pod has changed, was replaced or is gone.
+fn reason_of(ApiRefusal { code, message }: &ApiRefusal) -> Option<Reason> {
+    let known = REASONS.iter().find(|(part, _)| message.contains(part));
+    match (code, known) {
+        (_, Some((_, reason))) => Some(*reason),
+        (404 | 409, _) => None,
+        (422, _) if message.contains("metadata.uid") => None,
+        _ => Some(Reason::Refused),
+    }
+}
+
+/// Returns only the fields that change, so that the others keep their managers.
+fn changes(pod: &PodInfo, sizes: &[Size]) -> HashMap<&'static str, Vec<Value>> {
+    let mut lists: HashMap<&str, Vec<Value>> = HashMap::new();
+    for (container, new) in pod.spec.long_running().zip(sizes) {
+        let old = rule_input::size(container.requests, container.limits);
+        let mut resources = Value::Null;
+        for resource in Resource::ALL {
+            let (old, new) = (old[resource], new[resource]);
+            for (field, old, new) in [
+                ("requests", old.request, new.request),
+                ("limits", old.limit, new.limit),
+            ] {
+                if let Some(amount) = new.filter(|_| new != old) {
+                    resources[field][resource.name()] = resource.quantity(amount).into();
+                }
+            }
+        }
+        let list = match container.role {
+            _ if resources.is_null() => continue,
+            ContainerRole::App => "containers",
+            _ => "initContainers",
+        };
+        lists
+            .entry(list)
+            .or_default()
+            .push(json!({"name": &*container.name, "resources": resources}));
+    }
+    lists
+}
