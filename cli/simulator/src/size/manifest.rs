@@ -111,22 +111,24 @@ pub fn horizontal_targets(spec: &ScalingSpec, neap_scales: bool) -> Vec<Horizont
         .as_ref()
         .and_then(|behavior| behavior.scale_up.tolerance);
     let targets = spec.triggers.iter().filter_map(|trigger| {
-        let MetricSpec::Resource {
-            resource,
-            container,
-            target,
-        } = &trigger.metric
-        else {
-            return None;
+        let (name, container, target) = match &trigger.metric {
+            MetricSpec::Resource {
+                resource,
+                container,
+                target,
+            } => (resource.name(), container.clone(), *target),
+            // If a formula reads CPU or memory, the threshold is unknown.
+            _ => (
+                trigger.kind.as_str(),
+                None,
+                ResourceTarget::Utilization(100),
+            ),
         };
-        let resource = match resource {
-            neap_engine::Resource::Cpu => Resource::Cpu,
-            neap_engine::Resource::Memory => Resource::Memory,
-        };
+        let resource = Resource::ALL.into_iter().find(|one| one.name() == name)?;
         Some(Horizontal {
             resource,
-            container: container.clone(),
-            threshold: match *target {
+            container,
+            threshold: match target {
                 ResourceTarget::Utilization(percent) if neap_scales => {
                     Threshold::Utilization(percent.unsigned_abs())
                 }

@@ -173,10 +173,7 @@ impl<'a> Fleet<'a> {
             pod.age += time;
             pod.resized_ago = pod.resized_ago.map(|ago| ago + time);
         }
-        // A scale-out lasts until its pods are ready.
-        if let Some((_, ago)) = &mut self.workload.surge
-            && self.ready == self.workload.pods.len()
-        {
+        if let Some((_, ago)) = &mut self.workload.surge {
             *ago += time;
         }
     }
