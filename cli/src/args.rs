@@ -18,6 +18,7 @@ use crate::metrics::MetricsArgs;
 use crate::migrate::MigrateArgs;
 use crate::pause::{PauseArgs, ResumeArgs};
 use crate::pressure::PressureArgs;
+use crate::size::SizeArgs;
 use crate::status::StatusArgs;
 use crate::top::TopArgs;
 use crate::ui::UiArgs;
@@ -53,6 +54,8 @@ pub(crate) enum Command {
     Get(GetArgs),
     /// Show resource usage of pods or nodes: CPU, memory, pressure and accept queues
     Top(TopArgs),
+    /// Compare the CPU and memory requests of containers with what their usage calls for
+    Size(SizeArgs),
     /// Show the Prometheus metrics that a pod exposes, or what a query of pod-metric gives
     Metrics(Box<MetricsArgs>),
     /// Show the room that CapacityPolicies request for new replicas

@@ -31,6 +31,7 @@ mod output;
 mod pause;
 mod pressure;
 mod run;
+mod size;
 mod status;
 mod top;
 mod trigger_values;

@@ -12,7 +12,7 @@ use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::{
     adopt, completion, demo, diff, doctor, explain, get, handback, init, lint, metrics, migrate,
-    pause, pressure, status, top, ui, up,
+    pause, pressure, size, status, top, ui, up,
 };
 
 /// Runs the command with `args`, which start with the name of the program. Results go to standard output, errors to
@@ -73,6 +73,7 @@ fn run(
         Command::Explain(args) => explain::run(&args, clock, out),
         Command::Get(args) => get::run(&args, clock, out),
         Command::Top(args) => top::run(&args, out),
+        Command::Size(args) => size::run(&args, out),
         Command::Metrics(args) => metrics::run(&args, out),
         Command::Pressure(args) => pressure::run(&args, out),
         Command::Diff(args) => {

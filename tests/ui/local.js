@@ -5,6 +5,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const os = require("node:os");
 const { atExit, audit, check, inBrowser, lists, row, rows, shows, soon, startNeap, withoutReload } = require("./lib");
+const { weekOfUsage } = require("./sizes");
 
 const MARKUP = "<img id=injected src=x>";
 const SECRET = "value-of-a-secret";
@@ -129,6 +130,39 @@ const tests = {
     await page.click("nav a[href*=beside-keda]");
     await shows(page, ".empty");
     await audit(page, "beside-keda");
+  },
+
+  async "requests are listed beside their targets, and drawn on the usage"(page) {
+    await page.click("nav a[href*=sizes]");
+    await shows(page, row("Deployment/shop/orders/main"), /100m → 25m.*saved.*64Mi → 250Mi.*missing.*only/);
+    await audit(page, "sizes");
+    await page.fill("#search", "ord");
+    await soon(async () => assert.equal(await page.locator("#list tbody tr").count(), 1));
+    await page.click(".brand");
+    await page.click(`${row(ORDERS)} a`);
+    await page.click(".about a[href*=sizes]");
+    await shows(page, ".cpu svg.plot");
+    const top = async (line) => parseFloat(await page.getAttribute(line, "y1"));
+    assert.ok((await top(".cpu line.request")) < (await top(".cpu line.target")));
+    assert.ok((await top(".memory line.request")) > (await top(".memory line.target")));
+    await audit(page, "size");
+  },
+
+  async "a fake week of usage has its dates, gap, OOM kill and verdict"(page) {
+    const fake = await listen((_, response) => response.end(JSON.stringify(weekOfUsage(MARKUP))));
+    const ui = await startNeap(["ui", "--no-browser", `--server=http://127.0.0.1:${fake.address().port}`]);
+    await page.goto(`${ui.link}sizes`);
+    await audit(page, "sizes-week");
+    await page.click("#list tbody a");
+    await showsAsText(page, "#facts", `NotSettled: ${MARKUP}`);
+    await shows(page, ".cpu .time", /Nov \d+/);
+    await shows(page, ".cpu rect.bounds");
+    await shows(page, "#container-proxy .empty");
+    assert.equal((await page.getAttribute(".cpu path.peak", "d")).match(/M/g).length, 2);
+    assert.equal(await page.locator("line.kill").count(), 1);
+    // The limit of CPU is far above the usage.
+    assert.equal(await page.locator("line.ceiling").count(), 1);
+    await audit(page, "size-week");
   },
 
   async "this machine is a node"(page) {

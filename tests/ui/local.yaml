@@ -30,7 +30,9 @@ kind: Deployment
 metadata: {name: orders, namespace: shop}
 spec:
   selector: {matchLabels: {app: orders}}
-  template: {metadata: {labels: {app: orders}}, spec: {containers: [{name: main, command: [sleep, "3600"]}]}}
+  template:
+    metadata: {labels: {app: orders}}
+    spec: {containers: [{name: main, command: [sleep, "3600"], resources: {requests: {cpu: 100m, memory: 64Mi}}}]}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject

@@ -6,6 +6,7 @@ use neap_api::cloud_event_source::{
 };
 use neap_api::http::{HttpScaledObject, InterceptorRoute};
 use neap_api::schema::{self, Schema};
+use neap_api::vpa::VerticalPodAutoscaler;
 use neap_api::{
     CapacityPolicy, ClusterTriggerAuthentication, Selector, TriggerAuthentication,
     TriggerAuthenticationSpec, validate,
@@ -20,7 +21,7 @@ use crate::finding::Severity::{Error, Unchecked, Warning};
 use crate::finding::{Finding, Findings, INVALID};
 use crate::hpa::hpa_spec;
 use crate::neighbours::{Coverage, Neighbours};
-use crate::{adoption, scaled, structure};
+use crate::{adoption, scaled, structure, vpa};
 
 /// Returns the findings of `document` in the order of their lines, or `None` if its kind is none of Neap's concern.
 pub fn check(document: &Document, neighbours: &Neighbours<'_>) -> Option<Vec<Finding>> {
@@ -60,7 +61,9 @@ pub(crate) fn is_checked(head: &Head) -> bool {
     let has_kind = || schema::all().iter().any(|schema| schema.kind == head.kind);
     let is_custom_group = ["keda.sh", "neap.dev"].contains(&group) || group.ends_with(".keda.sh");
     // Other projects have kinds of the same names. Their groups have a dot.
-    is_custom_group || ((!group.contains('.') || group.starts_with("keda.")) && has_kind())
+    let is_likely_group =
+        !group.contains('.') || group.starts_with("keda.") || group == "autoscaling.k8s.io";
+    is_custom_group || (is_likely_group && has_kind())
 }
 
 fn find_schema(findings: &mut Findings<'_>) -> Option<&'static Schema> {
@@ -176,6 +179,11 @@ fn apply_rules(
                 findings.add(Error, INVALID, &error.field, error.message, "correct it");
             }
             adoption::check(&spec, neighbours, findings);
+        }
+        "VerticalPodAutoscaler" => {
+            if let Some(VerticalPodAutoscaler { spec, .. }) = parse_limited(findings)? {
+                vpa::check(&spec, neighbours, findings);
+            }
         }
         _ => {}
     }

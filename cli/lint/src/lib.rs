@@ -19,6 +19,7 @@ pub mod offline;
 mod pod_metrics;
 mod scaled;
 mod structure;
+mod vpa;
 
 pub use files::Files;
 pub use finding::{Finding, Severity};

@@ -65,6 +65,8 @@ pub(crate) enum Role<'a> {
     },
     /// It scales a workload of this name.
     Scales(Cow<'a, str>),
+    /// It is a VerticalPodAutoscaler for a workload of this name.
+    Sizes(Cow<'a, str>),
     /// It has chosen this name for its HPA.
     NamesHpa(Cow<'a, str>),
     LimitRange,
@@ -215,6 +217,7 @@ fn roles(document: &Document) -> Vec<Role<'_>> {
             let hpa_name = text("spec.advanced.horizontalPodAutoscalerConfig.name");
             roles.extend(hpa_name.map(Role::NamesHpa));
         }
+        "VerticalPodAutoscaler" => roles.extend(text("spec.targetRef.name").map(Role::Sizes)),
         _ => {}
     }
     roles

@@ -6,6 +6,8 @@
 mod adoption;
 #[path = "findings/pod_metrics.rs"]
 mod pod_metrics;
+#[path = "findings/vpa.rs"]
+mod vpa;
 
 use std::fs;
 

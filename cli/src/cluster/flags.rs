@@ -52,19 +52,29 @@ impl CoordinatorFlags {
     /// # Errors
     /// No `neap up` matches, or several do.
     pub(crate) fn address(&self, cluster: &ClusterFlags) -> Result<Option<reqwest::Url>, CliError> {
-        let running = match (&self.server, self.local.as_deref()) {
-            (Some(server), _) => return Ok(Some(server.clone())),
-            (None, Some("")) => local::find(None)?,
-            (None, Some(folder)) => local::find(Some(Path::new(folder)))?,
-            (None, None) if cluster.is_configured() => return Ok(None),
-            (None, None) => match local::find(None) {
-                Ok(running) => running,
-                Err(_) => return Ok(None),
-            },
-        };
-        parse_address(&running.http)
-            .map(Some)
-            .map_err(CliError::client)
+        match self.running(cluster)? {
+            Some(running) => parse_address(&running.http)
+                .map(Some)
+                .map_err(CliError::client),
+            None => Ok(self.server.clone()),
+        }
+    }
+
+    /// Returns the `neap up` that has this address, if the flags lead to one.
+    ///
+    /// # Errors
+    /// As for [`Self::address`].
+    pub(crate) fn running(
+        &self,
+        cluster: &ClusterFlags,
+    ) -> Result<Option<local::Running>, CliError> {
+        Ok(match (&self.server, self.local.as_deref()) {
+            (Some(_), _) => None,
+            (None, Some("")) => Some(local::find(None)?),
+            (None, Some(folder)) => Some(local::find(Some(Path::new(folder)))?),
+            (None, None) if cluster.is_configured() => None,
+            (None, None) => local::find(None).ok(),
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::fake_cluster::{FakeCluster, node, ready};
+use super::fake_cluster::{DEFINITIONS, FakeCluster, node, ready};
 use super::outcome::Status::{self, Failed, Unknown, Warning};
 use super::values::merge;
 use crate::hpa::fake::{BOTH_MAX, adopted, hpa};
@@ -69,7 +69,14 @@ impl FakeCluster {
             json!({"items": [{"name": "n1", "heard": true}]}),
         );
         cluster.report_targets(json!([]));
+        cluster.report_sizes(&json!({}));
         cluster
+    }
+
+    fn report_sizes(&self, status: &Value) {
+        let mut sizes = json!(neap_size::answers::Sizes::default());
+        merge(&mut sizes["status"], status);
+        self.get(&format!("{COORDINATOR}/api/v1/sizes"), sizes);
     }
 
     fn report_status(&self, changes: &Value) {
@@ -504,4 +511,34 @@ async fn the_optional_metrics_apis_have_to_answer_and_are_not_keda() {
             .await
             .assert(&id, Warning, &["belongs to neap/adapter"]);
     }
+}
+
+#[tokio::test]
+async fn what_stands_in_the_way_of_resizing_is_named() {
+    let cluster = FakeCluster::installed();
+    cluster
+        .report_sizes(&json!({"servesVpas": true, "resizes": true, "importError": "status 401"}));
+    let report = cluster.doctor().await;
+    report.assert("sizes", Warning, &["status 401", "size.prometheus"]);
+    report.assert("vpa", Failed, &["autoscaling.k8s.io is missing"]);
+
+    cluster.get(
+        &format!("{DEFINITIONS}/verticalpodautoscalers.autoscaling.k8s.io"),
+        json!({}),
+    );
+    cluster
+        .doctor()
+        .await
+        .assert("vpa", Status::Ok, &["may resize"]);
+    cluster.review(|right| right["subresource"] != "resize");
+    cluster
+        .doctor()
+        .await
+        .assert("vpa", Failed, &["may not patch pods/resize"]);
+
+    cluster.report_sizes(&json!({"servesVpas": true, "realVpa": "it holds a Lease"}));
+    cluster
+        .doctor()
+        .await
+        .assert("vpa", Warning, &["it holds a Lease"]);
 }

@@ -11,8 +11,8 @@ use super::pods::Workloads;
 use super::report::Report;
 use super::values::Values;
 use super::{
-    adopted_hpas, definitions, keda, network_policies, ports, rights, served_metrics, triggers,
-    webhook,
+    adopted_hpas, definitions, keda, network_policies, ports, rights, served_metrics, sizes,
+    triggers, webhook,
 };
 use crate::error::CliError;
 
@@ -143,6 +143,10 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("triggers", Box::pin(triggers).await);
     let adopted = adopted_hpas::check(api, Some(&leader));
     report.add("adopted-hpas", Box::pin(adopted).await);
+    let answer = leader.sizes().await;
+    report.add("sizes", sizes::check(answer.clone()));
+    let vpas = sizes::check_vpas(api, namespace, &workloads, answer);
+    report.add("vpa", Box::pin(vpas).await);
 }
 
 async fn add_served_metrics(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use neap_reporting::answers::{NodeUsage, Status, TargetList, Top};
+use neap_size::answers::Sizes;
 use serde::de::DeserializeOwned;
 
 use super::api::Api;
@@ -54,6 +55,12 @@ impl Leader {
         let answer = Box::pin(leader.get(ScalerKind::Hpa.route())).await;
         let answer = answer.map_err(|error| Unchecked::new(error.message(), "Run this again."))?;
         Ok(answer.ok_or("the leader is too old to scale HPAs"))
+    }
+
+    /// Returns `None` if the leader makes no recommendations.
+    pub(super) async fn sizes(&self) -> Checked<Option<Sizes>> {
+        let answer = Box::pin(self.leading()?.0.get("/api/v1/sizes?limit=1")).await;
+        answer.map_err(|error| Unchecked::new(error.message(), "Run this again."))
     }
 
     pub(super) fn check(&self) -> Outcome {

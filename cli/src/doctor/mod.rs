@@ -22,6 +22,7 @@ mod refusal;
 mod report;
 mod rights;
 mod served_metrics;
+mod sizes;
 mod triggers;
 mod values;
 mod webhook;

@@ -251,7 +251,7 @@ async fn target_resources(
     Ok(resources)
 }
 
-fn right<'a>(verb: &'a str, resource: &'a str, namespace: &'a str) -> Right<'a> {
+pub(super) fn right<'a>(verb: &'a str, resource: &'a str, namespace: &'a str) -> Right<'a> {
     Right {
         verb,
         resource,
@@ -288,7 +288,7 @@ async fn denied_where_used(
 }
 
 /// Describes those of `rights` that the user or the ServiceAccount lacks.
-async fn denied(
+pub(super) async fn denied(
     api: &Api,
     account: Option<(&str, &str)>,
     rights: &[Right<'_>],

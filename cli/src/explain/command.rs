@@ -4,7 +4,7 @@ use clap::Args;
 use neap_reporting::answers::{TargetDetails, TargetList};
 use serde_json::Value;
 
-use super::text;
+use super::{size, text};
 use crate::as_of;
 use crate::clock::CommandClock;
 use crate::cluster::{
@@ -98,6 +98,7 @@ pub(crate) fn run(
             let now = clock.started_at + (clock.elapsed)();
             as_of::warn(details.as_of.as_ref());
             text::write(&details, args.changes, now, out)?;
+            Box::pin(size::write(&details, &coordinator, out)).await?;
         }
         Ok(())
     })

@@ -4,6 +4,7 @@ mod cold_start;
 mod command;
 mod leads;
 mod pods;
+mod size;
 mod text;
 
 pub(crate) use command::{ExplainArgs, run};

@@ -13,11 +13,13 @@ use crate::hpa::{self, Edit, Hpa, Mode, full_name};
 
 const NOTHING_TO_RESTORE: &str = "selectPolicy is Disabled in both directions, so nothing scales it, and there is no annotation neap.dev/adopt with the policies to restore; set them in spec.behavior, where the default is Max";
 
-/// Reverses the adoptions in `scope`, and returns whether there are any. Continues with the others if one fails.
+/// Reverses the adoptions in `scope`, adds their HPAs to `handed`, and returns whether there are any.
+/// Continues with the others if one fails.
 pub(super) async fn hand_back(
     client: &Client,
     scope: &Scope,
     mode: Mode,
+    handed: &mut Vec<Hpa>,
     out: &mut dyn Write,
 ) -> Result<bool, CliError> {
     let hpas = select(client, scope).await?;
@@ -42,6 +44,7 @@ pub(super) async fn hand_back(
         let edit = Edit::HandBack(policies);
         if mode.print.is_some() {
             patches.push(edit.patch(hpa));
+            handed.push(hpa.clone());
             if may_be_stranded(hpa, policies) {
                 eprintln!("Warning: {label}: {}", advice_at_zero(hpa));
             }
@@ -63,6 +66,7 @@ pub(super) async fn hand_back(
             continue;
         }
         has_edited = true;
+        handed.push(hpa.clone());
         // And after it, because a running Neap may have scaled the target down again.
         let woken = match needs_wake {
             true => server.wake(hpa, mode).await,

@@ -6,9 +6,9 @@ use kube::{Client, ResourceExt};
 use neap_api::ScaledObject;
 use neap_reporting::answers::Status;
 
-use super::adopted;
 use super::api::{ApiClient, is_handed_back};
 use super::convert::{self, Plan};
+use super::{adopted, resized};
 use crate::clock::CommandClock;
 use crate::cluster::{
     Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, ScalerKind, Scope,
@@ -142,11 +142,23 @@ pub(super) async fn hand_back(
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
     let (mut hpas, mut objects) = (Ok(false), Ok(false));
+    let mut handed = Vec::new();
     if scope.named_kind != Some(ScalerKind::ScaledObject) {
-        hpas = Box::pin(adopted::hand_back(&client, scope, mode, out)).await;
+        hpas = Box::pin(adopted::hand_back(&client, scope, mode, &mut handed, out)).await;
     }
     if scope.named_kind != Some(ScalerKind::Hpa) {
-        objects = Box::pin(create_hpas(client, scope, mode, now, out)).await;
+        objects = Box::pin(create_hpas(
+            client.clone(),
+            scope,
+            mode,
+            now,
+            &mut handed,
+            out,
+        ))
+        .await;
+    }
+    for warning in Box::pin(resized::warnings(&client, &handed)).await {
+        eprintln!("Warning: {warning}");
     }
     match (hpas, objects) {
         (Err(first), Err(second)) if first.message() != second.message() => {
@@ -161,13 +173,14 @@ pub(super) async fn hand_back(
     }
 }
 
-/// Creates HPAs for the ScaledObjects in `scope`, and returns whether there are any. Continues with the others if one
-/// fails.
+/// Creates HPAs for the ScaledObjects in `scope`, adds them to `handed`, and returns whether there are any. Continues
+/// with the others if one fails.
 async fn create_hpas(
     client: Client,
     scope: &Scope,
     mode: Mode,
     now: jiff::Timestamp,
+    handed: &mut Vec<HorizontalPodAutoscaler>,
     out: &mut dyn Write,
 ) -> Result<bool, CliError> {
     let mut server = ApiClient::new(client.clone());
@@ -187,6 +200,7 @@ async fn create_hpas(
                 for note in notes {
                     eprintln!("Warning: {label}: {note}");
                 }
+                handed.push((*hpa).clone());
                 if mode.print.is_some() {
                     printed.push(*hpa);
                     continue;

@@ -8,6 +8,7 @@ mod adopted;
 mod api;
 mod command;
 mod convert;
+mod resized;
 
 #[cfg(test)]
 mod adopted_test;

@@ -147,6 +147,12 @@ mod tests {
         server.get("/apis/apps/v1/namespaces/shop/deployments", list);
         assert!(!has_failed().await);
 
+        let path = "/apis/autoscaling.k8s.io/v1/namespaces/shop/verticalpodautoscalers";
+        server.handle(http::Method::GET, path, |_| {
+            (403, Vec::new(), status(403, "Forbidden", "no right"))
+        });
+        assert!(!has_failed().await);
+
         let path = "/apis/keda.sh/v1alpha1/namespaces/shop/scaledobjects";
         let refusal = status(403, "Forbidden", "scaledobjects.keda.sh is forbidden");
         server.handle(http::Method::GET, path, move |_| {

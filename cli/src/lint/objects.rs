@@ -55,7 +55,11 @@ impl ClusterObjects {
 
     /// An object may be missing only for lack of a right.
     pub(super) fn coverage(&self) -> Coverage {
-        if self.findings.is_empty() {
+        if self
+            .findings
+            .iter()
+            .all(|finding| finding.severity == Severity::Hint)
+        {
             Coverage::Cluster
         } else {
             Coverage::Files
@@ -71,7 +75,12 @@ impl ClusterObjects {
             Err(error) if is_not_served(&error) => return Ok(()),
             Err(CliError::Server { reason, message }) if reason == "Forbidden" => {
                 let remedy = format!("get the right to list {}", resource.plural);
-                self.add_finding(Severity::Unchecked, "forbidden", message, &remedy);
+                // Most clusters have no VPAs, and a list of a kind that does not exist is forbidden too.
+                let severity = match resource.kind.as_str() {
+                    "VerticalPodAutoscaler" => Severity::Hint,
+                    _ => Severity::Unchecked,
+                };
+                self.add_finding(severity, "forbidden", message, &remedy);
                 return Ok(());
             }
             listed => listed?,

@@ -2,6 +2,7 @@
 //! is a fake; `asking.rs` uses a real one.
 
 mod hpas;
+mod sizes;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};

@@ -1,4 +1,4 @@
-//! Runs `get`, `top`, `diff`, `status` and `explain` against a running `neap up`, with the real coordinator and
+//! Runs `get`, `top`, `size`, `diff`, `status` and `explain` against a running `neap up`, with the real coordinator and
 //! agent, but without a cluster.
 
 use std::io::{BufRead, BufReader};
@@ -25,6 +25,7 @@ spec:
       containers:
       - name: server
         command: [neap, demo, web, --port, $(PORT)]
+        resources: {requests: {cpu: 1m, memory: 4Gi}}
         ports: [{containerPort: 8080}]
         readinessProbe: {tcpSocket: {port: 8080}}
 ---
@@ -199,8 +200,18 @@ fn the_commands_show_the_running_workloads() {
     get_shows_both_targets(&up);
     top_shows_measured_values(&up);
     status_diff_and_explain_answer(&up);
+    size_only_grows_requests_at_first(&up);
     invalid_arguments_are_explained(&up);
     watch_prints_changes(&up);
+}
+
+fn size_only_grows_requests_at_first(up: &Up) {
+    up.run_until(&["size"], |text| text.contains("4Gi -> 250Mi"));
+    let patch = up.run_until(&["size", "web", "--patch"], |text| text.contains("cpu: "));
+    assert!(
+        patch.contains("name: server") && !patch.contains("memory"),
+        "{patch}"
+    );
 }
 
 fn get_shows_both_targets(up: &Up) {

@@ -4,19 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
+use neap_console::size;
 use neap_reporting::answers::overview::Kind;
 use neap_units::clock::{BootTime, Clock};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
 use crate::cache::{Answer, Cache, lacks_report, no_report};
-use crate::location::{Filter, Location, Object, PAGE_SIZE};
+use crate::location::{Filter, Location, Object, PAGE_SIZE, Workload};
 use crate::page::{Data, Failure, NodesData, ObjectData, Outdated};
 use crate::source::Source;
 
 /// Interval of requests. A little less than that of the script, so that each refresh of one tab gets a new answer.
 const LIVE: Duration = Duration::from_millis(450);
-/// Interval for nodes and long charts, which cost more and change slowly.
+/// Interval for nodes, sizes and long charts, which cost more and change slowly.
 const SLOW: Duration = Duration::from_secs(5);
 /// Longest range of a chart that is live, in seconds. In longer ones a pixel stands for several seconds.
 const MAX_LIVE_RANGE: u32 = 900;
@@ -44,8 +45,10 @@ impl Loader {
     pub(crate) async fn load(&self, location: &mut Location) -> Loaded {
         let loaded = self.view(location).await;
         if let (Err(Failure::Forbidden(_)), Some(own)) = (&loaded, &self.own_namespace)
-            && let Location::Overview(filter) | Location::Observed(filter) | Location::Nodes(filter) =
-                location
+            && let Location::Overview(filter)
+            | Location::Observed(filter)
+            | Location::Sizes(filter)
+            | Location::Nodes(filter) = location
             && filter.namespace.is_empty()
         {
             filter.namespace.clone_from(own);
@@ -60,6 +63,8 @@ impl Loader {
             Location::Observed(filter) => self.list(filter, true).await,
             Location::Nodes(filter) => self.nodes(filter).await,
             Location::Object(object) => self.object(object).await,
+            Location::Sizes(filter) => self.sizes(filter).await,
+            Location::Size(workload) => self.size(workload).await,
         }
     }
 
@@ -139,6 +144,62 @@ impl Loader {
         Ok((Data::Object(Box::new(data)), reader.outdated))
     }
 
+    async fn sizes(&self, filter: &Filter) -> Loaded {
+        let (sizes, overview) = tokio::join!(
+            self.page_of_sizes(filter),
+            self.installation(&filter.namespace)
+        );
+        let mut reader = self.reader();
+        let data = Data::Sizes(reader.read(sizes)?, reader.read(overview)?);
+        Ok((data, reader.outdated))
+    }
+
+    async fn size(&self, workload: &Workload) -> Loaded {
+        let Workload {
+            namespace,
+            kind,
+            name,
+        } = workload;
+        let path = format!(
+            "/api/v1/sizes/{}/{}/{}",
+            segment("namespace", namespace)?,
+            segment("kind", kind)?,
+            segment("name", name)?
+        );
+        let (mut size, overview) =
+            tokio::join!(self.cache.get(&path, SLOW), self.installation(namespace));
+        if let Some(Failure::NotFound(_)) = size.failure {
+            let unknown =
+                format!("Neap has seen no pod of {kind} {name:?} in the namespace {namespace:?}");
+            let list = self.page_of_sizes(&Filter::of(namespace)).await;
+            size.failure = list.failure.or(Some(Failure::NotFound(unknown)));
+        }
+        let mut reader = self.reader();
+        let data = Data::Size(reader.read(size)?, reader.read(overview)?);
+        Ok((data, reader.outdated))
+    }
+
+    async fn page_of_sizes(&self, filter: &Filter) -> Answer {
+        let query = query(&[
+            ("namespace", &filter.namespace),
+            ("search", &filter.search),
+            ("offset", &filter.offset.to_string()),
+            ("limit", &PAGE_SIZE.to_string()),
+        ]);
+        let mut answer = self.cache.get(&format!("/api/v1/sizes{query}"), SLOW).await;
+        if let Some(Failure::NotFound(message)) = &mut answer.failure {
+            size::NOT_SERVED.clone_into(message);
+        }
+        answer
+    }
+
+    /// Requests the overview without rows.
+    async fn installation(&self, namespace: &str) -> Answer {
+        let query = query(&[("namespace", namespace), ("limit", "0")]);
+        self.required(&format!("/api/v1/overview{query}"), LIVE)
+            .await
+    }
+
     /// An older coordinator, and one that has just started, answer as if the object did not exist.
     async fn why_missing(&self, object: &Object) -> Failure {
         let Object {
@@ -147,8 +208,7 @@ impl Loader {
             name,
             ..
         } = object;
-        let path = format!("/api/v1/overview?namespace={}&limit=0", encode(namespace));
-        let overview = self.required(&path, LIVE).await;
+        let overview = self.installation(namespace).await;
         match (overview.failure, overview.last) {
             (Some(failure), _) => failure,
             (None, Some((body, _))) if lacks_report(&body) => no_report(),

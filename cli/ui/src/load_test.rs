@@ -228,3 +228,17 @@ async fn an_hpa_does_not_get_the_decisions_of_a_scaled_object_with_its_name() {
         [1, 0]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unknown_workload_is_told_from_a_coordinator_without_sizes() {
+    let web = || Location::Size(Workload::new("shop", "Deployment", "web"));
+    let without = Setup::new(|path| Ok((!path.contains("/sizes")).then(|| json!({}))));
+    assert_eq!(
+        without.load(web()).await.unwrap_err(),
+        Failure::NotFound(size::NOT_SERVED.to_owned())
+    );
+
+    let unknown = Setup::new(|path| Ok((!path.contains("/sizes/")).then(|| json!({}))));
+    let failure = unknown.load(web()).await.unwrap_err();
+    assert!(matches!(failure, Failure::NotFound(text) if text.contains("no pod of deployment")));
+}

@@ -23,6 +23,10 @@ pub(crate) enum Location {
     Nodes(Filter),
     /// `/KIND/NAMESPACE/NAME`
     Object(Object),
+    /// `/sizes`
+    Sizes(Filter),
+    /// `/sizes/NAMESPACE/KIND/NAME`
+    Size(Workload),
 }
 
 /// Which rows a list shows. An empty text selects all.
@@ -42,6 +46,14 @@ pub(crate) struct Object {
     pub(crate) range: Range,
     /// Time of the change whose explanation is open.
     pub(crate) change: Option<Timestamp>,
+}
+
+/// The view of the requests of one workload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Workload {
+    pub(crate) namespace: String,
+    pub(crate) kind: String,
+    pub(crate) name: String,
 }
 
 /// How far a chart reaches back.
@@ -80,15 +92,21 @@ impl Location {
     /// The message names the parameter, its value and what is allowed.
     pub(crate) fn parse(path: &str, parameters: &Parameters) -> Result<Option<Self>, String> {
         let segments: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+        let decode = |text| percent_decode_str(text).decode_utf8_lossy();
         Ok(match segments[..] {
             [] => Some(Self::Overview(Filter::parse(parameters)?)),
             ["beside-keda"] => Some(Self::Observed(Filter::parse(parameters)?)),
             ["nodes"] => Some(Self::Nodes(Filter::parse(parameters)?)),
+            ["sizes"] => Some(Self::Sizes(Filter::parse(parameters)?)),
+            ["sizes", namespace, kind, name] => Some(Self::Size(Workload::new(
+                &decode(namespace),
+                &decode(kind),
+                &decode(name),
+            ))),
             [kind, namespace, name] => {
                 let Ok(kind) = kind.parse() else {
                     return Ok(None);
                 };
-                let decode = |text| percent_decode_str(text).decode_utf8_lossy();
                 let object = Object::new(kind, &decode(namespace), &decode(name));
                 Some(Self::Object(object.with(parameters)?))
             }
@@ -152,6 +170,16 @@ impl Object {
     }
 }
 
+impl Workload {
+    pub(crate) fn new(namespace: &str, kind: &str, name: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            kind: kind.to_ascii_lowercase(),
+            name: name.to_owned(),
+        }
+    }
+}
+
 fn invalid(name: &str, value: &str, allowed: &str) -> String {
     format!("{name}: {value:?} is not valid; allowed: {allowed}")
 }
@@ -163,6 +191,8 @@ impl fmt::Display for Location {
             Self::Observed(filter) => write!(f, "/beside-keda{filter}"),
             Self::Nodes(filter) => write!(f, "/nodes{filter}"),
             Self::Object(object) => object.fmt(f),
+            Self::Sizes(filter) => write!(f, "/sizes{filter}"),
+            Self::Size(workload) => workload.fmt(f),
         }
     }
 }
@@ -204,6 +234,14 @@ impl fmt::Display for Object {
     }
 }
 
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [namespace, kind, name] = [&self.namespace, &self.kind, &self.name]
+            .map(|segment| utf8_percent_encode(segment, RESERVED));
+        write!(f, "/sizes/{namespace}/{kind}/{name}")
+    }
+}
+
 /// Writes the parameters that are not empty.
 fn write_query(f: &mut fmt::Formatter<'_>, parameters: &[(&str, &str)]) -> fmt::Result {
     let mut separator = '?';
@@ -241,6 +279,8 @@ mod tests {
             "/?namespace=shop&search=a%26b%20%23&offset=50",
             "/beside-keda?search=web",
             "/nodes",
+            "/sizes?namespace=shop",
+            "/sizes/shop/deployment/a%2Fb",
             "/scaledjob/shop/a%2F%3Cb%3E",
             "/scaledobject/shop/web?range=6h&change=2026-11-22T02:30:00.25Z",
         ] {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use neap_reporting::answers::overview::{Capacity, Overview, RowDetails};
 use neap_reporting::answers::{NodeUsage, TargetDetails, Top, Values};
+use neap_size::answers::{SizeDetail, Sizes};
 
 use crate::location::Location;
 
@@ -27,6 +28,9 @@ pub(crate) enum Data {
     List(Box<Overview>),
     Object(Box<ObjectData>),
     Nodes(Box<NodesData>),
+    /// With an overview without rows, for the state of the installation.
+    Sizes(Box<Sizes>, Box<Overview>),
+    Size(Box<SizeDetail>, Box<Overview>),
 }
 
 #[derive(Debug)]

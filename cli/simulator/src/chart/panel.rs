@@ -106,14 +106,19 @@ impl Panel {
         })
     }
 
-    /// Returns the ticks of a time axis that is between some minutes and a day long.
+    /// Returns the ticks of a time axis that is at least some minutes long.
     pub fn time_ticks(&self) -> impl Iterator<Item = Tick> {
-        let (ticks, _) = axis::times(self.time.start.as_millis(), self.time.end.as_millis(), 6);
-        ticks.into_iter().map(|at| {
+        let (ticks, step) = axis::times(self.time.start.as_millis(), self.time.end.as_millis(), 6);
+        let format = match step {
+            ..43_200 => "%H:%M",
+            43_200..86_400 => "%a %Hh",
+            _ => "%b %-d",
+        };
+        ticks.into_iter().map(move |at| {
             let wall = jiff::Timestamp::from_millisecond(at).unwrap_or_default();
             Tick {
                 percent: self.left(Timestamp::from_millis(at)),
-                label: wall.strftime("%H:%M").to_string(),
+                label: wall.strftime(format).to_string(),
             }
         })
     }

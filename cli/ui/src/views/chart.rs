@@ -189,7 +189,7 @@ fn plot(panel: &Panel, lines: &[Line], values: &Values, marks: Markup) -> Markup
     }
 }
 
-fn grid(panel: &Panel) -> Markup {
+pub(super) fn grid(panel: &Panel) -> Markup {
     html! {
         @for tick in panel.value_ticks() {
             @let y = percent(tick.percent);

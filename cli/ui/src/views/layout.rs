@@ -6,7 +6,7 @@ use maud::{DOCTYPE, Markup, html};
 use neap_reporting::answers::overview::{Health, Installation};
 use neap_reporting::answers::{AsOf, Member};
 
-use super::{list, nodes, object, parts, text};
+use super::{list, nodes, object, parts, size, text};
 use crate::location::{Filter, Location};
 use crate::page::{Data, Failure, Page};
 
@@ -59,6 +59,10 @@ fn content(page: &Page<'_>) -> Markup {
         (Location::Observed(filter), Ok(Data::List(data))) => list::observed(page, filter, data),
         (Location::Nodes(_), Ok(Data::Nodes(data))) => nodes::view(data),
         (Location::Object(object), Ok(Data::Object(data))) => object::view(page, object, data),
+        (Location::Sizes(filter), Ok(Data::Sizes(sizes, overview))) => {
+            size::list(page, filter, sizes, overview)
+        }
+        (Location::Size(_), Ok(Data::Size(detail, _))) => size::workload(page, detail),
         _ => failed(
             page,
             &Failure::Unavailable("the data belongs to another view".to_owned()),
@@ -70,6 +74,8 @@ fn title(location: &Location) -> &str {
     match location {
         Location::Overview(_) => "Overview",
         Location::Observed(_) => "Observed",
+        Location::Sizes(_) => "Sizes",
+        Location::Size(workload) => &workload.name,
         Location::Nodes(_) => "Nodes",
         Location::Object(object) => &object.name,
     }
@@ -77,16 +83,22 @@ fn title(location: &Location) -> &str {
 
 fn namespace(location: &Location) -> &str {
     match location {
-        Location::Overview(filter) | Location::Observed(filter) | Location::Nodes(filter) => {
-            &filter.namespace
-        }
-        Location::Object(_) => "",
+        Location::Overview(filter)
+        | Location::Observed(filter)
+        | Location::Sizes(filter)
+        | Location::Nodes(filter) => &filter.namespace,
+        Location::Object(_) | Location::Size(_) => "",
     }
 }
 
 /// The links keep the namespace that a list is filtered by.
 fn navigation(page: &Page<'_>) -> Markup {
-    let views = [Location::Overview, Location::Observed, Location::Nodes];
+    let views = [
+        Location::Overview,
+        Location::Observed,
+        Location::Sizes,
+        Location::Nodes,
+    ];
     let views = views.map(|view| view(Filter::of(namespace(page.location))));
     html! {
         nav aria-label="Views" {
@@ -100,7 +112,9 @@ fn navigation(page: &Page<'_>) -> Markup {
 
 fn source(data: &Data) -> (&Installation, Option<&AsOf>) {
     match data {
-        Data::List(list) => (&list.installation, list.as_of.as_ref()),
+        Data::List(list) | Data::Sizes(_, list) | Data::Size(_, list) => {
+            (&list.installation, list.as_of.as_ref())
+        }
         Data::Object(object) => (&object.details.installation, object.details.as_of.as_ref()),
         Data::Nodes(nodes) => (&nodes.capacity.installation, nodes.capacity.as_of.as_ref()),
     }

@@ -3,9 +3,10 @@
 use maud::{Markup, html};
 use neap_reporting::answers::overview::{Health, Kind, Overview, Row, Totals};
 
+use super::controls::Controls;
 use super::text::or_dash;
 use super::{chart, parts};
-use crate::location::{Filter, Location, Object, PAGE_SIZE};
+use crate::location::{Filter, Location, Object};
 use crate::page::Page;
 
 pub(super) fn overview(page: &Page<'_>, filter: &Filter, data: &Overview) -> Markup {
@@ -102,15 +103,15 @@ struct List<'a> {
 }
 
 impl List<'_> {
-    fn link(&self, filter: Filter) -> String {
-        self.page.link(&(self.view)(filter))
-    }
-
     fn card(&self, nothing: Markup, counts_head: Markup, counts: fn(&Row) -> Markup) -> Markup {
-        let unfiltered = Filter::of(&self.filter.namespace);
+        let controls = Controls {
+            page: self.page,
+            filter: self.filter,
+            view: self.view,
+        };
         html! {
             section.card id="list" {
-                header { (self.form()) (self.pages()) }
+                header { (controls.form(&self.data.namespaces)) (controls.pages(self.data.rows.len(), self.data.matching)) }
                 @if !self.data.rows.is_empty() {
                     table.rows {
                         thead { tr { th { "Health" } th { "Name" } th { "Now" } (counts_head) th { "Last 15 minutes" } } }
@@ -118,52 +119,8 @@ impl List<'_> {
                     }
                 } @else if self.data.as_of.is_none() {
                     (parts::not_reported())
-                } @else if *self.filter == unfiltered {
-                    (nothing)
                 } @else {
-                    (parts::empty("Nothing matches", html! { a href=(self.link(unfiltered)) { "Show the whole list" } }))
-                }
-            }
-        }
-    }
-
-    fn form(&self) -> Markup {
-        let Filter {
-            namespace, search, ..
-        } = self.filter;
-        let namespaces = &self.data.namespaces;
-        let unlisted =
-            (!namespace.is_empty() && !namespaces.contains(namespace)).then_some(namespace);
-        html! {
-            form role="search" action=(self.link(Filter::default())) {
-                input id="search" type="search" name="search" value=(search) placeholder="Search"
-                    aria-label="Search" autocomplete="off" spellcheck="false";
-                select id="namespace" name="namespace" aria-label="Namespace" {
-                    option value="" { "All namespaces" }
-                    @for name in namespaces.iter().chain(unlisted) {
-                        option value=(name) selected[name == namespace] { (name) }
-                    }
-                }
-                button.without-script { "Apply" }
-            }
-        }
-    }
-
-    fn pages(&self) -> Markup {
-        let (start, all) = (self.filter.offset, self.data.matching);
-        let end = start.saturating_add(self.data.rows.len());
-        let from = |offset| {
-            self.link(Filter {
-                offset,
-                ..self.filter.clone()
-            })
-        };
-        html! {
-            @if end > start {
-                nav.aside aria-label="Pages" {
-                    span { (start + 1) "–" (end) " of " (all) }
-                    @if start > 0 { a.button rel="prev" href=(from(start.saturating_sub(PAGE_SIZE))) { "Previous" } }
-                    @if end < all { a.button rel="next" href=(from(end)) { "Next" } }
+                    (controls.empty(nothing))
                 }
             }
         }

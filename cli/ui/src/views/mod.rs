@@ -3,6 +3,7 @@
 //! The content security policy allows no inline style, so whatever has a computed size is SVG.
 
 mod chart;
+mod controls;
 mod explanation;
 mod hpa;
 mod layout;
@@ -11,6 +12,7 @@ mod nodes;
 mod object;
 mod parts;
 mod pods;
+mod size;
 mod step;
 mod text;
 mod why_not;

@@ -9,7 +9,7 @@ use neap_reporting::answers::{Decision, TriggerSummary};
 use super::text::{self, or_dash};
 use super::why_not::why_not;
 use super::{chart, explanation, hpa, parts, pods};
-use crate::location::{Filter, Location, Object};
+use crate::location::{Filter, Location, Object, Workload};
 use crate::page::{ObjectData, Page};
 
 pub(super) fn view(page: &Page<'_>, object: &Object, data: &ObjectData) -> Markup {
@@ -46,6 +46,7 @@ pub(super) fn view(page: &Page<'_>, object: &Object, data: &ObjectData) -> Marku
 
 fn heading(page: &Page<'_>, details: &RowDetails) -> Markup {
     let row = &details.row;
+    let scaled = details.workload.as_ref().filter(|_| !row.kind.is_route());
     html! {
         div {
             div.title {
@@ -57,6 +58,9 @@ fn heading(page: &Page<'_>, details: &RowDetails) -> Markup {
             ul.about {
                 li { (row.kind) @if let Some(workload) = &details.workload { " for " (workload) } }
                 @if let Some(owner) = &row.owner { li { "Scaled by " (owner) } }
+                @if let Some((kind, name)) = scaled.and_then(|workload| workload.split_once('/')) {
+                    li { a href=(page.link(&Workload::new(&row.namespace, kind, name))) { "Size of its pods" } }
+                }
                 @for other in &details.related {
                     li { a href=(page.link(&Object::new(other.kind, &row.namespace, &other.name))) { (other.kind) " " (other.name) } }
                 }

@@ -1,0 +1,137 @@
+//! Text output of `neap size`.
+
+use std::io::Write;
+
+use neap_console::size::{self, amount};
+use neap_size::Resource;
+use neap_size::answers::{ResourceSize, SizeDetail, Sizes};
+
+use crate::error::CliError;
+use crate::table::Table;
+
+/// Writes a row for each container, and the totals. `namespace` is `None` for all.
+pub(super) fn list(
+    sizes: &Sizes,
+    namespace: Option<&str>,
+    out: &mut dyn Write,
+) -> Result<(), CliError> {
+    if sizes.workloads.is_empty() {
+        let place = namespace.map(|name| format!(" in {name} namespace."));
+        eprintln!("No resources found{}", place.unwrap_or_default());
+        return Ok(());
+    }
+    let skipped = usize::from(namespace.is_some());
+    let mut table = Table::new();
+    let head = [
+        "NAMESPACE",
+        "NAME",
+        "CONTAINER",
+        "PODS",
+        "CPU",
+        "ALL PODS",
+        "MEMORY",
+        "ALL PODS",
+        "DATA",
+    ];
+    table.row(head.into_iter().skip(skipped));
+    for workload in &sizes.workloads {
+        for container in &workload.containers {
+            let mut row = vec![
+                workload.namespace.clone(),
+                size::name(workload),
+                container.name.clone(),
+                workload.pods.to_string(),
+            ];
+            for resource in Resource::ALL {
+                let one = container.resources[resource];
+                let [_, target, _] = recommended(resource, one);
+                row.push(format!("{} -> {target}", or_none(resource, one.request)));
+                row.push(balance(resource, one));
+            }
+            row.push(size::data(container));
+            table.row(row.into_iter().skip(skipped));
+        }
+    }
+    table.write(out)?;
+    writeln!(out)?;
+    for resource in Resource::ALL {
+        let total = sizes.total[resource];
+        let [requested, saved, missing] =
+            [total.requested, total.saved, total.missing].map(|sum| amount(resource, sum));
+        let title = size::title(resource);
+        writeln!(
+            out,
+            "{title}: {requested} requested, {saved} would be saved, {missing} missing"
+        )?;
+    }
+    if let Some(caution) = size::caution(&sizes.status, &sizes.workloads) {
+        writeln!(out, "{caution}")?;
+    }
+    Ok(())
+}
+
+/// Writes one workload with its bounds.
+pub(super) fn detail(
+    SizeDetail { status, workload }: &SizeDetail,
+    out: &mut dyn Write,
+) -> Result<(), CliError> {
+    let head = [
+        ("Name", size::name(workload)),
+        ("Namespace", workload.namespace.clone()),
+        ("Pods", workload.pods.to_string()),
+    ];
+    let mut table = Table::new();
+    for (label, text) in head.into_iter().chain(size::facts(workload)) {
+        table.row([format!("{label}:"), text]);
+    }
+    table.write(out)?;
+    writeln!(out)?;
+
+    let mut table = Table::new();
+    table.row([
+        "CONTAINER",
+        "RESOURCE",
+        "REQUEST",
+        "LIMIT",
+        "LOWER",
+        "TARGET",
+        "UPPER",
+        "ALL PODS",
+        "DATA",
+    ]);
+    for container in &workload.containers {
+        for resource in Resource::ALL {
+            let one = container.resources[resource];
+            let mut request = or_none(resource, one.request);
+            if let Some(original) = one.original_request.filter(|was| Some(*was) != one.request) {
+                request = format!("{request} (was {})", amount(resource, original));
+            }
+            let mut row = vec![
+                container.name.clone(),
+                resource.name().to_owned(),
+                request,
+                or_none(resource, one.limit),
+            ];
+            row.extend(recommended(resource, one));
+            row.extend([balance(resource, one), size::data(container)]);
+            table.row(row);
+        }
+    }
+    table.write(out)?;
+    if let Some(caution) = size::caution(status, std::slice::from_ref(workload)) {
+        writeln!(out, "\n{caution}")?;
+    }
+    Ok(())
+}
+
+fn or_none(resource: Resource, value: Option<u64>) -> String {
+    value.map_or_else(|| "<none>".to_owned(), |value| amount(resource, value))
+}
+
+fn recommended(resource: Resource, of: ResourceSize) -> [String; 3] {
+    size::recommended(resource, of).map(|text| text.unwrap_or_else(|| "<unknown>".to_owned()))
+}
+
+fn balance(resource: Resource, of: ResourceSize) -> String {
+    size::balance(resource, of.balance).unwrap_or_else(|| "-".to_owned())
+}
