@@ -1,0 +1,183 @@
+//! Compares Neap's recommendations with the VPA's after each minute of usage. See `tests/load/size-vs-vpa`.
+
+mod usage;
+
+use std::collections::BTreeSet;
+use std::io::{BufWriter, Seek, Write};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use neap_size::{ContainerHistory, DEFAULT_POD_FLOOR};
+
+use usage::Usage;
+
+const MINUTE: Duration = Duration::from_secs(60);
+const ALLOWED_PERCENT: f64 = 10.0;
+const NUDGE: f64 = 1e-8;
+const BOUNDS: [&str; 6] = [
+    "CPU lower",
+    "CPU target",
+    "CPU upper",
+    "memory lower",
+    "memory target",
+    "memory upper",
+];
+
+/// In the order of [`BOUNDS`].
+type Bounds = Vec<u64>;
+
+struct Difference {
+    bound: &'static str,
+    percent: f64,
+    /// The VPA itself moves that far if its percentile changes by [`NUDGE`].
+    ///
+    /// After a month, today's peaks weigh as much as all earlier ones together. The median then lies between two
+    /// buckets. Neap takes the lower, and in the VPA the last digits decide.
+    is_tie: bool,
+}
+
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [program, seed, folders @ ..] = &arguments[..] else {
+        bail!("usage: load-size-vs-vpa REAL_VPA SEED [FOLDER]");
+    };
+    let seed = seed.parse().context("the seed")?;
+    let mut cases = usage::seeded(seed);
+    for folder in folders {
+        for entry in std::fs::read_dir(folder).context(folder.clone())? {
+            let entry = entry?;
+            if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".csv") {
+                let usage = usage::from_trace(seed, &entry.path()).context(name.to_owned())?;
+                cases.push((name.to_owned(), usage));
+            }
+        }
+    }
+
+    let (mut compared, mut all) = (0, Vec::new());
+    for (name, usage) in &cases {
+        let found = differences(program, usage).context(name.clone())?;
+        let values = usage.len() * BOUNDS.len();
+        let bounds: BTreeSet<_> = found.iter().map(|one| one.bound).collect();
+        println!(
+            "{name:22}{values:8} values, {} differ {bounds:?}",
+            found.len()
+        );
+        compared += values;
+        all.extend(found);
+    }
+    println!("figure size_vs_vpa_compared {compared} values");
+    println!("figure size_vs_vpa_different {} values", all.len());
+    println!(
+        "figure size_vs_vpa_largest_difference {:.2} %",
+        largest(&all)
+    );
+    all.retain(|one| !one.is_tie);
+    let largest = largest(&all);
+    println!("figure size_vs_vpa_largest_difference_without_ties {largest:.2} %");
+
+    // Here the two differ on purpose: in Neap, a gap ages the history by at most a day.
+    let usage = usage::outage(seed);
+    for (name, bounds) in [("neap", neap(&usage)), ("vpa", vpa(program, &usage, 0.0)?)] {
+        let percent = above_target_on_last_day(&usage, &bounds);
+        println!("figure cpu_above_target_after_outage_{name} {percent:.1} %");
+    }
+    ensure!(
+        largest <= ALLOWED_PERCENT,
+        "a bound differs by more than {ALLOWED_PERCENT} %"
+    );
+    Ok(())
+}
+
+fn differences(program: &str, usage: &Usage) -> Result<Vec<Difference>> {
+    let nudged = |nudge| vpa(program, usage, nudge).map(|bounds| bounds.concat());
+    let (ours, theirs) = (neap(usage).concat(), nudged(0.0)?);
+    ensure!(ours.len() == theirs.len(), "recommendations are missing");
+    if ours == theirs {
+        return Ok(Vec::new());
+    }
+    let (below, above) = (nudged(-NUDGE)?, nudged(NUDGE)?);
+    let found = (0..ours.len())
+        .filter(|&n| ours[n] != theirs[n])
+        .map(|n| Difference {
+            bound: BOUNDS[n % BOUNDS.len()],
+            percent: 100.0 * ours[n].abs_diff(theirs[n]) as f64 / theirs[n] as f64,
+            is_tie: (below[n]..=above[n]).contains(&ours[n]),
+        });
+    Ok(found.collect())
+}
+
+fn largest(differences: &[Difference]) -> f64 {
+    differences
+        .iter()
+        .map(|one| one.percent)
+        .fold(0.0, f64::max)
+}
+
+fn neap(usage: &Usage) -> Vec<Bounds> {
+    let mut history = ContainerHistory::default();
+    let mut bounds = Vec::new();
+    for minute in usage {
+        for sample in minute {
+            history.add_cpu(sample.at, sample.millicores, MINUTE);
+            history.add_memory(sample.pod, sample.at, sample.bytes, MINUTE);
+            if let Some(request) = sample.killed_with {
+                history.add_oom_kill(sample.pod, sample.at, request);
+            }
+        }
+        let both = history.recommend(DEFAULT_POD_FLOOR);
+        let both = both.cpu.into_iter().chain(both.memory);
+        bounds.push(
+            both.flat_map(|one| [one.lower_bound, one.target, one.upper_bound])
+                .collect(),
+        );
+    }
+    bounds
+}
+
+fn vpa(program: &str, usage: &Usage, nudge: f64) -> Result<Vec<Bounds>> {
+    let mut input = BufWriter::new(tempfile::tempfile()?);
+    for minute in usage {
+        for sample in minute {
+            let (pod, at) = (sample.pod, sample.at.as_millis());
+            writeln!(input, "cpu {pod} {at} {}", sample.millicores)?;
+            writeln!(input, "memory {pod} {at} {}", sample.bytes)?;
+            if let Some(request) = sample.killed_with {
+                writeln!(input, "oom {pod} {at} {request}")?;
+            }
+        }
+        writeln!(input, "recommend 0 0 0")?;
+    }
+    input.rewind()?;
+    let output = Command::new(program)
+        .arg(format!("-nudge={nudge}"))
+        .stdin(input.into_inner()?)
+        .output()?;
+    ensure!(
+        output.status.success(),
+        "{program}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let parse = |line: &str| {
+        line.split_whitespace()
+            .map(|number| Ok(number.parse()?))
+            .collect()
+    };
+    String::from_utf8(output.stdout)?
+        .lines()
+        .map(parse)
+        .collect()
+}
+
+/// Returns the percentage of samples of CPU that exceed the target of the minute before.
+fn above_target_on_last_day(usage: &Usage, bounds: &[Bounds]) -> f64 {
+    let (mut above, mut all) = (0, 0);
+    for (minute, before) in usage[1..].iter().zip(bounds).rev().take(1440) {
+        above += minute
+            .iter()
+            .filter(|sample| sample.millicores > before[1])
+            .count();
+        all += minute.len();
+    }
+    100.0 * above as f64 / all as f64
+}
