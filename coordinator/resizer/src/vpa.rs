@@ -57,6 +57,11 @@ impl Vpa {
             }
             Err(error) => (VerticalPodAutoscalerSpec::default(), Some(error)),
         };
+        let mut policy = Policy::from(&spec);
+        // A map that held only `*` keeps its node, which is 1 KiB for each object.
+        if policy.named.is_empty() {
+            policy.named.clear();
+        }
         Self {
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone(),
@@ -64,7 +69,7 @@ impl Vpa {
             created: metadata.creation_timestamp.as_ref().map(|time| time.0),
             target: spec.target_ref.in_namespace(&key.namespace),
             mode: spec.update_mode().as_str().to_owned(),
-            policy: Policy::from(&spec),
+            policy,
             // Not from `spec`: the object of another recommender is left alone even if Neap cannot decode it.
             recommender: match written["recommenders"][0]["name"].as_str() {
                 None | Some("default") => Recommender::Default,
