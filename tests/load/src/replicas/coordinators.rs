@@ -22,6 +22,7 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Coordinators {
     program: PathBuf,
     root: PathBuf,
+    flags: &'static [&'static str],
     running: Vec<Option<Child>>,
     http: reqwest::Client,
 }
@@ -41,9 +42,23 @@ impl Coordinators {
     /// # Errors
     /// A process cannot be started.
     pub fn start_replicas(program: PathBuf, root: PathBuf, replicas: u8) -> Result<Self> {
+        Self::start_with_flags(program, root, replicas, &[])
+    }
+
+    /// Like [`start_replicas`](Self::start_replicas), with further flags.
+    ///
+    /// # Errors
+    /// A process cannot be started.
+    pub fn start_with_flags(
+        program: PathBuf,
+        root: PathBuf,
+        replicas: u8,
+        flags: &'static [&'static str],
+    ) -> Result<Self> {
         let mut started = Self {
             program,
             root,
+            flags,
             running: (0..replicas).map(|_| None).collect(),
             http: reqwest::Client::builder().timeout(HTTP_TIMEOUT).build()?,
         };
@@ -71,6 +86,7 @@ impl Coordinators {
             .args(["--node-listen", &address(ordinal, NODE_PORT).to_string()])
             .args(["--peer-listen", &address(ordinal, PEER_PORT).to_string()])
             .args(["--http-listen", &address(ordinal, HTTP_PORT).to_string()])
+            .args(self.flags)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

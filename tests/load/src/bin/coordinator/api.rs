@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::cluster::{Cluster, Pod, target_of};
-use crate::objects::{deployment, pod, scale, scaled_object};
+use crate::objects::{deployment, pod, scale, scaled_object, vpa};
 
 /// Objects per page.
 const PAGE_SIZE: usize = 500;
@@ -38,22 +38,24 @@ const BOOKMARK_BEFORE_END: Duration = Duration::from_secs(2);
 enum Kind {
     Pods,
     Deployments,
-    ScaledObjects,
+    /// ScaledObjects or VerticalPodAutoscalers.
+    Autoscalers,
 }
 
 impl Kind {
     /// Returns the kind whose objects in all namespaces have this path.
-    fn of_path(path: &str) -> Option<Self> {
+    fn of_path(path: &str, has_vpas: bool) -> Option<Self> {
         Some(match path {
             "/api/v1/pods" => Self::Pods,
             "/apis/apps/v1/deployments" => Self::Deployments,
-            "/apis/keda.sh/v1alpha1/scaledobjects" => Self::ScaledObjects,
+            "/apis/keda.sh/v1alpha1/scaledobjects" if !has_vpas => Self::Autoscalers,
+            "/apis/autoscaling.k8s.io/v1/verticalpodautoscalers" if has_vpas => Self::Autoscalers,
             _ => return None,
         })
     }
 }
 
-/// A Deployment or a ScaledObject, or one of their subresources.
+/// A Deployment or an autoscaler, or one of their subresources.
 struct ObjectPath<'a> {
     kind: Kind,
     target: usize,
@@ -68,7 +70,7 @@ fn parse_path(path: &str) -> Option<ObjectPath<'_>> {
     Some(ObjectPath {
         kind: match *plural {
             "deployments" => Kind::Deployments,
-            "scaledobjects" => Kind::ScaledObjects,
+            "scaledobjects" | "verticalpodautoscalers" => Kind::Autoscalers,
             _ => return None,
         },
         target: target_of(name)?,
@@ -115,9 +117,13 @@ impl Changed {
             .unwrap_or(LIST_VERSION)
     }
 
-    fn scaled_object(&self, cluster: &Cluster, target: usize, version: u64) -> Value {
+    fn autoscaler(&self, cluster: &Cluster, target: usize, version: u64) -> Value {
         let status = self.statuses.get(&target).unwrap_or(&Value::Null);
-        scaled_object(cluster, target, status, version)
+        if cluster.has_vpas {
+            vpa(target, status, version)
+        } else {
+            scaled_object(cluster, target, status, version)
+        }
     }
 }
 
@@ -155,12 +161,22 @@ impl Api {
         let nodes = cluster.nodes;
         let all_pods = (0..nodes).flat_map(|node| cluster.pods_of(node));
         let existing = all_pods.filter(|pod| cluster.exists(*pod));
+        let pods = if cluster.has_vpas {
+            pages(
+                cluster
+                    .all_replicas()
+                    .map(|one| pod(one, cluster.agents, LIST_VERSION)),
+            )?
+        } else {
+            pages(existing.map(|one| pod(one, nodes, LIST_VERSION)))?
+        };
+        let changed = Changed {
+            version: LIST_VERSION,
+            ..Changed::default()
+        };
         let targets = 0..cluster.targets();
         let lists = HashMap::from([
-            (
-                Kind::Pods,
-                pages(existing.map(|one| pod(one, nodes, LIST_VERSION)))?,
-            ),
+            (Kind::Pods, pods),
             (
                 Kind::Deployments,
                 pages(
@@ -170,17 +186,10 @@ impl Api {
                 )?,
             ),
             (
-                Kind::ScaledObjects,
-                pages(
-                    targets
-                        .map(|target| scaled_object(&cluster, target, &Value::Null, LIST_VERSION)),
-                )?,
+                Kind::Autoscalers,
+                pages(targets.map(|target| changed.autoscaler(&cluster, target, LIST_VERSION)))?,
             ),
         ]);
-        let changed = Changed {
-            version: LIST_VERSION,
-            ..Changed::default()
-        };
         let api = Self {
             cluster,
             pages: Arc::new(lists),
@@ -246,9 +255,7 @@ impl Api {
         let replicas = self.cluster.replicas(target);
         let version = changed.deployment_version(target);
         Json(match (path.kind, path.subresource) {
-            (Kind::ScaledObjects, _) => {
-                changed.scaled_object(&self.cluster, target, changed.version)
-            }
+            (Kind::Autoscalers, _) => changed.autoscaler(&self.cluster, target, changed.version),
             (_, Some(_)) => scale(target, replicas, version),
             (_, None) => deployment(target, replicas, version),
         })
@@ -297,8 +304,8 @@ impl Api {
         let mut changed = self.changed();
         let version = changed.next_version();
         changed.statuses.insert(target, sent["status"].take());
-        let object = changed.scaled_object(&self.cluster, target, version);
-        changed.send(Kind::ScaledObjects, "MODIFIED", &object);
+        let object = changed.autoscaler(&self.cluster, target, version);
+        changed.send(Kind::Autoscalers, "MODIFIED", &object);
         Json(object).into_response()
     }
 }
@@ -309,7 +316,7 @@ async fn handle_request(State(api): State<Api>, method: Method, uri: Uri, body: 
         if uri.path() == "/apis/apps/v1" {
             return Json(scalable_kinds()).into_response();
         }
-        match Kind::of_path(uri.path()) {
+        match Kind::of_path(uri.path(), api.cluster.has_vpas) {
             Some(kind) if query.contains("watch=") => return api.watch(kind, query),
             Some(kind) => return api.list(kind, query),
             None => {}

@@ -118,6 +118,9 @@ pub(crate) struct Cluster {
     pub(crate) is_polled: bool,
     /// Whether some targets have a `pod-metric` trigger.
     pub(crate) has_pod_metrics: bool,
+    /// Whether the targets have VerticalPodAutoscalers instead of ScaledObjects. Then there are no other pods than theirs,
+    /// and all run on the nodes with an agent.
+    pub(crate) has_vpas: bool,
     replicas: Vec<AtomicUsize>,
     /// Whether the status has the condition `DataMissing`.
     lacks_data: Vec<AtomicBool>,
@@ -146,6 +149,7 @@ impl Cluster {
             agents: nodes,
             is_polled: false,
             has_pod_metrics: false,
+            has_vpas: false,
             lacks_data: (0..targets).map(|_| false.into()).collect(),
             replicas: (0..targets).map(|_| MIN_REPLICAS.into()).collect(),
             connections: (0..targets).map(|_| 0.into()).collect(),
@@ -154,6 +158,23 @@ impl Cluster {
             ready_nodes: 0.into(),
             lost_streams: 0.into(),
         }
+    }
+
+    pub(crate) fn with_vpas(nodes: usize, agents: usize, replicas: usize) -> Self {
+        let mut cluster = Self {
+            agents,
+            has_vpas: true,
+            ..Self::new(nodes)
+        };
+        cluster.replicas.fill_with(|| replicas.into());
+        cluster
+    }
+
+    /// Returns the pods of all targets.
+    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = Pod> {
+        (0..self.targets()).flat_map(|target| {
+            (0..self.replicas(target)).map(move |replica| Pod::Replica { target, replica })
+        })
     }
 
     pub(crate) fn targets(&self) -> usize {

@@ -10,13 +10,14 @@
 //!
 //! `load-coordinator run ROOT COORDINATOR triggers SCALEDOBJECTS` measures polled triggers instead; see [`triggers`].
 //! With `pod-metrics NODES [SECONDS]`, a tenth of the targets read the metrics of their pods; see [`scrapes`].
-//! `ui AGENTS` measures the web page; see [`ui`].
+//! `ui AGENTS` measures the web page; see [`ui`]. `size NODES [AGENTS]` measures the cost of sizing; see [`size`].
 
 mod agents;
 mod api;
 mod cluster;
 mod objects;
 mod scrapes;
+mod size;
 mod triggers;
 mod ui;
 
@@ -34,7 +35,7 @@ use neap_agent::metrics::Metrics;
 use neap_agent::sampler::Mailbox;
 use neap_load::replicas::api_server::{self, ApiServer};
 use neap_load::replicas::coordinators::Coordinators;
-use neap_load::replicas::fleet::{self, Sampler as _};
+use neap_load::replicas::fleet;
 use neap_load::replicas::names;
 use neap_load::replicas::names::monotonic;
 use neap_load::replicas::tokens::Tokens;
@@ -50,12 +51,14 @@ const RSS_GROWTH: &str = "coordinator_rss_growth";
 /// Targets with a `pod-metric` trigger whose reading is complete at the end.
 const COMPLETE_READINGS: &str = "complete_readings";
 /// Budgets, in the units of their figures.
-const BUDGETS: [(&str, f64); 5] = [
+const BUDGETS: [(&str, f64); 7] = [
     ("coordinator_cpu", 0.6),
     ("coordinator_rss", 600.0),
     (RSS_GROWTH, 2.0),
     ("queries_per_interval", 500.0),
     ("rss_per_object", 50.0),
+    ("size_cpu", 0.1),
+    ("size_rss", 100.0),
 ];
 
 /// Time limit for the start.
@@ -96,6 +99,12 @@ async fn main() -> Result<()> {
         ["run", root, program, "ui", agents] => {
             ui::measure(Path::new(root), Path::new(program), parse_count(agents)?).await
         }
+        ["run", root, program, "size", nodes, rest @ ..] if rest.len() < 2 => {
+            let agents = parse_count(rest.first().unwrap_or(nodes))?;
+            let (root, program) = (Path::new(root), Path::new(program));
+            print_figures(&size::measure(root, program, parse_count(nodes)?, agents).await?);
+            Ok(())
+        }
         ["run", root, program, "pod-metrics", nodes, rest @ ..] if rest.len() < 2 => {
             let mut cluster = Cluster::new(parse_count(nodes)?);
             cluster.has_pod_metrics = true;
@@ -117,7 +126,7 @@ async fn main() -> Result<()> {
             Ok(())
         }
         _ => bail!(
-            "usage: load-coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS]"
+            "usage: load-coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS | size NODES [AGENTS]]"
         ),
     }
 }
@@ -176,18 +185,22 @@ impl Agents {
     /// Creates all agents and starts to read their series.
     fn start(cluster: &Arc<Cluster>) -> Result<Self> {
         let samplers = (0..cluster.agents).map(|node| Sampler::new(cluster.clone(), node));
-        let samplers: Vec<Sampler> = samplers.collect::<Result<_>>()?;
+        Ok(Self::sample(samplers.collect::<Result<Vec<_>>>()?))
+    }
+
+    /// Starts to read the series of these agents.
+    fn sample(samplers: Vec<impl fleet::Sampler + Send + 'static>) -> Self {
         let mailboxes = samplers
             .iter()
             .map(|sampler| sampler.feed().mailbox().clone());
         let mailboxes = mailboxes.collect();
         let stop = CancellationToken::new();
         let stopping = stop.clone();
-        Ok(Self {
+        Self {
             mailboxes,
             sampling: std::thread::spawn(move || fleet::sample(samplers, &stopping)),
             stop,
-        })
+        }
     }
 
     /// Connects all agents to the coordinator.

@@ -158,3 +158,21 @@ pub(crate) fn scaled_object(
         "status": status,
     })
 }
+
+/// Returns the VerticalPodAutoscaler of a target. Its maximum is what the pods request, so that none has to be resized.
+pub(crate) fn vpa(target: usize, status: &Value, version: u64) -> Value {
+    let name = target_name(target);
+    json!({
+        "apiVersion": "autoscaling.k8s.io/v1", "kind": "VerticalPodAutoscaler",
+        "metadata": {"name": name, "namespace": namespace(target), "uid": format!("vpa-{name}"), "generation": 1,
+                     "resourceVersion": version.to_string(), "creationTimestamp": CREATED},
+        "spec": {
+            "targetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
+            "updatePolicy": {"updateMode": "InPlaceOrRecreate"},
+            // Otherwise Neap would first wait for the real recommender.
+            "recommenders": [{"name": "neap"}],
+            "resourcePolicy": {"containerPolicies": [{"containerName": "*", "maxAllowed": {"cpu": "100m", "memory": "128Mi"}}]},
+        },
+        "status": status,
+    })
+}
