@@ -134,7 +134,7 @@ const tests = {
 
   async "requests are listed beside their targets, and drawn on the usage"(page) {
     await page.click("nav a[href*=sizes]");
-    await shows(page, row("Deployment/shop/orders/main"), /100m → 25m.*saved.*64Mi → 250Mi.*missing.*only/);
+    await shows(page, row("Deployment/shop/orders/main"), /100m → 25m.*to save.*64Mi → 250Mi.*missing.*only/);
     await audit(page, "sizes");
     await page.fill("#search", "ord");
     await soon(async () => assert.equal(await page.locator("#list tbody tr").count(), 1));

@@ -57,7 +57,7 @@ pub fn recommended(resource: Resource, of: ResourceSize) -> [Option<String>; 3] 
 
 /// Says what would be saved or is missing. Pods of different sizes can cause both.
 pub fn balance(resource: Resource, balance: Balance) -> Option<String> {
-    let parts = [(balance.saved, "saved"), (balance.missing, "missing")].into_iter();
+    let parts = [(balance.saved, "to save"), (balance.missing, "missing")].into_iter();
     parts
         .filter(|(value, _)| *value > 0)
         .map(|(value, word)| format!("{} {word}", amount(resource, value)))
@@ -83,13 +83,13 @@ pub fn data(container: &ContainerSize) -> String {
     parts.join(", ")
 }
 
-/// Returns a sentence if a container has too little data.
+/// Returns a sentence if a target rests on too little data.
 pub fn caution(status: &SizeStatus, workloads: &[WorkloadSize]) -> Option<String> {
     let mut containers = workloads.iter().flat_map(|workload| &workload.containers);
-    containers.any(|one| !one.enough_data).then(|| {
+    containers.any(|one| one.data.samples > 0 && !one.enough_data).then(|| {
         let needed = span(status.min_history_seconds);
         format!(
-            "With less than {needed} of data, a target may be too low, and Neap shrinks nothing."
+            "Neap shrinks no container with less than {needed} of data: its target may be too low."
         )
     })
 }
@@ -159,7 +159,7 @@ pub fn facts(workload: &WorkloadSize) -> Vec<(&'static str, String)> {
         let (name, base) = (resource.name(), base.unwrap_or_default());
         facts.push((
             "Utilization",
-            format!("the target is {percent}% of the {which} {name} request{base}; {effect}"),
+            format!("the replicas aim at {percent}% of the {which} {name} request{base}; {effect}"),
         ));
     }
     facts.extend(

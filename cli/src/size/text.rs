@@ -61,7 +61,7 @@ pub(super) fn list(
         let title = size::title(resource);
         writeln!(
             out,
-            "{title}: {requested} requested, {saved} would be saved, {missing} missing"
+            "{title}: {requested} requested, {saved} to save, {missing} missing"
         )?;
     }
     if let Some(caution) = size::caution(&sizes.status, &sizes.workloads) {

@@ -40,12 +40,12 @@ fn requests_are_listed_beside_their_targets() {
     assert_eq!(
         stdout(&output),
         "\
-NAME             CONTAINER   PODS   CPU            ALL PODS     MEMORY            ALL PODS        DATA
-deployment/web   app         2      500m -> 200m   600m saved   <none> -> 250Mi   500Mi missing   only 2h, 1 OOM kill
+NAME             CONTAINER   PODS   CPU            ALL PODS       MEMORY            ALL PODS        DATA
+deployment/web   app         2      500m -> 200m   600m to save   <none> -> 250Mi   500Mi missing   only 2h, 1 OOM kill
 
-CPU: 1000m requested, 600m would be saved, 0 missing
-Memory: 0 requested, 0 would be saved, 500Mi missing
-With less than 1d of data, a target may be too low, and Neap shrinks nothing.
+CPU: 1000m requested, 600m to save, 0 missing
+Memory: 0 requested, 0 to save, 500Mi missing
+Neap shrinks no container with less than 1d of data: its target may be too low.
 "
     );
     assert!(
@@ -75,7 +75,7 @@ fn one_workload_is_shown_with_its_bounds() {
         let text = stdout(&coordinator.neap(&["size", name]));
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(
-            words.contains("app cpu 500m (was 800m) <none> 150m 200m 2600m 600m saved"),
+            words.contains("app cpu 500m (was 800m) <none> 150m 200m 2600m 600m to save"),
             "{text}"
         );
         assert!(words.contains("250Mi 250Mi <unknown>"), "{text}");
@@ -128,7 +128,7 @@ deployment/web:
   VPA:           size, mode InPlace
   Verdict:       NotSettled: it scales out (may change in 1m30s)
   Resized:       1 of 2 pods
-  Utilization:   the target is 50% of the original cpu request (800m); a resize does not change the replicas
+  Utilization:   the replicas aim at 50% of the original cpu request (800m); a resize does not change the replicas
 "
     );
     assert_eq!([size_section(404), size_section(503)], [None, None]);

@@ -12,7 +12,7 @@ use crate::location::{Filter, Location, Workload};
 use crate::page::Page;
 use crate::views::controls::Controls;
 use crate::views::parts;
-use crate::views::text::{self, or_dash, percent};
+use crate::views::text::{self, percent};
 
 pub(in crate::views) fn view(
     page: &Page<'_>,
@@ -47,7 +47,7 @@ pub(in crate::views) fn view(
             } @else {
                 (parts::table("Sizes", head, html! { @for workload in &sizes.workloads { (rows(page, workload)) } }))
                 p.note {
-                    "A bar is a request, and its mark the target. What is saved or missing counts all pods. "
+                    "A bar is a request, and its mark the target. The amount below it is for all pods. "
                     (size::caution(&sizes.status, &sizes.workloads).unwrap_or_default())
                 }
             }
@@ -74,7 +74,7 @@ fn rows(page: &Page<'_>, workload: &WorkloadSize) -> Markup {
                 }
                 td { (container.name) }
                 @for resource in Resource::ALL { (comparison(resource, container.resources[resource])) }
-                td.muted { (size::data(container)) }
+                td.muted data-label="Data" { (size::data(container)) }
             }
         }
     }
@@ -84,12 +84,14 @@ fn comparison(resource: Resource, of: ResourceSize) -> Markup {
     let target = of
         .recommendation
         .map(|recommendation| recommendation.target);
-    let text = |value: Option<u64>| or_dash(value.map(|value| amount(resource, value)));
+    let text = |value: Option<u64>, absent: &str| {
+        value.map_or_else(|| absent.to_owned(), |value| amount(resource, value))
+    };
     let largest = of.request.max(target).unwrap_or(0).max(1);
     let share = |value: u64| percent(value as f64 / largest as f64 * 100.0);
     html! {
         td.comparison data-label=(size::title(resource)) {
-            (text(of.request)) " → " b { (text(target)) }
+            (text(of.request, "none")) " → " b { (text(target, "unknown")) }
             @if let Some(target) = target {
                 svg aria-hidden="true" {
                     rect width=(share(of.request.unwrap_or(0))) height="100%" rx="2" {}

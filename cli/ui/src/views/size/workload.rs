@@ -60,7 +60,7 @@ fn section(container: &ContainerSize, resource: Resource) -> Markup {
                     dt { "Bounds" }
                     dd { @if let Some(lower) = lower { (lower) @if let Some(upper) = upper { " to " (upper) } @else { " or more" } } @else { "–" } }
                 }
-                div.ceiling { dt { "Limit" } dd { (text(of.limit)) } }
+                @if of.limit.is_some() { div.ceiling { dt { "Limit" } dd { (text(of.limit)) } } }
             }
             @if let Some(chart) = container.usage.as_ref().and_then(|history| usage::chart(&history.timeline, resource, of)) {
                 (chart)
