@@ -1,1 +1,26 @@
-//! Recommendations.
+//! Keeps the history of every workload's containers, from which their sizes are recommended.
+//!
+//! The leader samples the agents' signals. The histories are too large for the Raft log, and losing their last minutes
+//! does little harm. So followers copy them now and then, and each replica saves them to its own disk.
+
+mod copy;
+mod describe;
+mod file;
+mod format;
+mod http;
+mod import;
+mod metrics;
+mod prometheus;
+mod recommender;
+mod record;
+mod sampler;
+mod settings;
+mod table;
+mod workload;
+
+pub use file::write_file;
+pub use http::router;
+pub use prometheus::{ImportError, Prometheus, PrometheusConfig};
+pub use recommender::Recommender;
+pub use settings::SizeSettings;
+pub use workload::WorkloadKey;

@@ -6,10 +6,12 @@
 mod agent_server;
 mod drivers;
 mod event_sources;
+mod histories;
 pub mod http_server;
 mod service;
 
 pub use agent_server::{INTERCEPTORS, follow_routes, serve_agents};
 pub use drivers::trigger_context;
 pub use event_sources::{EventSourceFlags, EventSourceSettings};
+pub use neap_recommender::SizeSettings;
 pub use service::{Ports, Service, ServiceConfig, ServiceError};

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use futures::future::BoxFuture;
 use neap_cluster::{
     ClusterCache, ConfigReader, DeletionCostWriter, ObjectSource, Scaler, StatusWriter, UsageReader,
@@ -16,6 +17,7 @@ use neap_consensus::{
 };
 use neap_decider::{Decider, DeciderParts, DeciderSettings, DecisionTable, LogOpenTime};
 use neap_poller::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReader};
+use neap_recommender::Recommender;
 use neap_reporting::metrics::{ClusterCollector, HpaCollector, Metrics, RaftCollector};
 use neap_reporting::{
     Catalog, DecisionLog, History, HistoryStore, HttpAccess, HttpState, ReportReplica,
@@ -68,7 +70,7 @@ pub struct ServiceConfig {
     pub event_sources: EventSourceSettings,
     /// Namespace of the Secrets and ConfigMaps of ClusterTriggerAuthentications.
     pub cluster_object_namespace: Arc<str>,
-    /// Directory of the history of replica changes. Without it, the history is kept in memory only.
+    /// Directory of the histories of replica changes and sizes. Without it, they are kept in memory only.
     pub history: Option<PathBuf>,
 }
 
@@ -128,6 +130,8 @@ pub struct Service {
     pub triggers: TriggerContext,
     /// Cancelled when the service stops.
     pub stop: CancellationToken,
+    pub(crate) recommender: Option<Arc<Recommender>>,
+    pub(crate) history_folder: Option<PathBuf>,
     history: Arc<History>,
     tasks: Tasks,
     before_stop: Option<BoxFuture<'static, ()>>,
@@ -193,7 +197,7 @@ impl Service {
         );
         let history = Arc::new(History::default());
         metrics.add_collector(Box::new(history.clone()));
-        let history_store = HistoryStore::open(config.history, &history).await;
+        let history_store = HistoryStore::open(config.history.clone(), &history).await;
         let decision_log = Arc::new(DecisionLog::new(clock.clone(), history.clone()));
         let network = Network::new(config.event_sources.network);
         metrics.add_collector(Box::new(NetworkMetrics));
@@ -290,6 +294,8 @@ impl Service {
             http: http_state,
             auth: auth.clone(),
             triggers,
+            recommender: None,
+            history_folder: config.history,
             history: history.clone(),
             tasks: Tasks::default(),
             before_stop: None,
@@ -372,6 +378,13 @@ impl Service {
         self.before_stop = Some(Box::pin(run));
     }
 
+    /// Returns the routes of the HTTP port.
+    pub fn router(&self, access: HttpAccess) -> Router {
+        let sizes = neap_recommender::router(self.recommender.clone(), access.clone());
+        let state = self.http.clone();
+        router(HttpState { access, ..state }).merge(sizes)
+    }
+
     /// Serves HTTP on `address` and returns the bound address, which differs if the port is 0.
     ///
     /// # Errors
@@ -384,8 +397,7 @@ impl Service {
         let listen_error = |source| ServiceError::Listen { address, source };
         let listener = TcpListener::bind(address).await.map_err(listen_error)?;
         let bound = listener.local_addr().map_err(listen_error)?;
-        let state = self.http.clone();
-        let routes = router(HttpState { access, ..state });
+        let routes = self.router(access);
         self.spawn(
             "HTTP server",
             http_server::serve(listener, routes, self.stop.clone()),

@@ -53,7 +53,12 @@ fn api_server(maker: &TokenMaker, viewer: String) -> (ApiServer, kube::Client) {
 async fn get(state: &HttpState, path: &str, token: &str) -> (u16, String) {
     let request = Request::get(path).header("X-Neap-Token", token);
     let request = request.body(axum::body::Body::empty()).unwrap();
-    let answer = router(state.clone()).oneshot(request).await.unwrap();
+    let sizes = neap_recommender::router(None, state.access.clone());
+    let answer = router(state.clone())
+        .merge(sizes)
+        .oneshot(request)
+        .await
+        .unwrap();
     let code = answer.status().as_u16();
     let body = axum::body::to_bytes(answer.into_body(), 1 << 20).await;
     (code, String::from_utf8(body.unwrap().into()).unwrap())
@@ -115,6 +120,21 @@ async fn workloads_are_shown_only_to_users_who_may_read_them() {
         let allowed = [&one, &list, &page, &row, &policies].contains(&&path.to_owned());
         let expected = if allowed { 200 } else { 403 };
         assert_eq!(get(&state, path, &ann).await.0, expected, "{path}");
+    }
+    for (path, code) in [
+        ("sizes", 403),
+        ("sizes?namespace=foreign", 403),
+        ("sizes/foreign/Deployment/web", 403),
+        ("size-histories?namespace=", 403),
+        ("sizes?namespace=ns", 404),
+        ("sizes/ns/Deployment/web", 404),
+        ("size-histories?namespace=ns", 404),
+    ] {
+        let path = format!("/api/v1/{path}");
+        assert_eq!(get(&state, &path, &forged).await.0, 401, "{path}");
+        let (status, body) = get(&state, &path, &ann).await;
+        assert_eq!(status, code, "{path}");
+        assert_eq!(body.contains("size.enabled"), code == 404, "{body}");
     }
     let search = format!("{page}&search=web");
     assert!(get(&state, &search, &viewer).await.1.contains("foreign"));

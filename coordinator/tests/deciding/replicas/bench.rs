@@ -10,12 +10,13 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use neap_api::ScaledObject;
-use neap_cluster::ClusterCache;
+use neap_cluster::{ClusterCache, PodInfo};
 use neap_consensus::{Consensus, HandOverError, LeaderView};
 use neap_decider::DeciderSettings;
 use neap_poller::PollLimits;
+use neap_recommender::{Recommender, SizeSettings};
 use neap_reporting::metrics::Metrics;
-use neap_reporting::{HistoryCopier, HttpState, router};
+use neap_reporting::{HistoryCopier, HttpAccess, HttpState};
 use neap_service::{Ports, Service, ServiceConfig};
 use neap_signals::{SignalLimits, SignalSet, SignalStore};
 use neap_units::NodeId;
@@ -40,6 +41,7 @@ struct Replica {
     consensus: Consensus,
     leader_view: watch::Receiver<LeaderView>,
     status_writer: Arc<FakeStatusWriter>,
+    recommender: Option<Arc<Recommender>>,
     http: Router,
     http_state: HttpState,
     http_server: tokio::task::JoinHandle<std::io::Result<()>>,
@@ -54,6 +56,8 @@ pub(crate) struct Bench {
     pub(crate) status_write_panics: Arc<AtomicBool>,
     /// While this is true, a replica that is to stop waits before it does, as a receiver.
     pub(crate) holds_stops: watch::Sender<bool>,
+    /// If set, replicas recommend sizes, and copy all histories.
+    pub(crate) sizes: Option<Box<dyn Fn() -> SizeSettings + Send + Sync>>,
     replicas: Vec<Option<Replica>>,
     configs: Vec<neap_consensus::Config>,
     data: tempfile::TempDir,
@@ -94,6 +98,7 @@ impl Bench {
             scaler,
             status_write_panics: Arc::default(),
             holds_stops: watch::Sender::new(false),
+            sizes: None,
             replicas: (0..3).map(|_| None).collect(),
             configs: peers::configs(data.path(), 3),
             data,
@@ -111,12 +116,24 @@ impl Bench {
         &self.configs[index].data_dir
     }
 
+    pub(crate) fn store(&self, index: usize) -> &Arc<SignalStore> {
+        &self.replica(index).store
+    }
+
+    pub(crate) fn recommender(&self, index: usize) -> &Recommender {
+        self.replica(index).recommender.as_ref().unwrap()
+    }
+
     /// Replicas copy the history only if a test starts this.
-    pub(crate) fn history_copier(&self, index: usize) -> HistoryCopier {
+    pub(crate) fn history_copier(&self, index: usize) -> Arc<HistoryCopier> {
+        Arc::new(self.copier(self.replica(index).http_state.clone()))
+    }
+
+    fn copier(&self, state: HttpState) -> HistoryCopier {
         let token_file = self.data.path().join("token");
         std::fs::write(&token_file, "everyone is admitted").unwrap();
         HistoryCopier {
-            state: self.replica(index).http_state.clone(),
+            state,
             http_address: Box::new(|peers| http_address(peers.parse().unwrap()).to_string()),
             token_file,
         }
@@ -134,6 +151,10 @@ impl Bench {
             all.then_some(())
         })
         .await
+    }
+
+    pub(crate) fn running(&self) -> Vec<usize> {
+        self.running_replicas().map(|(index, _)| index).collect()
     }
 
     fn running_replicas(&self) -> impl Iterator<Item = (usize, &Replica)> {
@@ -270,8 +291,12 @@ impl Bench {
     }
 
     pub(crate) fn pod(&self, name: &str, n: i32) {
+        self.apply_pod(pod(name, n));
+    }
+
+    pub(crate) fn apply_pod(&self, pod: PodInfo) {
         for (_, replica) in self.running_replicas() {
-            replica.cache.apply_pod(Arc::new(pod(name, n)));
+            replica.cache.apply_pod(Arc::new(pod.clone()));
         }
     }
 
@@ -337,12 +362,17 @@ impl Bench {
 
     /// Returns the status code and the text that a replica serves at `path`.
     pub(crate) async fn text(&self, index: usize, path: &str) -> (u16, String) {
+        let (code, bytes) = self.bytes(index, path).await;
+        (code, String::from_utf8(bytes).unwrap())
+    }
+
+    pub(crate) async fn bytes(&self, index: usize, path: &str) -> (u16, Vec<u8>) {
         let request = Request::get(path).body(Body::empty()).unwrap();
         let answer = self.replica(index).http.clone().oneshot(request).await;
         let answer = answer.unwrap();
         let code = answer.status().as_u16();
         let body = axum::body::to_bytes(answer.into_body(), 1 << 20).await;
-        (code, String::from_utf8(body.unwrap().to_vec()).unwrap())
+        (code, body.unwrap().to_vec())
     }
 }
 
@@ -383,13 +413,21 @@ impl Replica {
             drop(holds_stops.subscribe().wait_for(|holds| !holds).await);
         });
         let http_state = service.http.clone();
+        let recommender = bench.sizes.as_ref().map(|settings| {
+            let recommender = service.recommend(settings());
+            service.copy_history(bench.copier(http_state.clone()));
+            recommender
+        });
         let (store, metrics, consensus) = (
             service.store.clone(),
             service.metrics.clone(),
             service.consensus.clone(),
         );
         let leader_view = service.leader_view.clone();
-        let (http, stop) = (router(service.http.clone()), CancellationToken::new());
+        let (http, stop) = (
+            service.router(HttpAccess::new(None)),
+            CancellationToken::new(),
+        );
         let listener = tokio::net::TcpListener::bind(address).await.unwrap();
         let http_server = tokio::spawn(axum::serve(listener, http.clone()).into_future());
         let shutdown = stop.clone();
@@ -401,6 +439,7 @@ impl Replica {
             consensus,
             leader_view,
             status_writer,
+            recommender,
             http,
             http_state,
             http_server,

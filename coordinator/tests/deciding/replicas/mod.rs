@@ -6,6 +6,7 @@ mod history;
 mod overview;
 mod peers;
 mod raft_metrics;
+mod sizes;
 mod status_writes;
 mod values;
 

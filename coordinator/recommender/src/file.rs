@@ -1,0 +1,152 @@
+//! Keeps the histories in a file on this replica's disk. While that fails, they are in memory only.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use neap_reporting::set_aside;
+use neap_size::ContainerHistory;
+use tokio_util::sync::CancellationToken;
+
+use crate::format::{self, ReadError};
+use crate::record::{ContainerRecord, Disjoint, Record};
+use crate::{Recommender, WorkloadKey};
+
+const FILE_NAME: &str = "sizes";
+
+impl Recommender {
+    /// Loads the file in `folder`. Then saves changes until `stop` is cancelled, and once more after that.
+    pub async fn keep_on_disk(self: Arc<Self>, folder: Option<PathBuf>, stop: CancellationToken) {
+        let Some(folder) = folder else {
+            self.has_read_disk.send_replace(true);
+            return stop.cancelled().await;
+        };
+        let (mut saved, mut has_failed) = (None, false);
+        loop {
+            let (is_last, path) = (stop.is_cancelled(), folder.clone());
+            let syncing = self.on_own_thread(move |this| this.sync(&path, saved));
+            match syncing.await.flatten() {
+                Ok(changes) => (saved, has_failed) = (Some(changes), false),
+                Err(error) => {
+                    self.counters.failed_saves.inc();
+                    if !std::mem::replace(&mut has_failed, true) {
+                        tracing::warn!(folder = %folder.display(), %error, "cannot keep the history of sizes on disk; keeping it in memory and retrying");
+                    }
+                }
+            }
+            self.has_read_disk.send_replace(true);
+            if is_last {
+                return;
+            }
+            stop.run_until_cancelled(self.sleep(self.copy_interval()))
+                .await;
+        }
+    }
+
+    /// Takes and returns the number of the table's changes that the file has. It is `None` until the file was read,
+    /// because it must not be replaced before that.
+    fn sync(&self, folder: &Path, saved: Option<u64>) -> io::Result<u64> {
+        let Some(saved) = saved else {
+            load(folder, |key, record| {
+                self.adopt(&key, record, Disjoint::Merge)
+            })?;
+            return Ok(0);
+        };
+        let changes = self.table.lock().counts().changes;
+        if changes != saved {
+            save(folder, self.records_after(WorkloadKey::default()))?;
+        }
+        Ok(changes)
+    }
+}
+
+/// Writes the file from which a coordinator with this folder for its history starts, such as in a load test.
+///
+/// # Errors
+/// Those of the file system.
+pub fn write_file(
+    folder: &Path,
+    workloads: impl IntoIterator<Item = (WorkloadKey, Vec<(Arc<str>, ContainerHistory)>)>,
+) -> io::Result<()> {
+    let container = |(name, history)| ContainerRecord {
+        name,
+        history: Arc::new(history),
+        ..ContainerRecord::default()
+    };
+    let records = workloads.into_iter().map(|(key, containers)| {
+        let record = Record {
+            containers: containers.into_iter().map(container).collect(),
+            ..Record::default()
+        };
+        (key, record)
+    });
+    save(folder, records)
+}
+
+fn load(folder: &Path, each: impl FnMut(WorkloadKey, Record)) -> io::Result<()> {
+    let path = folder.join(FILE_NAME);
+    let file = match File::open(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        opened => opened?,
+    };
+    match format::read(BufReader::new(file), each) {
+        Ok(()) => Ok(()),
+        Err(ReadError::Io(error)) => Err(error),
+        Err(error @ ReadError::OtherVersion(version)) => {
+            set_aside(&path, &format!("version{version}"), &error)
+        }
+        Err(error @ ReadError::Damaged) => set_aside(&path, "damaged", &error),
+    }
+}
+
+/// A crash leaves either the old file or the new one.
+fn save(folder: &Path, records: impl Iterator<Item = (WorkloadKey, Record)>) -> io::Result<()> {
+    let path = folder.join(FILE_NAME);
+    let new = path.with_extension("new");
+    fs::create_dir_all(folder)?;
+    let file = File::create(&new)?;
+    let written = format::write(&mut BufWriter::new(&file), records, usize::MAX);
+    let saved = written
+        .and_then(|()| file.sync_all())
+        .and_then(|()| fs::rename(&new, path));
+    if saved.is_err() {
+        // The Raft log needs the space.
+        let _ = fs::remove_file(new);
+    }
+    saved
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::tests::record;
+
+    #[test]
+    fn a_file_that_cannot_be_understood_is_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        for (content, kept) in [
+            ("NEAPSIZE\x02later", "sizes.version2"),
+            ("other", "sizes.damaged"),
+        ] {
+            fs::write(folder.path().join(FILE_NAME), content).unwrap();
+            load(folder.path(), |key, _| panic!("{key:?}")).unwrap();
+            assert_eq!(
+                fs::read_to_string(folder.path().join(kept)).unwrap(),
+                content
+            );
+        }
+    }
+
+    #[test]
+    fn a_failed_save_leaves_the_last_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let saved = [(WorkloadKey::new("shop", "Deployment", "web"), record(0..3))];
+        save(folder.path(), saved.iter().cloned()).unwrap();
+        fs::create_dir(folder.path().join("sizes.new")).unwrap();
+        save(folder.path(), std::iter::empty()).unwrap_err();
+        let mut loaded = Vec::new();
+        load(folder.path(), |key, record| loaded.push((key, record))).unwrap();
+        assert_eq!(loaded, saved);
+    }
+}

@@ -1,0 +1,190 @@
+//! The format of the file, and of the pages that replicas copy.
+//!
+//! `NEAPSIZE` and a byte with the version are followed by one frame for each workload: the length and the CRC-32 of a
+//! [`Row`], both little-endian, and the row in postcard. So a damaged row costs only its workload.
+
+use std::borrow::Cow;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_size::ContainerHistory;
+use serde::{Deserialize, Serialize};
+
+use crate::WorkloadKey;
+use crate::record::{ContainerRecord, Record};
+
+const MAGIC: &[u8] = b"NEAPSIZE";
+const VERSION: u8 = 1;
+/// More than the largest record needs.
+pub(crate) const MAX_ROW_BYTES: usize = 16 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Row<'a> {
+    namespace: &'a str,
+    kind: &'a str,
+    name: &'a str,
+    is_imported: bool,
+    /// The name, the seconds since the last sample, and the history.
+    #[serde(borrow)]
+    containers: Vec<(&'a str, u32, Cow<'a, ContainerHistory>)>,
+}
+
+/// Why not everything was read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("the history of sizes has version {0}; this coordinator reads version {VERSION}")]
+    OtherVersion(u8),
+    #[error("the history of sizes is damaged; the workloads that are intact were read")]
+    Damaged,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// Writes `records`, up to the one with which the output reaches `enough_bytes`.
+pub(crate) fn write(
+    output: &mut impl Write,
+    records: impl Iterator<Item = (WorkloadKey, Record)>,
+    enough_bytes: usize,
+) -> io::Result<()> {
+    output.write_all(MAGIC)?;
+    output.write_all(&[VERSION])?;
+    let mut written = 0;
+    for (key, record) in records {
+        let row = encode(&key, &record).map_err(io::Error::other)?;
+        let length = u32::try_from(row.len()).map_err(io::Error::other)?;
+        output.write_all(&length.to_le_bytes())?;
+        output.write_all(&crc32fast::hash(&row).to_le_bytes())?;
+        output.write_all(&row)?;
+        written += row.len();
+        if written >= enough_bytes {
+            break;
+        }
+    }
+    output.flush()
+}
+
+/// Calls `each` with the records that are intact, also if it fails.
+pub(crate) fn read(
+    mut input: impl Read,
+    mut each: impl FnMut(WorkloadKey, Record),
+) -> Result<(), ReadError> {
+    let mut next = |length: usize| {
+        let mut bytes = Vec::with_capacity(length);
+        (&mut input)
+            .take(length as u64)
+            .read_to_end(&mut bytes)
+            .map(|_| bytes)
+    };
+    match next(MAGIC.len() + 1)?.strip_prefix(MAGIC) {
+        Some(&[VERSION]) => {}
+        Some(&[other]) => return Err(ReadError::OtherVersion(other)),
+        _ => return Err(ReadError::Damaged),
+    }
+    let mut result = Ok(());
+    loop {
+        let (length, checksum) = match next(8)?.as_chunks() {
+            ([], []) => return result,
+            (&[length, checksum], []) => (
+                u32::from_le_bytes(length) as usize,
+                u32::from_le_bytes(checksum),
+            ),
+            _ => return Err(ReadError::Damaged),
+        };
+        if length > MAX_ROW_BYTES {
+            return Err(ReadError::Damaged);
+        }
+        let row = next(length)?;
+        if row.len() == length
+            && crc32fast::hash(&row) == checksum
+            && let Ok((key, record)) = decode(&row)
+        {
+            each(key, record);
+        } else {
+            result = Err(ReadError::Damaged);
+        }
+    }
+}
+
+fn encode(key: &WorkloadKey, record: &Record) -> postcard::Result<Vec<u8>> {
+    let containers = record.containers.iter().map(|container| {
+        let idle = u32::try_from(container.idle.as_secs()).unwrap_or(u32::MAX);
+        (&*container.name, idle, Cow::Borrowed(&*container.history))
+    });
+    postcard::to_stdvec(&Row {
+        namespace: &key.namespace,
+        kind: &key.kind,
+        name: &key.name,
+        is_imported: record.is_imported,
+        containers: containers.collect(),
+    })
+}
+
+fn decode(bytes: &[u8]) -> postcard::Result<(WorkloadKey, Record)> {
+    let row: Row<'_> = postcard::from_bytes(bytes)?;
+    let containers = row.containers.into_iter();
+    let containers = containers.map(|(name, idle, history)| ContainerRecord {
+        name: name.into(),
+        history: Arc::new(history.into_owned()),
+        idle: Duration::from_secs(idle.into()),
+        held_memory: None,
+    });
+    let record = Record {
+        containers: containers.collect(),
+        is_imported: row.is_imported,
+        import_problem: None,
+    };
+    Ok((WorkloadKey::new(row.namespace, row.kind, row.name), record))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Never write it again: if it cannot be read, the format has changed.
+    const VERSION_1: &[u8] = include_bytes!("../golden/sizes-1");
+
+    fn read_all(bytes: &[u8]) -> (Vec<(WorkloadKey, Record)>, Result<(), ReadError>) {
+        let mut records = Vec::new();
+        let result = read(bytes, |key, record| records.push((key, record)));
+        (records, result)
+    }
+
+    #[test]
+    fn version_1_keeps_its_meaning_and_is_written_the_same() {
+        let (records, result) = read_all(VERSION_1);
+        result.unwrap();
+        let (key, db) = &records[0];
+        assert_eq!(*key, WorkloadKey::new("shop", "StatefulSet", "db"));
+        let app = db.container("app").unwrap();
+        let data = app.history.evidence();
+        assert!(db.is_imported && app.idle == Duration::from_mins(2));
+        assert_eq!(
+            (data.samples, data.oom_kills, data.imported_seconds),
+            (20, 1, 600)
+        );
+        let web = records[1].1.containers[0]
+            .history
+            .recommend(Default::default());
+        assert_eq!(web.cpu.unwrap().target, 587);
+        assert_eq!(web.memory.unwrap().target, 1_238_659_775);
+        let mut written = Vec::new();
+        write(&mut written, records.into_iter(), usize::MAX).unwrap();
+        assert_eq!(written, VERSION_1);
+    }
+
+    #[test]
+    fn damage_is_noticed_and_invents_nothing() {
+        let (intact, _) = read_all(VERSION_1);
+        for index in 0..VERSION_1.len() {
+            let mut bytes = VERSION_1.to_vec();
+            bytes[index] ^= 0x40;
+            let (records, result) = read_all(&bytes);
+            assert!(result.is_err(), "{index}");
+            assert!(records.iter().all(|record| intact.contains(record)));
+            // Behind the length of the first row, one of the two survives.
+            assert!(index < MAGIC.len() + 5 || records.len() == 1, "{index}");
+            assert!(intact.starts_with(&read_all(&VERSION_1[..index]).0));
+        }
+    }
+}

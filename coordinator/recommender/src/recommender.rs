@@ -1,0 +1,227 @@
+//! What the tasks and the HTTP API share.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{fmt, io};
+
+use neap_consensus::Leadership;
+use neap_reporting::{HistoryCopier, HttpState};
+use neap_size::ContainerHistory;
+use neap_size::answers::VpaVerdict;
+use neap_units::Timestamp;
+use neap_units::clock::BootTime;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::describe::Listing;
+use crate::metrics::{Counters, SizeCollector};
+use crate::record::{Disjoint, Record};
+use crate::table::{MAX_BYTES, Table};
+use crate::{SizeSettings, WorkloadKey};
+
+const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+/// Saves and copies are this much further apart for each history, so that their share of the CPU stays the same.
+const COPY_PAUSE_PER_CONTAINER: Duration = Duration::from_millis(40);
+/// The most that a failover loses.
+const MAX_COPY_INTERVAL: Duration = Duration::from_mins(15);
+/// A disk or a leader that does not answer delays a start by no more than this.
+const MAX_WAIT_FOR_COPY: Duration = Duration::from_secs(15);
+
+/// The histories of all workloads on this replica.
+pub struct Recommender {
+    settings: SizeSettings,
+    pub(crate) state: HttpState,
+    pub(crate) table: Arc<Mutex<Table>>,
+    pub(crate) counters: Counters,
+    /// Each with the time at which it was set.
+    pub(crate) verdicts: Mutex<HashMap<WorkloadKey, (VpaVerdict, BootTime)>>,
+    pub(crate) real_vpa: Mutex<Option<String>>,
+    pub(crate) listing: Mutex<Option<Arc<Listing>>>,
+    pub(crate) peers: OnceLock<Arc<HistoryCopier>>,
+    /// Also true if reading has failed.
+    pub(crate) has_read_disk: watch::Sender<bool>,
+    /// Also true without other replicas.
+    pub(crate) has_copied: watch::Sender<bool>,
+}
+
+impl fmt::Debug for Recommender {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Recommender")
+    }
+}
+
+impl Recommender {
+    /// Creates an empty one. Its tasks are [`run`](Self::run), [`keep_on_disk`](Self::keep_on_disk) and
+    /// [`copy`](Self::copy).
+    pub fn new(settings: SizeSettings, state: HttpState) -> Arc<Self> {
+        let table = Arc::new(Mutex::new(Table::new(MAX_BYTES)));
+        let counters = Counters::default();
+        let collector = SizeCollector(table.clone(), counters.clone());
+        state.metrics.add_collector(Box::new(collector));
+        Arc::new(Self {
+            settings,
+            state,
+            table,
+            counters,
+            verdicts: Mutex::default(),
+            real_vpa: Mutex::default(),
+            listing: Mutex::default(),
+            peers: OnceLock::new(),
+            has_read_disk: watch::Sender::new(false),
+            has_copied: watch::Sender::new(true),
+        })
+    }
+
+    /// Expires histories. While this replica leads, it also samples and imports. It never ends.
+    pub async fn run(self: Arc<Self>) {
+        let this = &self;
+        let leading = self.for_each_leadership(|leadership| async move {
+            if leadership.is_self {
+                // A history that goes on is more exact than one that is merged or imported.
+                this.wait_for_copy().await;
+                tokio::join!(
+                    this.sample(),
+                    this.follow_oom_kills(),
+                    Box::pin(this.import())
+                );
+            }
+        });
+        tokio::join!(leading, self.sweep());
+    }
+
+    /// Returns the operator's settings.
+    pub fn settings(&self) -> &SizeSettings {
+        &self.settings
+    }
+
+    /// Returns the histories of these workloads, merged by the name of the container. Former containers are among them.
+    pub fn histories(
+        &self,
+        workloads: &[WorkloadKey],
+    ) -> BTreeMap<Arc<str>, Arc<ContainerHistory>> {
+        let mut histories = BTreeMap::<_, Arc<ContainerHistory>>::new();
+        for container in workloads.iter().flat_map(|key| self.record(key).containers) {
+            histories
+                .entry(container.name)
+                .and_modify(|sum| Arc::make_mut(sum).merge(&container.history))
+                .or_insert(container.history);
+        }
+        histories
+    }
+
+    /// Sets what answers say about the VerticalPodAutoscaler of a workload. The caller removes it again.
+    pub fn set_verdict(&self, workload: &WorkloadKey, verdict: Option<VpaVerdict>) {
+        let mut verdicts = self.verdicts.lock();
+        match verdict {
+            Some(verdict) => {
+                verdicts.insert(workload.clone(), (verdict, self.state.clock.boottime()))
+            }
+            None => verdicts.remove(workload),
+        };
+    }
+
+    /// Removes all verdicts.
+    pub fn clear_verdicts(&self) {
+        *self.verdicts.lock() = HashMap::new();
+    }
+
+    /// Sets the sentence with which answers say that the real VPA runs.
+    pub fn set_real_vpa(&self, sentence: Option<String>) {
+        *self.real_vpa.lock() = sentence;
+    }
+
+    /// Waits until this replica has read its disk and made its first copy, but for at most 15 s.
+    pub async fn wait_for_copy(&self) {
+        let waiting = async {
+            for is_done in [&self.has_read_disk, &self.has_copied] {
+                drop(is_done.subscribe().wait_for(|is_done| *is_done).await);
+            }
+        };
+        tokio::select! {
+            () = waiting => {}
+            () = self.sleep(MAX_WAIT_FOR_COPY) => {}
+        }
+    }
+
+    async fn sweep(self: &Arc<Self>) {
+        loop {
+            self.sleep(SWEEP_INTERVAL).await;
+            let _ = self
+                .on_own_thread(|this| this.table.lock().sweep(SWEEP_INTERVAL))
+                .await;
+        }
+    }
+
+    /// Returns an empty record for an unknown workload.
+    pub(crate) fn record(&self, key: &WorkloadKey) -> Record {
+        self.table.lock().get(key).cloned().unwrap_or_default()
+    }
+
+    /// Returns the records in order. The table is locked for only one at a time.
+    pub(crate) fn records_after(
+        &self,
+        mut cursor: WorkloadKey,
+    ) -> impl Iterator<Item = (WorkloadKey, Record)> {
+        std::iter::from_fn(move || {
+            let table = self.table.lock();
+            let (key, record) = table.after(&cursor).next()?;
+            cursor = key.clone();
+            Some((key.clone(), record.clone()))
+        })
+    }
+
+    pub(crate) fn adopt(&self, key: &WorkloadKey, record: Record, disjoint: Disjoint) {
+        self.table
+            .lock()
+            .update(key, |own| own.adopt(record, disjoint));
+    }
+
+    /// Returns the time between two saves, and between two copies.
+    pub(crate) fn copy_interval(&self) -> Duration {
+        let containers = u32::try_from(self.table.lock().counts().containers).unwrap_or(u32::MAX);
+        (containers * COPY_PAUSE_PER_CONTAINER)
+            .min(MAX_COPY_INTERVAL)
+            .max(self.settings.interval)
+    }
+
+    /// Runs `work`, and replaces it whenever the leadership changes. It never ends.
+    pub(crate) async fn for_each_leadership<F: Future<Output = ()>>(
+        &self,
+        work: impl Fn(Leadership) -> F,
+    ) {
+        let mut view = self.state.leader_view.clone();
+        loop {
+            let leadership = view.borrow().leadership.clone();
+            let working = async {
+                work(leadership.clone()).await;
+                std::future::pending().await
+            };
+            tokio::select! {
+                () = working => {}
+                Ok(_) = view.wait_for(|view| view.leadership != leadership) => {}
+            }
+        }
+    }
+
+    /// Runs work that would keep the decider from a thread of the runtime. A panic is counted and logged.
+    pub(crate) async fn on_own_thread<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let this = self.clone();
+        let working = move || neap_tasks::isolate("recommender", || work(&this));
+        tokio::task::spawn_blocking(working)
+            .await?
+            .map_err(io::Error::other)
+    }
+
+    pub(crate) async fn sleep(&self, span: Duration) {
+        let clock = &self.state.clock;
+        clock.sleep_until(clock.boottime() + span).await;
+    }
+
+    pub(crate) fn wall(&self) -> Timestamp {
+        Timestamp::from_millis(self.state.clock.wall().as_millisecond())
+    }
+}

@@ -1,0 +1,259 @@
+//! The records of all workloads, within a budget of memory that namespaces share fairly.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_size::RETENTION;
+
+use crate::WorkloadKey;
+use crate::record::{ContainerRecord, Record};
+
+/// The budget of a coordinator.
+pub(crate) const MAX_BYTES: usize = 48 << 20;
+/// A record's part of the tree, and the headers of its allocations.
+const RECORD_BYTES: usize = 256;
+/// How long the history of a Job or a single pod is kept. There are many, and few names return.
+const ONE_OFF_RETENTION: Duration = Duration::from_hours(1);
+
+/// The records of all workloads.
+#[derive(Debug, Default)]
+pub(crate) struct Table {
+    /// Each with its bytes.
+    records: BTreeMap<WorkloadKey, (Record, usize)>,
+    namespace_bytes: HashMap<Arc<str>, usize>,
+    max_bytes: usize,
+    counts: Counts,
+}
+
+/// The size of a [`Table`], and what has happened to it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Counts {
+    pub(crate) workloads: usize,
+    pub(crate) containers: usize,
+    pub(crate) bytes: usize,
+    pub(crate) changes: u64,
+    pub(crate) evictions: u64,
+}
+
+impl Table {
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self {
+            max_bytes,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        Counts {
+            workloads: self.records.len(),
+            ..self.counts
+        }
+    }
+
+    pub(crate) fn get(&self, key: &WorkloadKey) -> Option<&Record> {
+        self.records.get(key).map(|(record, _)| record)
+    }
+
+    /// Returns the records that follow `key`, in order.
+    pub(crate) fn after(
+        &self,
+        key: &WorkloadKey,
+    ) -> impl Iterator<Item = (&WorkloadKey, &Record)> + use<'_> {
+        let records = self.records.range((Bound::Excluded(key), Bound::Unbounded));
+        records.map(|(key, (record, _))| (key, record))
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&WorkloadKey, &Record)> {
+        self.records.iter().map(|(key, (record, _))| (key, record))
+    }
+
+    /// Changes a record, which is added if it is new. Returns `None` if there is no room for that.
+    pub(crate) fn update<T>(
+        &mut self,
+        key: &WorkloadKey,
+        change: impl FnOnce(&mut Record) -> T,
+    ) -> Option<T> {
+        let equal_share = self.max_bytes / self.namespace_bytes.len().max(1);
+        let of_namespace = self
+            .namespace_bytes
+            .entry(key.namespace.clone())
+            .or_default();
+        // A small namespace may overdraw the budget. The next sweep takes that from the largest ones.
+        let overdraft = if *of_namespace < equal_share {
+            self.max_bytes / 8
+        } else {
+            0
+        };
+        let counts = &mut self.counts;
+        let (record, bytes) = if counts.bytes < self.max_bytes + overdraft {
+            self.records.entry(key.clone()).or_default()
+        } else {
+            self.records.get_mut(key)?
+        };
+        let containers = record.containers.len();
+        let result = change(record);
+        let before = std::mem::replace(bytes, bytes_of(key, record));
+        *of_namespace = *of_namespace + *bytes - before;
+        counts.bytes = counts.bytes + *bytes - before;
+        counts.containers = counts.containers + record.containers.len() - containers;
+        counts.changes += 1;
+        Some(result)
+    }
+
+    /// Removes what has expired since the last sweep, and what exceeds the budget.
+    pub(crate) fn sweep(&mut self, elapsed: Duration) {
+        let containers = self.counts.containers;
+        self.records.retain(|key, (record, bytes)| {
+            let retention = if key.is_one_off() {
+                ONE_OFF_RETENTION
+            } else {
+                RETENTION
+            };
+            let before = record.containers.len();
+            record.containers.retain_mut(|container| {
+                container.idle += elapsed;
+                container.idle < retention
+            });
+            if record.containers.len() < before {
+                *bytes = bytes_of(key, record);
+            }
+            !record.containers.is_empty()
+        });
+        self.recount();
+        // Unused records go early, so that new workloads find room.
+        self.evict(self.max_bytes / 8 * 7, Record::is_unused);
+        self.evict(self.max_bytes, |_| true);
+        self.counts.changes += u64::from(self.counts.containers != containers);
+    }
+
+    /// Removes records of the namespaces that exceed their share of `budget`, the newest first.
+    fn evict(&mut self, budget: usize, may_go: fn(&Record) -> bool) {
+        if self.counts.bytes <= budget {
+            return;
+        }
+        let share = fair_share(self.namespace_bytes.values().copied().collect(), budget);
+        let candidates = self.iter().filter(|(_, record)| may_go(record));
+        let mut candidates: Vec<_> = candidates
+            .map(|(key, record)| (record.first_sample(), key.clone()))
+            .collect();
+        candidates.sort_unstable_by_key(|(first_sample, _)| Reverse(*first_sample));
+        for (_, key) in candidates {
+            if self.counts.bytes > budget
+                && let Some(used) = self.namespace_bytes.get_mut(&key.namespace)
+                && *used > share
+                && let Some((_, bytes)) = self.records.remove(&key)
+            {
+                *used -= bytes;
+                self.counts.bytes -= bytes;
+                self.counts.evictions += 1;
+            }
+        }
+        self.recount();
+    }
+
+    fn recount(&mut self) {
+        self.namespace_bytes.clear();
+        (self.counts.bytes, self.counts.containers) = (0, 0);
+        for (key, (record, bytes)) in &self.records {
+            *self
+                .namespace_bytes
+                .entry(key.namespace.clone())
+                .or_default() += bytes;
+            self.counts.bytes += bytes;
+            self.counts.containers += record.containers.len();
+        }
+    }
+}
+
+fn bytes_of(key: &WorkloadKey, record: &Record) -> usize {
+    let of_container = |container: &ContainerRecord| {
+        size_of::<ContainerRecord>() + container.name.len() + container.history.bytes()
+    };
+    let names = key.namespace.len() + key.kind.len() + key.name.len();
+    RECORD_BYTES + names + record.containers.iter().map(of_container).sum::<usize>()
+}
+
+/// Returns the cap at which `demands` fit into `budget`.
+fn fair_share(mut demands: Vec<usize>, mut budget: usize) -> usize {
+    demands.sort_unstable();
+    for (index, &demand) in demands.iter().enumerate() {
+        let share = budget / (demands.len() - index);
+        if demand > share {
+            return share;
+        }
+        budget -= demand;
+    }
+    usize::MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::tests::record;
+
+    fn key(namespace: &str, number: i64) -> WorkloadKey {
+        WorkloadKey::new(namespace, "Deployment", &format!("w{number:03}"))
+    }
+
+    fn add(table: &mut Table, namespace: &str, number: i64) -> bool {
+        let added = table.update(&key(namespace, number), |own| {
+            *own = record(number..number + 1)
+        });
+        added.is_some()
+    }
+
+    fn full_table() -> Table {
+        let mut table = Table::new(20 * bytes_of(&key("a", 0), &record(0..1)));
+        assert_eq!(
+            (0..100)
+                .filter(|number| add(&mut table, "a", *number))
+                .count(),
+            20
+        );
+        table
+    }
+
+    #[test]
+    fn a_namespace_that_has_filled_the_table_gives_up_its_newest_records() {
+        let mut table = full_table();
+        for _ in 0..10 {
+            for namespace in ["a", "b"] {
+                for number in 0..100 {
+                    add(&mut table, namespace, number);
+                }
+            }
+            table.sweep(Duration::from_mins(1));
+            assert!(table.counts().bytes <= table.max_bytes);
+        }
+        let kept: Vec<_> = table.iter().map(|(key, _)| key.clone()).collect();
+        let oldest = |namespace| (0..10).map(move |number| key(namespace, number));
+        assert_eq!(kept, Vec::from_iter(oldest("a").chain(oldest("b"))));
+        assert_eq!(table.counts().evictions, 10);
+    }
+
+    #[test]
+    fn unused_records_make_room() {
+        let mut table = full_table();
+        table.sweep(Duration::from_mins(1));
+        assert!(!add(&mut table, "a", 50));
+        table.sweep(Duration::from_hours(1));
+        assert!(add(&mut table, "a", 50));
+    }
+
+    #[test]
+    fn a_job_expires_after_an_hour_and_a_deployment_after_eight_days() {
+        let mut table = Table::new(MAX_BYTES);
+        add(&mut table, "a", 0);
+        table.update(&WorkloadKey::new("a", "Job", "once"), |own| {
+            *own = record(0..1)
+        });
+        for (hours, workloads) in [(0, 2), (1, 1), (190, 1), (1, 0)] {
+            table.sweep(Duration::from_hours(hours));
+            assert_eq!(table.counts().workloads, workloads);
+        }
+        assert_eq!(table.counts().bytes, 0);
+    }
+}
