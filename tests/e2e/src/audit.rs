@@ -66,6 +66,10 @@ pub struct Write {
     pub at: Timestamp,
     /// Name of the subresource if there is one, otherwise of the resource: `scale`, `status`, `events`.
     pub resource: String,
+    /// Namespace of the object; empty if it has none.
+    pub namespace: String,
+    /// Whether the API server accepted the write.
+    pub accepted: bool,
     /// Name of the object.
     pub name: String,
 }
@@ -104,6 +108,8 @@ impl Audit {
                 Some(Write {
                     at: event["requestReceivedTimestamp"].as_str()?.parse().ok()?,
                     resource: resource.to_owned(),
+                    namespace: object["namespace"].as_str().unwrap_or_default().to_owned(),
+                    accepted: matches!(event["responseStatus"]["code"].as_i64(), Some(200..300)),
                     name: object["name"].as_str().unwrap_or_default().to_owned(),
                 })
             })

@@ -76,6 +76,17 @@ enum Mode {
         #[arg(long, default_value_t = 8080, env = "PORT")]
         port: u16,
     },
+    /// Holds memory.
+    Hold {
+        /// The amount, in MiB.
+        mib: usize,
+        /// Time until it takes the memory, in milliseconds.
+        #[arg(long, default_value_t = 0)]
+        start_ms: u64,
+        /// Further MiB that it takes at each SIGUSR1, and frees at once.
+        #[arg(long, default_value_t = 0)]
+        peak_mib: usize,
+    },
     /// Does nothing until it receives SIGTERM.
     Wait,
 }
@@ -152,6 +163,23 @@ async fn main() -> Result<()> {
         }
         Mode::Listens { port } => {
             ensure!(listens(port)?, "no process listens on port {port}");
+        }
+        Mode::Hold {
+            mib,
+            start_ms,
+            peak_mib,
+        } => {
+            // Pages of zeros would not be allocated.
+            let take = |mib: usize| std::hint::black_box(vec![1_u8; mib << 20]);
+            let mut peaks = signal(SignalKind::user_defined1())?;
+            tokio::time::sleep(Duration::from_millis(start_ms)).await;
+            let _held = take(mib);
+            loop {
+                tokio::select! {
+                    _ = peaks.recv() => drop(take(peak_mib)),
+                    _ = term.recv() => break,
+                }
+            }
         }
         Mode::Wait => {
             term.recv().await;

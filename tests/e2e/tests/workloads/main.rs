@@ -1,9 +1,11 @@
 //! Scaling of real workloads on a test bed.
 
 mod answers;
+mod commands;
 mod faults;
 mod hpa;
 mod main_path;
 mod manifests;
 mod ownership;
 mod refusals;
+mod size;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::app::{App, Metric, ONE_SYNC, Writer};
-use super::commands::kubectl;
+use crate::commands::kubectl;
 use crate::manifests::manifest;
 
 #[tokio::test]

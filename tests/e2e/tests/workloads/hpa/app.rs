@@ -12,7 +12,7 @@ use neap_e2e::{
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::commands::neap;
+use crate::commands::neap;
 
 /// Name of the Deployment and of its HPA, as in Kubernetes' walkthrough.
 pub(super) const NAME: &str = "php-apache";

@@ -2,7 +2,6 @@
 
 mod adopted;
 mod app;
-mod commands;
 mod outages;
 mod served;
 mod speed;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::app::{App, Metric, NAME, ONE_SYNC, TIMEOUT, Writer, poll};
-use super::commands::{ensure_failed, kubectl, neap};
+use crate::commands::{ensure_failed, kubectl, neap};
 
 const API_SERVICE: &str = "v1beta1.external.metrics.k8s.io";
 

@@ -5,7 +5,7 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 
 use super::app::{App, EXTERNAL_METRIC, Metric, Writer};
-use super::commands::{ensure_failed, kubectl};
+use crate::commands::{ensure_failed, kubectl};
 
 #[tokio::test]
 #[ignore = "needs a bed: tests/run hpa"]

@@ -14,6 +14,16 @@ pub(super) async fn kubectl(arguments: &str) -> Result<String> {
     run("NEAP_BED_KUBECTL", arguments).await
 }
 
+/// The same for `helm`.
+pub(super) async fn helm(arguments: &str) -> Result<String> {
+    run("NEAP_BED_HELM", arguments).await
+}
+
+/// The same for `tests/bed/service`, which kills and starts daemons.
+pub(super) async fn daemon(arguments: &str) -> Result<String> {
+    run("NEAP_BED_SERVICE", arguments).await
+}
+
 /// Checks that a command has failed, and has printed `text`.
 pub(super) fn ensure_failed(result: Result<String>, text: &str) -> Result<()> {
     let has_text = |error: &anyhow::Error| error.to_string().contains(text);
@@ -25,8 +35,8 @@ pub(super) fn ensure_failed(result: Result<String>, text: &str) -> Result<()> {
 }
 
 async fn run(variable: &str, arguments: &str) -> Result<String> {
-    let program = std::env::var(variable)
-        .with_context(|| format!("{variable} is not set: run tests/run hpa"))?;
+    let program =
+        std::env::var(variable).with_context(|| format!("{variable} is not set: use tests/run"))?;
     let mut command = Command::new("sh");
     command.args(["-c", &format!("{program} {arguments}")]);
     let output = tokio::task::spawn_blocking(move || command.output()).await??;
