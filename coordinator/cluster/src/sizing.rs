@@ -32,6 +32,8 @@ pub struct ResizeRestarts {
 pub struct PodSizing {
     /// See [`PodInfo::resized_at`].
     pub resized_at: Option<Timestamp>,
+    /// See [`PodInfo::has_foreign_resize`].
+    pub is_foreign: bool,
     /// See [`PodInfo::pending_resize`].
     pub pending: Option<PendingResize>,
     /// See [`PodInfo::actual_size`].
@@ -90,6 +92,11 @@ impl PodInfo {
     /// Returns when Neap last resized the pod, by the API server's clock.
     pub fn resized_at(&self) -> Option<Timestamp> {
         self.sizing.as_ref()?.resized_at
+    }
+
+    /// Returns whether the last resize was not Neap's.
+    pub fn has_foreign_resize(&self) -> bool {
+        self.sizing.as_ref().is_some_and(|sizing| sizing.is_foreign)
     }
 
     /// Returns the unfinished resize, whoever asked for it.

@@ -10,14 +10,20 @@ use neap_units::ObjectKey;
 use crate::vpa::Vpa;
 
 /// Further objects of a namespace are not served.
-const MAX_PER_NAMESPACE: usize = 10_000;
+const MAX_NAMESPACE_BYTES: usize = 32 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Objects {
-    namespaces: HashMap<Arc<str>, HashMap<Arc<str>, Entry>>,
+    namespaces: HashMap<Arc<str>, Namespace>,
     claims: BTreeSet<(WorkloadKey, Rank)>,
     /// The objects to reconcile. `None` on a follower.
     changed: Option<HashSet<ObjectKey>>,
+}
+
+#[derive(Debug, Default)]
+struct Namespace {
+    entries: HashMap<Arc<str>, Entry>,
+    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -49,7 +55,7 @@ impl Entry {
 
 impl Objects {
     fn entry(&self, key: &ObjectKey) -> Option<&Entry> {
-        self.namespaces.get(&key.namespace)?.get(&key.name)
+        self.namespaces.get(&key.namespace)?.entries.get(&key.name)
     }
 
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<Arc<Vpa>> {
@@ -57,7 +63,10 @@ impl Objects {
     }
 
     pub(crate) fn keys(&self) -> Vec<ObjectKey> {
-        let entries = self.namespaces.values().flat_map(HashMap::values);
+        let entries = self
+            .namespaces
+            .values()
+            .flat_map(|namespace| namespace.entries.values());
         entries.map(|entry| entry.vpa.key.clone()).collect()
     }
 
@@ -92,14 +101,20 @@ impl Objects {
 
     /// Returns false if the namespace has no room for the object.
     pub(crate) fn apply(&mut self, vpa: Vpa) -> bool {
-        let entries = self
+        let old_bytes = self.entry(&vpa.key).map_or(0, |entry| entry.vpa.bytes());
+        let namespace = self
             .namespaces
             .entry(vpa.key.namespace.clone())
             .or_default();
-        let is_full = entries.len() >= MAX_PER_NAMESPACE;
-        let workloads = match entries.get_mut(&vpa.key.name) {
-            None if is_full => return false,
+        let bytes = namespace.bytes - old_bytes + vpa.bytes();
+        if bytes > MAX_NAMESPACE_BYTES {
+            // Its former spec must not go on resizing.
+            self.remove(&vpa.key);
+            return false;
+        }
+        let workloads = match namespace.entries.get_mut(&vpa.key.name) {
             Some(entry) if entry.vpa.has_spec_of(&vpa) => {
+                namespace.bytes = bytes;
                 entry.vpa = Arc::new(vpa);
                 return true;
             }
@@ -116,18 +131,18 @@ impl Objects {
         let entry = Entry { vpa, workloads };
         self.mark_changed(&entry);
         self.claims.extend(entry.claims());
-        self.namespaces
-            .entry(key.namespace)
-            .or_default()
-            .insert(key.name, entry);
+        let namespace = self.namespaces.entry(key.namespace).or_default();
+        namespace.bytes += entry.vpa.bytes();
+        namespace.entries.insert(key.name, entry);
     }
 
     pub(crate) fn remove(&mut self, key: &ObjectKey) {
-        let Some(entries) = self.namespaces.get_mut(&key.namespace) else {
+        let Some(namespace) = self.namespaces.get_mut(&key.namespace) else {
             return;
         };
-        let entry = entries.remove(&key.name);
-        if entries.is_empty() {
+        let entry = namespace.entries.remove(&key.name);
+        namespace.bytes -= entry.as_ref().map_or(0, |entry| entry.vpa.bytes());
+        if namespace.entries.is_empty() {
             self.namespaces.remove(&key.namespace);
         }
         if let Some(entry) = entry {

@@ -24,12 +24,14 @@ const MAX_PLAN_AGE: Duration = Duration::from_secs(5);
 const MAX_WATCH_LAG: Duration = Duration::from_secs(30);
 /// A refused resize is tried again after the time to settle, but no sooner than this.
 const MIN_RETRY: Duration = Duration::from_secs(10);
+/// Of one pod: for both resources together, for each alone, and for taking a resize back.
+const MAX_REFUSALS: usize = 4;
 
 /// The message of a 404 for a subresource. That for a pod has its name.
 const NO_SUBRESOURCE: &str = "could not find the requested resource";
 
 /// Parts of the API server's messages. Only they tell its validation and its admission plugins apart.
-const REASONS: [(&str, Reason); 13] = [
+const REASONS: [(&str, Reason); 14] = [
     ("enough allocatable resources", Reason::Infeasible),
     ("exceeded quota", Reason::QuotaExceeded),
     ("failed quota", Reason::QuotaExceeded),
@@ -38,6 +40,7 @@ const REASONS: [(&str, Reason); 13] = [
     ("limit to request ratio per", Reason::LimitRange),
     ("QOS Class may not change", Reason::QosClass),
     (NO_SUBRESOURCE, Reason::ResizeUnsupported),
+    ("limits cannot be decreased", Reason::ResizeUnsupported),
     ("cannot be resized", Reason::ResizeUnsupported),
     ("without support for resize", Reason::ResizeUnsupported),
     ("only supported on linux", Reason::ResizeUnsupported),
@@ -48,7 +51,7 @@ const REASONS: [(&str, Reason); 13] = [
 #[derive(Debug, Default)]
 pub(crate) struct Resizes {
     /// Each with the time at which it is forgotten.
-    refused: HashMap<PodUid, (Refusal, BootTime)>,
+    refused: HashMap<PodUid, Vec<(Refusal, BootTime)>>,
     /// Until then, the API server counts as one that cannot resize any pod.
     unsupported_until: Option<BootTime>,
     /// The versions of pods that were resized last, and when.
@@ -78,13 +81,12 @@ impl Resizes {
             return;
         }
         let existing: HashSet<_> = pods.iter().map(|pod| &pod.uid).collect();
-        self.refused
-            .retain(|uid, (_, until)| now < *until && existing.contains(uid));
+        self.refused.retain(|uid, all| {
+            all.retain(|(_, until)| now < *until);
+            !all.is_empty() && existing.contains(uid)
+        });
         for (pod, described) in pods.iter().zip(described) {
-            described.refused = self
-                .refused
-                .get(&pod.uid)
-                .map(|(refusal, _)| refusal.clone());
+            described.refused = self.refusals(pod).cloned().collect();
             if self.unsupported_until > Some(now) {
                 described.unsupported = Some(
                     "the API server does not serve pods/resize, which needs Kubernetes 1.33"
@@ -92,6 +94,19 @@ impl Resizes {
                 );
             }
         }
+    }
+
+    fn refusals(&self, pod: &PodInfo) -> impl Iterator<Item = &Refusal> {
+        let all = self.refused.get(&pod.uid).into_iter().flatten();
+        all.map(|(refusal, _)| refusal)
+    }
+
+    fn remember(&mut self, pod: &PodInfo, refusal: Refusal, until: BootTime) {
+        let all = self.refused.entry(pod.uid.clone()).or_default();
+        if all.len() == MAX_REFUSALS {
+            all.remove(0);
+        }
+        all.push((refusal, until));
     }
 
     /// Sends the first few of `resizes`. Returns how many.
@@ -116,9 +131,8 @@ impl Resizes {
             }
             // The rule insists on taking a resize back, even if that was refused.
             if self
-                .refused
-                .get(&pod.uid)
-                .is_some_and(|(refusal, _)| refusal.sizes == resize.sizes)
+                .refusals(pod)
+                .any(|refusal| refusal.sizes == resize.sizes)
             {
                 continue;
             }
@@ -163,8 +177,7 @@ impl Resizes {
                 context.metrics.count_resize("Accepted");
                 self.replaced.push((pod.uid.clone(), version, now));
                 if let Some(refusal) = &resize.takes_back {
-                    self.refused
-                        .insert(pod.uid.clone(), (refusal.clone(), retry_at(refusal.reason)));
+                    self.remember(pod, refusal.clone(), retry_at(refusal.reason));
                 }
                 return true;
             }
@@ -191,7 +204,7 @@ impl Resizes {
             message: shorten(&message),
             sizes: resize.sizes.clone(),
         };
-        self.refused.insert(pod.uid.clone(), (refusal, until));
+        self.remember(pod, refusal, until);
         false
     }
 }

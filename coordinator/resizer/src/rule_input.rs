@@ -48,19 +48,9 @@ pub(crate) fn recommended(
     names.retain(|name| !vpa.policy.container(name).is_off());
 
     let floor = container_floor(context.recommender.settings().pod_floor, names.len().max(1));
-    let recommended = names.into_iter().filter_map(|name| {
-        let history = histories.get(name)?;
-        let resources = history.recommend(floor);
-        let measured = Resource::ALL
-            .into_iter()
-            .filter(|resource| resources[*resource].is_some());
-        Some(rule::Recommended {
-            container: name.to_owned(),
-            resources,
-            history: measured.map(|resource| history.covered(resource)).min()?,
-            memory_peak: history.memory_peak(),
-        })
-    });
+    let recommended = names
+        .into_iter()
+        .filter_map(|name| rule::Recommended::new(name, histories.get(name)?, floor));
     recommended.take(MAX_CONTAINERS).collect()
 }
 
@@ -115,8 +105,7 @@ pub(crate) fn is_outdated(
 ) -> bool {
     let (cache, now) = (&context.cache, context.clock.boottime());
     let target = scaling.target.as_ref();
-    !cache.has_current_pods(namespace, now)
-        || !cache.has_current_hpas(namespace, now)
+    !cache.has_current_pods_and_autoscalers(namespace, now)
         || cache.is_unreadable(namespace)
         || target.is_some_and(|target| {
             cache
@@ -154,6 +143,7 @@ pub(crate) fn pod(context: &ResizerContext, pod: &PodInfo, now: Timestamp) -> ru
     rule::Pod {
         name: pod.name.to_string(),
         age: age(pod.started.unwrap_or(now), now),
+        revision: pod.revision().map(str::to_owned),
         ready: pod.ready == Readiness::True,
         qos: match pod.spec.qos {
             QosClass::Guaranteed => rule::Qos::Guaranteed,
@@ -170,9 +160,10 @@ pub(crate) fn pod(context: &ResizerContext, pod: &PodInfo, now: Timestamp) -> ru
                 ResizeState::Infeasible => rule::Progress::Infeasible,
             },
             message: pending.message.to_string(),
+            is_foreign: pod.has_foreign_resize(),
             age: age(pending.since.unwrap_or(now), now),
         }),
-        refused: None,
+        refused: Vec::new(),
         containers: containers.collect(),
     }
 }

@@ -1,11 +1,12 @@
 //! The status of a VerticalPodAutoscaler, and when it is worth a write.
 
 use jiff::Timestamp;
+use neap_size::json::amount;
 use neap_size::rule::{Policy, Recommended};
 use neap_size::{PerResource, Resource};
 use serde_json::{Value, json};
 
-use crate::fields::{amount, items, shorten};
+use crate::fields::{items, shorten};
 
 pub(crate) const PROVIDED: &str = "RecommendationProvided";
 pub(crate) const APPLIED: &str = "RecommendationApplied";
@@ -156,6 +157,18 @@ impl Status {
             containers: containers.take(MAX_CONTAINERS).collect(),
             conditions: conditions.take(MAX_CONDITIONS).collect(),
         }
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let containers = self
+            .containers
+            .iter()
+            .map(|one| size_of_val(one) + one.name.len());
+        let conditions = self
+            .conditions
+            .iter()
+            .map(|one| size_of_val(one) + one.kind.len() + one.reason.len() + one.message.len());
+        containers.chain(conditions).sum()
     }
 
     /// Returns whether it has this condition, with any message.

@@ -1,5 +1,6 @@
 //! Notices scale-outs and rollouts, whoever causes them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,14 +15,15 @@ use crate::fields::age;
 pub(crate) struct Surges {
     replicas: Option<usize>,
     scaled_out: Option<BootTime>,
-    is_rolling_out: bool,
+    /// The pods of each revision. Empty unless a workload has several.
+    revisions: Vec<usize>,
     rolled_out: Option<BootTime>,
 }
 
 impl Surges {
     /// Returns the last surge, and how long ago it ended.
     ///
-    /// Pods that stay pending do not prolong a scale-out: they may be waiting for the room that a resize frees.
+    /// One that makes no progress has ended: its pending pods may be waiting for the room that a resize frees.
     pub(crate) fn observe(
         &mut self,
         pods: &[Arc<PodInfo>],
@@ -41,12 +43,9 @@ impl Surges {
             }
         }
 
-        let was_rolling_out = self.is_rolling_out;
-        self.is_rolling_out = target.is_some_and(|target| target.is_rolling_out)
-            || pods.windows(2).any(|pair| {
-                pair[0].revision() != pair[1].revision() && pair[0].workload == pair[1].workload
-            });
-        if was_rolling_out || self.is_rolling_out {
+        let revisions = mixed_revisions(pods);
+        if self.revisions != revisions {
+            self.revisions = revisions;
             self.rolled_out = Some(now);
         }
 
@@ -71,4 +70,16 @@ impl Surges {
             .filter_map(|(surge, ended)| Some((surge, now.since(ended?))));
         ages.min_by_key(|(_, ago)| *ago)
     }
+}
+
+fn mixed_revisions(pods: &[Arc<PodInfo>]) -> Vec<usize> {
+    let of_workload = |pods: &[Arc<PodInfo>]| {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for pod in pods {
+            *counts.entry(pod.revision()).or_default() += 1;
+        }
+        (counts.len() > 1).then(|| counts.into_values().collect::<Vec<_>>())
+    };
+    let workloads = pods.chunk_by(|a, b| a.workload == b.workload);
+    workloads.filter_map(of_workload).flatten().collect()
 }

@@ -36,6 +36,7 @@ pub(crate) struct Vpa {
     /// The fields that Neap does not apply, separated by commas.
     pub(crate) ignored_fields: String,
     pub(crate) status: Status,
+    spec_bytes: usize,
 }
 
 /// Whom `spec.recommenders` names.
@@ -50,7 +51,8 @@ pub(crate) enum Recommender {
 impl Vpa {
     pub(crate) fn new(key: ObjectKey, object: &DynamicObject) -> Self {
         let (metadata, written) = (&object.metadata, &object.data["spec"]);
-        let (spec, error) = match decode(written) {
+        let spec_bytes = written.to_string().len();
+        let (spec, error) = match decode(written, spec_bytes) {
             Ok(spec) => {
                 let refusals = validate::vertical_pod_autoscaler(&spec);
                 (spec, refusals.first().map(ToString::to_string))
@@ -79,8 +81,17 @@ impl Vpa {
             error: error.as_deref().map(shorten),
             ignored_fields: shorten(&spec.unapplied_fields().join(", ")),
             status: Status::parse(&object.data["status"]),
+            spec_bytes: spec_bytes.min(MAX_SPEC_BYTES),
             key,
         }
+    }
+
+    /// Returns about how much memory the object takes, with its entries in tables.
+    pub(crate) fn bytes(&self) -> usize {
+        let texts = self.spec_bytes
+            + self.ignored_fields.len()
+            + self.error.as_ref().map_or(0, String::len);
+        1024 + 256 * self.policy.named.len() + texts + self.status.heap_bytes()
     }
 
     pub(crate) fn has_spec_of(&self, other: &Self) -> bool {
@@ -106,12 +117,12 @@ impl Vpa {
     }
 }
 
-fn decode(spec: &Value) -> Result<VerticalPodAutoscalerSpec, String> {
-    match spec.to_string().len() {
+fn decode(spec: &Value, bytes: usize) -> Result<VerticalPodAutoscalerSpec, String> {
+    match bytes {
         ..=MAX_SPEC_BYTES => {
             Deserialize::deserialize(spec).map_err(|error| format!("spec: {error}"))
         }
-        bytes => Err(format!(
+        _ => Err(format!(
             "spec has {bytes} bytes; at most {MAX_SPEC_BYTES} are allowed"
         )),
     }

@@ -114,6 +114,7 @@ impl<'a> Fleet<'a> {
         self.workload.pods.push(Pod {
             name: (self.workload.pods.len() + 1).to_string(),
             age,
+            revision: Some(String::new()),
             qos: if spec == Size::default() {
                 Qos::BestEffort
             } else {
@@ -221,18 +222,9 @@ impl<'a> Fleet<'a> {
                 self.history.add_memory(id, now, memory, INTERVAL);
             }
         }
-        let measured = Resource::ALL
-            .into_iter()
-            .filter(|resource| self.sizing.usage[*resource].is_some());
-        self.workload.recommended = vec![Recommended {
-            container: self.sizing.container.clone(),
-            resources: self.history.recommend(DEFAULT_POD_FLOOR),
-            history: measured
-                .map(|resource| self.history.covered(resource))
-                .min()
-                .unwrap_or_default(),
-            memory_peak: self.history.memory_peak(),
-        }];
+        let recommended =
+            Recommended::new(&self.sizing.container, &self.history, DEFAULT_POD_FLOOR);
+        self.workload.recommended = recommended.into_iter().collect();
     }
 
     /// Does the work of the resizer and the kubelet.

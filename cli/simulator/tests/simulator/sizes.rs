@@ -60,8 +60,8 @@ fn a_utilisation_target_is_a_floor_and_with_keda_forbids_resizing() {
 fn pods_grow_only_after_the_scale_out() {
     let mut object = rabbitmq(10);
     object["spec"]["minReplicaCount"] = json!(2);
-    let flags = "--pods cpu=587m --load generate:step,from=20,to=40,at=10m,for=30m,name=rabbitmq \
-        --load generate:step,from=1,to=4,at=10m,for=30m,name=cpu";
+    let flags = "--pods cpu=587m --load generate:step,from=20,to=200,at=60m,for=150m,name=rabbitmq \
+        --load generate:step,from=1,to=20,at=60m,for=150m,name=cpu";
     let size = &simulation(&with_vpa(&object, "worker", "Auto"), flags)["size"];
     // The new pods first, and the old ones when the load has settled.
     assert_eq!(

@@ -49,6 +49,13 @@ impl ClusterCache {
         })
     }
 
+    /// Returns whether the cached pods, ScaledObjects and HPAs of `namespace` are current.
+    pub fn has_current_pods_and_autoscalers(&self, namespace: &Arc<str>, now: BootTime) -> bool {
+        self.watch_ages
+            .outdated(namespace, now, concerns_every_target)
+            .is_none()
+    }
+
     /// Returns whether the cached pods of `namespace` are current.
     pub fn has_current_pods(&self, namespace: &Arc<str>, now: BootTime) -> bool {
         let is_pods = |resource: &str| resource == ObjectKind::Pods.name();

@@ -11,12 +11,11 @@ use serde::{Deserialize, Deserializer};
 
 use super::objects::{PartialMeta, impl_resource, or_default};
 use super::probe::PartialProbe;
-use crate::resize_record::is_resize_manager;
 
 /// The fields of a Pod that Neap reads.
 #[derive(Debug, Clone, Deserialize)]
 pub struct PartialPod {
-    /// Standard metadata, without finalizers. The managed fields are only those of Neap's resizes, and `None` if the
+    /// Standard metadata, without finalizers. The managed fields are only those of resizes, and `None` if the
     /// pod has none at all.
     #[serde(deserialize_with = "pod_meta")]
     pub metadata: ObjectMeta,
@@ -30,6 +29,7 @@ impl_resource!(PartialPod, "", "v1", "Pod", "pods");
 #[derive(Deserialize)]
 struct Writer {
     manager: Option<String>,
+    subresource: Option<String>,
     time: Option<Time>,
 }
 
@@ -37,7 +37,7 @@ fn pod_meta<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D:
     let mut meta = PartialMeta::<Vec<Writer>>::deserialize(deserializer)?;
     let writers = meta.managed_fields.take().filter(|all| !all.is_empty());
     let resize = |writer: Writer| {
-        is_resize_manager(writer.manager.as_deref()?).then(|| ManagedFieldsEntry {
+        (writer.subresource? == "resize").then(|| ManagedFieldsEntry {
             manager: writer.manager,
             time: writer.time,
             ..ManagedFieldsEntry::default()

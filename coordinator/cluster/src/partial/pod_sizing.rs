@@ -33,11 +33,19 @@ pub(super) fn resize_obstacle(pod: &PartialPod) -> Option<&'static str> {
     }
 }
 
+/// Returns the time and the field manager of Neap's resizes, or of all others.
+fn resizes(pod: &PartialPod, by_neap: bool) -> impl Iterator<Item = (Option<Timestamp>, &str)> {
+    pod.managed_fields().iter().filter_map(move |entry| {
+        let manager = entry.manager.as_deref()?;
+        let time = entry.time.as_ref().map(|time| time.0);
+        (resize_record::is_resize_manager(manager) == by_neap).then_some((time, manager))
+    })
+}
+
 /// Sets the requests that Neap's first resize recorded, if the record fits these containers.
 pub(super) fn set_recorded_requests(pod: &PartialPod, spec: &mut PodSpec) {
-    let entries = pod.managed_fields().iter();
-    let first = entries.min_by_key(|entry| entry.time.as_ref().map(|time| time.0));
-    let record = first.and_then(|entry| resize_record::decode(entry.manager.as_deref()?));
+    let first = resizes(pod, true).min_by_key(|(time, _)| *time);
+    let record = first.and_then(|(_, manager)| resize_record::decode(manager));
     if let Some(record) = record.filter(|record| record.len() == spec.long_running().count()) {
         for (container, requests) in spec.containers.iter_mut().zip(record) {
             container.recorded_requests = Some(requests);
@@ -60,12 +68,11 @@ pub(super) fn sizing(pod: &PartialPod, spec: &PodSpec) -> Option<Box<PodSizing>>
             oom_kills.extend(oom_kill(container, status));
         }
     }
-    let entries = pod.managed_fields().iter();
-    let resized_at = entries
-        .filter_map(|entry| Some(entry.time.as_ref()?.0))
-        .max();
+    let [resized_at, foreign_at] =
+        [true, false].map(|by_neap| resizes(pod, by_neap).filter_map(|(time, _)| time).max());
     let sizing = PodSizing {
         resized_at,
+        is_foreign: foreign_at > resized_at,
         pending: pending_resize(pod, resized_at, !actual.is_empty()),
         actual: actual.into(),
         oom_kills: oom_kills.into(),

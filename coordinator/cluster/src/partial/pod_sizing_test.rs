@@ -203,3 +203,19 @@ fn a_restart_is_an_event_and_a_new_version_is_none() {
         [first, events.try_recv().unwrap()].map(|pod| pod.resource_version.get().unwrap());
     assert_eq!(versions, ["8", "9"]);
 }
+
+#[test]
+fn a_later_resize_by_another_manager_is_foreign() {
+    for (subresource, second, expected) in [
+        ("resize", 61, true),
+        ("resize", 59, false),
+        ("status", 61, false),
+    ] {
+        let mut pod = resized(RECORD, "50m");
+        let writers = pod["metadata"]["managedFields"].as_array_mut().unwrap();
+        writers.push(json!({"manager": "kubectl", "subresource": subresource, "time": at(second)}));
+        let info = convert(&pod);
+        assert_eq!(info.has_foreign_resize(), expected);
+        assert_eq!(info.resize_record().unwrap(), RECORD);
+    }
+}

@@ -435,8 +435,7 @@ async fn a_namespace_with_many_targets_leaves_slots_for_others() {
 fn resized_pod(number: i32) -> Value {
     let mut pod = pod(number);
     pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = json!("150m");
-    pod["metadata"]["managedFields"] =
-        json!([{"manager": "neap-resize 50m/-,50m/-", "time": "1970-01-01T00:00:00Z"}]);
+    pod["metadata"]["managedFields"] = json!([{"manager": "neap-resize 50m/-,50m/-", "subresource": "resize", "time": "1970-01-01T00:00:00Z"}]);
     pod
 }
 

@@ -69,6 +69,12 @@ async fn each_refusal_has_its_reason_and_is_repeated_only_after_a_while() {
             "ResizeUnsupported",
             2,
         ),
+        (
+            422,
+            "memory limits cannot be decreased",
+            "ResizeUnsupported",
+            2,
+        ),
         (500, "failed calling webhook", "Refused", 2),
         (409, "the object has been modified", "InProgress", 2),
         (404, "pods \"web-0\" not found", "InProgress", 2),
@@ -168,4 +174,27 @@ async fn a_kill_is_answered_before_the_next_round() {
     })
     .await;
     assert!(sent_requests(&test)["memory"].is_string());
+}
+
+#[tokio::test]
+async fn a_rollout_that_stands_still_settles() {
+    let mut test = Test::new(true).await;
+    let mut canary = pod("web-1");
+    canary["metadata"]["labels"]["controller-revision-hash"] = json!("new");
+    canary["status"] = json!({"phase": "Pending"});
+    test.apply_pod(canary);
+    assert_eq!(test.reconcile().await, "NotSettled");
+    test.clock.advance(MINUTE * 5);
+    assert_eq!(test.reconcile().await, "InProgress");
+}
+
+#[tokio::test]
+async fn a_pod_that_would_get_a_default_limit_is_not_resized() {
+    let range = json!({"metadata": {"namespace": "shop", "name": "new"}, "spec": {"limits": [{"type": "Container", "default": {"memory": "512Mi"}}]}});
+    let mut test = Test::with(true, |server| {
+        server.watch("/api/v1/limitranges", vec![range])
+    })
+    .await;
+    test.server.asked("/api/v1/limitranges", 2).await;
+    assert_eq!(test.reconcile().await, "LimitRange");
 }

@@ -131,3 +131,21 @@ async fn a_custom_kind_has_the_pods_that_its_scale_selects() {
         assert!(test.server.count(&path) <= 1);
     }
 }
+
+#[test]
+fn large_objects_fill_only_their_own_namespace() {
+    let mut object = vpa("large");
+    let policies = (0..600).map(|number| json!({"containerName": format!("a{number}")}));
+    object["spec"]["resourcePolicy"]["containerPolicies"] = policies.collect();
+    let object = serde_json::from_value(object).unwrap();
+    let large = |namespace: &str, number: u32| {
+        Vpa::new(ObjectKey::new(namespace, number.to_string()), &object)
+    };
+    let mut objects = crate::objects::Objects::default();
+    let refused = (0..300)
+        .find(|number| !objects.apply(large("shop", *number)))
+        .unwrap();
+    assert!(objects.apply(large("shop", 0)) && objects.apply(large("other", 0)));
+    objects.remove(&ObjectKey::new("shop", "0"));
+    assert!(objects.apply(large("shop", refused)));
+}

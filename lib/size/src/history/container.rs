@@ -135,6 +135,11 @@ impl ContainerHistory {
         self.steps.peak(Resource::Memory)
     }
 
+    /// Returns the highest samples in the timeline.
+    pub(crate) fn peaks(&self) -> PerResource<Option<u64>> {
+        PerResource::from_fn(|resource| self.steps.peak(resource))
+    }
+
     /// Returns how much data there is.
     pub fn evidence(&self) -> Evidence {
         let covered = self.least_covered();
@@ -154,6 +159,11 @@ impl ContainerHistory {
     /// Returns the buckets that are not empty, lowest first. Those of memory count daily peaks.
     pub fn distribution(&self, resource: Resource) -> Vec<Bucket> {
         self.histogram(resource).distribution(resource)
+    }
+
+    /// Returns whether further pods would share the peaks of others, or their OOM kills be ignored.
+    pub fn is_at_pod_limit(&self) -> bool {
+        self.memory.is_full()
     }
 
     /// Returns about how much memory the history takes.
@@ -199,7 +209,8 @@ impl ContainerHistory {
 
     /// Moves the history along with a clock that has jumped, and lets a gap age it by at most a day.
     ///
-    /// Otherwise the first quiet hours after an outage would outweigh all that is known.
+    /// Otherwise the first quiet hours after an outage would outweigh all that is known. A gap beyond [`RETENTION`]
+    /// looks like a jump, so the usage stays. But it may be outdated, so it no longer counts as covered.
     fn follow_clock(&mut self, now: Timestamp) {
         let kill_in_future = || self.steps.latest().filter(|at| *at > now);
         let Some(last) = self.last_sample().or_else(kill_in_future) else {
@@ -215,6 +226,9 @@ impl ContainerHistory {
                 .chain(&mut self.coverage.memory)
             {
                 coverage.shift(gap);
+                if gap > 0 {
+                    (coverage.covered, self.imported) = (Duration::ZERO, Duration::ZERO);
+                }
             }
             gap
         } else if gap > DAY_MILLIS {

@@ -8,14 +8,14 @@ use crate::{PerResource, Recommendation, Resource};
 
 /// In the mode `Initial`, pods are sized up to this age.
 const INITIAL_PERIOD: Duration = Duration::from_mins(5);
-/// An OOM kill counts as recent for so long.
-pub(super) const RECENT_KILL: Duration = Duration::from_hours(24);
 
 pub(super) struct Context<'a> {
     pub(super) workload: &'a Workload,
     pub(super) settings: Settings,
     /// Has the name of each container of each pod.
     pub(super) siblings: BTreeMap<&'a str, Siblings<'a>>,
+    /// The age of the oldest pod of each revision.
+    revisions: BTreeMap<&'a str, Duration>,
     /// How many more pods may shrink now.
     pub(super) budget: usize,
 }
@@ -26,8 +26,8 @@ pub(super) struct Siblings<'a> {
     pub(super) recommended: Option<&'a Recommended>,
     /// The smallest request among the pods that are not new.
     pub(super) smallest: PerResource<Option<u64>>,
-    /// The most memory that one of them is known to have held.
-    pub(super) memory_peak: Option<u64>,
+    /// The most that one of them is known to have used.
+    pub(super) peak: PerResource<Option<u64>>,
     pub(super) recently_killed: bool,
 }
 
@@ -37,6 +37,7 @@ impl<'a> Context<'a> {
             workload,
             settings,
             siblings: BTreeMap::new(),
+            revisions: BTreeMap::new(),
             budget,
         };
         for pod in &workload.pods {
@@ -46,14 +47,16 @@ impl<'a> Context<'a> {
     }
 
     fn add(&mut self, pod: &'a Pod) {
+        if let Some(revision) = &pod.revision {
+            let age = self.revisions.entry(revision).or_default();
+            *age = pod.age.max(*age);
+        }
         let is_new = self.is_new(pod);
         for container in &pod.containers {
             let entry = self.siblings.entry(&container.name);
             let siblings = entry.or_insert_with(|| Siblings::new(self.workload, &container.name));
-            siblings.memory_peak = siblings.memory_peak.max(container.usage.memory);
-            siblings.recently_killed |= container
-                .oom_killed_ago
-                .is_some_and(|ago| ago < RECENT_KILL);
+            siblings.peak = PerResource::from_fn(|of| siblings.peak[of].max(container.usage[of]));
+            siblings.recently_killed |= container.was_recently_killed();
             if is_new {
                 continue;
             }
@@ -74,6 +77,13 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// Returns for how long the template of `pod` is known to have run.
+    pub(super) fn revision_age(&self, pod: &Pod) -> Duration {
+        pod.revision
+            .as_deref()
+            .map_or(pod.age, |revision| self.revisions[revision])
+    }
+
     /// Returns the surge after which the load has not settled yet, and the time until it has.
     pub(super) fn surge(&self) -> Option<(Surge, Duration)> {
         let (surge, ago) = self.workload.surge?;
@@ -92,7 +102,7 @@ impl<'a> Siblings<'a> {
             policy: workload.policy.container(name),
             recommended,
             smallest: PerResource::default(),
-            memory_peak: recommended.and_then(|one| one.memory_peak),
+            peak: recommended.map(|one| one.peak).unwrap_or_default(),
             recently_killed: false,
         }
     }

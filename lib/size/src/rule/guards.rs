@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use super::request::{Request, scale};
-use super::{Horizontal, Qos, Reason, Size, Surge, Threshold, Verdict};
+use super::{Qos, Reason, Size, Surge, Threshold, Verdict};
 use crate::{Requirements, Resource};
 
 /// A container keeps so many percent of what it uses. The recommendation has the same margin.
 const HEADROOM: u64 = 115;
+/// In a shorter history, the start of a container can decide the target.
+const HISTORY_TO_GROW: Duration = Duration::from_hours(1);
 
 /// `Err` says why a move is not allowed.
 type Check = Result<(), Verdict>;
@@ -36,21 +38,32 @@ pub(super) fn check(request: &Request<'_>, to: u64, before: &[Size]) -> Check {
     };
 
     it.needs_no_restart()?;
-    it.keeps_the_replicas()?;
+    // The owner chose the original size, so only Kubernetes can forbid the way back.
+    let grows_back = to > request.amount && Some(to) <= request.original();
+    if !grows_back {
+        it.keeps_the_replicas()?;
+    }
     it.keeps_the_qos_class()?;
-    it.obeys_the_resource_policy()?;
+    it.stays_within_the_limit()?;
     it.fits_the_limit_ranges()?;
-    it.comes_after_scaling_out()?;
     it.reaches_the_cgroup()?;
+    if grows_back {
+        return Ok(());
+    }
+    it.comes_after_scaling_out()?;
     if to > request.amount {
+        it.obeys_max_allowed()?;
         it.does_not_run_away()?;
+        it.grows_on_data()?;
     } else {
-        it.rests_on_data()?;
+        it.shrinks_on_data()?;
         match request.resource {
             Resource::Cpu => it.leaves_the_cpu_in_use()?,
             Resource::Memory => it.leaves_the_memory_in_use()?,
         }
-        it.lets_the_pod_start()?;
+        if it.limit < request.limit {
+            it.leaves_a_safe_limit()?;
+        }
         it.takes_its_turn()?;
     }
     Ok(())
@@ -62,6 +75,12 @@ fn forbid(condition: bool, reason: Reason, message: &str) -> Check {
     } else {
         Ok(())
     }
+}
+
+fn wait_for(data: Duration, needed: Duration, message: &str) -> Check {
+    let missing = needed.saturating_sub(data);
+    forbid(!missing.is_zero(), Reason::NotEnoughData, message)
+        .map_err(|verdict| verdict.ending_in(missing))
 }
 
 fn with_headroom(usage: Option<u64>) -> u64 {
@@ -98,7 +117,7 @@ impl Move<'_> {
                 "the target scales on a percentage of the original request, which the pod does not record",
             )?;
             forbid(
-                self.shrinks_below(self.scales_out_at(horizontal).unwrap_or(u64::MAX)),
+                self.shrinks_below(self.request.scales_out_at(horizontal).unwrap_or(u64::MAX)),
                 reason,
                 "a smaller pod might never reach the usage at which the target scales out",
             )?;
@@ -112,11 +131,17 @@ impl Move<'_> {
 
     fn keeps_the_qos_class(&self) -> Check {
         let is_exact = |of: Requirements| of.limit.is_some() && of.limit == of.request;
-        let all_exact = |sizes: &[Size]| {
-            sizes
-                .iter()
-                .all(|size| is_exact(size.cpu) && is_exact(size.memory))
-        };
+        let all_exact = self
+            .after
+            .iter()
+            .all(|size| is_exact(size.cpu) && is_exact(size.memory));
+        // Then it is an init container that makes the pod Burstable.
+        let mut containers = self.request.pod.containers.iter().zip(self.before);
+        let began_exact = containers.all(|(one, size)| {
+            Resource::ALL
+                .into_iter()
+                .all(|of| size[of].limit == size[of].request.max(one.original[of]))
+        });
         let (changes, message) = match self.request.pod.qos {
             Qos::BestEffort => (
                 true,
@@ -127,19 +152,22 @@ impl Move<'_> {
                 "the pod must stay Guaranteed; set controlledValues to RequestsAndLimits",
             ),
             Qos::Burstable => (
-                all_exact(&self.after) && !all_exact(self.before),
+                all_exact && !began_exact,
                 "the pod must stay Burstable, so not all requests can reach their limits",
             ),
         };
         forbid(changes, Reason::QosClass, message)
     }
 
-    fn obeys_the_resource_policy(&self) -> Check {
+    fn obeys_max_allowed(&self) -> Check {
         forbid(
-            self.to > self.request.amount && self.to > self.max_allowed(),
+            self.to > self.max_allowed(),
             Reason::ResourcePolicy,
             "it would exceed maxAllowed",
-        )?;
+        )
+    }
+
+    fn stays_within_the_limit(&self) -> Check {
         forbid(
             self.limit.is_some_and(|limit| self.to > limit),
             Reason::ResourcePolicy,
@@ -173,9 +201,8 @@ impl Move<'_> {
             return Ok(());
         };
         let must_wait = if context.is_new(pod) {
-            // It will get the load of its siblings. A new version may also need more than the history shows.
+            // It will get the load of its siblings.
             self.shrinks_below(siblings.smallest[*resource].unwrap_or(0))
-                || (surge == Surge::Rollout && self.lowers_the_limit())
         } else {
             !self.request.answers_kill()
         };
@@ -205,7 +232,8 @@ impl Move<'_> {
             ..
         } = self.request;
         let known = siblings
-            .memory_peak
+            .peak
+            .memory
             .max(container.original.memory)
             .max(siblings.policy.min_allowed.memory);
         let plausible = known.unwrap_or(0).saturating_mul(4).max(1 << 30);
@@ -216,31 +244,41 @@ impl Move<'_> {
         )
     }
 
-    fn rests_on_data(&self) -> Check {
-        let Request {
-            context,
-            siblings,
-            container,
-            resource,
-            ..
-        } = self.request;
-        let reason = Reason::NotEnoughData;
-        let history = siblings
-            .recommended
-            .map_or(Duration::ZERO, |one| one.history);
-        let missing = context.settings.min_history.saturating_sub(history);
-        forbid(
-            !missing.is_zero(),
-            reason,
+    fn grows_on_data(&self) -> Check {
+        let request = self.request;
+        if request.answers_kill() {
+            return Ok(());
+        }
+        if Some(self.to) > request.siblings.policy.min_allowed[request.resource] {
+            let needed = request.context.settings.min_history.min(HISTORY_TO_GROW);
+            wait_for(
+                self.history(),
+                needed,
+                "its history may show little more than its start",
+            )?;
+        }
+        self.has_current_watches()
+    }
+
+    fn shrinks_on_data(&self) -> Check {
+        let request = self.request;
+        let needed = request.context.settings.min_history;
+        wait_for(
+            self.history(),
+            needed,
             "its history is shorter than size.minHistory",
-        )
-        .map_err(|verdict| verdict.ending_in(missing))?;
+        )?;
         forbid(
-            container.usage[*resource].is_none(),
-            reason,
+            request.container.usage[request.resource].is_none(),
+            Reason::NotEnoughData,
             "it has no current reading",
         )?;
-        forbid(context.workload.outdated, reason, "a watch is outdated")
+        self.has_current_watches()
+    }
+
+    fn has_current_watches(&self) -> Check {
+        let outdated = self.request.context.workload.outdated;
+        forbid(outdated, Reason::NotEnoughData, "a watch is outdated")
     }
 
     fn leaves_the_cpu_in_use(&self) -> Check {
@@ -265,20 +303,41 @@ impl Move<'_> {
             container.oom_killed_ago.is_some() || siblings.recently_killed,
             reason,
             "a container of this name was OOM-killed",
-        )?;
-        // The target is a percentile. A limit has to hold the highest peak too.
-        forbid(
-            self.lowers_the_limit() && self.limit < Some(with_headroom(siblings.memory_peak)),
-            reason,
-            "its limit would be too low for the workload's highest peak",
         )
     }
 
-    fn lets_the_pod_start(&self) -> Check {
+    fn leaves_a_safe_limit(&self) -> Check {
+        let Request {
+            context,
+            siblings,
+            pod,
+            resource,
+            ..
+        } = self.request;
+        // The target is a percentile. A limit has to hold the highest peak too.
         forbid(
-            self.lowers_the_limit() && !self.request.pod.ready,
+            self.limit < Some(with_headroom(siblings.peak[*resource])),
+            match resource {
+                Resource::Cpu => Reason::CpuInUse,
+                Resource::Memory => Reason::MemoryInUse,
+            },
+            "its limit would be too low for the workload's highest peak",
+        )?;
+        forbid(
+            !pod.ready,
             Reason::NotSettled,
             "the pod is not ready, and may need its limit to start",
+        )?;
+        forbid(
+            self.request.original().is_none(),
+            Reason::NotEnoughData,
+            "its limit could not be restored, because the pod does not record its original request",
+        )?;
+        // A new version may need more than the history shows.
+        wait_for(
+            context.revision_age(pod),
+            context.settings.min_history,
+            "its limit would fall, and no pod of its revision has run for size.minHistory",
         )
     }
 
@@ -290,38 +349,13 @@ impl Move<'_> {
         )
     }
 
-    /// Returns the container's usage at which the target scales out, if that is known.
-    fn scales_out_at(&self, horizontal: &Horizontal) -> Option<u64> {
-        let Request {
-            pod,
-            container,
-            resource,
-            ..
-        } = self.request;
-        let original = container.original[*resource]?;
-        let threshold = match horizontal.threshold {
-            Threshold::ForeignUtilization => return None,
-            Threshold::Utilization(percent) => scale(original, percent.into(), 100),
-            Threshold::AverageValue(value) if horizontal.container.is_some() => value,
-            Threshold::AverageValue(value) => {
-                let originals = pod
-                    .containers
-                    .iter()
-                    .filter_map(|one| one.original[*resource]);
-                scale(value, original, originals.fold(0, u64::saturating_add))
-            }
-        };
-        let tolerated = (threshold as f64 * (1.0 + horizontal.tolerance)).round() as u64;
-        // The usage has to exceed that, and utilisation counts in whole percent.
-        Some(tolerated.saturating_add(original.div_ceil(100)))
-    }
-
     fn shrinks_below(&self, floor: u64) -> bool {
         self.to < floor.min(self.request.amount)
     }
 
-    fn lowers_the_limit(&self) -> bool {
-        self.limit < self.request.limit
+    fn history(&self) -> Duration {
+        let recommended = self.request.siblings.recommended;
+        recommended.map_or(Duration::ZERO, |one| one.history)
     }
 
     fn max_allowed(&self) -> u64 {

@@ -14,9 +14,18 @@ pub struct LimitRange {
     pub max: PerResource<Option<u64>>,
     /// `maxLimitRequestRatio`, in thousandths.
     pub max_ratio: PerResource<Option<u64>>,
+    /// `defaultRequest` and `default`.
+    pub defaults: Size,
 }
 
 impl LimitRange {
+    /// Returns whether the API server would add a default to a container of this size, with any resize of its pod.
+    pub(super) fn would_complete(&self, size: &Size, resource: Resource) -> bool {
+        let (own, default) = (size[resource], self.defaults[resource]);
+        (own.request.is_none() && default.request.is_some())
+            || (own.limit.is_none() && default.limit.is_some())
+    }
+
     /// Returns the field that forbids the size of the container at `index`, in a pod with these `sizes`.
     pub fn violated(
         &self,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::pod::Step;
-use super::request::Request;
+use super::request::{Request, is_near};
 use super::{Cause, Pending, Pod, Progress, Reason, Size, Verdict};
 use crate::Resource;
 
@@ -18,6 +18,11 @@ pub(super) fn follow_up(
     wanted: Step,
     settle: Duration,
 ) -> Step {
+    let patience = settle.max(MIN_PATIENCE);
+    let verdict = verdict_of(pending, patience);
+    if pending.is_foreign {
+        return Step::Hold(verdict);
+    }
     if let Step::Resize(sizes, Cause::OomKill) = &wanted {
         let mut both = pod.containers.iter().zip(sizes);
         let adds_memory = both
@@ -33,6 +38,8 @@ pub(super) fn follow_up(
         Progress::Deferred => requests
             .iter()
             .any(|one| lowers_a_limit_in_use(one) || waits_for_too_much(one)),
+        // The kubelet counts the page cache as usage, and applies nothing while that exceeds the new limit.
+        Progress::Error if pending.age >= patience => requests.iter().any(lowers_a_memory_limit),
         Progress::InProgress | Progress::Error => requests.iter().any(lowers_a_limit_in_use),
     };
     let sizes = keeping_requests(pod, pod.sizes());
@@ -41,7 +48,6 @@ pub(super) fn follow_up(
         .iter()
         .zip(&sizes)
         .any(|(one, size)| one.spec != *size);
-    let verdict = verdict_of(pending, settle.max(MIN_PATIENCE));
     // If Neap never resized the pod, the resize is somebody else's.
     if is_harmful && differs && pod.resized_ago.is_some() {
         Step::TakeBack(sizes, verdict)
@@ -50,12 +56,22 @@ pub(super) fn follow_up(
     }
 }
 
+fn lowers_a_memory_limit(request: &Request<'_>) -> bool {
+    request.resource == Resource::Memory && request.container.spec.memory.limit < request.limit
+}
+
 /// The kubelet would apply such a limit when the usage dips, and the next peak would be killed.
 fn lowers_a_limit_in_use(request: &Request<'_>) -> bool {
-    let limit = request.container.spec.memory.limit;
-    request.resource == Resource::Memory
-        && limit < request.limit
-        && limit <= request.container.usage.memory
+    let Request {
+        siblings,
+        container,
+        ..
+    } = request;
+    let limit = container.spec.memory.limit;
+    let may_be_needed = container.usage.memory.is_none()
+        || siblings.recently_killed
+        || is_near(siblings.peak.memory, limit);
+    lowers_a_memory_limit(request) && may_be_needed
 }
 
 /// The scheduler and quotas count a deferred request, and it blocks a smaller one that may fit.
@@ -63,6 +79,7 @@ fn waits_for_too_much(request: &Request<'_>) -> bool {
     let asked = request.container.spec[request.resource].request;
     let recommendation = request.siblings.recommendation(request.resource);
     request.container.oom_killed_ago.is_none()
+        && asked > request.restored()
         && recommendation.is_some_and(|one| asked > Some(one.upper_bound.max(request.amount)))
 }
 

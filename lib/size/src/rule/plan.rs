@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::context::Context;
 use super::pending::follow_up;
-use super::pod::{Step, resize};
+use super::pod::{Step, refused_after_kill, resize};
 use super::request::Request;
 use super::{
     Cause, Mode, Plan, Pod, Progress, Reason, Refusal, Resize, Settings, Size, Verdict, Workload,
@@ -81,11 +81,11 @@ pub fn plan(workload: &Workload, settings: Settings) -> Plan {
 }
 
 fn step(context: &Context<'_>, pod: &Pod) -> Step {
-    let sizes = pod.sizes();
-    let requests = Request::all(context, pod, &sizes);
-    let wanted = resize(context, pod, &requests, sizes).unwrap_or_else(Step::Hold);
+    let requests = Request::all(context, pod, &pod.sizes());
+    let wanted = resize(context, pod, &requests).unwrap_or_else(Step::Hold);
     match &pod.pending {
-        None => wanted,
+        None if matches!(wanted, Step::Resize(..)) => wanted,
+        None => refused_after_kill(pod).map_or(wanted, Step::Hold),
         Some(pending) => follow_up(pod, pending, &requests, wanted, context.settings.settle),
     }
 }

@@ -23,24 +23,69 @@ pub(super) fn resize(
     context: &Context<'_>,
     pod: &Pod,
     requests: &[Request<'_>],
-    mut sizes: Vec<Size>,
 ) -> Result<Step, Verdict> {
     let mut due: Vec<_> = requests
         .iter()
         .filter_map(|request| Some((request, request.due()?)))
         .collect();
-    if due.is_empty() || (context.workload.policy.mode == Mode::Initial && !context.is_new(pod)) {
+    let is_left_alone = context.workload.policy.mode == Mode::Initial && !context.is_new(pod);
+    let restored: Vec<_> = requests
+        .iter()
+        .filter_map(|request| Some((request, request.restored()?)))
+        .collect();
+    if due.is_empty() || (is_left_alone && restored.is_empty()) {
         return Ok(Step::Keep);
     }
     check_support(pod)?;
-    check_update_policy(context, pod, requests)?;
+    // The update policy does not keep Neap from undoing its own harm.
+    match check_update_policy(context, pod, requests) {
+        Ok(()) if !is_left_alone => {}
+        Err(verdict) if restored.is_empty() => return Err(verdict),
+        _ => due = restored,
+    }
 
     // What shrinks makes room in a LimitRange for what grows.
     due.sort_by_key(|(request, target)| (!request.answers_kill(), *target > request.amount));
+    let step = move_all(context, pod, requests, &due)?;
+    let refusal_of = |sizes: &[Size]| {
+        pod.refused
+            .iter()
+            .rfind(|refusal| repeats(refusal, requests, sizes))
+    };
+    let Step::Resize(sizes, cause) = &step else {
+        return Ok(step);
+    };
+    let Some(refusal) = refusal_of(sizes) else {
+        return Ok(step);
+    };
+    // A refusal often concerns only one resource.
+    if *cause != Cause::OomKill {
+        for resource in Resource::ALL {
+            let mut alone = due.clone();
+            alone.retain(|(request, _)| request.resource == resource);
+            if let Ok(Step::Resize(sizes, cause)) = move_all(context, pod, requests, &alone)
+                && refusal_of(&sizes).is_none()
+            {
+                return Ok(Step::Resize(sizes, cause));
+            }
+        }
+    }
+    Err(Verdict::new(refusal.reason, &refusal.message))
+}
+
+/// Moves the `due` ones of `requests` towards their targets, in that order.
+fn move_all(
+    context: &Context<'_>,
+    pod: &Pod,
+    requests: &[Request<'_>],
+    due: &[(&Request<'_>, u64)],
+) -> Result<Step, Verdict> {
+    let mut sizes = pod.sizes();
     let (mut cause, mut obstacles) = (None, Vec::new());
-    for (request, target) in due {
-        // A resize is all or nothing. No other request may get the answer to a kill deferred.
-        if cause == Some(Cause::OomKill) && !request.answers_kill() {
+    let mut has_kill = false;
+    for &(request, target) in due {
+        // Another move could get the answer to a kill deferred, or would be mistaken for that answer.
+        if has_kill && !request.answers_kill() {
             break;
         }
         let (kind, verb) = match target > request.amount {
@@ -51,9 +96,11 @@ pub(super) fn resize(
         match furthest(request, target, &sizes) {
             Ok(amount) => {
                 sizes[request.index][request.resource] = request.at(amount);
+                has_kill |= kind == Cause::OomKill;
                 cause = cause.or(Some(kind));
             }
             Err(obstacle) => {
+                has_kill |= kind == Cause::OomKill && obstacle.reason == Reason::NotRunning;
                 let (resource, name) = (request.resource.name(), &request.container.name);
                 obstacles.push(obstacle.about(&format!("{resource} of {name} does not {verb}")));
             }
@@ -64,12 +111,18 @@ pub(super) fn resize(
         return obstacle.map_or(Ok(Step::Keep), Err);
     };
     check_limit_ranges(context, requests, &sizes)?;
-    match &pod.refused {
-        Some(refusal) if repeats(refusal, requests, &sizes) => {
-            Err(Verdict::new(refusal.reason, &refusal.message))
-        }
-        _ => Ok(Step::Resize(sizes, cause)),
-    }
+    Ok(Step::Resize(sizes, cause))
+}
+
+/// Returns why a killed container did not grow. Taking that resize back looks like an answer to the kill.
+pub(super) fn refused_after_kill(pod: &Pod) -> Option<Verdict> {
+    let refusal = pod.refused.iter().rfind(|refusal| {
+        let mut both = pod.containers.iter().zip(&refusal.sizes);
+        both.any(|(one, size)| {
+            one.was_recently_killed() && size.memory.request > one.spec.memory.request
+        })
+    })?;
+    Some(Verdict::new(refusal.reason, &refusal.message))
 }
 
 /// Returns the amount nearest to `target` that the guards allow, or what forbids even a small move.
@@ -110,6 +163,10 @@ fn check_update_policy(
     pod: &Pod,
     requests: &[Request<'_>],
 ) -> Result<(), Verdict> {
+    // The VPA sizes new pods without an eviction.
+    if context.is_new(pod) {
+        return Ok(());
+    }
     let policy = &context.workload.policy;
     if context.workload.pods.len() < policy.min_replicas {
         let message = format!("minReplicas is {}, and fewer pods run", policy.min_replicas);
@@ -129,8 +186,7 @@ fn check_update_policy(
             .iter()
             .all(|required| container.iter().any(|request| meets(request, required)))
     };
-    // The VPA sizes new pods without an eviction.
-    if context.is_new(pod) || requests.chunks(Resource::ALL.len()).any(meets_all) {
+    if requests.chunks(Resource::ALL.len()).any(meets_all) {
         return Ok(());
     }
     Err(Verdict::new(
@@ -146,14 +202,21 @@ fn check_limit_ranges(
     sizes: &[Size],
 ) -> Result<(), Verdict> {
     for request in requests {
-        let mut ranges = context.workload.limit_ranges.iter();
-        if let Some(field) =
-            ranges.find_map(|range| range.violated(sizes, request.index, request.resource))
-        {
+        for range in &context.workload.limit_ranges {
             let (resource, name) = (request.resource.name(), &request.container.name);
-            let message = format!(
-                "{resource} of {name} violates the {field} of a LimitRange, also after a resize"
-            );
+            let message = if let Some(field) =
+                range.violated(sizes, request.index, request.resource)
+            {
+                format!(
+                    "{resource} of {name} violates the {field} of a LimitRange, also after a resize"
+                )
+            } else if range.would_complete(&sizes[request.index], request.resource) {
+                format!(
+                    "a resize would give {name} the default {resource} of a LimitRange that is newer than the pod"
+                )
+            } else {
+                continue;
+            };
             return Err(Verdict::new(Reason::LimitRange, message));
         }
     }

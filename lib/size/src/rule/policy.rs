@@ -12,7 +12,7 @@ use crate::{PerResource, Recommendation, Resource};
 pub struct Policy {
     /// `updateMode`.
     pub mode: Mode,
-    /// With fewer pods, none is resized.
+    /// With fewer pods, only new ones are resized.
     pub min_replicas: usize,
     /// `evictionRequirements`. One container of a pod has to meet all of them.
     pub requirements: Vec<ChangeRequirement>,

@@ -74,7 +74,10 @@ impl Dice {
             container: name.to_owned(),
             resources: PerResource::from_fn(|of| around(self.amount(of))),
             history: if self.rarely() { MINUTE } else { DAY },
-            memory_peak: Some(self.below(1000 * MIB)),
+            peak: PerResource {
+                cpu: Some(self.below(1000)),
+                memory: Some(self.below(1000 * MIB)),
+            },
         };
         workload.recommended = names.map(recommend).into();
         workload.policy.others.requests_only = self.rarely();
@@ -143,8 +146,11 @@ fn assert_harmless(workload: &Workload, resize: &Resize, index: usize, resource:
         );
         if resource == Resource::Memory {
             assert!(new.request >= container.usage.memory && container.oom_killed_ago.is_none());
-            assert!(new.limit >= old.limit.min(recommended.memory_peak));
         }
+    }
+    if new.limit < old.limit {
+        assert_eq!((pod.qos, pod.age), (Qos::Guaranteed, DAY));
+        assert!(new.limit >= recommended.peak[resource]);
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::context::{Context, RECENT_KILL, Siblings};
-use super::{Container, Horizontal, Pod, Size};
+use super::context::{Context, Siblings};
+use super::{Container, Horizontal, Pod, Qos, Size, Threshold};
 use crate::{Requirements, Resource};
 
 const MIB: u64 = 1 << 20;
@@ -55,10 +55,13 @@ impl<'a> Request<'a> {
             let target = recommendation.map_or(0, |one| one.target);
             return Some(self.resource.round_up(grown).max(target)).filter(|to| *to > self.amount);
         }
+        if let Some(amount) = self.restored() {
+            return Some(amount);
+        }
         let recommendation = recommendation?;
         let bounds = recommendation.lower_bound..=recommendation.upper_bound;
         let is_far_off = recommendation.target.abs_diff(self.amount) >= self.worthwhile_change();
-        let may_follow = self.container.original[self.resource] == Some(self.amount)
+        let may_follow = self.original() == Some(self.amount)
             || self
                 .pod
                 .resized_ago
@@ -69,17 +72,31 @@ impl<'a> Request<'a> {
 
     /// Returns whether this is the memory of a container that was OOM-killed after its last resize.
     pub(super) fn answers_kill(&self) -> bool {
-        let unanswered = self
-            .pod
-            .resized_ago
-            .unwrap_or(Duration::MAX)
-            .min(RECENT_KILL);
         self.resource == Resource::Memory
             && self.siblings.policy.controls(self.resource)
-            && self
-                .container
-                .oom_killed_ago
-                .is_some_and(|ago| ago < unanswered)
+            && self.container.was_recently_killed()
+            && self.container.oom_killed_ago < self.pod.resized_ago.or(Some(Duration::MAX))
+    }
+
+    /// Returns what the request has to grow back to, if an earlier shrink may now do harm.
+    pub(super) fn restored(&self) -> Option<u64> {
+        let original = self.original()?;
+        let needs_its_limit = self.horizontal().next().is_some()
+            || !self.pod.ready
+            || is_near(self.container.usage[self.resource], self.limit);
+        let needed = if self.pod.qos == Qos::Guaranteed && needs_its_limit {
+            original
+        } else {
+            let thresholds = self
+                .horizontal()
+                .map(|one| self.scales_out_at(one).unwrap_or(original));
+            thresholds.max()?.min(original)
+        };
+        (self.siblings.policy.controls(self.resource) && self.amount < needed).then_some(needed)
+    }
+
+    pub(super) fn original(&self) -> Option<u64> {
+        self.container.original[self.resource]
     }
 
     /// Returns the smallest change that is worth a write: 10 %, or 1 MiB after an OOM kill.
@@ -95,11 +112,24 @@ impl<'a> Request<'a> {
     pub(super) fn at(&self, amount: u64) -> Requirements {
         let [from, to] = [self.amount, amount].map(|one| one.max(self.limit_fixed_below()));
         let follow = |limit: u64| {
-            if self.siblings.policy.requests_only || from == 0 || from == to {
+            let requests_only = self.siblings.policy.requests_only;
+            if self.pod.qos == Qos::Guaranteed && !requests_only {
+                return amount;
+            }
+            if requests_only || from == 0 || from == to {
                 return limit;
             }
-            // Rounding up could exceed a LimitRange's ratio.
+            // Without an original request the limit could not come down again, so each growth would add to it.
+            if to > from && self.original().unwrap_or(0) == 0 && !self.answers_kill() {
+                return limit.max(to);
+            }
             let exact = scale(limit, to, from);
+            if to < from && limit != from {
+                // This undoes the rounding of a growth.
+                let kept = limit - scale(limit, from - to, from);
+                return self.resource.round_up(kept).min(limit);
+            }
+            // Rounding up could exceed a LimitRange's ratio.
             let rounded = match self.resource {
                 Resource::Cpu => exact,
                 Resource::Memory => exact - exact % MIB,
@@ -112,13 +142,38 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns the request below which the limit no longer follows. A lower limit than the original one would hide
-    /// load from a horizontal autoscaler.
+    /// Returns the request below which the limit no longer follows.
+    ///
+    /// A lower limit than the original one frees nothing on the node, and can throttle or kill. Only a Guaranteed pod
+    /// cannot shrink without it. Even there it must not hide load from a horizontal autoscaler.
     pub(super) fn limit_fixed_below(&self) -> u64 {
-        match self.horizontal().next() {
-            Some(_) => self.container.original[self.resource].unwrap_or(self.amount),
-            None => 0,
+        if self.pod.qos == Qos::Guaranteed && self.horizontal().next().is_none() {
+            return 0;
         }
+        self.original()
+            .filter(|original| *original > 0)
+            .unwrap_or(self.amount)
+    }
+
+    /// Returns the container's usage at which the target scales out, if that is known.
+    pub(super) fn scales_out_at(&self, horizontal: &Horizontal) -> Option<u64> {
+        let original = self.original()?;
+        let threshold = match horizontal.threshold {
+            Threshold::ForeignUtilization => return None,
+            Threshold::Utilization(percent) => scale(original, percent.into(), 100),
+            Threshold::AverageValue(value) if horizontal.container.is_some() => value,
+            Threshold::AverageValue(value) => {
+                let originals = self
+                    .pod
+                    .containers
+                    .iter()
+                    .filter_map(|one| one.original[self.resource]);
+                scale(value, original, originals.fold(0, u64::saturating_add))
+            }
+        };
+        let tolerated = (threshold as f64 * (1.0 + horizontal.tolerance)).round() as u64;
+        // The usage has to exceed that, and utilisation counts in whole percent.
+        Some(tolerated.saturating_add(original.div_ceil(100)))
     }
 
     /// Returns the horizontal targets that measure this resource of this container.
@@ -131,6 +186,11 @@ impl<'a> Request<'a> {
                     .is_none_or(|name| *name == self.container.name)
         })
     }
+}
+
+/// Returns whether `usage` is above 90 % of `limit`. A shrink leaves more room than that, so it is not undone at once.
+pub(super) fn is_near(usage: Option<u64>, limit: Option<u64>) -> bool {
+    limit.is_some_and(|limit| usage > Some(limit - limit / 10))
 }
 
 /// Returns `amount * numerator / denominator`, rounded down. It saturates, also if the denominator is zero.

@@ -49,12 +49,24 @@ pub(super) fn workload(pods: usize, cpu_target: u64, memory_target_mib: u64) -> 
                 memory: around(memory_target_mib * MIB),
             },
             history: DAY,
-            memory_peak: None,
+            peak: PerResource::default(),
         }],
         pods: (0..pods).map(pod).collect(),
         ..Workload::default()
     }
 }
+
+fn guaranteed(pods: usize, cpu_target: u64, memory_target_mib: u64) -> Workload {
+    let mut workload = workload(pods, cpu_target, memory_target_mib);
+    for pod in &mut workload.pods {
+        pod.qos = Qos::Guaranteed;
+        let Size { cpu, memory } = &mut pod.containers[0].spec;
+        (cpu.limit, memory.limit) = (cpu.request, memory.request);
+    }
+    workload
+}
+
+type Change = fn(&mut Workload);
 
 /// Plans, applies the resizes, and lets two minutes pass.
 pub(super) fn apply(workload: &mut Workload) -> Plan {
@@ -62,7 +74,7 @@ pub(super) fn apply(workload: &mut Workload) -> Plan {
     for resize in &plan.resizes {
         let pod = &mut workload.pods[resize.pod];
         (pod.resized_ago, pod.pending) = (Some(Duration::ZERO), None);
-        pod.refused.clone_from(&resize.takes_back);
+        pod.refused.extend(resize.takes_back.clone());
         for (container, size) in pod.containers.iter_mut().zip(&resize.sizes) {
             (container.spec, container.actual) = (*size, None);
         }
@@ -121,7 +133,7 @@ fn leave_pending(workload: &mut Workload, progress: Progress) {
     });
 }
 
-const SHRUNK: &str = "cpu 1 -> 200m (limit 2 -> 400m)";
+const SHRUNK: &str = "cpu 1 -> 200m";
 const GROWN_AFTER_KILL: &str = "memory 1000Mi -> 1200Mi (limit 2000Mi -> 2400Mi)";
 
 #[test]
@@ -139,17 +151,16 @@ fn half_of_the_pods_shrink_and_the_rest_follow_if_those_stay_ready() {
 fn within_the_bounds_a_request_follows_every_twelve_hours() {
     expect(&mut workload(1, 950, 1000), "Applied");
     let web = &mut workload(1, 900, 1000);
-    expect(web, "cpu 1 -> 900m (limit 2 -> 1800m)");
+    expect(web, "cpu 1 -> 900m");
     web.recommended[0].resources.cpu = around(800);
     expect(web, "Applied");
     web.pods[0].resized_ago = Some(DAY / 2);
-    expect(web, "cpu 900m -> 800m (limit 1800m -> 1600m)");
+    expect(web, "cpu 900m -> 800m");
 }
 
 #[test]
 fn each_obstacle_has_its_reason() {
-    type Change = fn(&mut Workload);
-    let cases: [(Change, &str, bool); 15] = [
+    let cases: [(Change, &str, bool); 14] = [
         (|web| web.policy.mode = Mode::Off, "ModeOff", false),
         (|web| web.policy.mode = Mode::Initial, "Applied", false),
         (|web| web.policy.min_replicas = 2, "UpdatePolicy", false),
@@ -164,7 +175,6 @@ fn each_obstacle_has_its_reason() {
         (|web| web.outdated = true, "NotEnoughData", false),
         (|web| app(web).usage.cpu = None, "NotEnoughData", false),
         (|web| app(web).usage.cpu = Some(900), "CpuInUse", false),
-        (|web| web.pods[0].ready = false, "NotSettled", false),
         (|web| app(web).stopped = true, "NotRunning", true),
         (|web| app(web).restarts.cpu = true, "RestartRequired", true),
         (|web| web.pods[0].qos = Qos::BestEffort, "QosClass", true),
@@ -198,12 +208,7 @@ fn in_a_surge_only_new_pods_are_sized_and_no_smaller_than_their_siblings() {
     );
     app(web).spec.cpu.request = Some(400);
     web.pods[1].age = MINUTE;
-    let mut rollout = Workload {
-        surge: Some((Surge::Rollout, MINUTE)),
-        ..web.clone()
-    };
-    expect(&mut rollout, "NotSettled");
-    expect(web, "cpu 1 -> 400m (limit 2 -> 800m)");
+    expect(web, "cpu 1 -> 400m");
 }
 
 #[test]
@@ -224,7 +229,7 @@ fn a_pod_can_always_reach_its_threshold_and_its_limit_does_not_creep() {
 fn the_base_of_a_utilisation_target_never_changes() {
     let web = &mut workload(1, 3000, 500);
     scale_on(web, Resource::Cpu, Threshold::ForeignUtilization);
-    expect(web, "memory 1000Mi -> 500Mi (limit 2000Mi -> 1000Mi)");
+    expect(web, "memory 1000Mi -> 500Mi");
     web.horizontal[0].threshold = Threshold::Utilization(50);
     app(web).original.cpu = None;
     expect(web, "HorizontalAutoscaler");
@@ -232,12 +237,12 @@ fn the_base_of_a_utilisation_target_never_changes() {
 
 #[test]
 fn memory_in_use_stays_whatever_the_policy_says() {
-    let web = &mut workload(1, 1000, 500);
+    let web = &mut guaranteed(1, 1000, 500);
     web.policy.others.max_allowed.memory = Some(50 * MIB);
-    web.recommended[0].memory_peak = Some(800 * MIB);
-    expect(web, "memory 1000Mi -> 460Mi (limit 2000Mi -> 920Mi)");
-    web.recommended[0].memory_peak = None;
-    expect(web, "memory 460Mi -> 115Mi (limit 920Mi -> 230Mi)");
+    web.recommended[0].peak.memory = Some(400 * MIB);
+    expect(web, "memory 1000Mi -> 460Mi (limit 1000Mi -> 460Mi)");
+    web.recommended[0].peak.memory = None;
+    expect(web, "memory 460Mi -> 115Mi (limit 460Mi -> 115Mi)");
     expect(web, "MemoryInUse");
 }
 
@@ -297,7 +302,7 @@ fn a_limit_range_shortens_a_move() {
     let mut range = LimitRange::default();
     (range.min.cpu, range.max.cpu) = (Some(300), Some(3000));
     for (target, expected) in [
-        (200, "cpu 1 -> 300m (limit 2 -> 600m)"),
+        (200, "cpu 1 -> 300m"),
         (5000, "cpu 1 -> 1500m (limit 2 -> 3)"),
     ] {
         let web = &mut workload(1, target, 1000);
@@ -354,12 +359,174 @@ fn a_deferred_resize_waits_until_it_is_outdated_or_in_the_way() {
 }
 
 #[test]
-fn a_stuck_limit_is_taken_back_when_the_container_outgrows_it() {
-    let web = &mut workload(1, 1000, 200);
+fn a_stuck_limit_is_taken_back_when_the_container_may_need_it() {
+    let web = &mut guaranteed(1, 1000, 200);
     leave_pending(web, Progress::InProgress);
     expect(web, "InProgress");
     web.pods[0].pending.as_mut().unwrap().age = 5 * MINUTE;
     expect(web, "Stuck");
-    app(web).usage.memory = Some(500 * MIB);
-    expect(web, "memory 200Mi -> 1000Mi (limit 400Mi -> 2000Mi)");
+    let changes: [Change; 5] = [
+        |web| web.pods[0].pending.as_mut().unwrap().progress = Progress::Error,
+        |web| app(web).usage.memory = Some(190 * MIB),
+        |web| app(web).usage.memory = None,
+        |web| app(web).oom_killed_ago = Some(DAY / 2),
+        |web| web.recommended[0].peak.memory = Some(500 * MIB),
+    ];
+    for change in changes {
+        let web = &mut web.clone();
+        change(web);
+        expect(web, "memory 200Mi -> 1000Mi (limit 200Mi -> 1000Mi)");
+    }
+}
+
+#[test]
+fn the_resize_of_somebody_else_is_not_taken_back() {
+    let web = &mut workload(1, 8000, 1000);
+    leave_pending(web, Progress::Infeasible);
+    web.pods[0].pending.as_mut().unwrap().is_foreign = true;
+    expect(web, "Infeasible");
+}
+
+#[test]
+fn the_limit_of_a_burstable_pod_neither_sinks_nor_creeps_up() {
+    for original in [Some(1000), Some(0), None] {
+        let web = &mut workload(1, 1000, 1000);
+        (app(web).original.cpu, app(web).spec.cpu.limit) = (original, Some(1777));
+        for target in [200, 1501, 200, 1333, 200] {
+            web.recommended[0].resources.cpu = around(target);
+            apply(web);
+            assert_eq!(app(web).spec.cpu.request, Some(target));
+        }
+        assert_eq!(app(web).spec.cpu.limit, Some(1777));
+    }
+}
+
+#[test]
+fn a_guaranteed_pod_shrinks_to_the_peak_once_its_revision_is_known() {
+    let web = &mut guaranteed(2, 200, 1000);
+    web.recommended[0].peak.cpu = Some(400);
+    web.pods[0].revision = Some("old".to_owned());
+    (web.pods[1].revision, web.pods[1].age) = (Some("new".to_owned()), MINUTE);
+    expect(web, "cpu 1 -> 460m (limit 1 -> 460m)");
+    expect(web, "NotEnoughData");
+    web.pods[1].revision = Some("old".to_owned());
+    expect(web, "cpu 1 -> 460m (limit 1 -> 460m)");
+    expect(web, "CpuInUse");
+}
+
+#[test]
+fn a_lowered_limit_is_restored_when_it_may_do_harm() {
+    let changes: [Change; 3] = [
+        |web| web.pods[0].ready = false,
+        |web| app(web).usage.cpu = Some(195),
+        |web| scale_on(web, Resource::Cpu, Threshold::Utilization(70)),
+    ];
+    for change in changes {
+        let web = &mut guaranteed(1, 200, 1000);
+        expect(web, "cpu 1 -> 200m (limit 1 -> 200m)");
+        change(web);
+        web.recommended.clear();
+        (web.surge, web.outdated) = (Some((Surge::ScaleOut, MINUTE)), true);
+        (web.policy.mode, web.policy.min_replicas) = (Mode::Initial, 2);
+        web.policy.others.max_allowed.cpu = Some(200);
+        expect(web, "cpu 200m -> 1 (limit 200m -> 1)");
+    }
+    let starting = &mut guaranteed(1, 200, 1000);
+    starting.pods[0].ready = false;
+    expect(starting, "NotSettled");
+}
+
+#[test]
+fn a_request_grows_back_for_a_later_horizontal_target() {
+    let web = &mut workload(1, 200, 1000);
+    expect(web, SHRUNK);
+    scale_on(web, Resource::Cpu, Threshold::Utilization(50));
+    expect(web, "cpu 200m -> 560m");
+    web.horizontal[0].threshold = Threshold::ForeignUtilization;
+    let deferred = &mut web.clone();
+    leave_pending(deferred, Progress::Deferred);
+    expect(deferred, "Deferred");
+    expect(web, "cpu 560m -> 1");
+    expect(web, "HorizontalAutoscaler");
+}
+
+#[test]
+fn in_doubt_a_request_grows_only_to_its_original() {
+    let cases: [(Change, &str); 3] = [
+        (|web| web.recommended[0].history = MINUTE, "NotEnoughData"),
+        (|web| web.outdated = true, "NotEnoughData"),
+        (
+            |web| web.surge = Some((Surge::Rollout, MINUTE)),
+            "NotSettled",
+        ),
+    ];
+    for (change, reason) in cases {
+        let web = &mut workload(1, 3000, 1000);
+        app(web).spec.cpu.request = Some(200);
+        change(web);
+        expect(web, "cpu 200m -> 1");
+        expect(web, reason);
+    }
+}
+
+#[test]
+fn requests_return_to_their_limits_if_an_init_container_makes_the_pod_burstable() {
+    let web = &mut guaranteed(1, 1000, 200);
+    web.pods[0].qos = Qos::Burstable;
+    expect(web, "memory 1000Mi -> 200Mi");
+    app(web).oom_killed_ago = Some(MINUTE);
+    expect(web, "memory 200Mi -> 1200Mi (limit 1000Mi -> 1200Mi)");
+}
+
+#[test]
+fn no_other_resize_passes_for_the_answer_to_a_kill() {
+    let web = &mut workload(1, 200, 1000);
+    let killed = Container {
+        name: "proxy".to_owned(),
+        stopped: true,
+        oom_killed_ago: Some(MINUTE),
+        ..app(web).clone()
+    };
+    web.pods[0].containers.push(killed);
+    expect(web, "NotRunning");
+    web.pods[0].containers[1].stopped = false;
+    expect(web, &format!("proxy: {GROWN_AFTER_KILL}"));
+
+    let web = &mut workload(1, 1000, 1000);
+    app(web).oom_killed_ago = Some(MINUTE);
+    leave_pending(web, Progress::Infeasible);
+    assert_eq!(apply(web).resizes[0].cause, Cause::TakeBack);
+    assert!(expect(web, "Infeasible").recreation_skipped.is_some());
+}
+
+#[test]
+fn min_replicas_does_not_hold_a_new_pod() {
+    let web = &mut workload(1, 200, 1000);
+    (web.policy.min_replicas, web.pods[0].age) = (2, MINUTE);
+    expect(web, SHRUNK);
+}
+
+#[test]
+fn after_a_refusal_each_resource_is_tried_alone_once() {
+    let web = &mut workload(1, 200, 500);
+    for taken_back in [
+        "cpu 200m -> 1, memory 500Mi -> 1000Mi",
+        "cpu 200m -> 1",
+        "memory 500Mi -> 1000Mi",
+    ] {
+        leave_pending(web, Progress::Infeasible);
+        expect(web, taken_back);
+    }
+    expect(web, "Infeasible");
+}
+
+#[test]
+fn no_resize_adds_the_default_limit_of_a_limit_range() {
+    let web = &mut workload(1, 200, 1000);
+    let mut range = LimitRange::default();
+    range.defaults.memory.limit = Some(1000 * MIB);
+    web.limit_ranges.push(range);
+    expect(&mut web.clone(), SHRUNK);
+    app(web).spec.memory.limit = None;
+    expect(web, "LimitRange");
 }

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use super::{LimitRange, Policy, Reason};
-use crate::{PerResource, Recommendation, Requirements, Resource};
+use crate::{ContainerHistory, PerResource, Recommendation, Requirements, Resource};
+
+/// An OOM kill counts as recent for so long.
+const RECENT_KILL: Duration = Duration::from_hours(24);
 
 /// A container's requests and limits.
 pub type Size = PerResource<Requirements>;
@@ -89,8 +92,28 @@ pub struct Recommended {
     pub resources: PerResource<Option<Recommendation>>,
     /// The time that the data covers, without gaps.
     pub history: Duration,
-    /// The highest working set of the last days.
-    pub memory_peak: Option<u64>,
+    /// The highest samples of the last days.
+    pub peak: PerResource<Option<u64>>,
+}
+
+impl Recommended {
+    /// Recommends at least `floor`. Returns `None` without data.
+    pub fn new(
+        container: &str,
+        history: &ContainerHistory,
+        floor: PerResource<u64>,
+    ) -> Option<Self> {
+        let resources = history.recommend(floor);
+        let measured = Resource::ALL
+            .into_iter()
+            .filter(|resource| resources[*resource].is_some());
+        Some(Self {
+            container: container.to_owned(),
+            resources,
+            history: measured.map(|resource| history.covered(resource)).min()?,
+            peak: history.peaks(),
+        })
+    }
 }
 
 /// A pod that has started.
@@ -100,6 +123,8 @@ pub struct Pod {
     pub name: String,
     /// The time since it started.
     pub age: Duration,
+    /// The same for all pods of one template. `None` if that is unknown.
+    pub revision: Option<String>,
     /// Its `Ready` condition.
     pub ready: bool,
     /// No resize may change it.
@@ -110,8 +135,8 @@ pub struct Pod {
     pub resized_ago: Option<Duration>,
     /// A resize that the kubelet has not finished.
     pub pending: Option<Pending>,
-    /// A resize that failed. It is not repeated for as long as the caller remembers it.
-    pub refused: Option<Refusal>,
+    /// Resizes that failed. They are not repeated for as long as the caller remembers them.
+    pub refused: Vec<Refusal>,
     /// With native sidecars. Without a [`Recommended`], a container changes only after an OOM kill.
     pub containers: Vec<Container>,
 }
@@ -147,6 +172,8 @@ pub struct Pending {
     pub progress: Progress,
     /// The message of that condition. It may be empty.
     pub message: String,
+    /// Whether somebody else asked for it.
+    pub is_foreign: bool,
     /// How long it has been so.
     pub age: Duration,
 }
@@ -195,4 +222,10 @@ pub struct Container {
     pub usage: PerResource<Option<u64>>,
     /// The time since its last OOM kill. The container grows if that is less than [`Pod::resized_ago`].
     pub oom_killed_ago: Option<Duration>,
+}
+
+impl Container {
+    pub(super) fn was_recently_killed(&self) -> bool {
+        self.oom_killed_ago.is_some_and(|ago| ago < RECENT_KILL)
+    }
 }
