@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Bytes;
 use axum::http::StatusCode;
 use futures::future::join_all;
 use neap_reporting::HistoryCopier;
@@ -21,6 +22,8 @@ use crate::{Recommender, WorkloadKey};
 pub(crate) const PAGE_BYTES: usize = 256 << 10;
 /// The pause after a failure. It doubles up to [`Recommender::copy_interval`].
 const FIRST_RETRY: Duration = Duration::from_secs(1);
+/// How often a later page is asked for again, before the copy starts from the first.
+const PAGE_RETRIES: usize = 3;
 /// The leader reads a replica again after this many copy intervals. Its disk may have come back meanwhile.
 const GATHER_EVERY: u32 = 10;
 
@@ -38,7 +41,11 @@ impl Recommender {
                 async move {
                     match leadership.leader {
                         Some(_) if leadership.is_self => this.gather(peers).await,
-                        Some(leader) if Some(leader.id.node) != leadership.node => {
+                        // A joining member can know its leader before its address.
+                        Some(leader)
+                            if Some(leader.id.node) != leadership.node
+                                && !leader.address.is_empty() =>
+                        {
                             this.follow(peers, &(peers.http_address)(&leader.address), due)
                                 .await;
                         }
@@ -122,21 +129,24 @@ impl Recommender {
     ) -> Result<(), BoxError> {
         // An empty namespace selects all.
         let mut unread = vec![(Arc::<str>::default(), WorkloadKey::default())];
+        let (mut is_admitted, mut refusal) = (false, None);
         while let Some((namespace, after)) = unread.pop() {
-            let cursor = after.to_string();
-            let path = format!(
-                "/api/v1/size-histories?namespace={namespace}&after={}",
-                utf8_percent_encode(&cursor, NON_ALPHANUMERIC)
-            );
-            let (status, body) = reader
-                .get(address, &path, PAGE_BYTES + MAX_ROW_BYTES)
-                .await?;
+            let mut page = read_page(reader, address, &namespace, &after).await;
+            for _ in 0..PAGE_RETRIES {
+                if page.is_err() && is_admitted {
+                    self.sleep(FIRST_RETRY).await;
+                    page = read_page(reader, address, &namespace, &after).await;
+                }
+            }
+            let (status, body) = page?;
+            is_admitted |= status != StatusCode::FORBIDDEN;
             match status {
                 StatusCode::OK => {
                     let is_full = body.len() >= PAGE_BYTES;
                     let last = self
                         .on_own_thread(move |this| this.adopt_page(&body, disjoint))
                         .await??;
+                    self.counters.copied_pages.inc();
                     if is_full && last > after {
                         unread.push((namespace, last));
                     }
@@ -149,12 +159,13 @@ impl Recommender {
                             .map(|name| (name, WorkloadKey::default())),
                     );
                 }
-                // One namespace has withdrawn the rights, or the replica runs without recommendations.
-                StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {}
-                _ => return Err(unexpected(status, &body)),
+                StatusCode::FORBIDDEN => refusal = Some(unexpected(status, &body)),
+                // The replica runs without recommendations.
+                _ => {}
             }
         }
-        Ok(())
+        // It is no failure that some namespaces have withdrawn the rights.
+        refusal.filter(|_| !is_admitted).map_or(Ok(()), Err)
     }
 
     /// Returns the last key of the page.
@@ -180,5 +191,24 @@ impl Recommender {
         let of_pods = cache.pods().into_iter().map(|pod| pod.namespace.clone());
         let of_targets = cache.target_keys().into_iter().map(|key| key.namespace);
         of_pods.chain(of_targets).collect()
+    }
+}
+
+async fn read_page(
+    reader: &Reader<'_>,
+    address: &str,
+    namespace: &str,
+    after: &WorkloadKey,
+) -> Result<(StatusCode, Bytes), BoxError> {
+    let path = format!(
+        "/api/v1/size-histories?namespace={namespace}&after={}",
+        utf8_percent_encode(&after.to_string(), NON_ALPHANUMERIC)
+    );
+    let (status, body) = reader
+        .get(address, &path, PAGE_BYTES + MAX_ROW_BYTES)
+        .await?;
+    match status {
+        StatusCode::OK | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => Ok((status, body)),
+        _ => Err(unexpected(status, &body)),
     }
 }

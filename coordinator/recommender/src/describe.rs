@@ -10,7 +10,7 @@ use neap_size::answers::{
     Balance, ContainerSize, HorizontalUse, ResourceSize, SizeDetail, SizeStatus, Sizes,
     UsageHistory, WorkloadSize,
 };
-use neap_size::{PerResource, Resource, container_floor};
+use neap_size::{PerResource, RETENTION, Resource, container_floor};
 use neap_units::clock::BootTime;
 
 use crate::record::{MAX_CONTAINERS, Record};
@@ -18,6 +18,9 @@ use crate::{Recommender, WorkloadKey};
 
 /// A [`Listing`] visits all pods and workloads, so it is reused for a second per this many.
 const LISTED_PER_SECOND: usize = 2_500;
+/// While there are pods, a history without a sample for this long may lack what they need now.
+const OUTDATED_AFTER: Duration = Duration::from_hours(1);
+const FULL: &str = "the history of sizes is full, so the newest workloads of the largest namespaces get no recommendations";
 
 /// All workloads in order, with what the totals need.
 pub(crate) struct Listing {
@@ -28,6 +31,7 @@ pub(crate) struct Listing {
 struct Row {
     key: WorkloadKey,
     balance: PerResource<Balance>,
+    is_measured: bool,
     has_import_failed: bool,
 }
 
@@ -47,6 +51,7 @@ impl Recommender {
                 sizes.workloads.push(workload);
             }
             sizes.matching += 1;
+            sizes.measured += usize::from(row.is_measured);
             sizes.total.cpu += balance.cpu;
             sizes.total.memory += balance.memory;
             failed = failed.or(row.has_import_failed.then_some(&row.key));
@@ -60,6 +65,11 @@ impl Recommender {
         let key = self.find(wanted)?;
         let record = self.record(&key);
         let mut workload = self.describe(&key, &record);
+        if workload.pods == 0 {
+            let cache = &self.state.cache;
+            let scaling = cache.horizontal_scaling_by_name(&key.namespace, &key.kind, &key.name);
+            workload.horizontal = scaling.goals.into_iter().map(horizontal_use).collect();
+        }
         for container in &mut workload.containers {
             container.usage = record.container(&container.name).map(|known| UsageHistory {
                 timeline: known.history.timeline(),
@@ -97,6 +107,12 @@ impl Recommender {
 
     fn status(&self, record: &Record) -> SizeStatus {
         let settings = self.settings();
+        let mut problems = Vec::from_iter(self.table.lock().is_full().then(|| FULL.to_owned()));
+        if let Some(error) = &*self.disk_error.lock() {
+            problems.push(format!(
+                "the leader cannot keep the history of sizes on its disk: {error}"
+            ));
+        }
         SizeStatus {
             interval_seconds: settings.interval.as_secs(),
             min_history_seconds: settings.min_history.as_secs(),
@@ -104,6 +120,7 @@ impl Recommender {
             resizes: settings.resizes,
             real_vpa: self.real_vpa.lock().clone(),
             import_error: record.import_failure().map(str::to_owned),
+            problems,
         }
     }
 
@@ -121,6 +138,7 @@ impl Recommender {
             let is_over = pods.is_empty() && (key.is_one_off() || record.containers.is_empty());
             (!is_over).then(|| Row {
                 balance: sum(&self.containers(&record, &pods)),
+                is_measured: record.first_sample().is_some(),
                 has_import_failed: record.import_failure().is_some(),
                 key,
             })
@@ -197,6 +215,7 @@ impl Recommender {
         // The VPA does not count sidecars either, so both say the same about the others.
         let apps = specs.iter().filter(|spec| spec.role == ContainerRole::App);
         let floor = container_floor(self.settings().pod_floor, apps.count());
+        let outdated = self.wall() - newest.map_or(RETENTION, |_| OUTDATED_AFTER);
         let describe = |spec: &Container| {
             let known = record.container(&spec.name).cloned().unwrap_or_default();
             let (history, recommended) = (&known.history, known.history.recommend(floor));
@@ -227,6 +246,7 @@ impl Recommender {
                 data: history.evidence(),
                 enough_data: Resource::ALL.into_iter().all(|resource| {
                     recommended[resource].is_some()
+                        && history.last_sample() > Some(outdated)
                         && history.covered(resource) >= self.settings().min_history
                 }),
                 usage: None,

@@ -22,15 +22,15 @@ impl Recommender {
             self.has_read_disk.send_replace(true);
             return stop.cancelled().await;
         };
-        let (mut saved, mut has_failed) = (None, false);
+        let mut saved = None;
         loop {
             let (is_last, path) = (stop.is_cancelled(), folder.clone());
             let syncing = self.on_own_thread(move |this| this.sync(&path, saved));
             match syncing.await.flatten() {
-                Ok(changes) => (saved, has_failed) = (Some(changes), false),
+                Ok(changes) => (saved, *self.disk_error.lock()) = (Some(changes), None),
                 Err(error) => {
                     self.counters.failed_saves.inc();
-                    if !std::mem::replace(&mut has_failed, true) {
+                    if self.disk_error.lock().replace(error.to_string()).is_none() {
                         tracing::warn!(folder = %folder.display(), %error, "cannot keep the history of sizes on disk; keeping it in memory and retrying");
                     }
                 }

@@ -134,7 +134,9 @@ async fn histories(
 async fn ask_leader(recommender: &Recommender, uri: &Uri) -> Result<Response, Refusal> {
     let (state, query) = (&recommender.state, uri.query().unwrap_or_default());
     let leader = state.leader_view.borrow().leadership.leader.clone();
-    let Some(leader) = leader.filter(|_| !query.starts_with(FORWARDED)) else {
+    let Some(leader) =
+        leader.filter(|leader| !leader.address.is_empty() && !query.starts_with(FORWARDED))
+    else {
         return Err(unavailable("no leader is known"));
     };
     let Some(peers) = recommender.peers.get() else {

@@ -1,13 +1,14 @@
 //! Chooses which workload's past the leader imports from Prometheus, and when.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use neap_size::RETENTION;
 use neap_units::Timestamp;
+use neap_units::clock::BootTime;
 
 use crate::record::ImportProblem;
+use crate::table::Table;
 use crate::{Prometheus, Recommender, WorkloadKey};
 
 /// The time between two workloads. Queries over days are expensive.
@@ -16,7 +17,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const MAX_RETRY: Duration = Duration::from_hours(1);
 /// Maximum length of an error. Each workload keeps its own.
 const MAX_MESSAGE: usize = 300;
-const NO_SERIES: &str = "Prometheus has no series of its pods from before the first sample; if they ran then, check size.prometheus.matchers";
+const NO_SERIES: &str = "Prometheus has no series of its pods from before the first sample; if they ran then, check size.prometheus.matchers; names of more than 54 characters are not looked up";
 
 impl Recommender {
     /// Imports each workload once.
@@ -26,7 +27,11 @@ impl Recommender {
         };
         let (interval, mut pause) = (self.settings().interval, PAUSE);
         loop {
-            for (key, before) in self.due_imports() {
+            let due = next_imports(&self.table.lock(), self.state.clock.boottime(), self.wall());
+            if due.is_empty() {
+                self.sleep(interval).await;
+            }
+            for (key, before) in due {
                 let has_answered = self.import_one(prometheus, &key, before).await;
                 pause = if has_answered {
                     PAUSE
@@ -35,33 +40,7 @@ impl Recommender {
                 };
                 self.sleep(pause).await;
             }
-            self.sleep(interval).await;
         }
-    }
-
-    /// Returns workloads with the times of their first samples. Namespaces take turns.
-    fn due_imports(&self) -> Vec<(WorkloadKey, Timestamp)> {
-        let (now, wall) = (self.state.clock.boottime(), self.wall());
-        let may_retry = |problem: &ImportProblem| {
-            problem
-                .retry_after
-                .is_some_and(|pause| now.since(problem.at) >= pause)
-        };
-        let (mut due, mut turns) = (Vec::new(), HashMap::<_, usize>::new());
-        for (key, record) in self.table.lock().iter() {
-            if !record.is_imported
-                && !key.is_one_off()
-                && record.import_problem.as_deref().is_none_or(may_retry)
-                && let Some(first) = record.first_sample()
-                && (wall.since(first) < RETENTION || record.import_problem.is_some())
-            {
-                let turn = turns.entry(key.namespace.clone()).or_default();
-                *turn += 1;
-                due.push((*turn, (key.clone(), first)));
-            }
-        }
-        due.sort_by_key(|(turn, _)| *turn);
-        due.into_iter().map(|(_, import)| import).collect()
     }
 
     /// Returns whether Prometheus has answered.
@@ -111,5 +90,51 @@ impl Recommender {
             }
         });
         past.is_ok()
+    }
+}
+
+/// Returns one workload of each namespace, with the time of its first sample. Those that have failed go last.
+fn next_imports(table: &Table, now: BootTime, wall: Timestamp) -> Vec<(WorkloadKey, Timestamp)> {
+    let due = table.iter().filter_map(|(key, record)| {
+        let (first, problem) = (record.first_sample()?, record.import_problem.as_ref());
+        let is_due = match problem {
+            Some(problem) => now.since(problem.at) >= problem.retry_after?,
+            None => wall.since(first) < RETENTION,
+        };
+        let tried = problem.map(|problem| problem.at);
+        (is_due && !record.is_imported && !key.is_one_off()).then_some((tried, key, first))
+    });
+    Vec::from_iter(due)
+        .chunk_by(|(_, a, _), (_, b, _)| a.namespace == b.namespace)
+        .filter_map(|of_namespace| of_namespace.iter().min_by_key(|(tried, ..)| *tried))
+        .map(|&(_, key, first)| (key.clone(), first))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::tests::record;
+    use crate::table::MAX_BYTES;
+
+    #[test]
+    fn neither_a_large_namespace_nor_a_failing_workload_holds_others_back() {
+        let (mut table, now) = (Table::new(MAX_BYTES), BootTime::from_micros(0));
+        let keys = [("a", "failing"), ("a", "x"), ("a", "y"), ("b", "z")]
+            .map(|(namespace, name)| WorkloadKey::new(namespace, "Deployment", name));
+        for key in &keys {
+            table.update(key, |own| *own = record(0..1));
+        }
+        let problem = ImportProblem {
+            message: String::new(),
+            at: now,
+            retry_after: Some(Duration::ZERO),
+        };
+        table.update(&keys[0], |own| own.import_problem = Some(problem.into()));
+        let first = record(0..1).first_sample().unwrap();
+        assert_eq!(
+            next_imports(&table, now, first),
+            [1, 3].map(|index| (keys[index].clone(), first))
+        );
     }
 }

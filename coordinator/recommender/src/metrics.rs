@@ -16,6 +16,8 @@ use crate::table::Table;
 pub(crate) struct Counters {
     pub(crate) samples: Counter,
     pub(crate) refused: Counter,
+    /// Only tells whether a copy advances.
+    pub(crate) copied_pages: Counter,
     pub(crate) failed_saves: Counter,
     pub(crate) failed_copies: Counter,
     pub(crate) failed_imports: Counter,
@@ -37,6 +39,11 @@ impl Collector for SizeCollector {
             "neap_size_history_bytes",
             "Size of the history of sizes, which is cut back to 48 MiB",
             table.bytes,
+        )?;
+        writer.gauge(
+            "neap_size_histories_at_pod_limit",
+            "Number of histories of sizes that have reached the limit of 8,192 pods in a day",
+            table.at_pod_limit,
         )?;
         writer.counter(
             "neap_size_evictions",

@@ -27,6 +27,8 @@ const COPY_PAUSE_PER_CONTAINER: Duration = Duration::from_millis(40);
 const MAX_COPY_INTERVAL: Duration = Duration::from_mins(15);
 /// A disk or a leader that does not answer delays a start by no more than this.
 const MAX_WAIT_FOR_COPY: Duration = Duration::from_secs(15);
+/// A copy that advances may take this many times as long.
+const MAX_WAITS_FOR_COPY: usize = 4;
 
 /// The histories of all workloads on this replica.
 pub struct Recommender {
@@ -37,6 +39,7 @@ pub struct Recommender {
     /// Each with the time at which it was set.
     pub(crate) verdicts: Mutex<HashMap<WorkloadKey, (VpaVerdict, BootTime)>>,
     pub(crate) real_vpa: Mutex<Option<String>>,
+    pub(crate) disk_error: Mutex<Option<String>>,
     pub(crate) listing: Mutex<Option<Arc<Listing>>>,
     pub(crate) peers: OnceLock<Arc<HistoryCopier>>,
     /// Also true if reading has failed.
@@ -66,6 +69,7 @@ impl Recommender {
             counters,
             verdicts: Mutex::default(),
             real_vpa: Mutex::default(),
+            disk_error: Mutex::default(),
             listing: Mutex::default(),
             peers: OnceLock::new(),
             has_read_disk: watch::Sender::new(false),
@@ -80,11 +84,7 @@ impl Recommender {
             if leadership.is_self {
                 // A history that goes on is more exact than one that is merged or imported.
                 this.wait_for_copy().await;
-                tokio::join!(
-                    this.sample(),
-                    this.follow_oom_kills(),
-                    Box::pin(this.import())
-                );
+                tokio::join!(this.sample(), this.follow_ends(), Box::pin(this.import()));
             }
         });
         tokio::join!(leading, self.sweep());
@@ -131,16 +131,25 @@ impl Recommender {
         *self.real_vpa.lock() = sentence;
     }
 
-    /// Waits until this replica has read its disk and made its first copy, but for at most 15 s.
+    /// Waits until this replica has read its disk and made its first copy: for 15 s, or up to 60 s while pages arrive.
     pub async fn wait_for_copy(&self) {
         let waiting = async {
             for is_done in [&self.has_read_disk, &self.has_copied] {
                 drop(is_done.subscribe().wait_for(|is_done| *is_done).await);
             }
         };
+        let giving_up = async {
+            for _ in 0..MAX_WAITS_FOR_COPY {
+                let pages = self.counters.copied_pages.get();
+                self.sleep(MAX_WAIT_FOR_COPY).await;
+                if self.counters.copied_pages.get() == pages {
+                    break;
+                }
+            }
+        };
         tokio::select! {
             () = waiting => {}
-            () = self.sleep(MAX_WAIT_FOR_COPY) => {}
+            () = giving_up => {}
         }
     }
 

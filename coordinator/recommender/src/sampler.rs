@@ -1,6 +1,6 @@
 //! Adds the agents' readings and the OOM kills to the histories.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ use crate::{Recommender, WorkloadKey};
 const FIRST_ROUND_AFTER: Duration = Duration::from_secs(5);
 /// A round is spread over the interval in steps of about this size. A small cluster needs only one.
 const PODS_PER_STEP: usize = 1_000;
+/// The length of a round, in intervals. At a fixed second of each minute, all runs of a CronJob could be missed.
+const ROUND: f64 = 0.97;
 /// The time that the current CPU usage is averaged over.
 const CPU_WINDOW: Duration = Duration::from_secs(15);
 /// A pod's status keeps its last OOM kill for ever.
@@ -63,13 +65,16 @@ impl Recommender {
                 && key.is_valid()
                 && let Some(container) = pod.spec.long_running().find(is_killed)
             {
-                let request = container.requests.bytes().unwrap_or_default();
+                let had = container
+                    .requests
+                    .bytes()
+                    .max(self.final_peak(pod, &kill.container));
                 self.table.lock().update(&key, |record| {
                     if let Some(known) = record.container_mut(&kill.container)
                         && Arc::make_mut(&mut known.history).add_oom_kill(
                             pod_number(pod).into(),
                             at,
-                            request,
+                            had.unwrap_or_default(),
                         )
                     {
                         known.idle = Duration::ZERO;
@@ -79,13 +84,43 @@ impl Recommender {
         }
     }
 
-    /// By the next round, the pod may be gone or killed again. The rounds make up for missed events.
-    pub(crate) async fn follow_oom_kills(&self) {
+    /// Returns the peak of memory before a container's end, if that was just now.
+    fn final_peak(&self, pod: &PodInfo, container: &str) -> Option<u64> {
+        let mut started = pod.started_containers.iter();
+        let ended = started.find(|one| *one.name == *container && !one.is_running)?;
+        let (node, now) = (pod.node.as_ref()?, self.state.clock.boottime());
+        let read = |view: &NodeView<'_>| view.last_memory_peak(&pod.cgroup_uid, &ended.id);
+        self.state
+            .store
+            .read(node, now, read)?
+            .filter(|bytes| *bytes > 0)
+    }
+
+    fn record_ends(&self, pod: &PodInfo) {
+        let samples = pod.spec.long_running().filter_map(|container| {
+            Some(Sample {
+                pod: pod_number(pod),
+                container: &container.name,
+                cpu: None,
+                memory_peak: Some(self.final_peak(pod, &container.name)?),
+            })
+        });
+        let (key, samples) = (WorkloadKey::of(pod), Vec::from_iter(samples));
+        if !samples.is_empty() && key.is_valid() {
+            self.table
+                .lock()
+                .update(&key, |record| self.add(&samples, record));
+        }
+        self.record_oom_kills(pod);
+    }
+
+    /// By the next round, the pod may be gone or killed again. The rounds make up for missed OOM kills.
+    pub(crate) async fn follow_ends(&self) {
         let mut events = self.state.cache.pod_events();
         loop {
             match events.recv().await {
                 Ok(pod) => drop(neap_tasks::isolate("recommender", || {
-                    self.record_oom_kills(&pod)
+                    self.record_ends(&pod)
                 })),
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
@@ -93,9 +128,9 @@ impl Recommender {
         }
     }
 
-    /// Visits each workload once per interval.
+    /// Visits each workload at least once per interval.
     pub(crate) async fn sample(self: &Arc<Self>) {
-        let (clock, interval) = (&self.state.clock, self.settings().interval);
+        let (clock, interval) = (&self.state.clock, self.settings().interval.mul_f64(ROUND));
         let mut start = clock.boottime() + interval.min(FIRST_ROUND_AFTER);
         let mut visited = Vec::new();
         loop {
@@ -146,7 +181,13 @@ impl Recommender {
         let mut table = self.table.lock();
         if !samples.is_empty() || table.get(key).is_some_and(Record::holds_memory) {
             let added = table
-                .update(key, |record| self.add(&samples, record))
+                .update(key, |record| {
+                    let added = self.add(&samples, record);
+                    for container in &mut record.containers {
+                        container.held_memory = held_memory(&container.name, &pods, &samples);
+                    }
+                    added
+                })
                 .unwrap_or_default();
             self.counters.samples.inc_by(added);
             self.counters.refused.inc_by(samples.len() as u64 - added);
@@ -200,9 +241,6 @@ impl Recommender {
     /// Returns the number of samples for which there was room.
     fn add(&self, samples: &[Sample<'_>], record: &mut Record) -> u64 {
         let (at, mut added) = (self.wall(), 0);
-        for container in &mut record.containers {
-            container.held_memory = None;
-        }
         for sample in samples {
             let Some(container) = record.container_mut(sample.container) else {
                 continue;
@@ -214,12 +252,27 @@ impl Recommender {
             if let Some(bytes) = sample.memory_peak {
                 history.add_memory(sample.pod.into(), at, bytes, self.settings().interval);
             }
-            container.held_memory = container.held_memory.max(sample.memory_peak);
             container.idle = Duration::ZERO;
             added += 1;
         }
         added
     }
+}
+
+/// Returns the most that a container holds in any pod. It may be most where it runs without a reading.
+fn held_memory(name: &Arc<str>, pods: &[Arc<PodInfo>], samples: &[Sample<'_>]) -> Option<u64> {
+    let own = samples
+        .iter()
+        .filter(|sample| sample.container == name && sample.memory_peak.is_some());
+    let highest = own.clone().filter_map(|sample| sample.memory_peak).max()?;
+    let measured: HashSet<_> = own.map(|sample| sample.pod).collect();
+    let mut running = pods.iter().filter(|pod| {
+        let mut started = pod.started_containers.iter();
+        pod.is_active() && started.any(|one| one.name == *name && one.is_running)
+    });
+    running
+        .all(|pod| measured.contains(&pod_number(pod)))
+        .then_some(highest)
 }
 
 /// Tells the pods of a workload apart. It is stored, so it must be the same in all releases.

@@ -17,6 +17,8 @@ pub(crate) const MAX_BYTES: usize = 48 << 20;
 const RECORD_BYTES: usize = 256;
 /// How long the history of a Job or a single pod is kept. There are many, and few names return.
 const ONE_OFF_RETENTION: Duration = Duration::from_hours(1);
+/// A table counts as full for this long after a refusal, because each sweep makes a little room.
+const FULL_FOR: Duration = Duration::from_mins(5);
 
 /// The records of all workloads.
 #[derive(Debug, Default)]
@@ -26,6 +28,8 @@ pub(crate) struct Table {
     namespace_bytes: HashMap<Arc<str>, usize>,
     max_bytes: usize,
     counts: Counts,
+    /// What is left of [`FULL_FOR`].
+    full_for: Duration,
 }
 
 /// The size of a [`Table`], and what has happened to it.
@@ -34,6 +38,8 @@ pub(crate) struct Counts {
     pub(crate) workloads: usize,
     pub(crate) containers: usize,
     pub(crate) bytes: usize,
+    /// The containers that had too many pods at the last sweep.
+    pub(crate) at_pod_limit: usize,
     pub(crate) changes: u64,
     pub(crate) evictions: u64,
 }
@@ -51,6 +57,11 @@ impl Table {
             workloads: self.records.len(),
             ..self.counts
         }
+    }
+
+    /// Returns whether a workload in use was refused or evicted lately.
+    pub(crate) fn is_full(&self) -> bool {
+        !self.full_for.is_zero()
     }
 
     pub(crate) fn get(&self, key: &WorkloadKey) -> Option<&Record> {
@@ -90,8 +101,11 @@ impl Table {
         let counts = &mut self.counts;
         let (record, bytes) = if counts.bytes < self.max_bytes + overdraft {
             self.records.entry(key.clone()).or_default()
+        } else if let Some(known) = self.records.get_mut(key) {
+            known
         } else {
-            self.records.get_mut(key)?
+            self.full_for = FULL_FOR;
+            return None;
         };
         let containers = record.containers.len();
         let result = change(record);
@@ -125,6 +139,11 @@ impl Table {
         self.recount();
         // Unused records go early, so that new workloads find room.
         self.evict(self.max_bytes / 8 * 7, Record::is_unused);
+        self.full_for = if self.counts.bytes > self.max_bytes {
+            FULL_FOR
+        } else {
+            self.full_for.saturating_sub(elapsed)
+        };
         self.evict(self.max_bytes, |_| true);
         self.counts.changes += u64::from(self.counts.containers != containers);
     }
@@ -157,13 +176,17 @@ impl Table {
     fn recount(&mut self) {
         self.namespace_bytes.clear();
         (self.counts.bytes, self.counts.containers) = (0, 0);
+        self.counts.at_pod_limit = 0;
         for (key, (record, bytes)) in &self.records {
             *self
                 .namespace_bytes
                 .entry(key.namespace.clone())
                 .or_default() += bytes;
             self.counts.bytes += bytes;
-            self.counts.containers += record.containers.len();
+            for container in &record.containers {
+                self.counts.containers += 1;
+                self.counts.at_pod_limit += usize::from(container.history.is_at_pod_limit());
+            }
         }
     }
 }
@@ -238,9 +261,11 @@ mod tests {
     fn unused_records_make_room() {
         let mut table = full_table();
         table.sweep(Duration::from_mins(1));
+        assert!(table.is_full());
         assert!(!add(&mut table, "a", 50));
         table.sweep(Duration::from_hours(1));
         assert!(add(&mut table, "a", 50));
+        assert!(!table.is_full());
     }
 
     #[test]

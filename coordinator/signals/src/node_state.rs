@@ -19,6 +19,10 @@ use super::spool_reading::SpoolReading;
 
 /// Time within which a new stream has to define the series of the previous one. The others are then removed.
 const REDEFINE_WITHIN: Duration = Duration::from_secs(15);
+/// Time within which the kubelet reports the end of a container, microseconds.
+const KEEP_ENDED: i64 = 60_000_000;
+/// Maximum number of ended containers whose peaks a node keeps.
+const MAX_ENDED: usize = 64;
 
 /// Series of one node, and the state of its agent's stream.
 #[derive(Debug)]
@@ -42,6 +46,8 @@ pub(super) struct NodeState {
     slots: SeriesSlots,
     /// Recent peaks of working sets, bytes. Few series have one, so a field in each would take more memory.
     peaks: BTreeMap<Slot, u64>,
+    /// Working sets that the agent has removed, oldest first, each with its last peak and `last_batch_at` of then.
+    ended: Vec<(SeriesKey, u64, i64)>,
     /// Number of points of all series.
     pub(super) points: usize,
     pub(super) spools: NodeSpools,
@@ -61,6 +67,7 @@ impl NodeState {
             are_spools_outdated: false,
             slots: SeriesSlots::default(),
             peaks: BTreeMap::new(),
+            ended: Vec::new(),
             points: 0,
             spools: NodeSpools::default(),
         }
@@ -122,7 +129,15 @@ impl NodeState {
         if series.is_current() {
             return None;
         }
-        self.remove(slot)
+        let peak = series.last_value().max(self.peaks.get(&slot).copied());
+        let key = self.remove(slot)?;
+        if let (Signal::MemoryWorkingSet, Some(peak)) = (key.signal, peak) {
+            if self.ended.len() == MAX_ENDED {
+                self.ended.remove(0);
+            }
+            self.ended.push((key.clone(), peak, self.last_batch_at));
+        }
+        Some(key)
     }
 
     /// Returns a series with its group.
@@ -150,8 +165,11 @@ impl NodeState {
         }
     }
 
-    /// Removes series of the previous stream that the current one has not defined in time.
-    pub(super) fn remove_undefined(&mut self, now: BootTime) {
+    /// Removes series of the previous stream that the current one has not defined in time, and old peaks.
+    pub(super) fn remove_expired(&mut self, now: BootTime) {
+        self.ended
+            .retain(|(.., at)| self.last_batch_at.saturating_sub(*at) < KEEP_ENDED);
+        self.ended.shrink_to_fit();
         if self.remove_undefined_at.is_some_and(|at| at <= now) {
             self.remove_undefined_at = None;
             self.remove_where(|series| !series.is_current());
@@ -179,6 +197,12 @@ impl NodeState {
         let working_set = series.last_value().filter(|_| series.is_current())?;
         let peak = working_set.max(self.peaks.get(&slot).copied().unwrap_or(0));
         Some(MemoryUsage { working_set, peak })
+    }
+
+    /// Returns the recent peak of a working set, also shortly after its removal.
+    pub(super) fn last_peak(&self, key: &SeriesKey) -> Option<u64> {
+        let ended = || Some(self.ended.iter().rfind(|(ended, ..)| ended == key)?.1);
+        self.memory(key).map(|usage| usage.peak).or_else(ended)
     }
 
     /// Returns the pods that have series.

@@ -96,6 +96,12 @@ impl<'a> NodeView<'a> {
         ))
     }
 
+    /// Returns the recent peak of a container's working set, also for a minute after the container has ended.
+    pub fn last_memory_peak(&self, pod: &PodUid, container: &ContainerId) -> Option<u64> {
+        let key = SeriesKey::container(pod, container, Signal::MemoryWorkingSet);
+        self.state.last_peak(&key)
+    }
+
     /// Returns the increase of the total over the `window` that ends at `end`. The total of a gauge is its integral.
     pub fn increase(&self, key: &SeriesKey, end: BootTime, window: Duration) -> Option<f64> {
         let end = self.clock_offset.to_node(end);

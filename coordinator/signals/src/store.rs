@@ -273,7 +273,7 @@ impl SignalStore {
         let mut changed_spools = Vec::new();
         self.nodes.write().retain(|name, state| {
             let mut state = state.lock();
-            state.remove_undefined(now);
+            state.remove_expired(now);
             let silence = now.since(state.last_received);
             if silence > self.limits.stale_after && !state.is_staleness_reported {
                 state.is_staleness_reported = true;

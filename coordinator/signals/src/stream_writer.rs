@@ -310,7 +310,7 @@ impl Batch<'_> {
         state.last_received = state.last_received.max(received);
         state.is_staleness_reported = false;
         state.are_spools_outdated = false;
-        state.remove_undefined(received);
+        state.remove_expired(received);
     }
 }
 

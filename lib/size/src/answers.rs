@@ -12,7 +12,9 @@ pub struct Sizes {
     pub status: SizeStatus,
     /// The number of workloads on all pages.
     pub matching: usize,
-    /// The sum over those.
+    /// How many of them have a history.
+    pub measured: usize,
+    /// The sum over all pages.
     pub total: PerResource<Balance>,
     /// One page, by namespace, name and kind.
     pub workloads: Vec<WorkloadSize>,
@@ -44,6 +46,8 @@ pub struct SizeStatus {
     pub real_vpa: Option<String>,
     /// Why an import from Prometheus failed, for one of the matching workloads.
     pub import_error: Option<String>,
+    /// What keeps the leader from recording or saving histories.
+    pub problems: Vec<String>,
 }
 
 /// How the requests of one resource compare with the targets, summed over pods.
@@ -83,7 +87,7 @@ pub struct WorkloadSize {
     pub containers: Vec<ContainerSize>,
     /// The sum over its containers.
     pub balance: PerResource<Balance>,
-    /// The CPU and memory targets of its horizontal autoscalers.
+    /// The CPU and memory targets of its horizontal autoscalers. Without pods, only in a [`SizeDetail`].
     pub horizontal: Vec<HorizontalUse>,
     /// The VerticalPodAutoscaler that targets it.
     pub vpa: Option<VpaVerdict>,
@@ -101,13 +105,13 @@ pub struct ContainerSize {
     pub sidecar: bool,
     /// Their requests and recommendations.
     pub resources: PerResource<ResourceSize>,
-    /// The highest working set of one of them at the last sample.
+    /// The highest working set of one of them at the last sample. `None` if one that runs had no reading.
     pub held_memory: Option<u64>,
     /// The highest working set of the last days.
     pub memory_peak: Option<u64>,
     /// How much data the recommendations rest on.
     pub data: Evidence,
-    /// Whether that is enough to shrink.
+    /// Whether that is enough, and recent enough, to shrink.
     pub enough_data: bool,
     /// Only in a [`SizeDetail`].
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -38,15 +38,34 @@ impl ClusterCache {
                 targets.insert(id);
             }
         }
-        let mut scaling = HorizontalScaling::default();
-        for id in &targets {
-            state.add_autoscalers(id, &mut scaling);
-        }
-        scaling
+        state.autoscalers(&targets)
+    }
+
+    /// Returns what the autoscalers that name a workload scale on. It needs no pod, but searches all targets.
+    pub fn horizontal_scaling_by_name(
+        &self,
+        namespace: &str,
+        kind: &str,
+        name: &str,
+    ) -> HorizontalScaling {
+        let state = self.state.lock();
+        let all = state.targets.keys().chain(state.hpas_by_target.keys());
+        let named = all.filter(|id| {
+            *id.name == *name && *id.namespace == *namespace && id.kind.eq_ignore_ascii_case(kind)
+        });
+        state.autoscalers(&named.cloned().collect())
     }
 }
 
 impl State {
+    fn autoscalers(&self, targets: &BTreeSet<TargetId>) -> HorizontalScaling {
+        let mut scaling = HorizontalScaling::default();
+        for id in targets {
+            self.add_autoscalers(id, &mut scaling);
+        }
+        scaling
+    }
+
     fn add_autoscalers(&self, id: &TargetId, scaling: &mut HorizontalScaling) {
         for hpa in self.hpas_of(id) {
             let key = ObjectKey::of_hpa(hpa.namespace.clone(), &hpa.name);

@@ -2,12 +2,14 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use axum::http::StatusCode;
-use neap_cluster::{OomKill, PodSizing};
-use neap_recommender::{Prometheus, PrometheusConfig, SizeSettings, WorkloadKey, write_file};
+use axum::http::{StatusCode, Uri};
+use neap_cluster::{OomKill, PodInfo, PodSizing};
+use neap_recommender::{
+    Prometheus, PrometheusConfig, Recommender, SizeSettings, WorkloadKey, write_file,
+};
 use neap_signals::{NodeTime, SeriesKey, Signal, StreamWriter};
 use neap_size::ContainerHistory;
 use neap_size::answers::VpaVerdict;
@@ -28,6 +30,7 @@ fn web() -> WorkloadKey {
 fn settings() -> SizeSettings {
     SizeSettings {
         interval: SECOND,
+        min_history: SECOND,
         ..SizeSettings::default()
     }
 }
@@ -43,7 +46,7 @@ async fn open_all(bench: &mut Bench) {
         bench.open(index).await;
     }
     bench.wait_for_voters().await;
-    bench.deployment("web", 2);
+    bench.deployment("web", 1);
 }
 
 /// Lets time pass until `is_done`.
@@ -76,13 +79,21 @@ fn fake_agent(bench: &Bench, index: usize) -> RefCell<StreamWriter> {
     RefCell::new(stream)
 }
 
-/// Reports 500m and this much memory for a while. Returns the number of samples that all running replicas then have.
-async fn measure(bench: &Bench, memory: u64) -> u64 {
+/// Reports 500m and this much memory until `is_done`.
+async fn report(
+    bench: &Bench,
+    memory: u64,
+    is_done: impl AsyncFn() -> bool,
+) -> Vec<RefCell<StreamWriter>> {
     // All get the readings, because the leader may change on a busy machine.
-    let running = bench.running();
-    let agents = Vec::from_iter(running.iter().map(|index| fake_agent(bench, *index)));
-    let (before, started) = (samples(bench, running[0]), bench.clock.boottime());
-    let report = async || {
+    let agents = Vec::from_iter(
+        bench
+            .running()
+            .iter()
+            .map(|index| fake_agent(bench, *index)),
+    );
+    let started = bench.clock.boottime();
+    let send = async || {
         let now = bench.clock.boottime();
         let at = NodeTime::from_nanos(now.as_nanos());
         let integral = memory as f64 * now.since(started).as_secs_f64();
@@ -92,9 +103,20 @@ async fn measure(bench: &Bench, memory: u64) -> u64 {
             batch.append_gauge(2, at, integral, memory);
             batch.heartbeat(at, now);
         }
-        samples(bench, running[0]) >= before + 3
+        is_done().await
     };
-    wait(bench, "samples", report).await;
+    wait(bench, "samples", send).await;
+    agents
+}
+
+/// Reports for a while. Returns the number of samples that all running replicas then have.
+async fn measure(bench: &Bench, memory: u64) -> u64 {
+    let running = bench.running();
+    let before = samples(bench, running[0]);
+    report(bench, memory, async || {
+        samples(bench, running[0]) >= before + 3
+    })
+    .await;
     // The node becomes stale. After a visit without readings, the count is final.
     bench.advance(5 * SECOND);
     let histories = |index: &usize| bench.recommender(*index).histories(&[web()]);
@@ -107,6 +129,28 @@ async fn measure(bench: &Bench, memory: u64) -> u64 {
     })
     .await;
     samples(bench, running[0])
+}
+
+fn oom_killed(number: i32) -> PodInfo {
+    let mut killed = pod("web", number);
+    let kill = OomKill {
+        container: "app".into(),
+        at: wall(0),
+        started: None,
+    };
+    let sizing = PodSizing {
+        oom_kills: [kill].into(),
+        ..PodSizing::default()
+    };
+    let mut container = killed.started_containers[0].clone();
+    container.is_running = false;
+    (killed.sizing, killed.started_containers) = (Some(sizing.into()), [container].into());
+    killed
+}
+
+/// Returns the answer about the container of `web`.
+async fn app(bench: &Bench) -> Value {
+    ask(bench, 0, WEB).await.1["workload"]["containers"][0].take()
 }
 
 /// Repeats a request while there is no leader.
@@ -123,6 +167,7 @@ async fn each_replica_answers_with_the_recommendation_beside_the_requests() {
     open_all(&mut bench).await;
     bench.deployment("unmeasured", 1);
     measure(&bench, 1 << 30).await;
+    bench.pod("web", 1);
     let verdict = VpaVerdict {
         wait_seconds: Some(300),
         ..VpaVerdict::default()
@@ -141,7 +186,7 @@ async fn each_replica_answers_with_the_recommendation_beside_the_requests() {
             app["resources"]["memory"]["recommendation"]["target"],
             1_238_659_775
         );
-        assert_eq!(app["enoughData"], false);
+        assert_eq!(app["enoughData"], true);
         assert!(app["usage"]["timeline"]["points"][0].is_object());
         assert_eq!(workload["vpa"]["waitSeconds"], 290);
 
@@ -150,10 +195,12 @@ async fn each_replica_answers_with_the_recommendation_beside_the_requests() {
             page["total"]["cpu"],
             json!({"requested": 300, "saved": 0, "missing": 974})
         );
+        assert_eq!(page["measured"], 1);
         let [unmeasured] = &page["workloads"].as_array().unwrap()[..] else {
             panic!("{page}")
         };
         assert_eq!(unmeasured["name"], "unmeasured");
+        assert_eq!(unmeasured["containers"][0]["enoughData"], false);
         assert!(unmeasured["containers"][0]["resources"]["cpu"]["recommendation"].is_null());
         for (query, matching) in [("offset=9", 2), ("search=NS/w", 1), ("namespace=other", 0)] {
             let (_, page) = ask(&bench, index, &format!("/api/v1/sizes?{query}")).await;
@@ -209,20 +256,7 @@ async fn the_history_outlives_a_failover_and_a_restart_of_all() {
 async fn an_oom_kill_counts_once_although_each_leader_finds_it() {
     let mut bench = bench();
     open_all(&mut bench).await;
-    let mut killed = pod("web", 1);
-    let kill = OomKill {
-        container: "app".into(),
-        at: wall(0),
-        started: None,
-    };
-    killed.sizing = Some(
-        PodSizing {
-            oom_kills: [kill].into(),
-            ..PodSizing::default()
-        }
-        .into(),
-    );
-    bench.apply_pod(killed);
+    bench.apply_pod(oom_killed(1));
     measure(&bench, 1 << 20).await;
     bench.kill(bench.leader().await).await;
     measure(&bench, 1 << 20).await;
@@ -337,5 +371,136 @@ async fn a_failed_import_is_shown_and_repeated() {
         imported > Some(0) && list["status"]["importError"].is_null()
     })
     .await;
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_answer_shows_what_forbids_shrinking() {
+    let mut bench = bench();
+    open_all(&mut bench).await;
+    report(&bench, 1 << 30, async || {
+        let app = app(&bench).await;
+        app["heldMemory"] == 1 << 30 && app["enoughData"] == true
+    })
+    .await;
+
+    // No agent measures this one.
+    bench.pod("web", 1);
+    let count = async || app(&bench).await["data"]["samples"].as_u64().unwrap();
+    let before = count().await;
+    report(&bench, 1 << 30, async || count().await > before + 2).await;
+    assert!(app(&bench).await["heldMemory"].is_null());
+
+    wait(&bench, "an outdated history", async || {
+        bench.advance(Duration::from_hours(1));
+        app(&bench).await["enoughData"] == false
+    })
+    .await;
+
+    let cpu = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "60"}});
+    bench.scaled_object("web", json!({"triggers": [cpu]}));
+    (0..2).for_each(|number| bench.remove_pod("web", number));
+    let (_, detail) = ask(&bench, 0, WEB).await;
+    assert_eq!(detail["workload"]["horizontal"][0]["utilization"], 60);
+    assert_eq!(app(&bench).await["enoughData"], true);
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_peak_before_a_kill_counts_although_no_visit_saw_it() {
+    let mut bench = bench();
+    open_all(&mut bench).await;
+    for agent in report(&bench, 1 << 20, async || samples(&bench, 0) > 0).await {
+        let mut agent = agent.into_inner();
+        let mut batch = agent.batch().unwrap();
+        batch.set_recent_peak(2, 1 << 30);
+        batch.remove_series(2);
+    }
+    let has_peak = async |bench: &Bench| {
+        // A new leader needs the event again.
+        bench.pod("web", 0);
+        bench.apply_pod(oom_killed(0));
+        Some(app(bench).await)
+            .filter(|app| app["memoryPeak"] == 1 << 30 && app["data"]["oomKills"] == 1)
+    };
+    let app = bench.until("the peak", has_peak).await;
+    let target = &app["resources"]["memory"]["recommendation"]["target"];
+    assert!(target.as_u64() > Some(1_400 << 20), "{target}");
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn answers_say_that_the_disk_fails() {
+    let mut bench = bench();
+    open_all(&mut bench).await;
+    let obstacles = [0, 1, 2].map(|index| bench.data_dir(index).join("history/sizes.new"));
+    for obstacle in &obstacles {
+        std::fs::create_dir_all(obstacle).unwrap();
+    }
+    let problems = async || ask(&bench, 0, WEB).await.1["status"]["problems"].to_string();
+    report(&bench, 1 << 20, async || problems().await.contains("disk")).await;
+    for obstacle in &obstacles {
+        std::fs::remove_dir(obstacle).unwrap();
+    }
+    wait(&bench, "no problem", async || problems().await == "[]").await;
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_copy_fails_and_a_failed_page_is_asked_for_again() {
+    let mut bench = Bench::empty();
+    open_all(&mut bench).await;
+    let folder = tempfile::tempdir().unwrap();
+    let page = |keys: Vec<WorkloadKey>| {
+        let containers = vec![("app".into(), ContainerHistory::default())];
+        write_file(
+            folder.path(),
+            keys.into_iter().map(|key| (key, containers.clone())),
+        )
+        .unwrap();
+        std::fs::read(folder.path().join("sizes")).unwrap()
+    };
+    let others = (0..1_000).map(|number| WorkloadKey::new("a", "Job", &format!("{number:0250}")));
+    let (first, last) = (page(others.collect()), page(vec![web()]));
+    let (admits, tries) = (
+        Arc::new(AtomicBool::new(false)),
+        Arc::new(AtomicUsize::new(0)),
+    );
+    // The last page fails whenever it follows the first.
+    let fake_replica = axum::Router::new().fallback({
+        let admits = admits.clone();
+        async move |uri: Uri| {
+            if !admits.load(Ordering::Relaxed) {
+                Err(StatusCode::FORBIDDEN)
+            } else if !uri.to_string().contains("Job") {
+                tries.store(0, Ordering::Relaxed);
+                Ok(first)
+            } else if tries.fetch_add(1, Ordering::Relaxed) == 0 {
+                Err(StatusCode::SERVICE_UNAVAILABLE)
+            } else {
+                Ok(last)
+            }
+        }
+    });
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(axum::serve(listener, fake_replica).into_future());
+    let follower = (bench.leader().await + 1) % 3;
+    let mut peers = Arc::into_inner(bench.history_copier(follower)).unwrap();
+    peers.http_address = Box::new(move |_| address.to_string());
+    let recommender = Recommender::new(settings(), peers.state.clone());
+    let copying = tokio::spawn(recommender.clone().copy(peers.into()));
+
+    let failures = r#"neap_size_failures_total{operation="copy"}"#;
+    wait(&bench, "a failure", async || {
+        bench.metric(follower, failures) > 0
+    })
+    .await;
+    admits.store(true, Ordering::Relaxed);
+    wait(&bench, "the last page", async || {
+        !recommender.histories(&[web()]).is_empty()
+    })
+    .await;
+    copying.abort();
     bench.stop().await;
 }

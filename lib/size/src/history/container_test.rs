@@ -155,6 +155,15 @@ fn outages_and_clock_jumps_lose_nothing() {
 }
 
 #[test]
+fn time_before_a_gap_of_eight_days_is_not_covered() {
+    for (start, minutes) in [(-30 * DAY, 69), (7 * DAY, 70), (30 * DAY, 9)] {
+        let mut history = steady(0..60, 500, GIB);
+        feed(&mut history, start..start + 10, 10, MIB);
+        assert_eq!(history.evidence().covered_seconds, minutes * 60, "{start}");
+    }
+}
+
+#[test]
 fn an_import_gives_what_measuring_would_have() {
     let past = steady(0..2 * DAY, 700, 2 * GIB);
     let (mut measured, mut imported) = (past.clone(), ContainerHistory::default());
@@ -182,8 +191,10 @@ fn pods_beyond_the_limit_share_peaks_and_gone_pods_are_forgotten() {
     }
     history.add_memory(u64::MAX, at(0), GIB, MINUTE);
     assert!(history.bytes() < 260 << 10);
+    assert!(history.is_at_pod_limit());
     feed(&mut history, 0..DAY + 180, 100, MIB);
     assert!(history.bytes() < 4096);
+    assert!(!history.is_at_pod_limit());
     assert!(history.distribution(Resource::Memory)[1].to > GIB);
 }
 

@@ -99,6 +99,10 @@ impl Peaks {
         }
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        self.open.len().max(self.kills.len()) >= MAX_PODS
+    }
+
     pub(super) fn heap_bytes(&self) -> usize {
         // The nodes of a B-tree are about half full.
         let kills = 2 * self.kills.len() * size_of::<(u64, Timestamp)>();
