@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use neap_size::Resource;
-use neap_units::Quantity;
 use serde_json::Value;
 
 const MAX_TEXT_BYTES: usize = 1_024;
@@ -15,16 +13,6 @@ pub(crate) fn items(array: &Value) -> std::slice::Iter<'_, Value> {
         .as_array()
         .map(|items| items.iter())
         .unwrap_or_default()
-}
-
-/// Returns the millicores or bytes in a list of resources.
-pub(crate) fn amount(list: &Value, resource: Resource) -> Option<u64> {
-    let quantity: Quantity = list[resource.name()].as_str()?.parse().ok()?;
-    let amount = match resource {
-        Resource::Cpu => quantity.milli().get(),
-        Resource::Memory => quantity.value(),
-    };
-    amount.try_into().ok()
 }
 
 pub(crate) fn shorten(text: &str) -> String {

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use neap_kube::Observed;
-use neap_size::PerResource;
+use neap_size::json::limit_range;
 use neap_size::rule::LimitRange;
-use neap_units::{ObjectKey, Quantity};
-use serde_json::Value;
+use neap_units::ObjectKey;
 
-use crate::fields::{amount, items};
+use crate::fields::items;
 
 /// The API server enforces further items itself, like those that cannot be read.
 const MAX_ITEMS: usize = 16;
@@ -21,7 +20,7 @@ impl LimitRanges {
     pub(crate) fn observe(&mut self, observed: &Observed<'_>) {
         match observed {
             Observed::Applied(key, object) => {
-                let ranges = items(&object.data["spec"]["limits"]).filter_map(parse);
+                let ranges = items(&object.data["spec"]["limits"]).filter_map(limit_range);
                 self.0.insert(key.clone(), ranges.take(MAX_ITEMS).collect());
             }
             Observed::Deleted(key) => drop(self.0.remove(key)),
@@ -37,26 +36,4 @@ impl LimitRanges {
             .take(MAX_ITEMS)
             .collect()
     }
-}
-
-fn parse(item: &Value) -> Option<LimitRange> {
-    Some(LimitRange {
-        per_pod: match item["type"].as_str()? {
-            "Pod" => true,
-            "Container" => false,
-            _ => return None,
-        },
-        min: PerResource::from_fn(|resource| amount(&item["min"], resource)),
-        max: PerResource::from_fn(|resource| amount(&item["max"], resource)),
-        max_ratio: PerResource::from_fn(|resource| {
-            let ratio = item["maxLimitRequestRatio"][resource.name()].as_str()?;
-            ratio
-                .parse::<Quantity>()
-                .ok()?
-                .milli()
-                .get()
-                .try_into()
-                .ok()
-        }),
-    })
 }

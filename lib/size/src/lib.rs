@@ -2,6 +2,7 @@
 
 pub mod answers;
 mod history;
+pub mod json;
 mod resources;
 pub mod rule;
 
