@@ -254,7 +254,8 @@ size:
     url: ""
     # Further label matchers, such as cluster="west".
     matchers: ""
-    # A Secret in the namespace of the release, with token, or username and password. It may also have ca.crt.
+    # A Secret in the namespace of the release, with token, or username and password. It may also have ca.crt,
+    # and tenant for the header X-Scope-OrgID.
     secretName: ""
 
 resourceMetrics:

@@ -39,7 +39,7 @@ pub(crate) struct SizeFlags {
     /// Label matchers for its queries, such as cluster="west".
     #[arg(long, env = "NEAP_SIZE_PROMETHEUS_MATCHERS", default_value = "")]
     size_prometheus_matchers: String,
-    /// Directory with its ca.crt, and token or username and password. Each file is optional.
+    /// Directory with its ca.crt, tenant, and token or username and password. Each file is optional.
     #[arg(long, env = "NEAP_SIZE_PROMETHEUS_CREDENTIALS")]
     size_prometheus_credentials: Option<PathBuf>,
 }

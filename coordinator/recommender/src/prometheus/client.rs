@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::ImportError;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Holds an hour of about 10,000 containers.
+/// Holds an hour of about 3,000 containers.
 pub(super) const MAX_BODY: usize = 4 << 20;
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -20,6 +20,9 @@ struct Answer {
     error: Option<String>,
     #[serde(default)]
     warnings: Vec<String>,
+    /// VictoriaMetrics sets this in place of a warning.
+    #[serde(default, rename = "isPartial")]
+    is_partial: bool,
 }
 
 #[derive(Deserialize)]
@@ -57,6 +60,7 @@ pub(super) struct Client {
     token: Option<String>,
     username: Option<String>,
     password: Option<String>,
+    tenant: Option<String>,
 }
 
 impl Client {
@@ -80,6 +84,7 @@ impl Client {
             token: read(credentials, "token").await?,
             username: read(credentials, "username").await?,
             password: read(credentials, "password").await?,
+            tenant: read(credentials, "tenant").await?,
         })
     }
 
@@ -89,6 +94,9 @@ impl Client {
             request = request.bearer_auth(token);
         } else if let Some(username) = &self.username {
             request = request.basic_auth(username, self.password.as_ref());
+        }
+        if let Some(tenant) = &self.tenant {
+            request = request.header("X-Scope-OrgID", tenant);
         }
         let mut response = request.send().await?;
         let mut body = Vec::new();
@@ -103,16 +111,13 @@ impl Client {
             let message = answer.and_then(|answer| answer.error);
             let message = message
                 .as_deref()
-                .unwrap_or("check the URL and the credentials");
-            return Err(if message.contains("too many samples") {
-                ImportError::TooLarge
-            } else {
-                ImportError::Refused(response.status(), shorten(message))
-            });
+                .unwrap_or("check the URL, the credentials and the tenant");
+            return Err(ImportError::Refused(response.status(), shorten(message)));
         }
         let Some(Answer {
             data: Some(matrix),
             warnings,
+            is_partial,
             ..
         }) = answer
         else {
@@ -123,6 +128,7 @@ impl Client {
         // A store that is down only causes a warning, and it may have held the peaks. PromQL's own remarks do no harm.
         match warnings.iter().find(|text| !text.starts_with("PromQL ")) {
             Some(warning) => Err(ImportError::Unusable(shorten(warning))),
+            None if is_partial => Err(ImportError::Unusable("it is partial".to_owned())),
             None => Ok(matrix.result),
         }
     }

@@ -14,8 +14,13 @@ use super::client::{Client, Series};
 use super::{ImportError, pod_names};
 
 /// Long enough for a rate at any usual scrape interval.
-const STEP: Duration = Duration::from_mins(5);
-/// The time that one query covers. The next is tried when an answer is too large. Each divides the one before.
+const WINDOW: Duration = Duration::from_mins(5);
+/// CPU has the step of Neap's own samples, because a mean over the window would flatten bursts and short runs.
+const STEPS: PerResource<Duration> = PerResource {
+    cpu: Duration::from_mins(1),
+    memory: WINDOW,
+};
+/// The time that one query covers. The next is tried when a limit is reached. Each divides the one before.
 const SPANS: [Duration; 3] = [
     Duration::from_hours(24),
     Duration::from_hours(6),
@@ -32,7 +37,7 @@ pub struct PrometheusConfig {
     pub url: String,
     /// Label matchers for every query, such as `cluster="west"`. May be empty.
     pub matchers: String,
-    /// A folder that may hold `ca.crt`, and `token` or `username` and `password`. Each import reads it again.
+    /// A folder that may hold `ca.crt`, `tenant`, and `token` or `username` and `password`. Each import reads it again.
     pub credentials: Option<PathBuf>,
 }
 
@@ -99,19 +104,22 @@ impl Prometheus {
         let queries = self.queries(namespace, &pods);
         let client = Client::new(&self.endpoint, self.credentials.as_deref()).await?;
         let mut from = before - RETENTION;
-        for span in SPANS {
-            loop {
-                match self.read(&client, &queries, from, from + span).await {
-                    Err(ImportError::TooLarge) => break,
-                    series => add(&mut histories, &series?, from, from + span)?,
+        let [mut span, shorter @ ..] = SPANS;
+        let mut shorter = shorter.into_iter();
+        while from < before {
+            let to = from + span;
+            match self.read(&client, &queries, from, to).await {
+                Err(error) if error.may_be_a_limit() => {
+                    span = shorter.next().ok_or(error)?;
+                    continue;
                 }
-                from = from + span;
-                if from >= before {
-                    return Ok(histories);
-                }
+                // The data may begin later.
+                Err(error) if error.is_without_store() && histories.is_empty() && to < before => {}
+                series => add(&mut histories, &series?, from, to)?,
             }
+            from = to;
         }
-        Err(ImportError::TooLarge)
+        Ok(histories)
     }
 
     fn queries(&self, namespace: &str, pods: &str) -> PerResource<String> {
@@ -121,12 +129,12 @@ impl Prometheus {
             json!(namespace),
             json!(pods),
             self.matchers,
-            STEP.as_secs()
+            WINDOW.as_secs()
         );
         // Not a sum: a container has two series after a restart, or if two jobs scrape it.
         let max = "max by (pod, container)";
         PerResource {
-            cpu: format!("round(1000 * {max} (rate(container_cpu_usage_seconds_total{range})))"),
+            cpu: format!("round(1000 * {max} (irate(container_cpu_usage_seconds_total{range})))"),
             memory: format!("{max} (max_over_time(container_memory_working_set_bytes{range}))"),
         }
     }
@@ -144,9 +152,9 @@ impl Prometheus {
             let mut url = self.endpoint.clone();
             url.query_pairs_mut()
                 .append_pair("query", &queries[resource])
-                .append_pair("start", &seconds(from + STEP))
+                .append_pair("start", &seconds(from + STEPS[resource]))
                 .append_pair("end", &seconds(to))
-                .append_pair("step", &STEP.as_secs().to_string());
+                .append_pair("step", &STEPS[resource].as_secs().to_string());
             series[resource] = client.query(url).await?;
         }
         Ok(series)
@@ -180,8 +188,8 @@ fn add(
         let history = histories.entry(name.to_owned()).or_default();
         for (at, resource, pod, amount) in samples {
             match resource {
-                Resource::Cpu => history.add_cpu(at, amount, STEP),
-                Resource::Memory => history.add_memory(pod, at, amount, STEP),
+                Resource::Cpu => history.add_cpu(at, amount, STEPS.cpu),
+                Resource::Memory => history.add_memory(pod, at, amount, STEPS.memory),
             }
         }
         if histories.len() > MAX_CONTAINER_NAMES {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use neap_size::DEFAULT_POD_FLOOR;
 use neap_units::Timestamp;
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
@@ -69,7 +70,7 @@ async fn start(folder: &Path, samples: &str) -> (Server, String) {
             "--web.listen-address=127.0.0.1:0",
         ])
         // Too few for a whole day, so the import has to ask for less.
-        .arg("--query.max-samples=250")
+        .arg("--query.max-samples=1000")
         .current_dir(folder)
         .stderr(File::create(folder.join("log")).unwrap())
         .spawn();
@@ -90,7 +91,7 @@ async fn start(folder: &Path, samples: &str) -> (Server, String) {
     panic!("Prometheus did not start:\n{log}");
 }
 
-/// Returns cAdvisor's series for a container that uses 500m and 1 GiB. For one scrape it has 2 GiB.
+/// Returns cAdvisor's series for a container that uses 500m for one minute in five, and 1 GiB. Once it has 2 GiB.
 fn scraped(pod: &str, container: &str, labels: &str, hours: std::ops::Range<i64>) -> String {
     let labels = format!(r#"{{pod="{pod}",container="{container}",{labels}}}"#);
     let mut text = String::new();
@@ -99,7 +100,7 @@ fn scraped(pod: &str, container: &str, labels: &str, hours: std::ops::Range<i64>
         let bytes = if minute == -603 { 2u64 << 30 } else { 1 << 30 };
         text += &format!(
             "container_cpu_usage_seconds_total{labels} {} {at}\n",
-            at / 2
+            at / 300 * 30
         );
         text += &format!("container_memory_working_set_bytes{labels} {bytes} {at}\n");
     }
@@ -111,7 +112,7 @@ fn scraped(pod: &str, container: &str, labels: &str, hours: std::ops::Range<i64>
 async fn sizes_start_from_a_real_prometheus() {
     let here = r#"namespace="shop",cluster="west""#;
     let web = "web-7d4b9c8f65-x2k9p";
-    let long = "a".repeat(52);
+    let [long, indexed, cut] = [52, 50, 56].map(|length| "a".repeat(length));
     let others = [
         (
             "Deployment",
@@ -122,6 +123,8 @@ async fn sizes_start_from_a_real_prometheus() {
         ("Deployment", &long, format!("{long}-5f6d7zzzzz")),
         ("CronJob", &long, format!("{long}-29166zzzzz")),
         ("CronJob", "web", "web-29166660-zzzzz".to_owned()),
+        ("CronJob", &indexed, format!("{indexed}-2916-3-zzzzz")),
+        ("CronJob", "map", "map-29166660-3-zzzzz".to_owned()),
         ("Job", "batch", "batch-3-zzzzz".to_owned()),
         ("StatefulSet", "web", "web-12".to_owned()),
         ("DaemonSet", "web", "web-zzzzz".to_owned()),
@@ -134,6 +137,7 @@ async fn sizes_start_from_a_real_prometheus() {
         scraped(web, "app", &format!(r#"{here},job="twice""#), -12..0),
         scraped(web, "proxy", here, -1..0),
         scraped(web, "", here, -1..0),
+        scraped(&format!("{cut}-czzzzz"), "canary", here, -1..0),
         scraped(web, "POD", here, -1..0),
         scraped(web, "far", r#"namespace="shop",cluster="east""#, -1..0),
         scraped(web, "foreign", r#"namespace="bank",cluster="west""#, -1..0),
@@ -149,7 +153,7 @@ async fn sizes_start_from_a_real_prometheus() {
     let west = source(&url, r#"cluster="west""#, Some(folder)).unwrap();
     assert_eq!(
         failure(&west).await,
-        "Prometheus answered 401 Unauthorized: check the URL and the credentials"
+        "Prometheus answered 401 Unauthorized: check the URL, the credentials and the tenant"
     );
     fs::write(folder.join("username"), "neap").unwrap();
     fs::write(folder.join("password"), "secret\n").unwrap();
@@ -165,14 +169,14 @@ async fn sizes_start_from_a_real_prometheus() {
     assert!(recommended.memory.unwrap().target > 2 << 30);
     assert_eq!(app.memory_peak(), Some(2 << 30));
     assert_eq!(app.evidence().covered_seconds, 48 * 3600);
-    assert_eq!(app.evidence().samples, 48 * 12);
+    assert_eq!(app.evidence().samples / 60, 48);
 
     let all = source(&url, "", Some(folder)).unwrap();
     for (kind, name, pod) in &others {
         let histories = all.history("shop", kind, name, NOW).await.unwrap();
         assert_eq!(Vec::from_iter(histories.keys()), [pod], "{kind} {name}");
     }
-    for name in [".*", "web\"} or {a_b=\"\\\n", &"a".repeat(60)] {
+    for name in [".*", "web\"} or {a_b=\"\\\n", &cut] {
         let histories = all.history("shop", "Deployment", name, NOW).await;
         assert!(histories.unwrap().is_empty(), "{name}");
     }
@@ -194,12 +198,14 @@ async fn sizes_start_from_a_real_prometheus() {
     );
 }
 
-/// Imports from a fake that always answers with `body`. Returns the number of containers.
-async fn import_from_fake(body: &str) -> Result<usize, String> {
+/// Imports from a fake that gives these answers, and then repeats the last. Returns the number of containers.
+async fn import_from_fake(answers: &[(u16, &str)]) -> Result<usize, String> {
+    let (mut answers, last) = (answers.iter(), answers.last().unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/prefix?tenant=1", listener.local_addr().unwrap());
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("token"), "abc\n").unwrap();
+    fs::write(folder.path().join("tenant"), "west").unwrap();
     let source = source(&url, "", Some(folder.path())).unwrap();
     let fake = async {
         loop {
@@ -208,8 +214,10 @@ async fn import_from_fake(body: &str) -> Result<usize, String> {
             while stream.read_line(&mut head).await.unwrap() > 2 {}
             assert!(head.starts_with("GET /prefix/api/v1/query_range?tenant=1&query="));
             assert!(head.contains("authorization: Bearer abc\r\n"));
+            assert!(head.contains("x-scope-orgid: west\r\n"));
+            let (status, body) = answers.next().unwrap_or(last);
             let _ = stream
-                .write_all(format!("HTTP/1.0 200 OK\r\n\r\n{body}").as_bytes())
+                .write_all(format!("HTTP/1.0 {status} Fake\r\n\r\n{body}").as_bytes())
                 .await;
         }
     };
@@ -218,6 +226,36 @@ async fn import_from_fake(body: &str) -> Result<usize, String> {
         result = source.history("shop", "Pod", "web", NOW) => {
             result.map(|histories| histories.len()).map_err(|error| error.to_string())
         }
+    }
+}
+
+fn one_sample(seconds: i64, value: &str) -> String {
+    let series =
+        json!({"metric": {"pod": "web", "container": "app"}, "values": [[seconds, value]]});
+    json!({"data": {"result": [series]}}).to_string()
+}
+
+#[tokio::test]
+async fn any_limit_is_tried_with_two_shorter_spans() {
+    let limit = (422, r#"{"error":"too many chunks"}"#);
+    let data = (200, &*one_sample(NOW_SECONDS, "5"));
+    assert_eq!(import_from_fake(&[limit, limit, data]).await, Ok(1));
+    let result = import_from_fake(&[limit, limit, limit, data]).await;
+    assert!(result.unwrap_err().ends_with("too many chunks"));
+}
+
+#[tokio::test]
+async fn a_store_may_only_be_missing_before_the_data_begins() {
+    let none = (
+        200,
+        r#"{"data":{"result":[]},"warnings":["No StoreAPIs matched for this query"]}"#,
+    );
+    let first_day = (200, &*one_sample(NOW_SECONDS - 7 * 86_400, "5"));
+    let last_day = (200, &*one_sample(NOW_SECONDS, "5"));
+    assert_eq!(import_from_fake(&[none, last_day]).await, Ok(1));
+    for answers in [&[none][..], &[first_day, first_day, none, last_day]] {
+        let error = import_from_fake(answers).await.unwrap_err();
+        assert!(error.contains("No StoreAPIs"), "{error}");
     }
 }
 
@@ -230,10 +268,10 @@ async fn impossible_samples_are_left_out() {
         (0, "-1", 0),
         (1, "5", 0),
     ] {
-        let body = serde_json::json!({"data": {"result": [
-            {"metric": {"pod": "web", "container": "app"}, "values": [[NOW_SECONDS + late, value]]},
-        ]}});
-        assert_eq!(import_from_fake(&body.to_string()).await, Ok(containers));
+        assert_eq!(
+            import_from_fake(&[(200, &one_sample(NOW_SECONDS + late, value))]).await,
+            Ok(containers)
+        );
     }
 }
 
@@ -245,9 +283,13 @@ async fn foreign_partial_and_huge_answers_fail_the_import() {
             r#"{"data":{"result":[]},"warnings":["a store is down"]}"#,
             "a store is down",
         ),
+        (
+            r#"{"data":{"result":[]},"isPartial":true}"#,
+            "it is partial",
+        ),
         (&" ".repeat(MAX_BODY + 1), "too many series in Prometheus"),
     ] {
-        let error = import_from_fake(body).await.unwrap_err();
+        let error = import_from_fake(&[(200, body)]).await.unwrap_err();
         assert!(error.ends_with(expected), "{error}");
     }
 }
