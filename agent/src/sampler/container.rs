@@ -121,12 +121,14 @@ impl Container {
             .set_recent_peak(context.table, self.peak.highest());
     }
 
-    /// Reads the working set if the cheap usage counter suggests a peak. The next
-    /// [`read_memory`](Self::read_memory) reports it.
+    /// Reads the working set if the cheap usage counter suggests a peak. The peak is reported at
+    /// once, because an OOM kill may follow.
     pub(super) fn check_peak(&mut self, at: BootTime, context: &mut ReadContext<'_>) {
         let usage = self.memory_file.read(&self.cgroup, false, context);
         if usage.is_some_and(|usage| self.peak.may_be_exceeded_by(usage)) {
             self.cgroup_working_set(false, at, context);
+            // The series keeps its value: readings only at peaks would raise the mean for triggers.
+            self.record_unchanged_memory(at, context.table);
         }
     }
 
@@ -142,7 +144,8 @@ impl Container {
             self.peak.add_reading(Reading::unused(), at);
             return None;
         }
-        // The statistics come last, so that they include all cache that the counters do.
+        // The statistics come last, so that they include the cache that the counters do. The kernel
+        // may still hold back 64 pages for each CPU.
         let mut reading = Reading {
             usage: self.memory_file.read(&self.cgroup, keep_open, context)?,
             high_water: self.high_water_file.read(&self.cgroup, keep_open, context),

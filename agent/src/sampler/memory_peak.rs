@@ -45,7 +45,8 @@ impl Reading {
         let (before, after) = (earlier.stat, self.stat);
         let cache = before.inactive_file.max(after.inactive_file);
         // Neither reading shows the cache of a file that was written and deleted in between. But
-        // processes get their own memory by page faults, and writing a file causes none.
+        // processes get their own memory by page faults, and writing a file causes none. This is only
+        // an estimate: it misses writes to tmpfs, and counts memory that was freed again.
         let page = procfs::page_size();
         // A huge page replaces a page table, whose entries have 8 bytes.
         let huge_faults = after.huge_faults.saturating_sub(before.huge_faults);

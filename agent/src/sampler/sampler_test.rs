@@ -591,11 +591,13 @@ fn a_peak_between_readings_is_sent_and_replayed_until_it_expires() {
             .map(|point| (point.last, point.recent_peak))
             .collect()
     };
-    for (second, usage, cache) in [(2, 500, 0), (3, 900, 800), (4, 100, 0), (10, 100, 0)] {
+    for (second, usage, cache) in [(2, 500, 0), (3, 900, 800), (4, 100, 0)] {
         set(&fixture, second, usage, cache);
         fixture.step_at(second as f64);
     }
     assert_eq!(sent(&mut stream), [(100, 500)]);
+    set(&fixture, 10, 100, 0);
+    fixture.step_at(10.0);
 
     let mut stream = fixture.start_stream(64);
     fixture.step_at(11.0);
