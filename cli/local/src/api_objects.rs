@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use k8s_openapi::api::core::v1::PodSpec;
 use neap_cluster::ScaleResource;
 use serde_json::json;
 
@@ -33,7 +34,7 @@ pub(crate) fn pod_object(replica: &Replica, now: jiff::Timestamp) -> serde_json:
         .containers
         .iter()
         .all(|container| container.process.is_some());
-    let mut pod_spec = serde_json::to_value(&spec.workload.template.spec).unwrap_or_default();
+    let mut pod_spec = json!(spec.workload.template.spec.clone().map(with_requests));
     pod_spec["nodeName"] = json!(NODE);
     pod_spec["hostNetwork"] = json!(true);
     let template = spec.workload.template.metadata.as_ref();
@@ -73,6 +74,18 @@ pub(crate) fn pod_object(replica: &Replica, now: jiff::Timestamp) -> serde_json:
     })
 }
 
+/// A missing request defaults to its limit, as in the API server.
+fn with_requests(mut pod: PodSpec) -> PodSpec {
+    let containers = pod.containers.iter_mut();
+    for resources in containers.filter_map(|container| container.resources.as_mut()) {
+        for (name, limit) in resources.limits.clone().unwrap_or_default() {
+            let requests = resources.requests.get_or_insert_default();
+            requests.entry(name).or_insert(limit);
+        }
+    }
+    pod
+}
+
 /// Returns the Deployment or StatefulSet object of a workload.
 pub(crate) fn workload_object(scaled: &ScaledWorkload) -> serde_json::Value {
     let workload = &scaled.workload;
@@ -101,4 +114,20 @@ pub(crate) fn scale_resource(kind: WorkloadKind) -> Arc<ScaleResource> {
         kind: kind.as_str().into(),
         plural: kind.plural().into(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_request_defaults_to_its_limit() {
+        let resources = json!({"requests": {"cpu": "1"}, "limits": {"cpu": "2", "memory": "1Gi"}});
+        let pod = json!({"containers": [{"name": "app", "resources": resources}]});
+        let pod = json!(with_requests(serde_json::from_value(pod).unwrap()));
+        assert_eq!(
+            pod["containers"][0]["resources"]["requests"],
+            json!({"cpu": "1", "memory": "1Gi"})
+        );
+    }
 }
