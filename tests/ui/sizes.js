@@ -57,8 +57,9 @@ function weekOfUsage(message) {
   return {
     installation: { leader: { id: "1.1", name: "fake" } },
     asOf: { leader: "1.1", ageMillis: 0 },
-    status: { intervalSeconds: 60, minHistorySeconds: 86400, servesVpas: true, resizes: true },
+    status: { intervalSeconds: 60, minHistorySeconds: 86400, servesVpas: true, resizes: true, problems: [] },
     matching: 1,
+    measured: 1,
     total: workload.balance,
     workloads: [workload],
     workload,

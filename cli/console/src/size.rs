@@ -102,6 +102,7 @@ pub fn warnings(status: &SizeStatus) -> impl Iterator<Item = String> {
     ]
     .into_iter()
     .filter_map(|(what, why)| Some(format!("{what}: {}", printable(why.as_ref()?))))
+    .chain(status.problems.iter().map(|problem| printable(problem)))
 }
 
 /// Returns labels and sentences on how a workload is resized, and what that means for its replicas.

@@ -9,7 +9,7 @@ use neap_manifest::{Document, ManifestError, file_name, read_text};
 
 use crate::finding::Severity::{self, Error, Unchecked};
 use crate::finding::{Finding, RENDER_IT, TEMPLATE, has_placeholder};
-use crate::kinds::is_checked;
+use crate::kinds::{Kinds, is_checked};
 use crate::neighbours::NEIGHBOUR_KINDS;
 
 /// Maximum number of files and folders that are looked at below one folder.
@@ -29,6 +29,7 @@ pub struct Files {
     pub findings: Vec<Finding>,
     /// The number of objects in all, of any kind.
     pub objects: usize,
+    kinds: Kinds,
     bytes: usize,
     /// The files that have been read, and those that a kustomization names as patches, by their canonical paths.
     seen: BTreeSet<PathBuf>,
@@ -37,8 +38,11 @@ pub struct Files {
 
 impl Files {
     /// Reads files, folders with all below them, and `-` for standard input.
-    pub fn read(paths: &[PathBuf]) -> Self {
-        let mut files = Self::default();
+    pub fn read(paths: &[PathBuf], kinds: Kinds) -> Self {
+        let mut files = Self {
+            kinds,
+            ..Self::default()
+        };
         for path in paths {
             if path.is_dir() {
                 files.read_folder(path);
@@ -105,7 +109,7 @@ impl Files {
                 .into_iter()
                 .for_each(|document| self.keep(document, path)),
             Err(_) if is_template(&text) => {
-                if is_named || may_render_checked_kind(&text) {
+                if is_named || may_render_checked_kind(&text, self.kinds) {
                     self.add(Unchecked, TEMPLATE, path, "it is a template", RENDER_IT);
                 }
             }
@@ -138,7 +142,7 @@ impl Files {
         let head = &document.head;
         let is_neighbour = NEIGHBOUR_KINDS.contains(&(&head.api_version, &head.kind));
         self.objects += usize::from(!head.kind.is_empty());
-        if is_neighbour || is_checked(head) {
+        if is_neighbour || (is_checked(head) && !self.kinds.leaves_out(&head.kind)) {
             self.bytes += document.bytes();
             self.documents.push(document);
         }
@@ -227,14 +231,14 @@ fn is_template(text: &str) -> bool {
 }
 
 /// Whether a template names one of Neap's kinds, or does not show its kind. A list does not show that of its items.
-fn may_render_checked_kind(text: &str) -> bool {
+fn may_render_checked_kind(text: &str, wanted: Kinds) -> bool {
     let kinds = || text.lines().filter_map(|line| line.strip_prefix("kind:"));
     let is_open = |kind: &str| has_placeholder(kind) || kind.contains("List");
     let is_shown = kinds().next().is_some() && !kinds().any(is_open);
     let is_checked = |line: &str| {
         schema::all()
             .iter()
-            .any(|schema| line.contains(&schema.kind))
+            .any(|schema| line.contains(&schema.kind) && !wanted.leaves_out(&schema.kind))
     };
     !is_shown || kinds().any(is_checked)
 }

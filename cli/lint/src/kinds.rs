@@ -23,6 +23,23 @@ use crate::hpa::hpa_spec;
 use crate::neighbours::{Coverage, Neighbours};
 use crate::{adoption, scaled, structure, vpa};
 
+/// Which kinds are read. VerticalPodAutoscalers belong to another program unless Neap is told to serve them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Kinds {
+    /// VerticalPodAutoscalers are passed over.
+    #[default]
+    WithoutVpas,
+    /// They are checked too.
+    All,
+}
+
+impl Kinds {
+    /// Whether `kind` is passed over, although it could be checked.
+    pub fn leaves_out(self, kind: &str) -> bool {
+        self == Self::WithoutVpas && kind == "VerticalPodAutoscaler"
+    }
+}
+
 /// Returns the findings of `document` in the order of their lines, or `None` if its kind is none of Neap's concern.
 pub fn check(document: &Document, neighbours: &Neighbours<'_>) -> Option<Vec<Finding>> {
     if !is_checked(&document.head) {

@@ -24,5 +24,5 @@ mod vpa;
 pub use files::Files;
 pub use finding::{Finding, Severity};
 pub use hpa::hpa_spec;
-pub use kinds::check;
+pub use kinds::{Kinds, check};
 pub use neighbours::{Coverage, NEIGHBOUR_KINDS, Neighbours};

@@ -11,7 +11,7 @@ mod vpa;
 
 use std::fs;
 
-use neap_lint::{Coverage, Files, Finding, Neighbours, check};
+use neap_lint::{Coverage, Files, Finding, Kinds, Neighbours, check};
 
 const WORKER: &str = "\
 apiVersion: keda.sh/v1alpha1
@@ -38,7 +38,7 @@ fn lint(contents: &[(&str, &str)]) -> Vec<Finding> {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
-    let files = Files::read(&[folder.path().to_owned()]);
+    let files = Files::read(&[folder.path().to_owned()], Kinds::All);
     let neighbours = Neighbours::new(&files.documents, Coverage::Files);
     let checked = files
         .documents
@@ -465,7 +465,7 @@ fn a_template_of_a_list_is_named_as_not_checked() {
 fn a_broken_link_in_a_folder_is_named_as_not_checked() {
     let folder = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("gone", folder.path().join("a.yaml")).unwrap();
-    let files = Files::read(&[folder.path().to_owned()]);
+    let files = Files::read(&[folder.path().to_owned()], Kinds::All);
     assert_eq!(outline(&files.findings), ["Unchecked unreadable 0"]);
 }
 

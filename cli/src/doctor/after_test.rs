@@ -542,3 +542,11 @@ async fn what_stands_in_the_way_of_resizing_is_named() {
         .await
         .assert("vpa", Warning, &["it holds a Lease"]);
 }
+
+#[tokio::test]
+async fn histories_that_are_not_kept_get_a_warning() {
+    let cluster = FakeCluster::installed();
+    cluster.report_sizes(&json!({"problems": ["no room", "cannot save"]}));
+    let report = cluster.doctor().await;
+    report.assert("sizes", Warning, &["no room", "cannot save"]);
+}

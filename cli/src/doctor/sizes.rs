@@ -33,17 +33,24 @@ const SIGNS: [(&str, &str); 3] = [
 pub(super) fn check(sizes: Checked<Option<Sizes>>) -> Checked {
     let Some(sizes) = sizes? else {
         return Ok(Outcome::ok(
-            "there are no recommendations, as with size.enabled=false",
+            "there are no recommendations: size.enabled is false, or the leader is of an older release",
         ));
     };
+    if !sizes.status.problems.is_empty() {
+        return Ok(Outcome::warning(
+            sizes.status.problems.join("; "),
+            "See the leader's log and volume, and Right-sizing in docs/limits.md. Replicas are not affected.",
+        ));
+    }
     Ok(match sizes.status.import_error {
         Some(error) => Outcome::warning(
             format!("the import from Prometheus fails: {error}"),
             "Correct size.prometheus. Until then, recommendations rest on Neap's own samples.",
         ),
+        // None has one just after an install. Silent agents have their own check.
         None => Outcome::ok(format!(
-            "neap size lists {} workloads, and no import fails",
-            sizes.matching
+            "{} of {} workloads have a history of their usage",
+            sizes.measured, sizes.matching
         )),
     })
 }

@@ -13,7 +13,7 @@ use crate::error::CliError;
 use crate::size::Workload;
 use crate::table::Table;
 
-/// Only a leader knows sizes. Without one, the explanation must not wait long.
+/// Only a leader knows sizes. A shorter time would drop the section on a slow link.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Writes nothing unless the target has a VerticalPodAutoscaler or resized pods, and the coordinator can tell.
@@ -22,6 +22,8 @@ pub(super) async fn write(
     coordinator: &Coordinator,
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
+    // The explanation itself must not wait for a leader that hangs.
+    out.flush()?;
     let found = tokio::time::timeout(TIMEOUT, find(target, coordinator))
         .await
         .unwrap_or_default();

@@ -7,6 +7,7 @@ use kube::core::PartialObjectMeta;
 use kube::{Client, ResourceExt};
 use neap_cluster::RESIZE_MANAGER;
 
+use crate::error::CliError;
 use crate::hpa::{Hpa, full_name};
 use crate::inventory::{list, metadata_api, resource};
 
@@ -23,7 +24,11 @@ pub(super) async fn warnings(client: &Client, hpas: &[Hpa]) -> Vec<String> {
     let search = async {
         for (namespace, hpas) in by_namespace {
             let api = metadata_api(client, &resource("v1", "Pod"), namespace.as_deref());
-            let mut pods = list(&api, None).await.map_err(|error| error.message())?;
+            let mut pods = match list(&api, None).await {
+                // A handback does not need this right.
+                Err(CliError::Server { reason, .. }) if reason == "Forbidden" => continue,
+                pods => pods.map_err(|error| error.message())?,
+            };
             pods.retain(is_resized);
             warnings.extend(hpas.into_iter().filter_map(|hpa| warning(hpa, &pods)));
         }
@@ -84,6 +89,7 @@ fn is_resized(pod: &PartialObjectMeta) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use neap_fakes::status;
     use serde_json::{from_value, json};
 
     use super::*;
@@ -111,10 +117,12 @@ mod tests {
 
         let (server, client) = serve(&[]);
         assert!(warnings(&client, &hpas).await[0].starts_with("cannot check"));
-        server.get(
-            "/api/v1/namespaces/shop/pods",
-            json!({"metadata": {}, "items": pods}),
-        );
+        let path = "/api/v1/namespaces/shop/pods";
+        server.handle(http::Method::GET, path, |_| {
+            (403, Vec::new(), status(403, "Forbidden", "no right"))
+        });
+        assert!(warnings(&client, &hpas).await.is_empty());
+        server.get(path, json!({"metadata": {}, "items": pods}));
         let warnings = warnings(&client, &hpas).await;
         assert_eq!(warnings.len(), 1, "{warnings:?}");
         assert!(warnings[0].starts_with("shop/web: Neap has resized 1 of its pods"));

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
-use neap_lint::{Coverage, Files, Neighbours};
+use neap_lint::{Coverage, Files, Kinds, Neighbours};
 
 use super::objects::ClusterObjects;
 use super::report::Report;
@@ -46,12 +46,26 @@ pub(crate) struct LintArgs {
     #[arg(long)]
     strict: bool,
 
+    /// Also check VerticalPodAutoscalers
+    #[arg(long)]
+    vpa: bool,
+
     /// Output format
     #[arg(short = 'o', long, value_enum)]
     output: Option<Structured>,
 
     #[command(flatten)]
     cluster: ClusterFlags,
+}
+
+impl LintArgs {
+    fn kinds(&self) -> Kinds {
+        if self.vpa {
+            Kinds::All
+        } else {
+            Kinds::WithoutVpas
+        }
+    }
 }
 
 /// Runs `neap lint`. Returns whether the exit code has to show a failure.
@@ -77,7 +91,7 @@ fn check_cluster(args: &LintArgs) -> Result<Report, CliError> {
     let objects = block_on(async {
         let cluster = Cluster::connect(&args.cluster).await?;
         let namespace = Some(cluster.namespace.as_str()).filter(|_| !args.all_namespaces);
-        ClusterObjects::list(&cluster.client, [namespace]).await
+        ClusterObjects::list(&cluster.client, [namespace], args.kinds()).await
     })?;
     Ok(report_of(&objects, args.all_namespaces))
 }
@@ -92,7 +106,7 @@ fn report_of(objects: &ClusterObjects, all_namespaces: bool) -> Report {
 }
 
 fn check_files(paths: &[PathBuf], args: &LintArgs) -> Result<Report, CliError> {
-    let mut files = Files::read(paths);
+    let mut files = Files::read(paths, args.kinds());
     let mut set_namespace = |namespace: &str| -> BTreeSet<String> {
         let heads = files
             .documents
@@ -110,7 +124,7 @@ fn check_files(paths: &[PathBuf], args: &LintArgs) -> Result<Report, CliError> {
             let cluster = Cluster::connect(&args.cluster).await?;
             let namespaces = set_namespace(&cluster.namespace);
             let namespaces = namespaces.iter().map(|name| Some(name.as_str()));
-            ClusterObjects::list(&cluster.client, namespaces).await
+            ClusterObjects::list(&cluster.client, namespaces, args.kinds()).await
         })?;
         let coverage = objects.coverage();
         (objects, coverage)
@@ -137,7 +151,9 @@ mod tests {
     async fn a_namespace_in_which_nothing_can_be_checked_fails() {
         let (server, client) = ApiServer::new();
         let has_failed = async || {
-            let objects = ClusterObjects::list(&client, [Some("shop")]).await.unwrap();
+            let objects = ClusterObjects::list(&client, [Some("shop")], Kinds::WithoutVpas)
+                .await
+                .unwrap();
             report_of(&objects, false).has_failed(false)
         };
         assert!(has_failed().await);
@@ -152,6 +168,8 @@ mod tests {
             (403, Vec::new(), status(403, "Forbidden", "no right"))
         });
         assert!(!has_failed().await);
+        let all = ClusterObjects::list(&client, [Some("shop")], Kinds::All).await;
+        assert_eq!(all.unwrap().findings[0].code, "forbidden");
 
         let path = "/apis/keda.sh/v1alpha1/namespaces/shop/scaledobjects";
         let refusal = status(403, "Forbidden", "scaledobjects.keda.sh is forbidden");

@@ -4,7 +4,7 @@ use kube::api::{ApiResource, DynamicObject};
 use kube::{Api, Client};
 use neap_api::schema;
 use neap_api::validate::is_object_name;
-use neap_lint::{Coverage, Finding, NEIGHBOUR_KINDS, Severity};
+use neap_lint::{Coverage, Finding, Kinds, NEIGHBOUR_KINDS, Severity};
 use neap_manifest::{Document, ManifestError};
 use serde_json::json;
 
@@ -30,6 +30,7 @@ impl ClusterObjects {
     pub(super) async fn list<'a>(
         client: &Client,
         namespaces: impl IntoIterator<Item = Option<&'a str>>,
+        kinds: Kinds,
     ) -> Result<Self, CliError> {
         // A file may have anything in the place of a namespace.
         let namespaces = namespaces.into_iter();
@@ -37,7 +38,7 @@ impl ClusterObjects {
             .filter(|name| name.is_none_or(is_object_name))
             .collect();
         let mut objects = Self::default();
-        for (resource, is_namespaced) in resources() {
+        for (resource, is_namespaced) in resources(kinds) {
             for namespace in if is_namespaced {
                 &namespaces[..]
             } else {
@@ -55,11 +56,7 @@ impl ClusterObjects {
 
     /// An object may be missing only for lack of a right.
     pub(super) fn coverage(&self) -> Coverage {
-        if self
-            .findings
-            .iter()
-            .all(|finding| finding.severity == Severity::Hint)
-        {
+        if self.findings.is_empty() {
             Coverage::Cluster
         } else {
             Coverage::Files
@@ -75,12 +72,7 @@ impl ClusterObjects {
             Err(error) if is_not_served(&error) => return Ok(()),
             Err(CliError::Server { reason, message }) if reason == "Forbidden" => {
                 let remedy = format!("get the right to list {}", resource.plural);
-                // Most clusters have no VPAs, and a list of a kind that does not exist is forbidden too.
-                let severity = match resource.kind.as_str() {
-                    "VerticalPodAutoscaler" => Severity::Hint,
-                    _ => Severity::Unchecked,
-                };
-                self.add_finding(severity, "forbidden", message, &remedy);
+                self.add_finding(Severity::Unchecked, "forbidden", message, &remedy);
                 return Ok(());
             }
             listed => listed?,
@@ -130,7 +122,7 @@ impl ClusterObjects {
 }
 
 /// Returns the resources to list, and whether each belongs to namespaces.
-fn resources() -> Vec<(ApiResource, bool)> {
+fn resources(kinds: Kinds) -> Vec<(ApiResource, bool)> {
     let checked = schema::all().iter().map(|schema| {
         let resource = ApiResource {
             plural: schema.plural.clone(),
@@ -143,6 +135,7 @@ fn resources() -> Vec<(ApiResource, bool)> {
     let mut resources: Vec<_> = checked
         .chain(neighbours.map(|(api_version, kind)| (resource(api_version, kind), true)))
         .collect();
+    resources.retain(|(resource, _)| !kinds.leaves_out(&resource.kind));
     // The older versions of a kind have the same objects.
     resources.dedup_by(|later, first| later.0.kind == first.0.kind);
     resources
@@ -157,7 +150,9 @@ mod tests {
 
     /// Returns the codes of all findings in the namespace `shop` of a fake API server.
     async fn codes(client: &Client) -> Vec<&'static str> {
-        let objects = ClusterObjects::list(client, [Some("shop")]).await.unwrap();
+        let objects = ClusterObjects::list(client, [Some("shop")], Kinds::All)
+            .await
+            .unwrap();
         let neighbours = Neighbours::new(&objects.documents, objects.coverage());
         let documents = objects.documents.iter();
         let checked = documents.filter_map(|document| neap_lint::check(document, &neighbours));

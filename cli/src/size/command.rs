@@ -39,7 +39,7 @@ pub(crate) struct SizeArgs {
     #[arg(short = 'A', long, conflicts_with_all = ["workload", "patch"])]
     all_namespaces: bool,
 
-    /// Print a patch for the workload's template; applying it replaces the pods
+    /// Print a patch for the workload's template; it applies to new pods, and usually starts a rollout
     #[arg(long, requires = "workload")]
     patch: bool,
 

@@ -115,41 +115,53 @@ fn request(
             "the workload scales out at {percent}% of this request; to change the request, first use a target of the type AverageValue"
         ));
     }
+    let moves_limit = old.limit.is_some() && old.limit == old.request;
+    let held = match resource {
+        Resource::Cpu => None,
+        // The percentiles leave rare peaks out. Under a limit, each would be an OOM kill.
+        Resource::Memory if moves_limit => container.held_memory.max(container.memory_peak),
+        Resource::Memory => container.held_memory,
+    };
+    let held = (held, "the container has held");
     if Some(target) >= old.request {
-        return (Some(target), None);
+        // A resized pod may hold far more than its template has.
+        return at_least(resource, target, held);
     }
+
     if !container.enough_data {
         return keep(&format!(
             "there is too little data to shrink it ({})",
             size::data(container)
         ));
     }
-
-    let lowers_limit = old.limit == old.request;
     let threshold = horizontal.filter_map(|one| one.average_value).max();
-    if threshold.is_some() && lowers_limit {
+    if threshold.is_some() && moves_limit {
         return keep("a lower limit would hide the load on which the workload scales out");
     }
-    let held = match resource {
-        Resource::Cpu => None,
-        Resource::Memory if workload.pods > 0 && container.held_memory.is_none() => {
+    if resource == Resource::Memory {
+        // Among many pods, one kill does not move the target, and its peak may not have been seen.
+        if container.data.oom_kills > 0 {
+            return keep("the container was OOM-killed");
+        }
+        if workload.pods > 0 && container.held_memory.is_none() {
             return keep("it is not known what the container holds now");
         }
-        // The percentiles leave rare peaks out. Under a limit, each would be an OOM kill.
-        Resource::Memory if lowers_limit => container.held_memory.max(container.memory_peak),
-        Resource::Memory => container.held_memory,
-    };
-    let (needed, reason) =
-        (threshold, "the workload scales out at").max((held, "the container has held"));
+    }
+    let needed = held.max((threshold, "the workload scales out at"));
+    let (request, reason) = at_least(resource, target, needed);
+    (request.min(old.request), reason)
+}
+
+/// Returns `target`, or `needed` with a margin and the reason, if that is more.
+fn at_least(
+    resource: Resource,
+    target: u64,
+    (needed, reason): (Option<u64>, &str),
+) -> (Option<u64>, Option<String>) {
     let needed = needed.unwrap_or(0);
     let floor = resource.round_up(needed.saturating_mul(100 + MARGIN_PERCENT) / 100);
-    if floor <= target {
-        return (Some(target), None);
-    }
-    (
-        Some(floor).min(old.request),
-        Some(format!("{reason} {}", size::amount(resource, needed))),
-    )
+    let reason = (floor > target).then(|| format!("{reason} {}", size::amount(resource, needed)));
+    (Some(floor.max(target)), reason)
 }
 
 /// A limit that equals the request stays equal, and a higher one stays higher. That keeps the QoS class.

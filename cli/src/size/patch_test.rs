@@ -114,8 +114,18 @@ fn memory_stays_above_what_is_held() {
     assert_patch(&web, &[], "200m 1Gi", "- 460Mi", "has held 400Mi");
     assert_patch(&web, &[], "200m 410Mi", "- -", "has held 400Mi");
     assert_patch(&web, &[], "200m 1Gi:1Gi", "- 690Mi:690Mi", "has held 600Mi");
+    assert_patch(&web, &[], "200m 64Mi:64Mi", "- 690Mi:690Mi", "held 600Mi");
+    assert_patch(&web, &[], "200m 64Mi:96Mi", "- 460Mi:492Mi", "held 400Mi");
     web.containers[0].held_memory = None;
     assert_patch(&web, &[], "200m 1Gi", "- -", "not known");
+}
+
+#[test]
+fn memory_only_grows_after_an_oom_kill() {
+    let mut web = web();
+    web.containers[0].data.oom_kills = 1;
+    assert_patch(&web, &[], "1 1Gi:1Gi", "200m -", "OOM-killed");
+    assert_patch(&web, &[], "1 64Mi:64Mi", "200m 300Mi:300Mi", "");
 }
 
 #[test]

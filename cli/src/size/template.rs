@@ -6,10 +6,9 @@ use kube::api::DynamicObject;
 use kube::{Api, Client};
 use neap_console::size;
 use neap_size::answers::WorkloadSize;
+use neap_size::json::{amount, limit_range};
 use neap_size::rule::{LimitRange, Size};
-use neap_size::{PerResource, Requirements, Resource};
-use neap_units::Quantity;
-use serde::Deserialize;
+use neap_size::{PerResource, Requirements};
 use serde_json::{Value, json};
 
 use crate::cluster::from_api;
@@ -87,7 +86,7 @@ impl Template {
 
     /// Reads the manifests of `neap up`, which applies no LimitRanges.
     pub(super) fn from_folder(workload: &WorkloadSize, folder: &Path) -> Result<Self, CliError> {
-        let files = neap_lint::Files::read(&[folder.to_owned()]);
+        let files = neap_lint::Files::read(&[folder.to_owned()], neap_lint::Kinds::WithoutVpas);
         let found = files.documents.iter().find(|document| {
             let head = &document.head;
             head.kind == workload.kind
@@ -143,7 +142,7 @@ impl Template {
             layout,
             containers,
             names,
-            limit_ranges: limits.iter().copied().map(limit_range).collect(),
+            limit_ranges: limits.iter().copied().filter_map(limit_range).collect(),
             is_best_effort,
             has_pod_resources: size_of(&pod["resources"], &[]) != Size::default(),
         })
@@ -180,29 +179,4 @@ fn size_of(resources: &Value, limits: &[&Value]) -> Size {
             limit: limit.or_else(|| default("default")),
         }
     })
-}
-
-fn limit_range(item: &Value) -> LimitRange {
-    LimitRange {
-        per_pod: item["type"] == "Pod",
-        min: PerResource::from_fn(|resource| amount(&item["min"], resource)),
-        max: PerResource::from_fn(|resource| amount(&item["max"], resource)),
-        max_ratio: PerResource::from_fn(|resource| {
-            let ratio = quantity(&item["maxLimitRequestRatio"], resource)?;
-            ratio.milli().get().try_into().ok()
-        }),
-    }
-}
-
-fn amount(list: &Value, resource: Resource) -> Option<u64> {
-    let quantity = quantity(list, resource)?;
-    let amount = match resource {
-        Resource::Cpu => quantity.milli().get(),
-        Resource::Memory => quantity.value(),
-    };
-    amount.try_into().ok()
-}
-
-fn quantity(list: &Value, resource: Resource) -> Option<Quantity> {
-    Quantity::deserialize(list.get(resource.name())?).ok()
 }

@@ -75,6 +75,26 @@ fn input_in_which_nothing_can_be_checked_fails() {
 }
 
 #[test]
+fn vertical_pod_autoscalers_fail_only_on_request() {
+    let vpa = "apiVersion: autoscaling.k8s.io/v1beta2\nkind: VerticalPodAutoscaler\n";
+    let template = format!("{{{{- if .Values.vpa }}}}\n{vpa}{{{{- end }}}}\n");
+    for (name, text) in [
+        ("old.yaml", vpa),
+        ("patch.yaml", vpa),
+        ("template.yaml", &template),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name, text| std::fs::write(folder.path().join(name), text).unwrap();
+        write("worker.yaml", WORKER);
+        write("kustomization.yaml", "patches: [{path: patch.yaml}]");
+        write(name, text);
+        let lint = format!("lint --strict {}", folder.path().display());
+        assert_eq!(neap(&lint, ""), neap("lint -", WORKER), "{name}");
+        assert_eq!(neap(&format!("{lint} --vpa"), "").0, 1, "{name}");
+    }
+}
+
+#[test]
 fn a_simulation_needs_no_secret_and_repeats_the_warnings() {
     let simulate = "simulate -f - --load generate:constant,value=60,for=5m -o csv";
     let (code, text) = neap(simulate, &format!("{WORKER}      value: 30\n"));

@@ -26,7 +26,7 @@ fn answer() -> Value {
         import_error: Some("status 401".to_owned()),
         ..SizeStatus::default()
     };
-    json!({"status": status, "matching": 1, "total": balance, "workloads": [web], "workload": web})
+    json!({"status": status, "matching": 1, "measured": 1, "total": balance, "workloads": [web], "workload": web})
 }
 
 #[test]
