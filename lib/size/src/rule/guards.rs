@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::request::{Request, scale};
+use super::request::{REFRESH_INTERVAL, Request, scale};
 use super::{Qos, Reason, Size, Surge, Threshold, Verdict};
 use crate::{Requirements, Resource};
 
@@ -224,6 +224,7 @@ impl Move<'_> {
     }
 
     /// Each kill raises the request, and with it the target. If memory is not the cure, that would fill the node.
+    /// The killed pods may be gone, as those of a CronJob are.
     fn does_not_run_away(&self) -> Check {
         let Request {
             siblings,
@@ -236,9 +237,10 @@ impl Move<'_> {
             .memory
             .max(container.original.memory)
             .max(siblings.policy.min_allowed.memory);
+        let floor = siblings.recommended.map_or(0, |one| one.floor.memory);
         let plausible = known.unwrap_or(0).saturating_mul(4).max(1 << 30);
         forbid(
-            *resource == Resource::Memory && siblings.recently_killed && self.to > plausible,
+            *resource == Resource::Memory && self.to > plausible.max(resource.round_up(floor)),
             Reason::NotEnoughData,
             "it would exceed four times its original request and its highest measured peak; raise minAllowed",
         )
@@ -333,6 +335,20 @@ impl Move<'_> {
             Reason::NotEnoughData,
             "its limit could not be restored, because the pod does not record its original request",
         )?;
+        // The last resize may have restored this limit. To lower it at once would oscillate.
+        if let Some(ago) = pod.resized_ago
+            && self.request.original() == Some(self.request.amount)
+        {
+            let wait = REFRESH_INTERVAL
+                .min(context.settings.min_history)
+                .saturating_sub(ago);
+            forbid(
+                !wait.is_zero(),
+                Reason::NotSettled,
+                "its original limit stays for a while after a resize of the pod",
+            )
+            .map_err(|verdict| verdict.ending_in(wait))?;
+        }
         // A new version may need more than the history shows.
         wait_for(
             context.revision_age(pod),

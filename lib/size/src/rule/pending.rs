@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::pod::Step;
+use super::context::Context;
+use super::pod::{Step, restore};
 use super::request::{Request, is_near};
-use super::{Cause, Pending, Pod, Progress, Reason, Size, Verdict};
+use super::{Cause, Pending, Pod, Progress, Qos, Reason, Size, Verdict};
 use crate::Resource;
 
 /// The kubelet normally needs a second or two. It gets the time to settle, but at least this.
@@ -12,13 +13,13 @@ const MIN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Waits for the kubelet, unless waiting would do harm. `wanted` is the step if no resize were pending.
 pub(super) fn follow_up(
+    context: &Context<'_>,
     pod: &Pod,
     pending: &Pending,
     requests: &[Request<'_>],
     wanted: Step,
-    settle: Duration,
 ) -> Step {
-    let patience = settle.max(MIN_PATIENCE);
+    let patience = context.settings.settle.max(MIN_PATIENCE);
     let verdict = verdict_of(pending, patience);
     if pending.is_foreign {
         return Step::Hold(verdict);
@@ -33,6 +34,15 @@ pub(super) fn follow_up(
             return Step::Resize(keeping_requests(pod, sizes.clone()), Cause::OomKill);
         }
     }
+    let differs = |sizes: &[Size]| pod.containers.iter().map(|one| &one.spec).ne(sizes);
+    // The kubelet applies all of a resize or nothing, so a growth without room would keep a limit low.
+    if pending.progress == Progress::Deferred
+        && pod.qos == Qos::Guaranteed
+        && let Some((sizes, cause)) = restore(context, pod, requests)
+        && differs(&sizes)
+    {
+        return Step::Resize(sizes, cause);
+    }
     let is_harmful = match pending.progress {
         Progress::Infeasible => true,
         Progress::Deferred => requests
@@ -43,13 +53,8 @@ pub(super) fn follow_up(
         Progress::InProgress | Progress::Error => requests.iter().any(lowers_a_limit_in_use),
     };
     let sizes = keeping_requests(pod, pod.sizes());
-    let differs = pod
-        .containers
-        .iter()
-        .zip(&sizes)
-        .any(|(one, size)| one.spec != *size);
     // If Neap never resized the pod, the resize is somebody else's.
-    if is_harmful && differs && pod.resized_ago.is_some() {
+    if is_harmful && differs(&sizes) && pod.resized_ago.is_some() {
         Step::TakeBack(sizes, verdict)
     } else {
         Step::Hold(verdict)

@@ -86,7 +86,7 @@ fn step(context: &Context<'_>, pod: &Pod) -> Step {
     match &pod.pending {
         None if matches!(wanted, Step::Resize(..)) => wanted,
         None => refused_after_kill(pod).map_or(wanted, Step::Hold),
-        Some(pending) => follow_up(pod, pending, &requests, wanted, context.settings.settle),
+        Some(pending) => follow_up(context, pod, pending, &requests, wanted),
     }
 }
 

@@ -8,6 +8,9 @@ use crate::Resource;
 /// The work for a pod grows with the square of its containers.
 const MAX_CONTAINERS: usize = 64;
 
+/// A request, and what it should become.
+type Due<'a> = (&'a Request<'a>, u64);
+
 pub(super) enum Step {
     /// Nothing is due.
     Keep,
@@ -29,10 +32,7 @@ pub(super) fn resize(
         .filter_map(|request| Some((request, request.due()?)))
         .collect();
     let is_left_alone = context.workload.policy.mode == Mode::Initial && !context.is_new(pod);
-    let restored: Vec<_> = requests
-        .iter()
-        .filter_map(|request| Some((request, request.restored()?)))
-        .collect();
+    let restored = restores(requests);
     if due.is_empty() || (is_left_alone && restored.is_empty()) {
         return Ok(Step::Keep);
     }
@@ -47,30 +47,66 @@ pub(super) fn resize(
     // What shrinks makes room in a LimitRange for what grows.
     due.sort_by_key(|(request, target)| (!request.answers_kill(), *target > request.amount));
     let step = move_all(context, pod, requests, &due)?;
-    let refusal_of = |sizes: &[Size]| {
-        pod.refused
-            .iter()
-            .rfind(|refusal| repeats(refusal, requests, sizes))
-    };
     let Step::Resize(sizes, cause) = &step else {
         return Ok(step);
     };
-    let Some(refusal) = refusal_of(sizes) else {
+    let Some(refusal) = refusal_of(pod, requests, sizes) else {
         return Ok(step);
     };
-    // A refusal often concerns only one resource.
-    if *cause != Cause::OomKill {
-        for resource in Resource::ALL {
-            let mut alone = due.clone();
-            alone.retain(|(request, _)| request.resource == resource);
-            if let Ok(Step::Resize(sizes, cause)) = move_all(context, pod, requests, &alone)
-                && refusal_of(&sizes).is_none()
-            {
-                return Ok(Step::Resize(sizes, cause));
-            }
+    let smaller = if *cause == Cause::OomKill {
+        due.retain(|(request, _)| request.answers_kill());
+        for (request, target) in &mut due {
+            *target = request.step_after_kill().min(*target);
         }
-    }
-    Err(Verdict::new(refusal.reason, &refusal.message))
+        attempt(context, pod, requests, &due).or_else(|| restore(context, pod, requests))
+    } else {
+        attempt(context, pod, requests, &due)
+    };
+    let (sizes, cause) = smaller.ok_or_else(|| Verdict::new(refusal.reason, &refusal.message))?;
+    Ok(Step::Resize(sizes, cause))
+}
+
+/// Returns the resize that only undoes harmful shrinks, if there is one.
+pub(super) fn restore(
+    context: &Context<'_>,
+    pod: &Pod,
+    requests: &[Request<'_>],
+) -> Option<(Vec<Size>, Cause)> {
+    check_support(pod).ok()?;
+    attempt(context, pod, requests, &restores(requests))
+}
+
+fn restores<'a>(requests: &'a [Request<'a>]) -> Vec<Due<'a>> {
+    requests
+        .iter()
+        .filter_map(|request| Some((request, request.restored()?)))
+        .collect()
+}
+
+/// Returns a resize that was not refused: all of `due`, or else one resource, as a refusal often concerns only one.
+fn attempt(
+    context: &Context<'_>,
+    pod: &Pod,
+    requests: &[Request<'_>],
+    due: &[Due<'_>],
+) -> Option<(Vec<Size>, Cause)> {
+    let choices = [None, Some(Resource::Cpu), Some(Resource::Memory)];
+    choices.into_iter().find_map(|only| {
+        let mut due = due.to_vec();
+        due.retain(|(request, _)| only.is_none_or(|only| request.resource == only));
+        let Ok(Step::Resize(sizes, cause)) = move_all(context, pod, requests, &due) else {
+            return None;
+        };
+        refusal_of(pod, requests, &sizes)
+            .is_none()
+            .then_some((sizes, cause))
+    })
+}
+
+fn refusal_of<'a>(pod: &'a Pod, requests: &[Request<'_>], sizes: &[Size]) -> Option<&'a Refusal> {
+    pod.refused
+        .iter()
+        .rfind(|refusal| repeats(refusal, requests, sizes))
 }
 
 /// Moves the `due` ones of `requests` towards their targets, in that order.
@@ -78,7 +114,7 @@ fn move_all(
     context: &Context<'_>,
     pod: &Pod,
     requests: &[Request<'_>],
-    due: &[(&Request<'_>, u64)],
+    due: &[Due<'_>],
 ) -> Result<Step, Verdict> {
     let mut sizes = pod.sizes();
     let (mut cause, mut obstacles) = (None, Vec::new());

@@ -74,6 +74,7 @@ impl Dice {
             container: name.to_owned(),
             resources: PerResource::from_fn(|of| around(self.amount(of))),
             history: if self.rarely() { MINUTE } else { DAY },
+            floor: PerResource::default(),
             peak: PerResource {
                 cpu: Some(self.below(1000)),
                 memory: Some(self.below(1000 * MIB)),

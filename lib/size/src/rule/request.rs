@@ -8,7 +8,7 @@ use crate::{Requirements, Resource};
 
 const MIB: u64 = 1 << 20;
 /// A request within the bounds follows the target at most this often.
-const REFRESH_INTERVAL: Duration = Duration::from_hours(12);
+pub(super) const REFRESH_INTERVAL: Duration = Duration::from_hours(12);
 
 pub(super) struct Request<'a> {
     pub(super) context: &'a Context<'a>,
@@ -50,10 +50,10 @@ impl<'a> Request<'a> {
         let recommendation = self.siblings.recommendation(self.resource);
         if self.answers_kill() {
             // Among many replicas, one kill does not move the target. So this container grows by itself.
-            let base = self.amount.max(self.limit_fixed_below());
-            let grown = base.saturating_add((base / 5).max(100 * MIB));
-            let target = recommendation.map_or(0, |one| one.target);
-            return Some(self.resource.round_up(grown).max(target)).filter(|to| *to > self.amount);
+            let target = recommendation.map(|one| one.target).max(self.original());
+            return target
+                .max(Some(self.step_after_kill()))
+                .filter(|to| *to > self.amount);
         }
         if let Some(amount) = self.restored() {
             return Some(amount);
@@ -68,6 +68,13 @@ impl<'a> Request<'a> {
                 .is_none_or(|ago| ago >= REFRESH_INTERVAL);
         let is_due = !bounds.contains(&self.amount) || (is_far_off && may_follow);
         is_due.then_some(recommendation.target)
+    }
+
+    /// Returns the request that gives 20 % more memory, and at least 100 MiB more.
+    pub(super) fn step_after_kill(&self) -> u64 {
+        let base = self.amount.max(self.limit_fixed_below());
+        self.resource
+            .round_up(base.saturating_add((base / 5).max(100 * MIB)))
     }
 
     /// Returns whether this is the memory of a container that was OOM-killed after its last resize.

@@ -49,6 +49,7 @@ pub(super) fn workload(pods: usize, cpu_target: u64, memory_target_mib: u64) -> 
                 memory: around(memory_target_mib * MIB),
             },
             history: DAY,
+            floor: PerResource::default(),
             peak: PerResource::default(),
         }],
         pods: (0..pods).map(pod).collect(),
@@ -529,4 +530,79 @@ fn no_resize_adds_the_default_limit_of_a_limit_range() {
     expect(&mut web.clone(), SHRUNK);
     app(web).spec.memory.limit = None;
     expect(web, "LimitRange");
+}
+
+const LOWERED: &str = "cpu 1 -> 200m (limit 1 -> 200m)";
+const RESTORED: &str = "cpu 200m -> 1 (limit 200m -> 1)";
+
+#[test]
+fn a_deferred_growth_gives_way_to_a_restore() {
+    let web = &mut guaranteed(1, 200, 1000);
+    expect(web, LOWERED);
+    web.recommended[0].resources.memory = around(3000 * MIB);
+    leave_pending(web, Progress::Deferred);
+    expect(web, "Deferred");
+    app(web).usage.cpu = Some(195);
+    let waiting = (app(web).actual, web.pods[0].pending.clone());
+    expect(
+        web,
+        &format!("{RESTORED}, memory 3000Mi -> 1000Mi (limit 3000Mi -> 1000Mi)"),
+    );
+    (app(web).actual, web.pods[0].pending) = waiting;
+    expect(web, "Deferred");
+}
+
+#[test]
+fn a_refused_answer_to_a_kill_is_followed_by_the_plain_step_and_then_by_restores() {
+    let web = &mut guaranteed(1, 200, 1000);
+    expect(web, LOWERED);
+    web.recommended[0].resources.memory = around(3000 * MIB);
+    (app(web).oom_killed_ago, web.pods[0].ready) = (Some(MINUTE), false);
+    for expected in [
+        "memory 1000Mi -> 3000Mi (limit 1000Mi -> 3000Mi)",
+        "memory 1000Mi -> 1200Mi (limit 1000Mi -> 1200Mi)",
+        RESTORED,
+    ] {
+        let sizes = expect(&mut web.clone(), expected).resizes.remove(0).sizes;
+        web.pods[0].refused.push(Refusal {
+            reason: Reason::QuotaExceeded,
+            message: String::new(),
+            sizes,
+        });
+    }
+    expect(web, "QuotaExceeded");
+}
+
+#[test]
+fn a_killed_container_gets_at_least_its_original_request() {
+    let web = &mut guaranteed(1, 1000, 200);
+    apply(web);
+    app(web).oom_killed_ago = Some(MINUTE);
+    expect(web, "memory 200Mi -> 1000Mi (limit 200Mi -> 1000Mi)");
+}
+
+#[test]
+fn a_restored_limit_stays_for_twelve_hours() {
+    let web = &mut guaranteed(1, 200, 200);
+    apply(web);
+    app(web).usage.cpu = Some(195);
+    expect(web, RESTORED);
+    app(web).usage.cpu = Some(100);
+    assert_eq!(expect(web, "NotSettled").verdict.wait, Some(718 * MINUTE));
+    let hasty = Settings {
+        min_history: MINUTE,
+        ..Settings::default()
+    };
+    assert_eq!(plan(web, hasty).resizes.len(), 1);
+    web.pods[0].resized_ago = Some(DAY / 2);
+    expect(web, LOWERED);
+}
+
+#[test]
+fn memory_does_not_run_away_without_a_visible_kill_but_reaches_the_floor() {
+    let web = &mut workload(1, 1000, 9000);
+    expect(web, "memory 1000Mi -> 4000Mi (limit 2000Mi -> 8000Mi)");
+    expect(web, "NotEnoughData");
+    web.recommended[0].floor.memory = 6000 * MIB - 1;
+    expect(web, "memory 4000Mi -> 6000Mi (limit 8000Mi -> 12000Mi)");
 }

@@ -94,6 +94,8 @@ pub struct Recommended {
     pub history: Duration,
     /// The highest samples of the last days.
     pub peak: PerResource<Option<u64>>,
+    /// The least that is recommended, whatever the usage.
+    pub floor: PerResource<u64>,
 }
 
 impl Recommended {
@@ -112,6 +114,7 @@ impl Recommended {
             resources,
             history: measured.map(|resource| history.covered(resource)).min()?,
             peak: history.peaks(),
+            floor,
         })
     }
 }
