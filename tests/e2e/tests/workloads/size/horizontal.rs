@@ -57,6 +57,8 @@ async fn a_resize_does_not_change_the_replicas_of_a_utilisation_target() -> Resu
 #[ignore = "needs a bed: tests/run size"]
 async fn a_target_scales_out_first_and_is_resized_once_it_has_settled() -> Result<()> {
     let app = App::start("settle", &oversized()).await?;
+    // minReplicas holds a pod only once it is no longer new.
+    tokio::time::sleep(SETTLE).await;
     app.set_vpa(json!({"updatePolicy": {"minReplicas": 2}}))
         .await?;
     app.await_history().await?;

@@ -17,7 +17,7 @@ async fn an_oversized_pod_shrinks_while_it_serves_and_another_gets_the_room() ->
     let memory = (memory_of("node1").await? / 100 * 51).to_string();
     let mut object = deployment(
         "serve",
-        json!({"limits": {"cpu": "300m", "memory": memory}}),
+        json!({"limits": {"cpu": "400m", "memory": memory}}),
     );
     let app = App::start("shrink", &object).await?;
     let before = app.containers().await?.remove(0);
@@ -44,9 +44,10 @@ async fn an_oversized_pod_shrinks_while_it_serves_and_another_gets_the_room() ->
         }
     };
     let shrinking = async {
-        app.set_vpa(json!({})).await?;
+        app.set_vpa(policy(json!({"minAllowed": {"cpu": "200m"}})))
+            .await?;
         let after = app
-            .await_container(|one| one.bytes == 32 * MIB && one.millicores < 300)
+            .await_container(|one| one.bytes == 32 * MIB && one.millicores == 200)
             .await?;
         ensure!(
             after.id == before.id && after.memory_limit == Some(after.bytes),
