@@ -111,7 +111,8 @@ impl<'a> Request<'a> {
         if self.answers_kill() {
             MIB
         } else {
-            self.amount.div_ceil(10).max(1)
+            // Memory moves in whole MiB. A smaller request would otherwise creep towards a guard, by 10 % per write.
+            self.amount.div_ceil(10).max(self.resource.round_up(1))
         }
     }
 
