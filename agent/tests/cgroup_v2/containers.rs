@@ -150,6 +150,12 @@ pub(crate) fn start_agent(profile: &str, pki: &Pki, coordinator: &str) {
     run_container(profile, &config);
 }
 
+/// Stops or continues the agent of a profile.
+pub(crate) fn set_agent_frozen(profile: &str, is_frozen: bool) {
+    let file = format!("/sys/fs/cgroup/system.slice/agent-{profile}.scope/cgroup.freeze");
+    fs::write(file, u8::from(is_frozen).to_string()).unwrap();
+}
+
 /// Returns the configuration of a container without capabilities. It has these namespaces in
 /// addition to those for mounts and cgroups.
 fn config(arguments: &[&str], namespaces: &[&str]) -> Value {

@@ -14,7 +14,7 @@ mod received;
 #[path = "../support/mod.rs"]
 mod support;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use neap_proto::node::capabilities::{CgroupDriver, CgroupMode};
@@ -52,7 +52,8 @@ async fn the_agent_reports_what_the_kernel_has_counted() {
         "kubepods-besteffort",
         "00000005-1234-4abc-8def-0123456789ab",
     );
-    let pods = [&busy, &caching, &thrashing, &server, &sandboxed];
+    let peaking = Pod::new("kubepods-burstable", "00000006-1234-4abc-8def-0123456789ab");
+    let pods = [&busy, &caching, &thrashing, &server, &sandboxed, &peaking];
 
     // The agent finds the first pod when it starts, and the others when they do.
     let quarter = json!({"quota": 25_000, "period": 100_000});
@@ -79,6 +80,12 @@ async fn the_agent_reports_what_the_kernel_has_counted() {
     // As with gVisor: all work happens in the sandbox, and the container's cgroup stays empty.
     sandboxed.start("cri-containerd", json!({}), "sleep inf");
     sandboxed.add_empty_container();
+    peaking.start(
+        "cri-containerd",
+        json!({}),
+        "until [ -e /data/go ]; do sleep 1; done; \
+         dd if=/dev/zero of=/dev/null bs=64M count=1; touch /data/peaked; sleep inf",
+    );
 
     let rates = [
         ("cpu", busy.series(SeriesKind::CpuUsage)),
@@ -90,10 +97,9 @@ async fn the_agent_reports_what_the_kernel_has_counted() {
         ("io_pressure", thrashing.series(SeriesKind::PressureIoSome)),
     ];
     full.until(|values| {
-        let is_written = |file: &&str| Path::new(IMAGE).join("data").join(file).exists();
         let files = ["done", "written"]
             .into_iter()
-            .filter(|file| !is_written(file));
+            .filter(|name| !data_file(name).exists());
         let idle = rates
             .iter()
             .filter(|(_, series)| values.get(series).is_none_or(|total| *total == 0));
@@ -104,6 +110,7 @@ async fn the_agent_reports_what_the_kernel_has_counted() {
     })
     .await;
     print_rates(&mut full, &rates, &pods).await;
+    check_peak_between_readings(&mut full, &peaking).await;
 
     // Once nothing runs, readings at different times have to be equal.
     pods.iter().for_each(|pod| pod.freeze());
@@ -137,6 +144,30 @@ async fn the_agent_reports_what_the_kernel_has_counted() {
 
     busy.remove();
     full.equals(|| expected(&pods[1..])).await;
+}
+
+fn data_file(name: &str) -> PathBuf {
+    Path::new(IMAGE).join("data").join(name)
+}
+
+/// The agent is frozen while the pod holds 64 MiB, so only the kernel's high-water mark can show them.
+async fn check_peak_between_readings(agent: &mut Received, pod: &Pod) {
+    let series = pod.series(SeriesKind::MemoryWorkingSet);
+    assert!(agent.points[&series].value < 8 * MIB);
+    containers::set_agent_frozen("full", true);
+    std::fs::write(data_file("go"), "").unwrap();
+    let peaked = async {
+        while !data_file("peaked").exists() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, peaked).await.unwrap();
+    containers::set_agent_frozen("full", false);
+
+    let peak = agent.peak_above(&series, 62 * MIB).await;
+    println!("figure peak_of_64_mib {:.2} MiB", peak as f64 / MIB as f64);
+    assert!(peak < 72 * MIB);
+    assert!(agent.points[&series].value < 8 * MIB);
 }
 
 /// Starts an agent, and lets it read everything about the pods every second.

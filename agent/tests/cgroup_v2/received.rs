@@ -27,6 +27,8 @@ pub(crate) struct Received {
     pub(crate) stream: AgentStream,
     series: HashMap<u32, Series>,
     pub(crate) points: BTreeMap<Series, Point>,
+    /// The highest `recent_peak`, by the id of its series.
+    peaks: HashMap<u32, u64>,
 }
 
 impl Received {
@@ -39,6 +41,7 @@ impl Received {
             stream,
             series: HashMap::new(),
             points: BTreeMap::new(),
+            peaks: HashMap::new(),
         }
     }
 
@@ -52,6 +55,7 @@ impl Received {
             self.stream = lead(&mut self.leader, &self.directives).await;
             self.series.clear();
             self.points.clear();
+            self.peaks.clear();
         }
     }
 
@@ -59,6 +63,10 @@ impl Received {
     async fn receive(&mut self) -> u64 {
         let (sent_ns, gone, defined, points): (_, _, _, Vec<_>) = match self.next().await {
             Message::Samples(samples) => {
+                for point in &samples.gauges {
+                    let peak = self.peaks.entry(point.series).or_default();
+                    *peak = point.recent_peak.max(*peak);
+                }
                 let counters = samples
                     .counters
                     .iter()
@@ -105,6 +113,23 @@ impl Received {
     pub(crate) async fn catch_up(&mut self) {
         let now = SystemClock.boottime().as_nanos();
         while self.receive().await < now {}
+    }
+
+    /// Waits for a peak of at least `bytes`, and returns it.
+    pub(crate) async fn peak_above(&mut self, series: &Series, bytes: u64) -> u64 {
+        let began = SystemClock.boottime();
+        loop {
+            self.catch_up().await;
+            let id = self.series.iter().find(|(_, known)| *known == series);
+            let peak = id.and_then(|(id, _)| self.peaks.get(id).copied());
+            if let Some(peak) = peak.filter(|peak| *peak >= bytes) {
+                return peak;
+            }
+            assert!(
+                SystemClock.boottime().since(began) < PATIENCE,
+                "the highest peak is {peak:?}"
+            );
+        }
     }
 
     fn values(&self) -> Values {
