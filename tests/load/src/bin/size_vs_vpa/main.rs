@@ -40,41 +40,34 @@ struct Difference {
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [program, seed, folders @ ..] = &arguments[..] else {
-        bail!("usage: load-size-vs-vpa REAL_VPA SEED [FOLDER]");
+        bail!("usage: load-size-vs-vpa REAL_VPA SEED [FOLDER]...");
     };
     let seed = seed.parse().context("the seed")?;
-    let mut cases = usage::seeded(seed);
+    let (mut generated, mut recorded) = (usage::seeded(seed), Vec::new());
     for folder in folders {
         for entry in std::fs::read_dir(folder).context(folder.clone())? {
             let entry = entry?;
             if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".csv") {
-                let usage = usage::from_trace(seed, &entry.path()).context(name.to_owned())?;
-                cases.push((name.to_owned(), usage));
+                let csv = std::fs::read_to_string(entry.path())?;
+                let (cases, usage) = match usage::recorded(&csv) {
+                    Some(usage) => (&mut recorded, usage),
+                    None => (&mut generated, usage::from_arrivals(seed, &csv)),
+                };
+                cases.push((name.to_owned(), usage.context(name.to_owned())?));
             }
         }
     }
 
-    let (mut compared, mut all) = (0, Vec::new());
-    for (name, usage) in &cases {
-        let found = differences(program, usage).context(name.clone())?;
-        let values = usage.len() * BOUNDS.len();
-        let bounds: BTreeSet<_> = found.iter().map(|one| one.bound).collect();
-        println!(
-            "{name:22}{values:8} values, {} differ {bounds:?}",
-            found.len()
-        );
-        compared += values;
-        all.extend(found);
-    }
-    println!("figure size_vs_vpa_compared {compared} values");
-    println!("figure size_vs_vpa_different {} values", all.len());
+    let mut found = compare(program, "size_vs_vpa", &generated)?;
+    found.retain(|one| !one.is_tie);
     println!(
-        "figure size_vs_vpa_largest_difference {:.2} %",
-        largest(&all)
+        "figure size_vs_vpa_largest_difference_without_ties {:.2} %",
+        largest(&found)
     );
-    all.retain(|one| !one.is_tie);
-    let largest = largest(&all);
-    println!("figure size_vs_vpa_largest_difference_without_ties {largest:.2} %");
+    if !recorded.is_empty() {
+        // Here a tie is no excuse.
+        found.extend(compare(program, "size_vs_vpa_recorded", &recorded)?);
+    }
 
     // Here the two differ on purpose: in Neap, a gap ages the history by at most a day.
     let usage = usage::outage(seed);
@@ -83,10 +76,30 @@ fn main() -> Result<()> {
         println!("figure cpu_above_target_after_outage_{name} {percent:.1} %");
     }
     ensure!(
-        largest <= ALLOWED_PERCENT,
+        largest(&found) <= ALLOWED_PERCENT,
         "a bound differs by more than {ALLOWED_PERCENT} %"
     );
     Ok(())
+}
+
+/// Prints the cases that differ, and the figures of all.
+fn compare(program: &str, figure: &str, cases: &[(String, Usage)]) -> Result<Vec<Difference>> {
+    let (mut compared, mut all) = (0, Vec::new());
+    for (name, usage) in cases {
+        let found = differences(program, usage).context(name.clone())?;
+        let values = usage.len() * BOUNDS.len();
+        if !found.is_empty() {
+            let bounds: BTreeSet<_> = found.iter().map(|one| one.bound).collect();
+            println!("{name}: {} of {values} differ: {bounds:?}", found.len());
+        }
+        compared += values;
+        all.extend(found);
+    }
+    println!("figure {figure}_cases {} cases", cases.len());
+    println!("figure {figure}_compared {compared} values");
+    println!("figure {figure}_different {} values", all.len());
+    println!("figure {figure}_largest_difference {:.2} %", largest(&all));
+    Ok(all)
 }
 
 fn differences(program: &str, usage: &Usage) -> Result<Vec<Difference>> {

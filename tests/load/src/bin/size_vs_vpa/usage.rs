@@ -1,14 +1,15 @@
 //! The usage that both recommenders get: one sample per pod and minute.
 
 use std::f64::consts::TAU;
-use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
 use neap_units::Timestamp;
 
 const DAY: u64 = 1440;
 const MIB: f64 = 1_048_576.0;
+const START_MILLIS: i64 = 1_800_000_000_000;
+const RECORDED_HEADER: &str = "seconds,millicores,bytes";
 
 pub(crate) struct Sample {
     pub(crate) pod: u64,
@@ -55,7 +56,7 @@ fn generate(
             let is_killed = random.f64() * (DAY as f64) < pods.kills_per_day;
             Sample {
                 pod,
-                at: Timestamp::from_millis(1_800_000_000_000 + millis as i64),
+                at: Timestamp::from_millis(START_MILLIS + millis as i64),
                 millicores: (500.0 * load) as u64,
                 bytes: ((300.0 + 500.0 * load) * MIB) as u64,
                 killed_with: is_killed.then(|| random.u64(256..2048) << 20),
@@ -131,10 +132,29 @@ pub(crate) fn outage(seed: u64) -> Usage {
     })
 }
 
+/// Reads what one container has used. Returns `None` if the file has another header.
+pub(crate) fn recorded(csv: &str) -> Option<Result<Usage>> {
+    let mut lines = csv.lines();
+    let sample = |line: &str| {
+        let numbers: Option<Vec<u64>> = line.split(',').map(|one| one.parse().ok()).collect();
+        let Some(&[seconds, millicores, bytes]) = numbers.as_deref() else {
+            bail!("{line:?} is not {RECORDED_HEADER}, in whole numbers");
+        };
+        Ok(vec![Sample {
+            pod: 0,
+            at: Timestamp::from_millis(START_MILLIS + 1000 * seconds as i64),
+            millicores,
+            bytes,
+            killed_with: None,
+        }])
+    };
+    (lines.next()? == RECORDED_HEADER).then(|| lines.map(sample).collect())
+}
+
 /// The load follows the arrivals. Each row counts as a minute, so that an hour of seconds spans some half-lives.
-pub(crate) fn from_trace(seed: u64, path: &Path) -> Result<Usage> {
+pub(crate) fn from_arrivals(seed: u64, csv: &str) -> Result<Usage> {
     let number = |line: &str| line.split_once(',')?.1.parse::<f64>().ok();
-    let arrivals: Vec<f64> = std::fs::read_to_string(path)?
+    let arrivals: Vec<f64> = csv
         .lines()
         .skip(1)
         .map(|line| number(line).with_context(|| format!("{line:?} is not TIME,ARRIVALS")))
