@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::cluster::{Cluster, Pod, target_of};
-use crate::objects::{deployment, pod, scale, scaled_object, vpa};
+use crate::objects::{deployment, pod, resized_pod, scale, scaled_object, vpa};
 
 /// Objects per page.
 const PAGE_SIZE: usize = 500;
@@ -165,7 +165,7 @@ impl Api {
             pages(
                 cluster
                     .all_replicas()
-                    .map(|one| pod(one, cluster.agents, LIST_VERSION)),
+                    .map(|one| resized_pod(one, cluster.agents, LIST_VERSION)),
             )?
         } else {
             pages(existing.map(|one| pod(one, nodes, LIST_VERSION)))?

@@ -64,6 +64,18 @@ pub(crate) fn pod(pod: Pod, nodes: usize, version: u64) -> Value {
     })
 }
 
+/// Returns a pod that Neap has shrunk to its present size.
+pub(crate) fn resized_pod(of: Pod, nodes: usize, version: u64) -> Value {
+    let mut pod = pod(of, nodes, version);
+    let resize = json!({
+        "manager": "neap-resize 200m/192Mi", "operation": "Update", "subresource": "resize", "apiVersion": "v1",
+        "time": READY, "fieldsType": "FieldsV1", "fieldsV1": {},
+    });
+    pod["metadata"]["managedFields"] = json!([pod["metadata"]["managedFields"][0], resize]);
+    pod["status"]["containerStatuses"][0]["resources"] = container()["resources"].take();
+    pod
+}
+
 fn container() -> Value {
     json!({
         "name": "main", "image": "registry.example/web:1.2.3", "imagePullPolicy": "IfNotPresent",

@@ -1,8 +1,9 @@
 //! Measures what sizing adds to a leader: one run with it, less one without.
 //!
-//! Each workload has 15 pods, eight days of history and a VerticalPodAutoscaler, whose recommendation the pods already
-//! have. There are no ScaledObjects. This process reads the histories in place of the followers. Agents send peaks only in
-//! the run with sizing, so that their memory counts too. What the cache keeps of a pod is the same in both runs.
+//! Each workload has 15 pods, eight days of history and a VerticalPodAutoscaler, to whose recommendation the pods were
+//! resized. There are no ScaledObjects. This process reads the histories in place of the followers. Agents send peaks only
+//! in the run with sizing, so that their memory counts too. What the cache keeps of a pod for sizing counts only if
+//! `NEAP_BASELINE` names a coordinator that was built without it.
 //!
 //! Sizing works by workload and pod. So the pods can be put on fewer agents, if a machine is too slow for the streams of
 //! all nodes. A run fails if containers were not sampled.
@@ -28,6 +29,7 @@ use crate::cluster::{
 };
 use crate::{Agents, Figure, SETTLE_TIME, poll, start_api};
 
+const WITH_SIZES: &[&str] = &["--size-vpa", "--size-resize", "--size-settle=10"];
 const REPLICAS: usize = PODS_PER_NODE / TARGETS_PER_NODE;
 /// The default of `--size-interval`, in which each container is sampled once.
 const ROUND: Duration = Duration::from_secs(60);
@@ -63,8 +65,11 @@ pub(crate) async fn measure(
     let api = start_api(root, &cluster, agents).await?;
     write_histories(&root.join(names::coordinator(0)).join("history"), workloads)?;
     // A first start does more than a restart, which must not count in favour of sizing.
-    let with = run(root, program, &api, &cluster, true).await?;
-    let without = run(root, program, &api, &cluster, false).await?;
+    let with = run(root, program, WITH_SIZES, &api, &cluster).await?;
+    let without = match std::env::var_os("NEAP_BASELINE") {
+        Some(baseline) => run(root, baseline.as_ref(), &[], &api, &cluster).await?,
+        None => run(root, program, &["--size=false"], &api, &cluster).await?,
+    };
     Ok(vec![
         ("size_cpu", with.cores - without.cores, "cores"),
         ("size_rss", with.mib - without.mib, "MiB"),
@@ -74,15 +79,11 @@ pub(crate) async fn measure(
 async fn run(
     root: &Path,
     program: &Path,
+    flags: &'static [&'static str],
     api: &ApiServer,
     cluster: &Cluster,
-    sizes: bool,
 ) -> Result<Cost> {
-    let flags: &[&str] = if sizes {
-        &["--size-vpa", "--size-resize", "--size-settle=10"]
-    } else {
-        &["--size=false"]
-    };
+    let sizes = flags == WITH_SIZES;
     let mut leader = Coordinators::start_with_flags(program.to_owned(), root.to_owned(), 1, flags)?;
     let bundle = poll("the CA of the coordinator", || api.bundle()).await?;
     std::fs::write(root.join("ca.crt"), bundle)?;
@@ -106,7 +107,8 @@ async fn run(
     };
     let after = leader.get(0, "/metrics").await?;
     println!(
-        "{}: {:.3} cores, {:.1} MiB",
+        "{} {}: {:.3} cores, {:.1} MiB",
+        program.display(),
         flags.join(" "),
         cost.cores,
         cost.mib
