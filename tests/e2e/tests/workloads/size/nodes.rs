@@ -44,7 +44,7 @@ async fn a_resize_is_deferred_until_the_node_has_room() -> Result<()> {
 #[tokio::test]
 #[ignore = "needs a bed: tests/run size"]
 async fn a_resize_that_the_kubelet_finds_infeasible_is_taken_back() -> Result<()> {
-    let turn = TURN.lock().await;
+    let _turn = TURN.lock().await;
     let guaranteed = deployment("wait", json!({"limits": {"cpu": "200m", "memory": "32Mi"}}));
     let app = App::start("infeasible", &on_node(guaranteed)).await?;
     app.set_vpa(policy(
@@ -61,7 +61,6 @@ async fn a_resize_that_the_kubelet_finds_infeasible_is_taken_back() -> Result<()
         })
     })
     .await?;
-    drop(turn);
 
     tokio::time::sleep(SETTLE).await;
     app.await_verdict("Infeasible", "CPU Manager").await?;
