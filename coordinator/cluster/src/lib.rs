@@ -103,6 +103,7 @@ pub use service::{
 };
 pub use sizing::{
     ActualSize, OomKill, PendingResize, PodSizing, QosClass, ResizeRestarts, ResizeState,
+    UnixSecond,
 };
 pub use small_list::SmallList;
 pub use status_writer::{EventRecord, EventSeverity, StatusError, StatusWriter};

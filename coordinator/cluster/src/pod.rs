@@ -8,7 +8,7 @@ use neap_units::{Bytes, ContainerId, MilliValue, NodeName, PodUid};
 use crate::workload::{CONTROLLER_REVISION, DEPLOYMENT_REVISION, ROLLOUT_REVISION};
 use crate::{
     Labels, MetricsConsent, PodSizing, Probe, QosClass, ResizeRestarts, ResourceVersion, SmallList,
-    Workload,
+    UnixSecond, Workload,
 };
 
 /// `status.phase` of a pod.
@@ -245,7 +245,9 @@ pub struct PodInfo {
     pub workload: Arc<Workload>,
     /// `metadata.resourceVersion`.
     pub resource_version: ResourceVersion,
-    /// `None` unless it was resized or OOM-killed.
+    /// See [`resized_at`](Self::resized_at).
+    pub resized: Option<UnixSecond>,
+    /// `None` unless it is being resized, or was OOM-killed.
     pub sizing: Option<Box<PodSizing>>,
 }
 

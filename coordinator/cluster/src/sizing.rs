@@ -1,5 +1,6 @@
 //! A pod's resizes and OOM kills.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -27,13 +28,20 @@ pub struct ResizeRestarts {
     pub memory: bool,
 }
 
-/// What only a pod has that was resized or OOM-killed.
+/// A time in whole seconds. It fits into the padding of a [`PodInfo`], so a finished resize costs no memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnixSecond(NonZeroU32);
+
+impl From<Timestamp> for UnixSecond {
+    fn from(time: Timestamp) -> Self {
+        let second = u32::try_from(time.as_second().max(0)).unwrap_or(u32::MAX);
+        Self(NonZeroU32::new(second).unwrap_or(NonZeroU32::MIN))
+    }
+}
+
+/// What only a pod has that is being resized, or was OOM-killed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodSizing {
-    /// See [`PodInfo::resized_at`].
-    pub resized_at: Option<Timestamp>,
-    /// See [`PodInfo::has_foreign_resize`].
-    pub is_foreign: bool,
     /// See [`PodInfo::pending_resize`].
     pub pending: Option<PendingResize>,
     /// See [`PodInfo::actual_size`].
@@ -51,6 +59,8 @@ pub struct PendingResize {
     pub message: Box<str>,
     /// The transition of the condition, or Neap's last resize if that is later.
     pub since: Option<Timestamp>,
+    /// Whether the last resize was not Neap's.
+    pub is_foreign: bool,
 }
 
 /// How far the kubelet is with a resize.
@@ -91,12 +101,7 @@ pub struct OomKill {
 impl PodInfo {
     /// Returns when Neap last resized the pod, by the API server's clock.
     pub fn resized_at(&self) -> Option<Timestamp> {
-        self.sizing.as_ref()?.resized_at
-    }
-
-    /// Returns whether the last resize was not Neap's.
-    pub fn has_foreign_resize(&self) -> bool {
-        self.sizing.as_ref().is_some_and(|sizing| sizing.is_foreign)
+        Timestamp::from_second(self.resized?.0.get().into()).ok()
     }
 
     /// Returns the unfinished resize, whoever asked for it.

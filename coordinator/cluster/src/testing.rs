@@ -45,6 +45,7 @@ pub fn pod(namespace: &str, name: &str) -> PodBuilder {
                 name: name.into(),
             }),
             resource_version: ResourceVersion::default(),
+            resized: None,
             sizing: None,
         },
         labels: Vec::new(),

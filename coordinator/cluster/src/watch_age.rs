@@ -41,6 +41,11 @@ impl WatchAges {
         ages
     }
 
+    /// Returns the namespaces that have watches of their own.
+    pub(crate) fn namespaces(&self) -> Vec<Arc<str>> {
+        self.0.lock().keys().flatten().cloned().collect()
+    }
+
     /// Returns a resource that `is_needed` accepts and whose objects in `namespace` may be outdated.
     pub(crate) fn outdated(
         &self,

@@ -190,7 +190,8 @@ impl Recommender {
         let cache = &self.state.cache;
         let of_pods = cache.pods().into_iter().map(|pod| pod.namespace.clone());
         let of_targets = cache.target_keys().into_iter().map(|key| key.namespace);
-        of_pods.chain(of_targets).collect()
+        let watched = cache.watched_namespaces();
+        of_pods.chain(of_targets).chain(watched).collect()
     }
 }
 

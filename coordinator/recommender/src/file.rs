@@ -48,9 +48,12 @@ impl Recommender {
     /// because it must not be replaced before that.
     fn sync(&self, folder: &Path, saved: Option<u64>) -> io::Result<u64> {
         let Some(saved) = saved else {
+            let mut has_any = false;
             load(folder, |key, record| {
-                self.adopt(&key, record, Disjoint::Merge)
+                self.adopt(&key, record, Disjoint::Merge);
+                has_any = true;
             })?;
+            self.has_own_copy.send_replace(has_any);
             return Ok(0);
         };
         let changes = self.table.lock().counts().changes;

@@ -3,6 +3,7 @@
 //! The leader samples the agents' signals. The histories are too large for the Raft log, and losing their last minutes
 //! does little harm. So followers copy them now and then, and each replica saves them to its own disk.
 
+mod blocking;
 mod copy;
 mod describe;
 mod file;

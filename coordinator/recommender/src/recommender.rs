@@ -14,6 +14,7 @@ use neap_units::clock::BootTime;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::blocking::on_own_thread;
 use crate::describe::Listing;
 use crate::metrics::{Counters, SizeCollector};
 use crate::record::{Disjoint, Record};
@@ -44,6 +45,8 @@ pub struct Recommender {
     pub(crate) peers: OnceLock<Arc<HistoryCopier>>,
     /// Also true if reading has failed.
     pub(crate) has_read_disk: watch::Sender<bool>,
+    /// Whether the disk had any history at the start.
+    pub(crate) has_own_copy: watch::Sender<bool>,
     /// Also true without other replicas.
     pub(crate) has_copied: watch::Sender<bool>,
 }
@@ -73,6 +76,7 @@ impl Recommender {
             listing: Mutex::default(),
             peers: OnceLock::new(),
             has_read_disk: watch::Sender::new(false),
+            has_own_copy: watch::Sender::new(false),
             has_copied: watch::Sender::new(true),
         })
     }
@@ -81,6 +85,7 @@ impl Recommender {
     pub async fn run(self: Arc<Self>) {
         let this = &self;
         let leading = self.for_each_leadership(|leadership| async move {
+            this.table.lock().forget_held_memory();
             if leadership.is_self {
                 // A history that goes on is more exact than one that is merged or imported.
                 this.wait_for_copy().await;
@@ -153,6 +158,15 @@ impl Recommender {
         }
     }
 
+    /// Like [`wait_for_copy`](Self::wait_for_copy), but histories from this replica's own disk are enough.
+    pub async fn wait_for_histories(&self) {
+        let mut has_own_copy = self.has_own_copy.subscribe();
+        tokio::select! {
+            _ = has_own_copy.wait_for(|has| *has) => {}
+            () = self.wait_for_copy() => {}
+        }
+    }
+
     async fn sweep(self: &Arc<Self>) {
         loop {
             self.sleep(SWEEP_INTERVAL).await;
@@ -213,16 +227,13 @@ impl Recommender {
         }
     }
 
-    /// Runs work that would keep the decider from a thread of the runtime. A panic is counted and logged.
+    /// Like [`on_own_thread`], for work that needs the recommender.
     pub(crate) async fn on_own_thread<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> io::Result<T> {
         let this = self.clone();
-        let working = move || neap_tasks::isolate("recommender", || work(&this));
-        tokio::task::spawn_blocking(working)
-            .await?
-            .map_err(io::Error::other)
+        on_own_thread(move || work(&this)).await
     }
 
     pub(crate) async fn sleep(&self, span: Duration) {

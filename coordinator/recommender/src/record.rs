@@ -115,7 +115,7 @@ impl Record {
             }
             own.idle = own.idle.min(other.idle);
             let (ours, theirs) = (&own.history, &other.history);
-            if disjoint == Disjoint::Merge && (precedes(ours, theirs) || precedes(theirs, ours)) {
+            if disjoint == Disjoint::Merge && (ours.precedes(theirs) || theirs.precedes(ours)) {
                 Arc::make_mut(&mut own.history).merge(theirs);
             } else if extent(theirs) >= extent(ours) {
                 own.history = other.history;
@@ -128,11 +128,6 @@ impl ContainerRecord {
     fn is_unused(&self) -> bool {
         self.idle >= UNUSED_AFTER
     }
-}
-
-fn precedes(earlier: &ContainerHistory, later: &ContainerHistory) -> bool {
-    let ends = earlier.last_sample().zip(later.first_sample());
-    ends.is_some_and(|(last, first)| last < first)
 }
 
 fn extent(history: &ContainerHistory) -> (u64, u64, Option<Timestamp>) {

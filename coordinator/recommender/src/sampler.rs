@@ -24,8 +24,8 @@ const CPU_WINDOW: Duration = Duration::from_secs(15);
 /// A pod's status keeps its last OOM kill for ever.
 const MAX_KILL_AGE: Duration = Duration::from_hours(24);
 
-/// The CPU time of a workload's containers at the last visit, sorted by pod and container.
-type CpuTimes = Vec<((u32, ContainerId), CpuTime)>;
+/// The CPU time of a workload's containers at the last visit, sorted by container.
+type CpuTimes = Vec<CpuTime>;
 
 /// What one container has used since the last visit.
 struct Sample<'a> {
@@ -211,15 +211,15 @@ impl Recommender {
                         continue;
                     };
                     let cpu = view.cpu_time(&pod.cgroup_uid, &id).and_then(|newer| {
-                        let found = before.binary_search_by_key(&(number, id), |(key, _)| *key);
-                        let mut kept = found.map_or(newer, |index| before[index].1);
+                        let found = before.binary_search_by_key(&id, CpuTime::container);
+                        let mut kept = found.map_or(newer, |index| before[index]);
                         let used = match found {
                             Ok(_) => kept.advance(newer),
                             // The pod of a short Job may get no second visit.
                             Err(_) => current_cpu(view, pod, id)
                                 .map(|cpu| (cpu, interval.min(CPU_WINDOW))),
                         };
-                        cpu_times.push(((number, id), kept));
+                        cpu_times.push(kept);
                         used
                     });
                     let memory_peak = memory_peak(view, pod, id);
@@ -234,7 +234,8 @@ impl Recommender {
                 }
             });
         }
-        cpu_times.sort_unstable_by_key(|(key, _)| *key);
+        cpu_times.sort_unstable_by_key(CpuTime::container);
+        cpu_times.shrink_to_fit();
         samples
     }
 

@@ -117,6 +117,15 @@ impl Table {
         Some(result)
     }
 
+    /// Forgets what containers held, which only holds for as long as this replica samples them.
+    pub(crate) fn forget_held_memory(&mut self) {
+        for (record, _) in self.records.values_mut() {
+            for container in &mut record.containers {
+                container.held_memory = None;
+            }
+        }
+    }
+
     /// Removes what has expired since the last sweep, and what exceeds the budget.
     pub(crate) fn sweep(&mut self, elapsed: Duration) {
         let containers = self.counts.containers;
@@ -137,8 +146,10 @@ impl Table {
             !record.containers.is_empty()
         });
         self.recount();
-        // Unused records go early, so that new workloads find room.
-        self.evict(self.max_bytes / 8 * 7, Record::is_unused);
+        // Unused records go first once room is lacking. Not sooner: without agents, all are unused.
+        if self.is_full() || self.counts.bytes > self.max_bytes {
+            self.evict(self.max_bytes / 8 * 7, Record::is_unused);
+        }
         self.full_for = if self.counts.bytes > self.max_bytes {
             FULL_FOR
         } else {
@@ -266,6 +277,14 @@ mod tests {
         table.sweep(Duration::from_hours(1));
         assert!(add(&mut table, "a", 50));
         assert!(!table.is_full());
+    }
+
+    #[test]
+    fn an_outage_of_the_agents_evicts_nothing_that_fits() {
+        let mut table = Table::new(20 * bytes_of(&key("a", 0), &record(0..1)));
+        assert!((0..20).all(|number| add(&mut table, "a", number)));
+        table.sweep(Duration::from_hours(1));
+        assert_eq!(table.counts().workloads, 20);
     }
 
     #[test]

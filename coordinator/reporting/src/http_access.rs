@@ -14,6 +14,8 @@ use crate::answers::overview::Kind;
 const TOKEN_HEADER: &str = "x-neap-token";
 /// Maximum number of requests that are answered at the same time.
 const MAX_REQUESTS: usize = 16;
+/// Further ones for readers of all namespaces, so that no tenant keeps the replicas from copying their histories.
+const RESERVED_REQUESTS: usize = 4;
 /// Maximum length of a namespace's name. Decisions are cached with the name.
 const MAX_NAMESPACE: usize = 63;
 
@@ -23,6 +25,7 @@ pub struct HttpAccess {
     /// Checks tokens. `None` if everyone may read everything.
     identity: Option<Arc<Identity>>,
     slots: Arc<Semaphore>,
+    reserved_slots: Arc<Semaphore>,
 }
 
 /// A refused request.
@@ -43,6 +46,7 @@ impl HttpAccess {
         Self {
             identity,
             slots: Arc::new(Semaphore::new(MAX_REQUESTS)),
+            reserved_slots: Arc::new(Semaphore::new(RESERVED_REQUESTS)),
         }
     }
 
@@ -63,7 +67,7 @@ impl HttpAccess {
         namespace: Option<&str>,
     ) -> Result<OwnedSemaphorePermit, Refusal> {
         self.check(kind, headers, namespace).await?;
-        self.slot()
+        self.slot(namespace)
     }
 
     /// Returns whether an answer about several kinds may include HPAs.
@@ -112,8 +116,12 @@ impl HttpAccess {
     }
 
     /// Starts a checked request. It is in progress until the permit is dropped.
-    pub(crate) fn slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.slots.clone().try_acquire_owned().map_err(|_| {
+    pub(crate) fn slot(&self, namespace: Option<&str>) -> Result<OwnedSemaphorePermit, Refusal> {
+        let mut slot = self.slots.clone().try_acquire_owned();
+        if slot.is_err() && namespace.is_none() {
+            slot = self.reserved_slots.clone().try_acquire_owned();
+        }
+        slot.map_err(|_| {
             let reason =
                 format!("at most {MAX_REQUESTS} requests are answered at the same time; try again");
             Refusal(StatusCode::SERVICE_UNAVAILABLE, reason)
@@ -144,5 +152,19 @@ fn status_of(error: &ReadError) -> StatusCode {
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         (self.0, Json(json!({"error": self.1}))).into_response()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenant_cannot_take_the_slots_of_those_who_read_all_namespaces() {
+        let access = HttpAccess::new(None);
+        let take_all = |namespace| Vec::from_iter((0..).map_while(|_| access.slot(namespace).ok()));
+        let of_tenant = take_all(Some("shop"));
+        assert_eq!(of_tenant.len(), MAX_REQUESTS);
+        assert_eq!(take_all(None).len(), RESERVED_REQUESTS);
     }
 }

@@ -1,9 +1,9 @@
 //! The LimitRanges of each namespace.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use neap_kube::Observed;
+use neap_kube::{DynamicWatch, Observed};
 use neap_size::json::limit_range;
 use neap_size::rule::LimitRange;
 use neap_units::ObjectKey;
@@ -14,23 +14,33 @@ use crate::fields::items;
 const MAX_ITEMS: usize = 16;
 
 #[derive(Debug, Default)]
-pub(crate) struct LimitRanges(BTreeMap<ObjectKey, Box<[LimitRange]>>);
+pub(crate) struct LimitRanges {
+    ranges: BTreeMap<ObjectKey, Box<[LimitRange]>>,
+    /// The namespaces of the watches that fail. `None` stands for all.
+    failing: BTreeSet<Option<Arc<str>>>,
+}
 
 impl LimitRanges {
-    pub(crate) fn observe(&mut self, observed: &Observed<'_>) {
+    pub(crate) fn observe(&mut self, watch: &DynamicWatch, observed: &Observed<'_>) {
         match observed {
             Observed::Applied(key, object) => {
                 let ranges = items(&object.data["spec"]["limits"]).filter_map(limit_range);
-                self.0.insert(key.clone(), ranges.take(MAX_ITEMS).collect());
+                self.ranges
+                    .insert(key.clone(), ranges.take(MAX_ITEMS).collect());
             }
-            Observed::Deleted(key) => drop(self.0.remove(key)),
-            Observed::Listed(is_kept) => self.0.retain(|key, _| is_kept(key)),
-            Observed::Working | Observed::NotServed | Observed::Failed(_) => {}
+            Observed::Deleted(key) => drop(self.ranges.remove(key)),
+            Observed::Listed(is_kept) => self.ranges.retain(|key, _| is_kept(key)),
+            Observed::Working | Observed::NotServed => drop(self.failing.remove(&watch.namespace)),
+            Observed::Failed(_) => drop(self.failing.insert(watch.namespace.clone())),
         }
     }
 
+    pub(crate) fn are_current(&self, namespace: &Arc<str>) -> bool {
+        !self.failing.contains(&None) && !self.failing.contains(&Some(namespace.clone()))
+    }
+
     pub(crate) fn of(&self, namespace: &Arc<str>) -> Vec<LimitRange> {
-        let from = self.0.range(ObjectKey::new(namespace.clone(), "")..);
+        let from = self.ranges.range(ObjectKey::new(namespace.clone(), "")..);
         let own = from.take_while(|(key, _)| key.namespace == *namespace);
         own.flat_map(|(_, ranges)| ranges.iter().copied())
             .take(MAX_ITEMS)

@@ -109,7 +109,7 @@ impl Collector for ResizerMetrics {
             ),
             (
                 "neap_vpa_dropped",
-                "Number of times that a VerticalPodAutoscaler was ignored, because its namespace has too many",
+                "Number of times that a VerticalPodAutoscaler was ignored, because its namespace has used its share of their memory",
                 Counter,
                 "limit",
                 &values.dropped,

@@ -9,12 +9,15 @@ use neap_units::ObjectKey;
 
 use crate::vpa::Vpa;
 
-/// Further objects of a namespace are not served.
-const MAX_NAMESPACE_BYTES: usize = 32 << 20;
+/// A namespace may grow only while it has less than is left of this. So one gets at most half, and room remains for
+/// others. Further objects are not served.
+const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Objects {
     namespaces: HashMap<Arc<str>, Namespace>,
+    /// Of all namespaces.
+    bytes: usize,
     claims: BTreeSet<(WorkloadKey, Rank)>,
     /// The objects to reconcile. `None` on a follower.
     changed: Option<HashSet<ObjectKey>>,
@@ -106,15 +109,20 @@ impl Objects {
             .namespaces
             .entry(vpa.key.namespace.clone())
             .or_default();
-        let bytes = namespace.bytes - old_bytes + vpa.bytes();
-        if bytes > MAX_NAMESPACE_BYTES {
+        let [bytes, total] = [namespace.bytes, self.bytes].map(|sum| sum - old_bytes + vpa.bytes());
+        // The status of a served object may grow, whatever other namespaces have taken.
+        let room = match namespace.entries.get(&vpa.key.name) {
+            Some(entry) if entry.vpa.has_spec_of(&vpa) => MAX_BYTES / 2,
+            _ => MAX_BYTES.saturating_sub(total),
+        };
+        if bytes > namespace.bytes && bytes > room {
             // Its former spec must not go on resizing.
             self.remove(&vpa.key);
             return false;
         }
         let workloads = match namespace.entries.get_mut(&vpa.key.name) {
             Some(entry) if entry.vpa.has_spec_of(&vpa) => {
-                namespace.bytes = bytes;
+                (namespace.bytes, self.bytes) = (bytes, total);
                 entry.vpa = Arc::new(vpa);
                 return true;
             }
@@ -125,7 +133,8 @@ impl Objects {
         true
     }
 
-    fn replace(&mut self, vpa: Arc<Vpa>, workloads: Vec<WorkloadKey>) {
+    fn replace(&mut self, vpa: Arc<Vpa>, mut workloads: Vec<WorkloadKey>) {
+        workloads.shrink_to_fit();
         let key = vpa.key.clone();
         self.remove(&key);
         let entry = Entry { vpa, workloads };
@@ -133,6 +142,7 @@ impl Objects {
         self.claims.extend(entry.claims());
         let namespace = self.namespaces.entry(key.namespace).or_default();
         namespace.bytes += entry.vpa.bytes();
+        self.bytes += entry.vpa.bytes();
         namespace.entries.insert(key.name, entry);
     }
 
@@ -141,7 +151,9 @@ impl Objects {
             return;
         };
         let entry = namespace.entries.remove(&key.name);
-        namespace.bytes -= entry.as_ref().map_or(0, |entry| entry.vpa.bytes());
+        let bytes = entry.as_ref().map_or(0, |entry| entry.vpa.bytes());
+        namespace.bytes -= bytes;
+        self.bytes -= bytes;
         if namespace.entries.is_empty() {
             self.namespaces.remove(&key.namespace);
         }
@@ -173,5 +185,34 @@ impl Objects {
 
     pub(crate) fn stop_tracking_changes(&mut self) {
         self.changed = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_namespace_leaves_room_for_the_next_and_all_stay_within_the_budget() {
+        let object = json!({"metadata": {}, "spec": {"padding": "x".repeat(16 << 10)}});
+        let object: kube_core::DynamicObject = serde_json::from_value(object).unwrap();
+        let mut objects = Objects::default();
+        for (namespace, mebibytes) in [("a", 32), ("b", 16), ("c", 8)] {
+            let vpa =
+                |number: u32| Vpa::new(ObjectKey::new(namespace, number.to_string()), &object);
+            let served = (0..)
+                .take_while(|number| objects.apply(vpa(*number)))
+                .count();
+            assert_eq!((served * vpa(0).bytes()).div_ceil(1 << 20), mebibytes);
+        }
+        let mut with_status = object.clone();
+        with_status.data["status"] = json!({"conditions": [{"type": "RecommendationApplied"}]});
+        assert!(objects.apply(Vpa::new(ObjectKey::new("b", "0"), &with_status)));
+        for key in objects.keys() {
+            objects.remove(&key);
+        }
+        assert_eq!(objects.bytes, 0);
     }
 }

@@ -55,16 +55,7 @@ impl Sign {
                 .as_str()?
                 .parse()
                 .ok(),
-            Self::Status => {
-                let foreign = object.managed_fields().iter().filter(|entry| {
-                    let fields = entry.fields_v1.as_ref();
-                    entry.manager.as_deref() != Some(FIELD_MANAGER)
-                        && fields.is_some_and(|fields| fields.0.get("f:status").is_some())
-                });
-                foreign
-                    .filter_map(|entry| Some(entry.time.as_ref()?.0))
-                    .max()
-            }
+            Self::Status => status_written(object, false),
         }
     }
 
@@ -83,6 +74,18 @@ impl Sign {
         };
         format!("another Vertical Pod Autoscaler runs: it {evidence} {key}")
     }
+}
+
+/// Returns when Neap last wrote the status of `object`, or when anybody else did.
+pub(crate) fn status_written(object: &DynamicObject, by_neap: bool) -> Option<Timestamp> {
+    let writers = object.managed_fields().iter().filter(|entry| {
+        let fields = entry.fields_v1.as_ref();
+        (entry.manager.as_deref() == Some(FIELD_MANAGER)) == by_neap
+            && fields.is_some_and(|fields| fields.0.get("f:status").is_some())
+    });
+    writers
+        .filter_map(|entry| Some(entry.time.as_ref()?.0))
+        .max()
 }
 
 /// Where Neap writes nothing.

@@ -56,10 +56,11 @@ pub(crate) async fn reconcile(
 ) -> Outcome {
     let spec = (vpa.uid.clone(), vpa.generation);
     if memory.spec != spec {
-        let surges = std::mem::take(&mut memory.surges);
+        let former = std::mem::take(memory);
         *memory = Memory {
             spec,
-            surges,
+            surges: former.surges,
+            resizes: former.resizes.of_kills(),
             ..Memory::default()
         };
     }
@@ -114,6 +115,8 @@ impl Reconciliation<'_> {
                 "spec.recommenders names neither default nor neap".to_owned(),
             ));
         }
+        let mut conditions = vpa.status.conditions.iter();
+        let has_own_status = conditions.any(|condition| condition.kind == APPLIED);
         if let Some(mut message) = context.real_vpa_in(&vpa.key.namespace) {
             // The real recommender replaces the recommendations of its own objects, but keeps unknown conditions.
             if vpa.recommender == Recommender::Neap
@@ -121,12 +124,7 @@ impl Reconciliation<'_> {
                 && !vpa.is_off()
             {
                 message += ". Its updater may evict pods by Neap's last recommendation, which nobody updates: remove spec.recommenders";
-            } else if vpa
-                .status
-                .conditions
-                .iter()
-                .any(|condition| condition.kind == APPLIED)
-            {
+            } else if has_own_status {
                 message += ". Neap's conditions in the status are outdated";
             }
             return Some(("OtherVpa", message));
@@ -134,8 +132,9 @@ impl Reconciliation<'_> {
         let now = context.clock.boottime();
         let until =
             *self.memory.first_seen.get_or_insert(now) + context.interval().mul_f64(HEAD_START);
+        // Also with a foreign status: after an outage of the cluster, all signs of the real VPA have expired.
         let is_unclaimed =
-            vpa.recommender == Recommender::Default && vpa.status.conditions.is_empty();
+            vpa.recommender == Recommender::Default && (!has_own_status || vpa.was_taken_over);
         if is_unclaimed && now < until && context.watches.real_vpa.lock().was_installed {
             self.come_back_in(until.since(now));
             let message = "the cluster has the definition of the VPA's checkpoints, so Neap first waits for its recommender";

@@ -54,33 +54,47 @@ pub(crate) struct Resizes {
     refused: HashMap<PodUid, Vec<(Refusal, BootTime)>>,
     /// Until then, the API server counts as one that cannot resize any pod.
     unsupported_until: Option<BootTime>,
-    /// The versions of pods that were resized last, and when.
+    /// The versions of pods that were resized last, each with the time until which the watch may lag.
     replaced: Vec<(PodUid, Option<String>, BootTime)>,
+    /// By pod and index of the container.
+    requests_at_kill: HashMap<(PodUid, usize), u64>,
+    /// The pods whose last resize got no answer, or a server error.
+    failing: HashSet<PodUid>,
 }
 
 impl Resizes {
+    /// Returns what still holds after an edit of the spec.
+    pub(crate) fn of_kills(self) -> Self {
+        Self {
+            requests_at_kill: self.requests_at_kill,
+            ..Self::default()
+        }
+    }
+
     /// Returns whether the cache still lacks a resize. A plan would not count that pod among those that are shrinking.
     pub(crate) fn awaits_watch(&mut self, pods: &[Arc<PodInfo>], now: BootTime) -> bool {
-        self.replaced.retain(|(uid, version, at)| {
+        self.replaced.retain(|(uid, version, until)| {
             let is_old =
                 |pod: &Arc<PodInfo>| pod.uid == *uid && pod.resource_version.get() == *version;
-            now.since(*at) < MAX_WATCH_LAG && pods.iter().any(is_old)
+            now < *until && pods.iter().any(is_old)
         });
         self.replaced.shrink_to_fit();
         !self.replaced.is_empty()
     }
 
-    /// Adds the refusals that still count to the descriptions of `pods`.
+    /// Adds the refusals that still count, and the requests at OOM kills, to the descriptions of `pods`.
     pub(crate) fn recall(
         &mut self,
         pods: &[Arc<PodInfo>],
         described: &mut [rule::Pod],
         now: BootTime,
     ) {
-        if self.refused.is_empty() {
+        self.recall_kills(pods, described);
+        if self.refused.is_empty() && self.failing.is_empty() {
             return;
         }
         let existing: HashSet<_> = pods.iter().map(|pod| &pod.uid).collect();
+        self.failing.retain(|uid| existing.contains(uid));
         self.refused.retain(|uid, all| {
             all.retain(|(_, until)| now < *until);
             !all.is_empty() && existing.contains(uid)
@@ -96,6 +110,22 @@ impl Resizes {
         }
     }
 
+    fn recall_kills(&mut self, pods: &[Arc<PodInfo>], described: &mut [rule::Pod]) {
+        let known = std::mem::take(&mut self.requests_at_kill);
+        for (pod, described) in pods.iter().zip(described) {
+            for index in 0..described.containers.len() {
+                if described.containers[index].oom_killed_ago.is_none() {
+                    continue;
+                }
+                let key = (pod.uid.clone(), index);
+                let request = described.request_at_new_kill(index);
+                let request = request.or(known.get(&key).copied());
+                described.containers[index].request_at_kill = request;
+                self.requests_at_kill.extend(request.map(|one| (key, one)));
+            }
+        }
+    }
+
     fn refusals(&self, pod: &PodInfo) -> impl Iterator<Item = &Refusal> {
         let all = self.refused.get(&pod.uid).into_iter().flatten();
         all.map(|(refusal, _)| refusal)
@@ -103,6 +133,7 @@ impl Resizes {
 
     fn remember(&mut self, pod: &PodInfo, refusal: Refusal, until: BootTime) {
         let all = self.refused.entry(pod.uid.clone()).or_default();
+        all.retain(|(known, _)| known.sizes != refusal.sizes);
         if all.len() == MAX_REFUSALS {
             all.remove(0);
         }
@@ -129,7 +160,7 @@ impl Resizes {
             {
                 break;
             }
-            // The rule insists on taking a resize back, even if that was refused.
+            // While a resize is pending, the rule may plan one that was refused.
             if self
                 .refusals(pod)
                 .any(|refusal| refusal.sizes == resize.sizes)
@@ -172,19 +203,25 @@ impl Resizes {
             Reason::Infeasible => now + Duration::MAX,
             _ => now + context.settle.max(MIN_RETRY),
         };
+        // The kubelet's answer holds whatever becomes of this request.
+        if let Some(refusal) = &resize.takes_back {
+            self.remember(pod, refusal.clone(), retry_at(refusal.reason));
+        }
+        let has_failed_before = self.failing.remove(&pod.uid);
+        let mut await_watch = |lag| {
+            self.replaced
+                .push((pod.uid.clone(), version.clone(), now + lag))
+        };
         let (reason, message, until) = match response {
             Ok(None) => {
                 context.metrics.count_resize("Accepted");
-                self.replaced.push((pod.uid.clone(), version, now));
-                if let Some(refusal) = &resize.takes_back {
-                    self.remember(pod, refusal.clone(), retry_at(refusal.reason));
-                }
+                await_watch(MAX_WATCH_LAG);
                 return true;
             }
             Ok(Some(refusal)) => {
                 let Some(reason) = reason_of(&refusal) else {
                     context.metrics.count_resize("Conflict");
-                    self.replaced.push((pod.uid.clone(), version, now));
+                    await_watch(MAX_WATCH_LAG);
                     return false;
                 };
                 context.metrics.count_resize(&reason.to_string());
@@ -196,7 +233,15 @@ impl Resizes {
             // If it was applied after all, the precondition keeps it from being applied twice.
             Err(error) => {
                 context.metrics.count_resize("Failed");
-                (Reason::Refused, error.to_string(), now + MIN_RETRY)
+                await_watch(MIN_RETRY);
+                self.failing.insert(pod.uid.clone());
+                // A pod that keeps failing must not keep the others waiting.
+                let until = if has_failed_before {
+                    retry_at(Reason::Refused)
+                } else {
+                    now + MIN_RETRY
+                };
+                (Reason::Refused, error.to_string(), until)
             }
         };
         let refusal = Refusal {

@@ -48,9 +48,10 @@ pub(crate) fn recommended(
     names.retain(|name| !vpa.policy.container(name).is_off());
 
     let floor = container_floor(context.recommender.settings().pod_floor, names.len().max(1));
+    let now = neap_units::Timestamp::from_millis(context.clock.wall().as_millisecond());
     let recommended = names
         .into_iter()
-        .filter_map(|name| rule::Recommended::new(name, histories.get(name)?, floor));
+        .filter_map(|name| rule::Recommended::new(name, histories.get(name)?, floor, now));
     recommended.take(MAX_CONTAINERS).collect()
 }
 
@@ -107,6 +108,7 @@ pub(crate) fn is_outdated(
     let target = scaling.target.as_ref();
     !cache.has_current_pods_and_autoscalers(namespace, now)
         || cache.is_unreadable(namespace)
+        || !context.watches.limit_ranges.lock().are_current(namespace)
         || target.is_some_and(|target| {
             cache
                 .outdated_resource(namespace, &target.resource, now)
@@ -137,6 +139,7 @@ pub(crate) fn pod(context: &ResizerContext, pod: &PodInfo, now: Timestamp) -> ru
             },
             usage: context.recommender.usage(pod, name),
             oom_killed_ago: kill.map(|kill| age(time_of(kill, pod.resized_at(), now), now)),
+            request_at_kill: None,
             stopped: !started.any(|started| started.name == *name && started.is_running),
         }
     });
@@ -160,7 +163,7 @@ pub(crate) fn pod(context: &ResizerContext, pod: &PodInfo, now: Timestamp) -> ru
                 ResizeState::Infeasible => rule::Progress::Infeasible,
             },
             message: pending.message.to_string(),
-            is_foreign: pod.has_foreign_resize(),
+            is_foreign: pending.is_foreign,
             age: age(pending.since.unwrap_or(now), now),
         }),
         refused: Vec::new(),

@@ -152,11 +152,15 @@ impl Status {
                 )
             }
         });
-        Self {
+        let mut parsed = Self {
             generation: status["observedGeneration"].as_i64(),
             containers: containers.take(MAX_CONTAINERS).collect(),
             conditions: conditions.take(MAX_CONDITIONS).collect(),
-        }
+        };
+        // It is kept for each object, and most have one container.
+        parsed.containers.shrink_to_fit();
+        parsed.conditions.shrink_to_fit();
+        parsed
     }
 
     pub(crate) fn heap_bytes(&self) -> usize {

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::fields::shorten;
+use crate::real_vpa::status_written;
 use crate::status::Status;
 
 pub(crate) const API_VERSION: &str = "autoscaling.k8s.io/v1";
@@ -36,6 +37,8 @@ pub(crate) struct Vpa {
     /// The fields that Neap does not apply, separated by commas.
     pub(crate) ignored_fields: String,
     pub(crate) status: Status,
+    /// Whether somebody else has written the status after Neap.
+    pub(crate) was_taken_over: bool,
     spec_bytes: usize,
 }
 
@@ -81,6 +84,7 @@ impl Vpa {
             error: error.as_deref().map(shorten),
             ignored_fields: shorten(&spec.unapplied_fields().join(", ")),
             status: Status::parse(&object.data["status"]),
+            was_taken_over: status_written(object, false) > status_written(object, true),
             spec_bytes: spec_bytes.min(MAX_SPEC_BYTES),
             key,
         }

@@ -121,7 +121,7 @@ impl Watches {
         // Held throughout, so that a foreign status is never visible without its sign.
         let mut real_vpa = self.real_vpa.lock();
         match kind {
-            Kind::LimitRanges => return self.limit_ranges.lock().observe(observed),
+            Kind::LimitRanges => return self.limit_ranges.lock().observe(watch, observed),
             Kind::Vpas => {
                 if self.observe_vpa(observed, metrics) != Some(Recommender::Other) {
                     real_vpa.observe_sign(Sign::Status, observed, clock);

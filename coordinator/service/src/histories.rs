@@ -33,7 +33,7 @@ impl Service {
             if let Some(recommender) = recommender {
                 copier.state.cache.wait_until_synced().await;
                 copier.other_members().await;
-                recommender.wait_for_copy().await;
+                recommender.wait_for_histories().await;
             }
             copying.await;
         });

@@ -26,6 +26,11 @@ pub struct CpuTime {
 }
 
 impl CpuTime {
+    /// Returns the run of a container that it belongs to.
+    pub fn container(&self) -> ContainerId {
+        self.container
+    }
+
     /// Moves on to `newer`. Returns the mean usage in between, in millicores, and the time that it covers.
     ///
     /// Returns `None` if the container has restarted, or if the agent has not read it again. In the latter case the

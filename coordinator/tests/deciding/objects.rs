@@ -92,6 +92,7 @@ pub(crate) fn pod(name: &str, n: i32) -> PodInfo {
             name: name.into(),
         }),
         resource_version: neap_cluster::ResourceVersion::default(),
+        resized: None,
         sizing: None,
     }
 }

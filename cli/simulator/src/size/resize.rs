@@ -222,8 +222,12 @@ impl<'a> Fleet<'a> {
                 self.history.add_memory(id, now, memory, INTERVAL);
             }
         }
-        let recommended =
-            Recommended::new(&self.sizing.container, &self.history, DEFAULT_POD_FLOOR);
+        let recommended = Recommended::new(
+            &self.sizing.container,
+            &self.history,
+            DEFAULT_POD_FLOOR,
+            now,
+        );
         self.workload.recommended = recommended.into_iter().collect();
     }
 

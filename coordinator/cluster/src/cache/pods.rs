@@ -151,5 +151,11 @@ impl State {
 }
 
 fn run_state(pod: &PodInfo) -> impl PartialEq {
-    (pod.phase, pod.ready, &pod.started_containers, &pod.sizing)
+    (
+        pod.phase,
+        pod.ready,
+        &pod.started_containers,
+        pod.resized,
+        &pod.sizing,
+    )
 }

@@ -31,6 +31,11 @@ impl ClusterCache {
         ages
     }
 
+    /// Returns the namespaces that are watched one by one, also those without objects.
+    pub fn watched_namespaces(&self) -> Vec<Arc<str>> {
+        self.watch_ages.namespaces()
+    }
+
     /// Names the watches that only observed HPAs need. [`watch_ages`](Self::watch_ages) omits them, so they fire no alert.
     pub fn set_observing_watches(&self, names: BTreeSet<String>) {
         self.state.lock().observing_watches = names;

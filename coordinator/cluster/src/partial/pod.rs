@@ -80,6 +80,7 @@ impl PodConverter {
                 .iter()
                 .filter_map(|ip| ip.ip.parse().ok())
                 .collect(),
+            resized: pod_sizing::last_resize(pod, true).map(Into::into),
             sizing: pod_sizing::sizing(pod, &spec),
             spec,
             owner: pod_owner::owner(pod),

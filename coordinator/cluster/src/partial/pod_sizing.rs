@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use kube_core::ResourceExt;
 
 use super::pod::requests_of;
-use super::pod_fields::{PartialCondition, PartialContainerStatus, PartialPod};
+use super::pod_fields::{PartialContainerStatus, PartialPod};
 use super::pod_owner::owner;
 use crate::{
     ActualSize, Container, OomKill, PendingResize, PodOwner, PodSizing, PodSpec, ResizeState,
@@ -42,6 +42,11 @@ fn resizes(pod: &PartialPod, by_neap: bool) -> impl Iterator<Item = (Option<Time
     })
 }
 
+/// Returns the time of Neap's last resize, or of anybody else's.
+pub(super) fn last_resize(pod: &PartialPod, by_neap: bool) -> Option<Timestamp> {
+    resizes(pod, by_neap).filter_map(|(time, _)| time).max()
+}
+
 /// Sets the requests that Neap's first resize recorded, if the record fits these containers.
 pub(super) fn set_recorded_requests(pod: &PartialPod, spec: &mut PodSpec) {
     let first = resizes(pod, true).min_by_key(|(time, _)| *time);
@@ -53,7 +58,7 @@ pub(super) fn set_recorded_requests(pod: &PartialPod, spec: &mut PodSpec) {
     }
 }
 
-/// Returns `None` for the usual pod, which was neither resized nor killed.
+/// Returns `None` for the usual pod, which runs with the size of its spec and was not killed.
 pub(super) fn sizing(pod: &PartialPod, spec: &PodSpec) -> Option<Box<PodSizing>> {
     let statuses = pod
         .status
@@ -68,12 +73,8 @@ pub(super) fn sizing(pod: &PartialPod, spec: &PodSpec) -> Option<Box<PodSizing>>
             oom_kills.extend(oom_kill(container, status));
         }
     }
-    let [resized_at, foreign_at] =
-        [true, false].map(|by_neap| resizes(pod, by_neap).filter_map(|(time, _)| time).max());
     let sizing = PodSizing {
-        resized_at,
-        is_foreign: foreign_at > resized_at,
-        pending: pending_resize(pod, resized_at, !actual.is_empty()),
+        pending: pending_resize(pod, spec, &actual),
         actual: actual.into(),
         oom_kills: oom_kills.into(),
     };
@@ -112,8 +113,8 @@ fn oom_kill(container: &Container, status: &PartialContainerStatus) -> Option<Oo
 
 fn pending_resize(
     pod: &PartialPod,
-    resized_at: Option<Timestamp>,
-    differs_from_spec: bool,
+    spec: &PodSpec,
+    actual: &[ActualSize],
 ) -> Option<PendingResize> {
     let is_behind =
         |observed: Option<i64>| observed.is_some() && observed < pod.metadata.generation;
@@ -125,26 +126,25 @@ fn pending_resize(
             // That one is about a former spec.
             .filter(|condition| !(is_kubelet_behind && is_behind(condition.observed_generation)))
     };
-    // With both conditions, the pending resize is the later one.
-    match condition("PodResizePending").or_else(|| condition("PodResizeInProgress")) {
-        Some(condition) => Some(reported_resize(condition, resized_at)),
-        // A difference alone is no resize: a plugin of the runtime may have changed the container.
-        None if differs_from_spec && (is_kubelet_behind || resized_at.is_some()) => {
-            Some(PendingResize {
-                state: ResizeState::InProgress,
-                message: Box::default(),
-                since: resized_at,
-            })
+    let resized_at = last_resize(pod, true);
+    // A difference alone is no resize: a plugin of the runtime may have changed the container. But before Kubernetes
+    // 1.34, nothing else shows that the kubelet has not received one.
+    let is_unreceived = match pod.status.observed_generation {
+        Some(_) => is_kubelet_behind && !actual.is_empty(),
+        None => {
+            resized_at.is_some() && actual.iter().any(|one| differs_beyond_cpu_limit(one, spec))
         }
-        None => None,
+    };
+    // With both conditions, the pending resize is the later one.
+    let condition = condition("PodResizePending").or_else(|| condition("PodResizeInProgress"));
+    if condition.is_none() && !is_unreceived {
+        return None;
     }
-}
-
-fn reported_resize(condition: &PartialCondition, resized_at: Option<Timestamp>) -> PendingResize {
-    let message = condition.message.as_deref().unwrap_or_default();
-    let changed = condition.last_transition_time.as_ref().map(|time| time.0);
-    PendingResize {
-        state: match condition.reason.as_deref() {
+    let message = condition.and_then(|one| one.message.as_deref());
+    let message = message.unwrap_or_default();
+    let changed = condition.and_then(|one| Some(one.last_transition_time.as_ref()?.0));
+    Some(PendingResize {
+        state: match condition.and_then(|one| one.reason.as_deref()) {
             Some("Infeasible") => ResizeState::Infeasible,
             Some("Deferred") => ResizeState::Deferred,
             Some("Error") => ResizeState::Error,
@@ -152,7 +152,16 @@ fn reported_resize(condition: &PartialCondition, resized_at: Option<Timestamp>) 
         },
         message: message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].into(),
         since: changed.max(resized_at),
-    }
+        is_foreign: last_resize(pod, false) > resized_at,
+    })
+}
+
+/// With `cpuCFSQuota: false`, the status keeps the CPU limit that the container started with.
+fn differs_beyond_cpu_limit(actual: &ActualSize, spec: &PodSpec) -> bool {
+    spec.long_running().any(|one| {
+        one.name == actual.container
+            && (one.requests, one.limits.memory) != (actual.requests, actual.limits.memory)
+    })
 }
 
 #[cfg(test)]

@@ -167,6 +167,21 @@ fn a_resize_is_pending_until_the_status_has_the_new_size() {
 }
 
 #[test]
+fn a_finished_resize_costs_no_memory_and_ends_although_the_status_keeps_a_cpu_limit() {
+    for observed_generation in [json!(2), Value::Null] {
+        let mut pod = resized(RECORD, "500m");
+        pod["status"]["observedGeneration"] = observed_generation;
+        assert_eq!(convert(&pod).sizing, None);
+        pod["spec"]["containers"][0]["resources"]["limits"]["cpu"] = json!("2");
+        pod["status"]["containerStatuses"][0]["resources"]["limits"]["cpu"] = json!("1");
+        assert_eq!(convert(&pod).pending_resize(), None);
+    }
+    let mut unreceived = resized(RECORD, "50m");
+    unreceived["status"]["observedGeneration"] = Value::Null;
+    assert!(convert(&unreceived).pending_resize().is_some());
+}
+
+#[test]
 fn the_latest_oom_kill_counts() {
     let run = |reason: &str, end| json!({"terminated": {"reason": reason, "startedAt": null, "finishedAt": at(end)}});
     for (state, last_state, expected) in [
@@ -215,7 +230,7 @@ fn a_later_resize_by_another_manager_is_foreign() {
         let writers = pod["metadata"]["managedFields"].as_array_mut().unwrap();
         writers.push(json!({"manager": "kubectl", "subresource": subresource, "time": at(second)}));
         let info = convert(&pod);
-        assert_eq!(info.has_foreign_resize(), expected);
+        assert_eq!(info.pending_resize().unwrap().is_foreign, expected);
         assert_eq!(info.resize_record().unwrap(), RECORD);
     }
 }

@@ -8,6 +8,7 @@ use reqwest::{Certificate, Url, redirect};
 use serde::Deserialize;
 
 use super::ImportError;
+use crate::blocking::on_own_thread;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Holds an hour of about 3,000 containers.
@@ -106,7 +107,7 @@ impl Client {
             }
             body.extend_from_slice(&chunk);
         }
-        let answer = serde_json::from_slice::<Answer>(&body).ok();
+        let answer = on_own_thread(move || serde_json::from_slice::<Answer>(&body).ok()).await?;
         if !response.status().is_success() {
             let message = answer.and_then(|answer| answer.error);
             let message = message

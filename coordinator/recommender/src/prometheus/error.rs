@@ -25,6 +25,9 @@ pub enum ImportError {
     /// A limit of Neap was reached.
     #[error("the workload has too many series in Prometheus")]
     TooLarge,
+    /// The thread that reads an answer has failed.
+    #[error(transparent)]
+    Internal(#[from] std::io::Error),
 }
 
 impl ImportError {

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::client::{Client, Series};
 use super::{ImportError, pod_names};
+use crate::blocking::on_own_thread;
 
 /// Long enough for a rate at any usual scrape interval.
 const WINDOW: Duration = Duration::from_mins(5);
@@ -115,7 +116,10 @@ impl Prometheus {
                 }
                 // The data may begin later.
                 Err(error) if error.is_without_store() && histories.is_empty() && to < before => {}
-                series => add(&mut histories, &series?, from, to)?,
+                series => {
+                    let series = series?;
+                    histories = on_own_thread(move || add(histories, &series, from, to)).await??;
+                }
             }
             from = to;
         }
@@ -163,11 +167,11 @@ impl Prometheus {
 
 /// Adds the samples after `from` and up to `to`, in the order of time.
 fn add(
-    histories: &mut Histories,
+    mut histories: Histories,
     series: &PerResource<Vec<Series>>,
     from: Timestamp,
     to: Timestamp,
-) -> Result<(), ImportError> {
+) -> Result<Histories, ImportError> {
     let mut containers = BTreeMap::<&str, Vec<_>>::new();
     for resource in Resource::ALL {
         for Series { metric, values } in &series[resource] {
@@ -196,5 +200,5 @@ fn add(
             return Err(ImportError::TooLarge);
         }
     }
-    Ok(())
+    Ok(histories)
 }

@@ -54,7 +54,7 @@ async fn page(
         .check(Kind::ScaledObject, &headers, namespace)
         .await?;
     let reads_hpas = state.access.may_read_hpas(&headers, namespace).await?;
-    let _slot = state.access.slot()?;
+    let _slot = state.access.slot(namespace)?;
     let after = parameters
         .get("after")
         .map(|text| parse_after(text))

@@ -184,7 +184,10 @@ impl Test {
         };
         test.apply_pod(pod("web-0"));
         eventually(|| {
-            test.watched("web").is_some() && !test.objection("other").contains("not listed yet")
+            let limit_ranges = &test.context.watches.limit_ranges;
+            test.watched("web").is_some()
+                && !test.objection("other").contains("not listed yet")
+                && limit_ranges.lock().are_current(&"shop".into())
         })
         .await;
         test

@@ -73,6 +73,21 @@ async fn a_lone_recommender_gets_a_head_start_and_counts_while_it_writes_checkpo
 }
 
 #[tokio::test]
+async fn after_an_outage_of_the_cluster_the_real_recommender_gets_its_head_start_again() {
+    let mut test = Test::with(true, |server| server.watch(CHECKPOINTS, vec![])).await;
+    // The real recommender keeps the conditions from Neap's time.
+    test.object["status"] =
+        json!({"conditions": [{"type": "RecommendationApplied", "status": "True"}]});
+    test.object["metadata"]["managedFields"] =
+        json!([{"manager": "recommender", "time": YESTERDAY, "fieldsV1": {"f:status": {}}}]);
+    test.send("MODIFIED", &test.object).await;
+    assert_eq!(test.reconcile().await, "OtherVpa");
+    assert_eq!(test.writes(), 0);
+    test.clock.advance(MINUTE * 3);
+    assert_eq!(test.reconcile().await, "InProgress");
+}
+
+#[tokio::test]
 async fn only_a_foreign_status_on_an_object_that_neap_would_serve_is_a_sign() {
     let mut test = Test::new(true).await;
     for (recommender, manager, field, is_sign) in [

@@ -1,4 +1,6 @@
+use kube_core::{ApiResource, GroupVersionKind};
 use neap_cluster::ScalingPauses;
+use neap_kube::{DynamicWatch, Observed};
 
 use super::*;
 use crate::controller::{Term, lead};
@@ -90,6 +92,19 @@ async fn each_refusal_has_its_reason_and_is_repeated_only_after_a_while() {
             assert_eq!(test.condition(APPLIED, "reason"), reason);
         }
         assert_eq!(test.server.count(RESIZE) - before, attempts, "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn a_resize_that_fails_twice_gives_way_until_the_time_to_settle_is_over() {
+    let mut test = Test::new(true).await;
+    test.server.handle(Method::PATCH, RESIZE, |_| {
+        (500, vec![], neap_fakes::status(500, "", "etcd is slow"))
+    });
+    for (seconds, attempts) in [(0, 1), (15, 2), (15, 2), (300, 3)] {
+        test.clock.advance(Duration::from_secs(seconds));
+        test.reconcile().await;
+        assert_eq!(test.server.count(RESIZE), attempts);
     }
 }
 
@@ -197,4 +212,40 @@ async fn a_pod_that_would_get_a_default_limit_is_not_resized() {
     .await;
     test.server.asked("/api/v1/limitranges", 2).await;
     assert_eq!(test.reconcile().await, "LimitRange");
+}
+
+#[tokio::test]
+async fn nothing_is_resized_while_limit_ranges_are_unknown() {
+    let mut test = Test::new(true).await;
+    let watch = DynamicWatch {
+        resource: ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "LimitRange")),
+        namespace: Some("shop".into()),
+        name: None,
+        max_age: MINUTE,
+    };
+    for (observed, reason) in [
+        (Observed::Failed(String::new()), "NotEnoughData"),
+        (Observed::Working, "InProgress"),
+    ] {
+        let watches = &test.context.watches;
+        watches.limit_ranges.lock().observe(&watch, &observed);
+        assert_eq!(test.reconcile().await, reason);
+    }
+}
+
+#[tokio::test]
+async fn a_kill_stays_open_until_the_memory_has_grown() {
+    let mut test = Test::new(true).await;
+    let mut pod = resized_pod();
+    let run = json!({"reason": "OOMKilled", "startedAt": YESTERDAY, "finishedAt": "2026-11-22T09:59:00Z"});
+    pod["status"]["containerStatuses"][0]["lastState"] = json!({"terminated": run});
+    // The second resize has left the memory as it was.
+    for (resized, version, sent) in [(YESTERDAY, "8", 1), (NOW, "9", 2)] {
+        pod["metadata"]["managedFields"][0]["time"] = json!(resized);
+        pod["metadata"]["resourceVersion"] = json!(version);
+        test.apply_pod(pod.clone());
+        test.reconcile().await;
+        assert_eq!(test.server.count(RESIZE), sent);
+        assert!(sent_requests(&test)["memory"].is_string());
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::http::{StatusCode, Uri};
+use futures::FutureExt;
 use neap_cluster::{OomKill, PodInfo, PodSizing};
 use neap_recommender::{
     Prometheus, PrometheusConfig, Recommender, SizeSettings, WorkloadKey, write_file,
@@ -16,6 +17,7 @@ use neap_size::answers::VpaVerdict;
 use neap_units::clock::BootClock;
 use neap_units::{BootId, NodeName, Timestamp};
 use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
 use super::bench::Bench;
 use crate::objects::{NODE, NS, pod, wall};
@@ -324,6 +326,30 @@ async fn a_replica_whose_file_cannot_be_used_is_ready_with_the_leaders_history()
     assert!(bench.metric(2, r#"neap_size_failures_total{operation="save"}"#) > 0);
     std::fs::remove_dir(&file).unwrap();
     wait(&bench, "a file", async || file.is_file()).await;
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn readiness_waits_for_a_copy_only_without_histories_on_the_own_disk() {
+    let mut bench = Bench::empty();
+    open_all(&mut bench).await;
+    let folder = tempfile::tempdir().unwrap();
+    let peers = bench.history_copier(0);
+    let is_ready_after_a_start = async || {
+        let recommender = Recommender::new(settings(), peers.state.clone());
+        // It is never run, like one that waits for a slow leader.
+        let _copying = recommender.clone().copy(peers.clone());
+        let stopped = CancellationToken::new();
+        stopped.cancel();
+        let path = Some(folder.path().to_owned());
+        recommender.clone().keep_on_disk(path, stopped).await;
+        recommender.wait_for_histories().now_or_never().is_some()
+    };
+    assert!(!is_ready_after_a_start().await);
+    let containers = vec![("app".into(), ContainerHistory::default())];
+    write_file(folder.path(), [(web(), containers)]).unwrap();
+    assert!(is_ready_after_a_start().await);
+    drop(peers);
     bench.stop().await;
 }
 

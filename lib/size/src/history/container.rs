@@ -83,7 +83,15 @@ impl ContainerHistory {
     }
 
     /// Adds the samples of other pods or of another time. A sample that both have counts twice.
+    ///
+    /// The time between the two counts as a gap, as if one history had gone through it.
     pub fn merge(&mut self, other: &Self) {
+        let mut other = Cow::Borrowed(other);
+        if self.precedes(&other) {
+            self.bridge_to(&other);
+        } else if other.precedes(self) {
+            other.to_mut().bridge_to(self);
+        }
         self.cpu.merge(&other.cpu);
         self.memory.merge(&other.memory);
         self.steps.merge(&other.steps);
@@ -123,6 +131,12 @@ impl ContainerHistory {
     /// Returns the time of the newest measurement.
     pub fn last_sample(&self) -> Option<Timestamp> {
         self.coverages().map(|coverage| coverage.last).max()
+    }
+
+    /// Returns whether all samples are older than those of `later`.
+    pub fn precedes(&self, later: &Self) -> bool {
+        let ends = self.last_sample().zip(later.first_sample());
+        ends.is_some_and(|(last, first)| last < first)
     }
 
     /// Returns the time in which at least one pod was measured.
@@ -185,6 +199,11 @@ impl ContainerHistory {
         self.coverage.cpu.into_iter().chain(self.coverage.memory)
     }
 
+    fn coverages_mut(&mut self) -> impl Iterator<Item = &mut Coverage> {
+        let PerResource { cpu, memory } = &mut self.coverage;
+        cpu.iter_mut().chain(memory)
+    }
+
     fn least_covered(&self) -> Duration {
         self.coverages()
             .map(|coverage| coverage.covered)
@@ -207,11 +226,39 @@ impl ContainerHistory {
         over
     }
 
+    fn bridge_to(&mut self, later: &Self) {
+        if let Some((first, last)) = later.first_sample().zip(later.last_sample()) {
+            self.expire_coverage(last);
+            self.follow_clock(first);
+        }
+    }
+
+    /// Returns how much time can still count as covered. After a gap of more than a day, that is only what was measured
+    /// within [`RETENTION`]. Earlier peaks have left the timeline, or may be outdated.
+    pub(crate) fn max_covered(&self, now: Timestamp) -> Duration {
+        match self.last_sample().map(|last| now.since(last)) {
+            Some(gap) if gap > DAY => {
+                let measured = self.steps.filled_within(RETENTION, now);
+                measured.min(RETENTION.saturating_sub(gap))
+            }
+            _ => Duration::MAX,
+        }
+    }
+
+    fn expire_coverage(&mut self, now: Timestamp) {
+        let left = self.max_covered(now);
+        self.imported = self.imported.min(left);
+        for coverage in self.coverages_mut() {
+            coverage.covered = coverage.covered.min(left);
+        }
+    }
+
     /// Moves the history along with a clock that has jumped, and lets a gap age it by at most a day.
     ///
     /// Otherwise the first quiet hours after an outage would outweigh all that is known. A gap beyond [`RETENTION`]
-    /// looks like a jump, so the usage stays. But it may be outdated, so it no longer counts as covered.
+    /// looks like a jump, so the usage stays.
     fn follow_clock(&mut self, now: Timestamp) {
+        self.expire_coverage(now);
         let kill_in_future = || self.steps.latest().filter(|at| *at > now);
         let Some(last) = self.last_sample().or_else(kill_in_future) else {
             return;
@@ -219,16 +266,8 @@ impl ContainerHistory {
         let gap = millis_between(last, now);
         let skipped = if last.since(now) > MAX_DISORDER || now.since(last) > RETENTION {
             self.steps.shift(gap);
-            for coverage in self
-                .coverage
-                .cpu
-                .iter_mut()
-                .chain(&mut self.coverage.memory)
-            {
+            for coverage in self.coverages_mut() {
                 coverage.shift(gap);
-                if gap > 0 {
-                    (coverage.covered, self.imported) = (Duration::ZERO, Duration::ZERO);
-                }
             }
             gap
         } else if gap > DAY_MILLIS {

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::peaks::MAX_PODS;
 use super::{ContainerHistory, DEFAULT_POD_FLOOR, Usage, container_floor};
+use crate::rule::Recommended;
 use crate::{PerResource, Recommendation, Resource};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -161,6 +162,49 @@ fn time_before_a_gap_of_eight_days_is_not_covered() {
         feed(&mut history, start..start + 10, 10, MIB);
         assert_eq!(history.evidence().covered_seconds, minutes * 60, "{start}");
     }
+}
+
+#[test]
+fn time_whose_peaks_have_left_the_timeline_is_not_covered_after_a_gap() {
+    let mut history = steady(0..5 * DAY + 1, 500, GIB);
+    feed(&mut history, 12 * DAY..12 * DAY + 10, 10, MIB);
+    assert_eq!(history.evidence().covered_seconds, 86_400 + 600);
+}
+
+#[test]
+fn a_short_time_between_two_gaps_does_not_keep_what_was_covered_before() {
+    let mut history = steady(0..5 * DAY, 500, GIB);
+    feed(&mut history, 11 * DAY..11 * DAY + 10, 10, MIB);
+    let after_gap = history.last_sample().unwrap() + Duration::from_hours(6 * 24);
+    let recommended = Recommended::new("app", &history, PerResource::default(), after_gap);
+    assert!(recommended.unwrap().history < Duration::from_hours(9));
+    feed(&mut history, 17 * DAY..17 * DAY + 10, 10, MIB);
+    assert!(history.evidence().covered_seconds < 9 * 3_600);
+}
+
+#[test]
+fn the_time_between_merged_histories_is_a_gap() {
+    for (start, covered_days) in [(8 * DAY, 3), (10 * DAY, 1), (30 * DAY, 0)] {
+        let past = steady(0..3 * DAY + 1, 500, GIB);
+        let recent = steady(start..start + 300, 10, MIB);
+        for (own, other) in [(&past, &recent), (&recent, &past)] {
+            let mut merged = own.clone();
+            merged.merge(other);
+            assert_eq!(targets(&merged), targets_of(500, GIB), "{start}");
+            let covered = merged.evidence().covered_seconds;
+            assert_eq!(covered / 86_400, covered_days, "{start}");
+        }
+    }
+}
+
+#[test]
+fn an_outdated_copy_of_a_history_does_not_restore_its_covered_time() {
+    let outdated = steady(0..3 * DAY, 500, GIB);
+    let mut history = outdated.clone();
+    feed(&mut history, 13 * DAY..13 * DAY + 10, 10, MIB);
+    let before = history.evidence().covered_seconds;
+    history.merge(&outdated);
+    assert_eq!(history.evidence().covered_seconds, before);
 }
 
 #[test]

@@ -136,6 +136,13 @@ impl Steps {
         self.filled().map(|(at, _)| at).max()
     }
 
+    /// Returns the length of the steps with data that reach into the `span` before `now`.
+    pub(super) fn filled_within(&self, span: Duration, now: Timestamp) -> Duration {
+        let step = Duration::from_mins(1 << self.doublings);
+        let recent = self.filled().filter(|(at, _)| now.since(*at) < span + step);
+        recent.map(|_| step).sum()
+    }
+
     pub(super) fn peak(&self, resource: Resource) -> Option<u64> {
         self.steps
             .iter()

@@ -280,7 +280,11 @@ impl Move<'_> {
 
     fn has_current_watches(&self) -> Check {
         let outdated = self.request.context.workload.outdated;
-        forbid(outdated, Reason::NotEnoughData, "a watch is outdated")
+        forbid(
+            outdated,
+            Reason::NotEnoughData,
+            "a watch of pods, autoscalers or LimitRanges fails or is outdated; see the leader's log",
+        )
     }
 
     fn leaves_the_cpu_in_use(&self) -> Check {

@@ -34,12 +34,11 @@ pub(super) fn follow_up(
             return Step::Resize(keeping_requests(pod, sizes.clone()), Cause::OomKill);
         }
     }
-    let differs = |sizes: &[Size]| pod.containers.iter().map(|one| &one.spec).ne(sizes);
     // The kubelet applies all of a resize or nothing, so a growth without room would keep a limit low.
     if pending.progress == Progress::Deferred
         && pod.qos == Qos::Guaranteed
         && let Some((sizes, cause)) = restore(context, pod, requests)
-        && differs(&sizes)
+        && differs_from_spec(pod, &sizes)
     {
         return Step::Resize(sizes, cause);
     }
@@ -54,11 +53,26 @@ pub(super) fn follow_up(
     };
     let sizes = keeping_requests(pod, pod.sizes());
     // If Neap never resized the pod, the resize is somebody else's.
-    if is_harmful && differs(&sizes) && pod.resized_ago.is_some() {
-        Step::TakeBack(sizes, verdict)
+    if is_harmful && differs_from_spec(pod, &sizes) && pod.resized_ago.is_some() {
+        take_back(pod, sizes, verdict)
     } else {
         Step::Hold(verdict)
     }
+}
+
+/// Returns to `sizes`, unless the API server has refused that. Kubernetes 1.33 lowers no memory limit of the spec.
+///
+/// To take back only the request would apply that limit, and each further attempt would multiply it.
+fn take_back(pod: &Pod, sizes: Vec<Size>, mut verdict: Verdict) -> Step {
+    let Some(refusal) = pod.refused.iter().find(|one| one.sizes == sizes) else {
+        return Step::TakeBack(sizes, verdict);
+    };
+    verdict.message += &format!("; it cannot be taken back: {}", refusal.message);
+    Step::Hold(verdict)
+}
+
+fn differs_from_spec(pod: &Pod, sizes: &[Size]) -> bool {
+    pod.containers.iter().map(|one| &one.spec).ne(sizes)
 }
 
 fn lowers_a_memory_limit(request: &Request<'_>) -> bool {
@@ -84,7 +98,8 @@ fn waits_for_too_much(request: &Request<'_>) -> bool {
     let asked = request.container.spec[request.resource].request;
     let recommendation = request.siblings.recommendation(request.resource);
     request.container.oom_killed_ago.is_none()
-        && asked > request.restored()
+        && request.container.usage[request.resource].is_some()
+        && asked > request.original()
         && recommendation.is_some_and(|one| asked > Some(one.upper_bound.max(request.amount)))
 }
 

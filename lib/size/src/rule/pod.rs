@@ -53,15 +53,13 @@ pub(super) fn resize(
     let Some(refusal) = refusal_of(pod, requests, sizes) else {
         return Ok(step);
     };
-    let smaller = if *cause == Cause::OomKill {
+    if *cause == Cause::OomKill {
         due.retain(|(request, _)| request.answers_kill());
         for (request, target) in &mut due {
             *target = request.step_after_kill().min(*target);
         }
-        attempt(context, pod, requests, &due).or_else(|| restore(context, pod, requests))
-    } else {
-        attempt(context, pod, requests, &due)
-    };
+    }
+    let smaller = attempt(context, pod, requests, &due).or_else(|| restore(context, pod, requests));
     let (sizes, cause) = smaller.ok_or_else(|| Verdict::new(refusal.reason, &refusal.message))?;
     Ok(Step::Resize(sizes, cause))
 }
@@ -259,12 +257,15 @@ fn check_limit_ranges(
     Ok(())
 }
 
-/// Returns whether `sizes` move each request at least as far as the refused resize did.
+/// Returns whether `sizes` move each request at least as far as the refused resize did. A take-back moved none.
 fn repeats(refusal: &Refusal, requests: &[Request<'_>], sizes: &[Size]) -> bool {
-    requests.iter().all(|request| {
+    let mut has_moved = false;
+    let goes_as_far = requests.iter().all(|request| {
         let amount = |sizes: &[Size]| sizes.get(request.index)?[request.resource].request;
         let [refused, wanted] =
             [&refusal.sizes[..], sizes].map(|sizes| amount(sizes).unwrap_or(request.amount));
+        has_moved |= refused != request.amount;
         (request.amount.min(wanted)..=request.amount.max(wanted)).contains(&refused)
-    })
+    });
+    goes_as_far && has_moved
 }

@@ -58,6 +58,7 @@ impl Dice {
             restarts: PerResource::from_fn(|_| self.rarely()),
             usage: PerResource::from_fn(|of| (!self.rarely()).then(|| self.amount(of) / 2)),
             oom_killed_ago: (self.below(15) == 0).then_some(MINUTE),
+            request_at_kill: None,
         }
     }
 

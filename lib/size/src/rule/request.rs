@@ -77,12 +77,11 @@ impl<'a> Request<'a> {
             .round_up(base.saturating_add((base / 5).max(100 * MIB)))
     }
 
-    /// Returns whether this is the memory of a container that was OOM-killed after its last resize.
+    /// Returns whether this is the memory of a container that has not grown since an OOM kill.
     pub(super) fn answers_kill(&self) -> bool {
         self.resource == Resource::Memory
             && self.siblings.policy.controls(self.resource)
-            && self.container.was_recently_killed()
-            && self.container.oom_killed_ago < self.pod.resized_ago.or(Some(Duration::MAX))
+            && self.pod.has_open_kill(self.container)
     }
 
     /// Returns what the request has to grow back to, if an earlier shrink may now do harm.

@@ -606,3 +606,71 @@ fn memory_does_not_run_away_without_a_visible_kill_but_reaches_the_floor() {
     web.recommended[0].floor.memory = 6000 * MIB - 1;
     expect(web, "memory 4000Mi -> 6000Mi (limit 8000Mi -> 12000Mi)");
 }
+
+#[test]
+fn a_restore_does_not_pass_for_the_answer_to_a_kill() {
+    let web = &mut guaranteed(1, 200, 1000);
+    expect(web, LOWERED);
+    (app(web).oom_killed_ago, web.pods[0].ready) = (Some(MINUTE), false);
+    app(web).request_at_kill = web.pods[0].request_at_new_kill(0);
+    leave_pending(web, Progress::Deferred);
+    expect(
+        web,
+        &format!("{RESTORED}, memory 1200Mi -> 1000Mi (limit 1200Mi -> 1000Mi)"),
+    );
+    expect(web, "memory 1000Mi -> 1200Mi (limit 1000Mi -> 1200Mi)");
+    assert_eq!(apply(web).resizes.len(), 0);
+}
+
+#[test]
+fn a_deferred_restore_outlasts_a_dip_and_a_missing_reading() {
+    for usage in [Some(100), None] {
+        let web = &mut guaranteed(1, 200, 1000);
+        expect(web, LOWERED);
+        app(web).usage.cpu = Some(195);
+        leave_pending(web, Progress::Deferred);
+        app(web).usage.cpu = usage;
+        expect(web, "Deferred");
+    }
+}
+
+#[test]
+fn the_refused_growth_of_one_container_does_not_block_the_restore_of_another() {
+    let web = &mut guaranteed(1, 200, 1000);
+    let proxy = Container {
+        name: "proxy".to_owned(),
+        ..app(web).clone()
+    };
+    expect(web, LOWERED);
+    web.pods[0].containers.push(proxy);
+    let mut recommended = web.recommended[0].clone();
+    (recommended.container, recommended.resources.cpu) = ("proxy".to_owned(), around(2000));
+    web.recommended.push(recommended);
+    let growth = "proxy: cpu 1 -> 2 (limit 1 -> 2)";
+    let sizes = expect(&mut web.clone(), growth).resizes.remove(0).sizes;
+    web.pods[0].refused.push(Refusal {
+        reason: Reason::QuotaExceeded,
+        message: String::new(),
+        sizes,
+    });
+    app(web).usage.cpu = Some(195);
+    expect(web, RESTORED);
+}
+
+#[test]
+fn a_refused_take_back_is_named_and_does_not_block_the_answer_to_a_kill() {
+    let web = &mut workload(1, 1000, 1500);
+    leave_pending(web, Progress::Infeasible);
+    let sizes = apply(&mut web.clone()).resizes.remove(0).sizes;
+    web.pods[0].refused.push(Refusal {
+        reason: Reason::ResizeUnsupported,
+        message: "memory limits cannot be decreased".to_owned(),
+        sizes,
+    });
+    let verdict = expect(web, "Infeasible").verdict;
+    assert!(verdict.message.contains("cannot be decreased"));
+
+    web.recommended[0].resources.memory = around(2000 * MIB);
+    app(web).oom_killed_ago = Some(MINUTE);
+    assert_eq!(apply(web).resizes[0].cause, Cause::OomKill);
+}

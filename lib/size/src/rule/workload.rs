@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use neap_units::Timestamp;
+
 use super::{LimitRange, Policy, Reason};
 use crate::{ContainerHistory, PerResource, Recommendation, Requirements, Resource};
 
@@ -104,15 +106,17 @@ impl Recommended {
         container: &str,
         history: &ContainerHistory,
         floor: PerResource<u64>,
+        now: Timestamp,
     ) -> Option<Self> {
         let resources = history.recommend(floor);
         let measured = Resource::ALL
             .into_iter()
             .filter(|resource| resources[*resource].is_some());
+        let covered = measured.map(|resource| history.covered(resource)).min()?;
         Some(Self {
             container: container.to_owned(),
             resources,
-            history: measured.map(|resource| history.covered(resource)).min()?,
+            history: covered.min(history.max_covered(now)),
             peak: history.peaks(),
             floor,
         })
@@ -145,6 +149,25 @@ pub struct Pod {
 }
 
 impl Pod {
+    /// Returns the memory request that a container runs with, if it was OOM-killed after the last resize.
+    pub fn request_at_new_kill(&self, container: usize) -> Option<u64> {
+        let is_new = self.has_new_kill(&self.containers[container]);
+        is_new.then(|| self.sizes()[container].memory.request.unwrap_or(0))
+    }
+
+    /// Returns whether a container was OOM-killed, and has got no more memory since.
+    pub(super) fn has_open_kill(&self, container: &Container) -> bool {
+        let has_not_grown = self.pending.is_none()
+            && container.was_recently_killed()
+            && container.request_at_kill >= container.spec.memory.request.or(Some(0));
+        has_not_grown || self.has_new_kill(container)
+    }
+
+    fn has_new_kill(&self, container: &Container) -> bool {
+        container.was_recently_killed()
+            && container.oom_killed_ago < self.resized_ago.or(Some(Duration::MAX))
+    }
+
     /// Returns the sizes that its containers run with.
     pub(super) fn sizes(&self) -> Vec<Size> {
         // Without a pending resize, the status differs only by the runtime's rounding.
@@ -225,6 +248,8 @@ pub struct Container {
     pub usage: PerResource<Option<u64>>,
     /// The time since its last OOM kill. The container grows if that is less than [`Pod::resized_ago`].
     pub oom_killed_ago: Option<Duration>,
+    /// The last [`Pod::request_at_new_kill`], if the caller remembers it. Without it, any resize answers the kill.
+    pub request_at_kill: Option<u64>,
 }
 
 impl Container {

@@ -78,7 +78,7 @@ async fn overview(
     let namespace = query.filter.namespace.as_deref();
     // No slot is held while the API server is asked.
     let rights = Rights::of(&http.access, &headers, namespace).await?;
-    let slot = http.access.slot()?;
+    let slot = http.access.slot(namespace)?;
     let answer = move || Json(page(&http, &query, rights));
     Ok(answer_on_own_thread("overview", slot, answer).await)
 }
