@@ -90,7 +90,8 @@ impl Subject {
     ) -> Result<Pods, Status> {
         let (kind, name) = match self {
             Self::EachPod(selector) => return Ok(Pods::Matching(selector.clone())),
-            Self::Object(POD, name) => return Ok(Pods::Named(name.clone())),
+            // With `POD` as the pattern, rustc 1.95 reports a cycle, but only in optimised builds.
+            Self::Object(kind, name) if *kind == POD => return Ok(Pods::Named(name.clone())),
             Self::Object(kind, name) => (kind, name),
         };
         let path = match kind.resource.split_once('.') {
