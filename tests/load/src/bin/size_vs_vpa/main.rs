@@ -13,6 +13,7 @@ use neap_size::{ContainerHistory, DEFAULT_POD_FLOOR};
 use usage::Usage;
 
 const MINUTE: Duration = Duration::from_secs(60);
+const DAY: Duration = Duration::from_hours(24);
 const ALLOWED_PERCENT: f64 = 10.0;
 const NUDGE: f64 = 1e-8;
 const BOUNDS: [&str; 6] = [
@@ -64,12 +65,27 @@ fn main() -> Result<()> {
         "figure size_vs_vpa_largest_difference_without_ties {:.2} %",
         largest(&found)
     );
-    if !recorded.is_empty() {
+    let (with_gap, whole): (Vec<_>, Vec<_>) = recorded
+        .into_iter()
+        .partition(|(_, usage)| first_after_gap(usage).is_some());
+    if !whole.is_empty() {
         // Here a tie is no excuse.
-        found.extend(compare(program, "size_vs_vpa_recorded", &recorded)?);
+        found.extend(compare(program, "size_vs_vpa_recorded", &whole)?);
     }
 
-    // Here the two differ on purpose: in Neap, a gap ages the history by at most a day.
+    // From here on the two differ on purpose: in Neap, a gap ages the history by at most a day.
+    if !with_gap.is_empty() {
+        let differences = compare(program, "size_vs_vpa_with_gap", &with_gap)?;
+        let large = differences
+            .iter()
+            .filter(|one| one.percent > ALLOWED_PERCENT);
+        println!(
+            "figure size_vs_vpa_with_gap_beyond_10_percent {} values",
+            large.count()
+        );
+        print_outcome("neap", &with_gap, |usage| Ok(neap(usage)))?;
+        print_outcome("vpa", &with_gap, |usage| vpa(program, usage, 0.0))?;
+    }
     let usage = usage::outage(seed);
     for (name, bounds) in [("neap", neap(&usage)), ("vpa", vpa(program, &usage, 0.0)?)] {
         let percent = above_target_on_last_day(&usage, &bounds);
@@ -100,6 +116,36 @@ fn compare(program: &str, figure: &str, cases: &[(String, Usage)]) -> Result<Vec
     println!("figure {figure}_different {} values", all.len());
     println!("figure {figure}_largest_difference {:.2} %", largest(&all));
     Ok(all)
+}
+
+/// Returns the first step that follows more than a day without samples.
+fn first_after_gap(usage: &Usage) -> Option<usize> {
+    (1..usage.len()).find(|&step| usage[step][0].at.since(usage[step - 1][0].at) > DAY)
+}
+
+/// Prints how well each target after a gap fits the next sample.
+fn print_outcome(
+    recommender: &str,
+    cases: &[(String, Usage)],
+    recommend: impl Fn(&Usage) -> Result<Vec<Bounds>>,
+) -> Result<()> {
+    let (mut cpu, mut memory) = (Vec::new(), Vec::new());
+    for (_, usage) in cases {
+        let steps = usage[1..].iter().zip(recommend(usage)?);
+        for (step, before) in steps.skip(first_after_gap(usage).unwrap_or(0)) {
+            cpu.push((step[0].millicores, before[1]));
+            memory.push((step[0].bytes, before[4]));
+        }
+    }
+    for (resource, pairs) in [("cpu", cpu), ("memory", memory)] {
+        let above = pairs.iter().filter(|(used, target)| used > target).count();
+        let percent = 100.0 * above as f64 / pairs.len() as f64;
+        let (used, targets): (Vec<u64>, Vec<u64>) = pairs.into_iter().unzip();
+        let ratio = targets.iter().sum::<u64>() as f64 / used.iter().sum::<u64>() as f64;
+        println!("figure {resource}_above_target_after_gap_{recommender} {percent:.2} %");
+        println!("figure {resource}_target_per_usage_after_gap_{recommender} {ratio:.3} times");
+    }
+    Ok(())
 }
 
 fn differences(program: &str, usage: &Usage) -> Result<Vec<Difference>> {
