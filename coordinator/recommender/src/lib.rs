@@ -23,5 +23,6 @@ pub use file::write_file;
 pub use http::router;
 pub use prometheus::{ImportError, Prometheus, PrometheusConfig};
 pub use recommender::Recommender;
+pub use sampler::pod_number;
 pub use settings::SizeSettings;
 pub use workload::WorkloadKey;

@@ -72,7 +72,7 @@ impl Recommender {
                 self.table.lock().update(&key, |record| {
                     if let Some(known) = record.container_mut(&kill.container)
                         && Arc::make_mut(&mut known.history).add_oom_kill(
-                            pod_number(pod).into(),
+                            pod_number(pod.uid.as_str()).into(),
                             at,
                             had.unwrap_or_default(),
                         )
@@ -99,7 +99,7 @@ impl Recommender {
     fn record_ends(&self, pod: &PodInfo) {
         let samples = pod.spec.long_running().filter_map(|container| {
             Some(Sample {
-                pod: pod_number(pod),
+                pod: pod_number(pod.uid.as_str()),
                 container: &container.name,
                 cpu: None,
                 memory_peak: Some(self.final_peak(pod, &container.name)?),
@@ -200,11 +200,13 @@ impl Recommender {
 
     fn read<'a>(&self, pods: &'a [Arc<PodInfo>], cpu_times: &mut CpuTimes) -> Vec<Sample<'a>> {
         let (now, interval) = (self.state.clock.boottime(), self.settings().interval);
-        let before = std::mem::replace(cpu_times, Vec::with_capacity(cpu_times.len()));
+        // The list keeps its allocation. Visits run on changing threads, whose arenas would each grow by all lists.
+        let before = cpu_times.clone();
+        cpu_times.clear();
         let mut samples = Vec::with_capacity(pods.len());
         for pod in pods {
             let Some(node) = &pod.node else { continue };
-            let number = pod_number(pod);
+            let number = pod_number(pod.uid.as_str());
             self.state.store.read(node, now, |view| {
                 for container in pod.spec.long_running() {
                     let Some(id) = container_id(pod, &container.name) else {
@@ -272,13 +274,13 @@ fn held_memory(name: &Arc<str>, pods: &[Arc<PodInfo>], samples: &[Sample<'_>]) -
         pod.is_active() && started.any(|one| one.name == *name && one.is_running)
     });
     running
-        .all(|pod| measured.contains(&pod_number(pod)))
+        .all(|pod| measured.contains(&pod_number(pod.uid.as_str())))
         .then_some(highest)
 }
 
 /// Tells the pods of a workload apart. It is stored, so it must be the same in all releases.
-fn pod_number(pod: &PodInfo) -> u32 {
-    crc32fast::hash(pod.uid.as_str().as_bytes())
+pub fn pod_number(uid: &str) -> u32 {
+    crc32fast::hash(uid.as_bytes())
 }
 
 fn container_id(pod: &PodInfo, container: &str) -> Option<ContainerId> {
