@@ -10,6 +10,7 @@
 
 mod agents;
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,14 +19,14 @@ use anyhow::{Result, ensure};
 use neap_load::replicas::api_server::ApiServer;
 use neap_load::replicas::coordinators::Coordinators;
 use neap_load::replicas::names;
-use neap_recommender::WorkloadKey;
+use neap_recommender::{WorkloadKey, pod_number};
 use neap_size::{ContainerHistory, RETENTION};
 use neap_units::Timestamp;
 use neap_units::clock::{Clock, SystemClock};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{
-    Cluster, PODS_PER_NODE, TARGETS_PER_NAMESPACE, TARGETS_PER_NODE, namespace, target_name,
+    Cluster, PODS_PER_NODE, Pod, TARGETS_PER_NAMESPACE, TARGETS_PER_NODE, namespace, target_name,
 };
 use crate::{Agents, Figure, SETTLE_TIME, poll, start_api};
 
@@ -163,21 +164,38 @@ async fn read_histories(leader: &Coordinators, workloads: usize) -> Result<()> {
 }
 
 /// Gives each workload a history whose usage is spread widely, so that it needs many buckets: up to 4 cores and 4 GiB.
+///
+/// The last two days are those of the pods that run now.
 fn write_histories(folder: &Path, workloads: usize) -> Result<()> {
-    const STEP: Duration = Duration::from_mins(10);
+    const RECENT_HOURS: u64 = 48;
     let now = SystemClock.wall().as_millisecond();
-    let mut random = fastrand::Rng::with_seed(1);
-    let mut history = ContainerHistory::default();
-    for age in (0..RETENTION.as_secs() / STEP.as_secs()).rev() {
-        let at = Timestamp::from_millis(now - age as i64 * STEP.as_millis() as i64);
-        for pod in 0..REPLICAS as u64 {
-            history.add_cpu(at, random.u64(1..4_000), STEP);
-            history.add_memory(pod, at, random.u64(1..(32 << 20) << (pod / 2)), STEP);
+    let feed = |history: &mut ContainerHistory, ages: Range<u64>, step: Duration, pods: &[u64]| {
+        let mut random = fastrand::Rng::with_seed(1);
+        for age in ages.rev() {
+            let at = Timestamp::from_millis(now - age as i64 * step.as_millis() as i64);
+            for (index, pod) in pods.iter().enumerate() {
+                history.add_cpu(at, random.u64(1..4_000), step);
+                history.add_memory(*pod, at, random.u64(1..(32 << 20) << (index / 2)), step);
+            }
         }
-    }
+    };
+    let (mut past, former_pods) = (
+        ContainerHistory::default(),
+        Vec::from_iter(0..REPLICAS as u64),
+    );
+    let ages = 6 * RECENT_HOURS..RETENTION.as_secs() / 600;
+    feed(&mut past, ages, Duration::from_mins(10), &former_pods);
     let all = (0..workloads).map(|target| {
+        let number = |replica| pod_number(&Pod::Replica { target, replica }.uid()).into();
+        let (mut history, pods) = (past.clone(), Vec::from_iter((0..REPLICAS).map(number)));
+        feed(
+            &mut history,
+            0..RECENT_HOURS,
+            Duration::from_hours(1),
+            &pods,
+        );
         let key = WorkloadKey::new(&namespace(target), "Deployment", &target_name(target));
-        (key, vec![("main".into(), history.clone())])
+        (key, vec![("main".into(), history)])
     });
     Ok(neap_recommender::write_file(folder, all)?)
 }
