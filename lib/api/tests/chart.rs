@@ -11,7 +11,9 @@ use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::{PodSpec, ResourceQuota, Secret, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{
+    ConfigMap, PodSpec, ResourceQuota, Secret, Service, ServiceAccount,
+};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
@@ -34,6 +36,7 @@ fn every_object_has_only_known_fields_and_the_common_labels() {
             let parsed = match kind(object) {
                 "ClusterRole" => parse_and_serialize::<ClusterRole>(object),
                 "ClusterRoleBinding" => parse_and_serialize::<ClusterRoleBinding>(object),
+                "ConfigMap" => parse_and_serialize::<ConfigMap>(object),
                 // crdgen writes it from its type.
                 "CustomResourceDefinition" => object.clone(),
                 "DaemonSet" => parse_and_serialize::<DaemonSet>(object),
