@@ -10,7 +10,7 @@ checkpoints, so they tell its definitions from this one. */}}
 {{- $_ := merge $definition.metadata.annotations .Values.commonAnnotations (dict "argocd.argoproj.io/compare-options" "IgnoreExtraneous") }}
 {{- toYaml $definition }}
 ---
-# Shows the next upgrade that the definition is a part of this release.
+# Tells the next upgrade that this release contains the definition.
 apiVersion: v1
 kind: ConfigMap
 metadata:

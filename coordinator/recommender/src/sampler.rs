@@ -200,7 +200,7 @@ impl Recommender {
 
     fn read<'a>(&self, pods: &'a [Arc<PodInfo>], cpu_times: &mut CpuTimes) -> Vec<Sample<'a>> {
         let (now, interval) = (self.state.clock.boottime(), self.settings().interval);
-        // The list keeps its allocation. Visits run on changing threads, whose arenas would each grow by all lists.
+        // Reuses the allocation. Visits run on varying threads, so new lists would spread over the malloc arenas.
         let before = cpu_times.clone();
         cpu_times.clear();
         let mut samples = Vec::with_capacity(pods.len());

@@ -117,7 +117,7 @@ impl Table {
         Some(result)
     }
 
-    /// Forgets what containers held, which only holds for as long as this replica samples them.
+    /// Forgets the last working sets. They become stale once this replica stops sampling.
     pub(crate) fn forget_held_memory(&mut self) {
         for (record, _) in self.records.values_mut() {
             for container in &mut record.containers {
@@ -146,7 +146,7 @@ impl Table {
             !record.containers.is_empty()
         });
         self.recount();
-        // Unused records go first once room is lacking. Not sooner: without agents, all are unused.
+        // Unused records are evicted first, but only from a full table: while the agents are down, all are unused.
         if self.is_full() || self.counts.bytes > self.max_bytes {
             self.evict(self.max_bytes / 8 * 7, Record::is_unused);
         }

@@ -16,7 +16,7 @@ const MAX_ITEMS: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct LimitRanges {
     ranges: BTreeMap<ObjectKey, Box<[LimitRange]>>,
-    /// The namespaces of the watches that fail. `None` stands for all.
+    /// The namespaces whose watch is failing. `None` is the cluster-wide watch.
     failing: BTreeSet<Option<Arc<str>>>,
 }
 

@@ -9,14 +9,14 @@ use neap_units::ObjectKey;
 
 use crate::vpa::Vpa;
 
-/// A namespace may grow only while it has less than is left of this. So one gets at most half, and room remains for
-/// others. Further objects are not served.
+/// The memory for all objects. A namespace may add one only while it uses less than remains free. So it gets at most
+/// half, and leaves room for others. Further objects are not served.
 const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Objects {
     namespaces: HashMap<Arc<str>, Namespace>,
-    /// Of all namespaces.
+    /// The memory that all namespaces use.
     bytes: usize,
     claims: BTreeSet<(WorkloadKey, Rank)>,
     /// The objects to reconcile. `None` on a follower.

@@ -76,7 +76,7 @@ impl Sign {
     }
 }
 
-/// Returns when Neap last wrote the status of `object`, or when anybody else did.
+/// Returns the time of the last status write: by Neap if `by_neap` is true, and otherwise by any other field manager.
 pub(crate) fn status_written(object: &DynamicObject, by_neap: bool) -> Option<Timestamp> {
     let writers = object.managed_fields().iter().filter(|entry| {
         let fields = entry.fields_v1.as_ref();

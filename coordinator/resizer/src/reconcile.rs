@@ -60,7 +60,7 @@ pub(crate) async fn reconcile(
         *memory = Memory {
             spec,
             surges: former.surges,
-            resizes: former.resizes.of_kills(),
+            resizes: former.resizes.keep_only_kills(),
             ..Memory::default()
         };
     }
@@ -132,7 +132,7 @@ impl Reconciliation<'_> {
         let now = context.clock.boottime();
         let until =
             *self.memory.first_seen.get_or_insert(now) + context.interval().mul_f64(HEAD_START);
-        // Also with a foreign status: after an outage of the cluster, all signs of the real VPA have expired.
+        // A foreign status also means waiting: a cluster outage may have expired all signs of the real VPA.
         let is_unclaimed =
             vpa.recommender == Recommender::Default && (!has_own_status || vpa.was_taken_over);
         if is_unclaimed && now < until && context.watches.real_vpa.lock().was_installed {

@@ -56,15 +56,15 @@ pub(crate) struct Resizes {
     unsupported_until: Option<BootTime>,
     /// The versions of pods that were resized last, each with the time until which the watch may lag.
     replaced: Vec<(PodUid, Option<String>, BootTime)>,
-    /// By pod and index of the container.
+    /// The memory request of each OOM-killed container at the time of the kill, by pod and container index.
     requests_at_kill: HashMap<(PodUid, usize), u64>,
     /// The pods whose last resize got no answer, or a server error.
     failing: HashSet<PodUid>,
 }
 
 impl Resizes {
-    /// Returns what still holds after an edit of the spec.
-    pub(crate) fn of_kills(self) -> Self {
+    /// Forgets all but the OOM kills, which an edit of the VerticalPodAutoscaler does not affect.
+    pub(crate) fn keep_only_kills(self) -> Self {
         Self {
             requests_at_kill: self.requests_at_kill,
             ..Self::default()

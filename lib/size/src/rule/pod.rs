@@ -257,7 +257,9 @@ fn check_limit_ranges(
     Ok(())
 }
 
-/// Returns whether `sizes` move each request at least as far as the refused resize did. A take-back moved none.
+/// Returns whether `sizes` move each request at least as far as the refused resize did.
+///
+/// A refused take-back moved no request, so nothing repeats it.
 fn repeats(refusal: &Refusal, requests: &[Request<'_>], sizes: &[Size]) -> bool {
     let mut has_moved = false;
     let goes_as_far = requests.iter().all(|request| {

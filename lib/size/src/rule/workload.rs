@@ -246,9 +246,10 @@ pub struct Container {
     pub restarts: PerResource<bool>,
     /// The current CPU usage, and the recent peak of memory. `None` without a current reading.
     pub usage: PerResource<Option<u64>>,
-    /// The time since its last OOM kill. The container grows if that is less than [`Pod::resized_ago`].
+    /// The time since its last OOM kill.
     pub oom_killed_ago: Option<Duration>,
-    /// The last [`Pod::request_at_new_kill`], if the caller remembers it. Without it, any resize answers the kill.
+    /// Its memory request at that kill, which the caller remembers from [`Pod::request_at_new_kill`]. If it is `None`,
+    /// any later resize counts as the response to the kill.
     pub request_at_kill: Option<u64>,
 }
 
