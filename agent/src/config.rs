@@ -41,7 +41,7 @@ pub enum PodMetrics {
 
 /// Measures the pods of this node and streams the results to Neap's coordinator.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "neap-agent", version)]
+#[command(name = "neap-agent", version = neap_units::build_info::version_and_commit())]
 pub struct Config {
     /// Address of the coordinators' Service, host:port.
     #[arg(long, env = "NEAP_COORDINATOR", default_value = "neap-coordinator.neap.svc:9700", value_parser = parse_address)]

@@ -25,7 +25,7 @@ pub(crate) fn hello(config: &Config, sources: &Sources, machine: &Machine) -> Re
         protocol_version: PROTOCOL_VERSION,
         node_name: config.node_name.clone(),
         boot_id: boot_id.trim().to_owned(),
-        agent_version: env!("CARGO_PKG_VERSION").into(),
+        agent_version: neap_units::build_info::version().into(),
         agent_start_boottime_ns: SystemClock.boottime().as_nanos(),
         capabilities: Some(capabilities(config, sources, machine)),
     })

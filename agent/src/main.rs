@@ -6,6 +6,7 @@ use clap::Parser;
 use neap_agent::Config;
 
 fn main() -> anyhow::Result<ExitCode> {
+    neap_units::build_info::init(option_env!("NEAP_VERSION"), option_env!("NEAP_COMMIT"));
     match neap_agent::scrape::parser::run_if_requested() {
         Some(code) => Ok(code),
         None => run_agent().map(|()| ExitCode::SUCCESS),

@@ -57,6 +57,7 @@ pub struct InterfaceLabels {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct BuildLabels {
     version: &'static str,
+    commit: &'static str,
     profile: &'static str,
 }
 
@@ -157,12 +158,17 @@ impl Metrics {
 
     fn register_build(&mut self, profile: &'static str) {
         let build = Family::<BuildLabels, Gauge>::default();
-        let version = env!("CARGO_PKG_VERSION");
-        build
-            .get_or_create(&BuildLabels { version, profile })
-            .set(1);
-        self.registry
-            .register("build_info", "Version and profile of the agent", build);
+        let labels = BuildLabels {
+            version: neap_units::build_info::version(),
+            commit: neap_units::build_info::commit(),
+            profile,
+        };
+        build.get_or_create(&labels).set(1);
+        self.registry.register(
+            "build_info",
+            "Version, commit and profile of the agent",
+            build,
+        );
     }
 
     fn register_sampler(&mut self) {

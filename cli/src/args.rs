@@ -28,7 +28,7 @@ use crate::up::UpArgs;
 #[derive(Debug, Parser)]
 #[command(
     name = "neap",
-    version,
+    version = neap_units::build_info::version_and_commit(),
     about = "Runs Neap without a cluster, explains its scaling decisions and simulates them",
     disable_help_subcommand = true,
     subcommand_required = true,

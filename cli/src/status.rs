@@ -83,6 +83,9 @@ fn text(status: &Status, out: &mut dyn Write) -> Result<(), CliError> {
         line("PAUSED", pause.clone());
     }
     line("Version", status.version.clone());
+    if let Some(commit) = &status.commit {
+        line("Git commit", commit.clone());
+    }
     line("Answered by", answered_by(status));
     line("As of", data_age(status));
     line("Leader", leader);

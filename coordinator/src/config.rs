@@ -26,7 +26,7 @@ const fn any_address(port: u16) -> SocketAddr {
 
 /// The coordinator of Neap: decides how many replicas each workload needs, and scales it.
 #[derive(Debug, Clone, PartialEq, Parser)]
-#[command(name = "neap-coordinator", version)]
+#[command(name = "neap-coordinator", version = neap_units::build_info::version_and_commit())]
 pub struct Config {
     /// Directory of the Raft log. Only one process can use it at a time.
     #[arg(long, env = "NEAP_DATA_DIR", default_value = "/var/lib/neap")]

@@ -7,6 +7,7 @@ use neap_coordinator::process;
 use neap_units::clock::SystemClock;
 
 fn main() -> ExitCode {
+    neap_units::build_info::init(option_env!("NEAP_VERSION"), option_env!("NEAP_COMMIT"));
     match process::run(Arc::new(SystemClock)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -40,7 +40,8 @@ pub fn run(clock: Arc<dyn Clock>) -> Result<(), ProcessError> {
             tracing::warn!(%error, "cannot raise the limit of open files");
         }
         tracing::info!(
-            version = env!("CARGO_PKG_VERSION"),
+            version = neap_units::build_info::version(),
+            commit = neap_units::build_info::commit(),
             pod = config.pod_name,
             "starting the coordinator"
         );

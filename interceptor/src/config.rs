@@ -17,7 +17,7 @@ use crate::tls::TlsConfig;
 ///
 /// Durations are written as `500ms` or `1m30s`. A time limit of 0 means that there is none.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "neap-interceptor", version)]
+#[command(name = "neap-interceptor", version = neap_units::build_info::version_and_commit())]
 pub struct Config {
     /// Address of the coordinators' Service, host:port.
     #[arg(long, env = "NEAP_COORDINATOR", default_value = "neap-coordinator.neap.svc:9700", value_parser = parse_address)]

@@ -316,7 +316,7 @@ fn hello(config: &Config) -> Hello {
         protocol_version: PROTOCOL_VERSION,
         pod_name: config.pod_name.clone(),
         process_id: format!("{:032x}", fastrand::u128(..)),
-        version: env!("CARGO_PKG_VERSION").into(),
+        version: neap_units::build_info::version().into(),
         drains: true,
     }
 }

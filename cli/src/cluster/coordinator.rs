@@ -151,7 +151,7 @@ impl Coordinator {
         serde_json::from_slice(&body).map(Some).map_err(|error| {
             CliError::client(format!(
                 "the coordinator's answer to {path} cannot be read: {error}; the coordinator may have another version than this command ({})",
-                env!("CARGO_PKG_VERSION")
+                neap_units::build_info::version()
             ))
         })
     }

@@ -99,7 +99,7 @@ fn image(values: &Values, component: &str) -> String {
     };
     let repository = values.text(&format!("{component}.image.repository"));
     let tag = first_set([&format!("{component}.image.tag"), "image.tag"]);
-    let tag = tag.unwrap_or(env!("CARGO_PKG_VERSION"));
+    let tag = tag.unwrap_or(neap_units::build_info::version());
     match first_set(["global.imageRegistry", "image.registry"]) {
         Some(registry) => format!("{registry}/{repository}:{tag}"),
         None => format!("{repository}:{tag}"),

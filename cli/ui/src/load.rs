@@ -21,7 +21,6 @@ const LIVE: Duration = Duration::from_millis(450);
 const SLOW: Duration = Duration::from_secs(5);
 /// Longest range of a chart that is live, in seconds. In longer ones a pixel stands for several seconds.
 const MAX_LIVE_RANGE: u32 = 900;
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The data of a view, and why it is not current.
 pub(crate) type Loaded = Result<(Data, Option<Outdated>), Failure>;
@@ -223,7 +222,8 @@ impl Loader {
         let mut answer = self.cache.get(path, interval).await;
         if let Some(Failure::NotFound(_)) = answer.failure {
             answer.failure = Some(Failure::Unavailable(format!(
-                "the coordinator is older than this command ({VERSION}) and has no data for this page; upgrade Neap, or use neap get and neap explain"
+                "the coordinator is older than this command ({}) and has no data for this page; upgrade Neap, or use neap get and neap explain",
+                neap_units::build_info::version()
             )));
         }
         answer
@@ -270,7 +270,8 @@ impl Reader {
         };
         T::deserialize(&*body).map_err(|error| {
             Failure::Unavailable(format!(
-                "the coordinator's answer cannot be read: {error}; it may have another version than this command ({VERSION})"
+                "the coordinator's answer cannot be read: {error}; it may have another version than this command ({})",
+                neap_units::build_info::version()
             ))
         })
     }

@@ -38,7 +38,7 @@ pub(crate) fn new_job(object: &ScaledJob, number: u64) -> Value {
     let mut labels = json!({
         "app.kubernetes.io/name": name,
         "app.kubernetes.io/part-of": name,
-        "app.kubernetes.io/version": env!("CARGO_PKG_VERSION"),
+        "app.kubernetes.io/version": neap_units::build_info::version(),
         "app.kubernetes.io/managed-by": "keda-operator",
     });
     let excluded = object

@@ -37,6 +37,9 @@ pub struct AsOf {
 pub struct Status {
     /// Version of the replica that answers.
     pub version: String,
+    /// Commit from which that replica was built. Version 0.1.0 does not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// Pod name of the replica that answers.
     pub name: Option<String>,
     /// Whether the replica that answers is the leader.

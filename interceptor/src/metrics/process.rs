@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use neap_tasks::PanicCollector;
+use neap_units::build_info;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -34,6 +35,9 @@ impl Metrics {
             name: "neap_interceptor_panics",
         }));
         let registry = all.registry.sub_registry_with_prefix("neap_interceptor");
+        let build = Family::<build_info::Labels, Gauge>::default();
+        build.get_or_create(&build_info::labels()).set(1);
+        registry.register("build_info", "Version and commit of the interceptor", build);
         registry.register(
             "held",
             "Requests that wait for an endpoint",

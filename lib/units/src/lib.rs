@@ -1,9 +1,10 @@
-//! Units, ids and clocks that every part of Neap shares.
+//! Units, ids, clocks and the version, which every part of Neap shares.
 //!
 //! This crate depends on no other crate of the project. [`Quantity`] parses and rounds numbers as Kubernetes does.
 //! The decision engine counts in thousandths ([`MilliValue`]) and in milliseconds of decision time ([`Timestamp`]).
 #![forbid(unsafe_code)]
 
+pub mod build_info;
 mod bytes;
 #[cfg(feature = "clock")]
 pub mod clock;

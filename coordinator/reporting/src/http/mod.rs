@@ -205,7 +205,8 @@ impl HttpState {
             .iter()
             .find(|member| Some(member.node) == consensus.node);
         Status {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: neap_units::build_info::version().to_owned(),
+            commit: Some(neap_units::build_info::commit().to_owned()),
             name: own_member.map(|member| member.name.clone()),
             leads: leadership.is_self,
             leader: leader(&leadership),

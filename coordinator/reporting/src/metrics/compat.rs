@@ -269,7 +269,7 @@ impl Collector for CompatMetrics {
         writer.family(
             "keda_build_info",
             "Version of Neap, which replaces KEDA",
-            [([("version", env!("CARGO_PKG_VERSION"))], gauge(1))],
+            [([("version", neap_units::build_info::version())], gauge(1))],
         )?;
         scrape.write_scalers(&mut writer)?;
         scrape.write_objects(&mut writer)?;

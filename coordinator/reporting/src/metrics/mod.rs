@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use neap_cluster::{ScaleError, UpdatedScale};
 use neap_tasks::isolate;
+use neap_units::build_info;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{EncodeLabelSet, text};
@@ -142,6 +143,13 @@ impl Metrics {
     /// Creates and registers all metrics.
     pub fn new() -> Self {
         let mut registry = Registry::default();
+        let build = Family::<build_info::Labels, Gauge>::default();
+        build.get_or_create(&build_info::labels()).set(1);
+        registry.register(
+            "neap_build_info",
+            "Version and commit of the coordinator",
+            build,
+        );
         let evaluations = Counter::default();
         registry.register(
             "neap_evaluations",

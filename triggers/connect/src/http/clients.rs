@@ -27,7 +27,6 @@ const MAX_IDLE_PER_HOST: usize = 4;
 /// Time after which an idle connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
-const USER_AGENT: &str = concat!("neap/", env!("CARGO_PKG_VERSION"));
 /// Maximum wait for the look-up of a name that goes to a proxy. Often only the proxy can resolve it.
 const NAME_CHECK_TIMEOUT: Duration = Duration::from_millis(100);
 const NAME_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -163,7 +162,7 @@ fn new_client(
         .map_request(beginning(Step::Connect))
         .map_response(beginning(Step::Query));
     let mut builder = reqwest::Client::builder()
-        .user_agent(USER_AGENT)
+        .user_agent(format!("neap/{}", neap_units::build_info::version()))
         .connect_timeout(CONNECT_TIMEOUT)
         .pool_idle_timeout(IDLE_TIMEOUT)
         .pool_max_idle_per_host(if settings.http_keep_alive {

@@ -251,7 +251,7 @@ fn installation(http: &HttpState) -> Installation {
         ..member
     });
     Installation {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: neap_units::build_info::version().to_owned(),
         leads,
         leader: leader(&http.leader_view.borrow().leadership),
         members: members.collect(),
