@@ -87,10 +87,9 @@ mod tests {
 
     #[test]
     fn the_file_of_each_release_is_read_and_written_alike() {
-        for bytes in [
-            include_str!("../../../tests/releases/golden/18208f8/up/registry.json"),
-            include_str!("../../../tests/releases/golden/1e8d02b/up/registry.json"),
-        ] {
+        for release in ["18208f8", "1e8d02b", "cd06e420"] {
+            let path = format!("../tests/releases/golden/{release}/up/registry.json");
+            let bytes = std::fs::read_to_string(path).unwrap();
             let running = decode(bytes.as_bytes()).unwrap().unwrap();
             assert!(running.pid > 0 && running.folder.ends_with("manifests"));
             assert!(running.http.starts_with("http://127.0.0.1:"));

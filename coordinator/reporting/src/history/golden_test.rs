@@ -14,7 +14,7 @@ use crate::golden;
 
 const SEGMENTS: [&str; 2] = ["00000000.changes1", "00000001.changes1"];
 const DATABASE: &str = "history.redb";
-/// The replicas that the changes of each target decided on, oldest first. Both releases had the same input.
+/// The replicas that the changes of each target decided on, oldest first. All releases had the same input.
 const DESIRED: [(&str, &[i32]); 6] = [
     ("cooling", &[0, 1]),
     ("failing", &[1, 2]),
@@ -117,11 +117,13 @@ async fn a_damaged_segment_is_kept_and_its_other_records_are_imported() {
 }
 
 #[tokio::test]
-async fn the_database_of_1e8d02b_is_read_whole() {
-    let folder = folder_of("1e8d02b", &[DATABASE]);
-    for _ in 0..2 {
-        assert_whole(&*open(&folder).await, "1e8d02b");
-        assert_eq!(files(&folder), [DATABASE]);
+async fn the_database_of_each_later_release_is_read_whole() {
+    for release in &golden::RELEASES[1..] {
+        let folder = folder_of(release, &[DATABASE]);
+        for _ in 0..2 {
+            assert_whole(&*open(&folder).await, release);
+            assert_eq!(files(&folder), [DATABASE]);
+        }
     }
 }
 
@@ -144,17 +146,19 @@ fn rows_for_1e8d02b(folder: &TempDir) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_new_database_has_the_rows_that_1e8d02b_wrote() {
-    let original = folder_of("1e8d02b", &[DATABASE]);
-    let expected = rows_for_1e8d02b(&original);
-    let read = open(&original).await;
-    let history = Arc::new(History::default());
-    let rows = read.all().into_iter();
-    let rows = rows
-        .map(|(key, change)| change.to_row(&key).unwrap())
-        .collect();
-    history.import(rows, read.take_unwritten().1);
-    let new = tempfile::tempdir().unwrap();
-    HistoryStore::open(Some(new.path().to_owned()), &history).await;
-    assert_eq!(rows_for_1e8d02b(&new), expected);
+async fn a_new_database_has_the_rows_that_each_later_release_wrote() {
+    for release in &golden::RELEASES[1..] {
+        let original = folder_of(release, &[DATABASE]);
+        let expected = rows_for_1e8d02b(&original);
+        let read = open(&original).await;
+        let history = Arc::new(History::default());
+        let rows = read.all().into_iter();
+        let rows = rows
+            .map(|(key, change)| change.to_row(&key).unwrap())
+            .collect();
+        history.import(rows, read.take_unwritten().1);
+        let new = tempfile::tempdir().unwrap();
+        HistoryStore::open(Some(new.path().to_owned()), &history).await;
+        assert_eq!(rows_for_1e8d02b(&new), expected, "{release}");
+    }
 }

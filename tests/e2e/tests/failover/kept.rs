@@ -21,14 +21,6 @@ const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 /// A leader reports each second, so one that is replaced can take the changes of so long with it.
 const UNREPORTED: SignedDuration = SignedDuration::from_secs(2);
 
-/// The replicas that are checked.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Replicas {
-    All,
-    /// A StatefulSet replaces its first pod last.
-    AllButLastReplaced,
-}
-
 /// The end of a window or cooldown.
 #[derive(Debug)]
 struct End {
@@ -65,7 +57,7 @@ impl Kept {
             });
             kept.set_aside_changes_missed_by(&other.await?);
         }
-        kept.check(targets, Replicas::All).await?;
+        kept.check(targets).await?;
         Ok(kept)
     }
 
@@ -83,12 +75,9 @@ impl Kept {
         }
     }
 
-    /// Checks that `replicas` still show this state.
-    pub(crate) async fn check(&self, targets: &Targets, replicas: Replicas) -> Result<()> {
-        let mut all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;
-        if matches!(replicas, Replicas::AllButLastReplaced) {
-            all.retain(|coordinator| !coordinator.name().ends_with("-0"));
-        }
+    /// Checks that all replicas still show this state.
+    pub(crate) async fn check(&self, targets: &Targets) -> Result<()> {
+        let all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;
         let mut states = Vec::new();
         for coordinator in &all {
             let what = format!("the same state on {}", coordinator.name());

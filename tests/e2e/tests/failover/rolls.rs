@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
 use neap_e2e::COORDINATOR_PODS;
 
-use crate::kept::{Kept, Replicas};
+use crate::kept::Kept;
 use crate::release::{increase_load_until, upgrade};
 use crate::targets::{COORDINATORS, MINUTE, Targets};
 
@@ -38,7 +38,7 @@ async fn zz_on_empty_dirs_a_rolling_update_loses_nothing() -> Result<()> {
         "{before:?} became {after:?}"
     );
     println!("observed: all volumes replaced, while the load increased {increases} times");
-    kept.check(&targets, Replicas::All).await?;
+    kept.check(&targets).await?;
     targets.check().await?;
     targets.bed.drop_namespace(targets.ns).await;
     Ok(())

@@ -4,10 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use neap_e2e::{COORDINATOR_PODS, NEAP};
 
 use crate::goal;
-use crate::kept::{Kept, Replicas};
+use crate::kept::Kept;
 use crate::release::{apply_definitions, increase_load_until_image, rollback, upgrade};
 use crate::targets::{Targets, await_agents};
 use crate::tenants::{HostOwner, NamespacePause};
@@ -41,13 +40,6 @@ impl Tenants {
     }
 }
 
-async fn has_empty_dirs(targets: &Targets) -> Result<bool> {
-    let pods = targets.bed.pods(NEAP, COORDINATOR_PODS).await?;
-    let specs = pods.iter().filter_map(|pod| pod.spec.as_ref());
-    let mut volumes = specs.flat_map(|spec| spec.volumes.iter().flatten());
-    Ok(volumes.any(|volume| volume.name == "data" && volume.empty_dir.is_some()))
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a bed with three coordinators of a release: tests/run failover"]
 async fn zz_upgrade_and_rollback_keep_all_state() -> Result<()> {
@@ -59,12 +51,12 @@ async fn zz_upgrade_and_rollback_keep_all_state() -> Result<()> {
     let tenants = Tenants::create(&targets, &commit, &folder).await?;
     let kept = Kept::read(&targets).await.context("before the upgrade")?;
 
-    // The steps in the documentation of both releases.
+    // The steps in the documentation of all releases.
     apply_definitions()?;
     upgrade(&["--set", "image.tag=test"])?;
     let increases = increase_load_until_image(&mut targets, "test").await?;
     println!("observed: upgraded from {commit}, while the load increased {increases} times");
-    let checked = kept.check(&targets, Replicas::All).await;
+    let checked = kept.check(&targets).await;
     checked.context("after the upgrade")?;
     tenants.check().await.context("after the upgrade")?;
 
@@ -75,13 +67,7 @@ async fn zz_upgrade_and_rollback_keep_all_state() -> Result<()> {
         rollback()?;
         let increases = increase_load_until_image(&mut targets, &commit).await?;
         println!("observed: rolled back to {commit}, while the load increased {increases} times");
-        // 1e8d02b neither asks for the history nor passes it on, so the replica that is replaced last cannot get it.
-        let replicas = if has_empty_dirs(&targets).await? {
-            Replicas::AllButLastReplaced
-        } else {
-            Replicas::All
-        };
-        let checked = kept.check(&targets, replicas).await;
+        let checked = kept.check(&targets).await;
         checked.context("after the rollback")?;
         tenants.check().await.context("after the rollback")?;
         goal::check_still_scales(&targets).await?;
