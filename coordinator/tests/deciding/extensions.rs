@@ -55,6 +55,23 @@ async fn a_schedule_lowers_the_maximum_for_a_period() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_annotation_frees_the_first_step_from_the_policies() {
+    let policy = json!({"type": "Pods", "value": 2, "periodSeconds": 60});
+    let config = json!({"behavior": {"scaleUp": {"policies": [policy]}}});
+    let spec =
+        json!({"triggers": [morning("20")], "advanced": {"horizontalPodAutoscalerConfig": config}});
+    let annotated = json!({"annotations": {"neap.dev/first-step": "value"}});
+    // The policy counts from the first replica.
+    for (metadata, expected) in [(json!({}), 3), (annotated, 20)] {
+        let coordinator = TestCoordinator::start().await;
+        coordinator.deployment("web", 0);
+        coordinator.apply("web", spec.clone(), metadata);
+        assert_eq!(coordinator.write(0).await.replicas, expected);
+        coordinator.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invalid_schedule_is_named() {
     let coordinator = TestCoordinator::start().await;
     for (name, zone, min, expected) in [
