@@ -5,6 +5,10 @@ BED_SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 BED_ROOT=${NEAP_BED_DIR:-/tmp/neap-bed}
 BED_CACHE=${NEAP_CACHE:-$HOME/.cache/neap}/bed
 
+# The latest version that conda-forge has.
+DEFAULT_KUBERNETES=1.34.3
+KUBERNETES=${NEAP_KUBERNETES:-$DEFAULT_KUBERNETES}
+
 # All beds use the same addresses, because each bed has its own network namespaces.
 CONTROL_IP=10.250.0.1
 POD_NET=10.244.0.0/16
@@ -20,6 +24,12 @@ die() {
   exit 1
 }
 
+# check_kubernetes ORIGIN: fails unless KUBERNETES, which this option or variable has set, is valid.
+check_kubernetes() {
+  [[ $KUBERNETES =~ ^(newest|1\.[3-9][0-9](\.[0-9]+)?)$ ]] ||
+    die "$1 is '$KUBERNETES'; allowed are 'newest' and conda-forge's versions from 1.30 on, such as $DEFAULT_KUBERNETES"
+}
+
 # Prints the time since boot in milliseconds, for deadlines and durations.
 now_ms() {
   local up
@@ -29,23 +39,24 @@ now_ms() {
 
 # wait_for SECONDS WHAT COMMAND...: repeats COMMAND until it succeeds. Fails with a message about WHAT after SECONDS.
 wait_for() {
-  local deadline=$(($(now_ms) + $1 * 1000)) what=$2
+  local deadline=$(($(now_ms) + $1 * 1000)) what=$2 attempts=0
   shift 2
   until "$@" >/dev/null 2>&1; do
     if (($(now_ms) > deadline)); then
       say "timed out waiting for $what"
       return 1
     fi
-    sleep 0.05
+    # Frequent attempts take the processor from what is awaited.
+    if ((++attempts < 5)); then sleep 0.05; else sleep 0.3; fi
   done
 }
 
 # Prints the hash of all files that determine the content of the cache.
 cache_key() {
-  (cd "$BED_SOURCE" && cat build pause.c controlplane/go.mod controlplane/go.sum controlplane/*.go bedtool/*.go bedtool/go.mod) |
+  (cd "$BED_SOURCE" && echo "$DEFAULT_KUBERNETES" && cat build pause.c controlplane/go.mod controlplane/go.sum controlplane/*.go bedtool/*.go bedtool/go.mod) |
     sha256sum | cut -c1-12
 }
-bed_bin() { echo "$BED_CACHE/$(cache_key)/bin"; }
+bed_bin() { echo "$BED_CACHE/$(cache_key)-$KUBERNETES/bin"; }
 
 # use_bed NAME: sets BED_NAME, and BED to the bed's folder.
 use_bed() {

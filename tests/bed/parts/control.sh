@@ -119,7 +119,7 @@ nftables: {minSyncPeriod: 100ms}
 oomScoreAdj: 0
 YAML
   # In 1.30, nftables is behind a feature gate.
-  [[ ${kubernetes:-} != 1.30* ]] || echo 'featureGates: {NFTablesProxyMode: true}' >>"$BED/$cell.proxy.yaml"
+  ! is_before 1.31 || echo 'featureGates: {NFTablesProxyMode: true}' >>"$BED/$cell.proxy.yaml"
   start_service "$cell" kube-proxy "$BED_BIN/kube-proxy" --config "$BED/$cell.proxy.yaml"
 }
 

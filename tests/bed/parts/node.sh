@@ -1,9 +1,37 @@
 # Functions that start the daemons of a real node, containerd and the kubelet. Sourced after cells.sh.
 # shellcheck shell=bash
 
-start_containerd() {
+# containerd_1_config NODE: prints the configuration for Debian's containerd.
+containerd_1_config() {
+  cat <<TOML
+version = 2
+root = "/var/lib/containerd"
+state = "/run/containerd"
+[grpc]
+  address = "/run/containerd/containerd.sock"
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = "localhost/pause:1"
+  restrict_oom_score_adj = true
+  max_container_log_line_size = 262144
+  # The defaults of containerd 2.
+  enable_unprivileged_ports = true
+  enable_unprivileged_icmp = true
+[plugins."io.containerd.grpc.v1.cri".cni]
+  bin_dir = "/usr/lib/cni"
+  conf_dir = "$BED/$1/cni"
+[plugins."io.containerd.grpc.v1.cri".containerd]
+  snapshotter = "overlayfs"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+  runtime_type = "io.containerd.runc.v2"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
+  SystemdCgroup = false
+TOML
+}
+
+# containerd_2_config NODE: the same for the containerd that is built with the newest Kubernetes.
+containerd_2_config() {
   local node=$1
-  cat >"$BED/$node/containerd.toml" <<TOML
+  cat <<TOML
 version = 3
 root = "/var/lib/containerd"
 state = "/run/containerd"
@@ -24,6 +52,12 @@ state = "/run/containerd"
 [plugins."io.containerd.cri.v1.runtime".containerd.runtimes.runc.options]
   SystemdCgroup = false
 TOML
+}
+
+start_containerd() {
+  local node=$1 config=containerd_1_config
+  [[ $KUBERNETES != newest ]] || config=containerd_2_config
+  "$config" "$node" >"$BED/$node/containerd.toml"
   start_service "$node" containerd env "PATH=$BED_BIN:/usr/sbin:/usr/bin:/sbin:/bin" "SSL_CERT_FILE=$BED/certs/ca.crt" \
     "$BED_BIN/containerd" -c "$BED/$node/containerd.toml"
 }
@@ -74,6 +108,10 @@ kubeAPIBurst: 400
 makeIPTablesUtilChains: false
 crashLoopBackOff: {maxContainerRestartPeriod: 1s}
 YAML
+  # Before 1.32, the kubelet ignores crashLoopBackOff.
+  if ! is_before 1.32 && is_before 1.35; then
+    echo 'featureGates: {KubeletCrashLoopBackOffMax: true}' >>"$BED/$node/kubelet.yaml"
+  fi
   start_service "$node" kubelet env "PATH=$BED_BIN:/usr/sbin:/usr/bin:/sbin:/bin" "$BED_BIN/kubelet" \
     --config "$BED/$node/kubelet.yaml" --kubeconfig "$BED/certs/$node.kubeconfig" \
     --hostname-override "$node" --node-ip "$(node_ip "$index")"
