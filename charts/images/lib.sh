@@ -1,10 +1,12 @@
 # Functions that the scripts of a release share. To be sourced.
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034  # the scripts that source this file use the variables
 
-# shellcheck disable=SC2034  # used by the scripts that source this file
 checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # Not /etc/ssl/certs, which also has the private authorities of the machine that builds.
 MOZILLA_AUTHORITIES=/usr/share/ca-certificates/mozilla
+LIBRARY_FOLDER=/usr/lib
+# Exit code of charts/images/start.
+NO_EMULATOR=3
 
 say() { printf 'release: %s\n' "$*" >&2; }
 die() {
@@ -12,6 +14,13 @@ die() {
   shift
   (($# == 0)) || printf '  %s\n' "$@" >&2
   exit 1
+}
+
+workspace_version() { sed -n 's/^version = "\(.*\)"$/\1/p' "$checkout/Cargo.toml"; }
+
+# An unpacked archive has no commit, even if it lies inside another repository.
+checkout_commit() {
+  [[ -e $checkout/.git ]] && git -C "$checkout" describe --always --abbrev=8 --dirty --exclude='*' 2>/dev/null || echo unknown
 }
 
 # cpu_of ARCHITECTURE: prints the name that compilers have for it.
@@ -29,6 +38,9 @@ tool_prefix() {
   cpu=$(cpu_of "$1") || return
   [[ $cpu == "$(uname -m)" ]] || echo "$cpu-linux-gnu-"
 }
+
+# loader_of BINARY ARCHITECTURE: prints the path of its dynamic loader.
+loader_of() { LC_ALL=C "$(tool_prefix "$2")readelf" --program-headers "$1" | sed -n 's/.*interpreter: \(.*\)\]/\1/p'; }
 
 # copy_program BINARY ARCHITECTURE DESTINATION: leaves out debug information. Symbols stay, for backtraces and profiles.
 copy_program() {

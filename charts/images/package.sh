@@ -3,6 +3,8 @@
 
 # Equal files give equal archives, and so equal digests: pods restart only if their program has changed.
 reproducible_tar() { tar --create --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --format=gnu "$@"; }
+# The tests package large debug programs, and name a faster program with gzip's options.
+compress() { "${NEAP_GZIP:-gzip}" --no-name --stdout; }
 
 # crane edits images only in a registry, so one runs on loopback until the script ends. Sets $staging to its address.
 # Every user of this machine can write to it, so images are read from it only by digest.
@@ -24,12 +26,11 @@ start_staging_registry() {
 # package_image PROGRAM ARCHITECTURE: puts the image into the staging registry, and into an archive for local clusters.
 package_image() {
   local program=$1 architecture=$2 label=org.opencontainers.image
-  local files=$work/contents/$program-$architecture
-  "$checkout/charts/images/files" "${binaries[$architecture]}/$program" "$architecture" "$files"
-  reproducible_tar --file "$work/layer.tar" --directory "$files" .
-  run crane append --oci-empty-base --new_layer "$work/layer.tar" --new_tag "$staging/$program"
+  # crane would compress a plain archive twice: for its digest, and to upload it.
+  reproducible_tar --directory "$work/contents/$program-$architecture" . | compress >"$work/layer.tar.gz"
+  run crane append --oci-empty-base --new_layer "$work/layer.tar.gz" --new_tag "$staging/$program"
   run crane mutate "$(pushed)" --tag "$staging/$program" --set-platform "linux/$architecture" --entrypoint /program \
-    --user 65532:65532 --label "$label.title=$program,$label.version=$version,$label.licenses=Apache-2.0"
+    --user 65532:65532 --label "$label.title=$program,$label.version=$version,$label.revision=$commit,$label.licenses=Apache-2.0"
   manifests+=("$(pushed)")
   run crane mutate "${manifests[-1]}" --tag "localhost/$program:$version" --output "$(image_archive "$program" "$architecture")"
 }
@@ -49,10 +50,12 @@ package_images() {
 package_command() {
   local name=neap-$version-linux-$1
   mkdir "$work/$name"
-  copy_program "${binaries[$1]}/neap" "$1" "$work/$name/neap"
+  mv "$work/contents/neap-$1/program" "$work/$name/neap"
+  # The libraries were only needed to start it, and do not belong into the SBOM.
+  rm -r "$work/contents/neap-$1"
   ln -s neap "$work/$name/kubectl-neap"
   install -m 0644 "$checkout/LICENSE" "$checkout/README.md" "$work/$name/"
-  reproducible_tar --directory "$work" "$name" | gzip --no-name >"$out/$name.tar.gz"
+  reproducible_tar --directory "$work" "$name" | compress >"$out/$name.tar.gz"
 }
 
 # The chart's defaults name the place of the images. In a registry they are pinned by digest, so that a new build of the same
@@ -64,6 +67,7 @@ package_chart() {
   for program in "${IMAGES[@]}"; do
     [[ -z $registry ]] || sed -i "/^    repository: $program\$/,/digest:/ s|digest:.*|digest: ${digests[$program]}|" "$values"
   done
+  printf 'annotations:\n  org.opencontainers.image.revision: "%s"\n' "$commit" >>"$work/neap/Chart.yaml"
   run helm package "$work/neap" --version "$version" --app-version "$version" --destination "$out"
   [[ -n $place ]] || return 0
   rendered=$(helm template neap "$out/neap-$version.tgz" --kube-version 1.30.0 --set interceptor.enabled=true)
@@ -84,6 +88,7 @@ package_sbom() {
     "$work/crates" RS= "$checkout/Cargo.lock" >"$work/contents/Cargo.lock"
   install -D /etc/os-release "$work/contents/etc/os-release"
   run env SYFT_CHECK_FOR_APP_UPDATE=false syft scan "dir:$work/contents" --source-name neap --source-version "$version" \
+    --exclude './*/program' \
     --override-default-catalogers dpkg-db-cataloger,rust-cargo-lock-cataloger --output "spdx-json=$out/neap-$version.spdx.json"
 }
 

@@ -20,7 +20,8 @@ check_key() {
 
 refused() {
   die "${registry%%/*} did not accept $1; its answer is above" \
-    "Log in with 'crane auth login ${registry%%/*}'. Some registries also need the repository ${1#*/} to be created first." \
+    "To log in: crane auth login ${registry%%/*} --username USER --password-stdin <FILE-WITH-PASSWORD" \
+    "Some registries also need the repository ${1#*/} to be created first." \
     "Then run this command again: it builds nothing twice."
 }
 
