@@ -40,6 +40,7 @@ follows_queue() {
 check_upgrade_and_rollback() {
   check "helm upgrades to $next" upgrade --version "$next" || return
   check "all pods have its images" soon runs_version "$next"
+  check_versions "$next" next
   check "the first workload follows its queue" follows_queue 2
   check "helm rolls back" as_user 'helm rollback neap --namespace neap --wait' || return
   check "all pods have the former images" soon runs_version "$version"

@@ -4,7 +4,7 @@
 OLDEST_KUBERNETES=1.30.3
 
 # doctor_fails PATTERN: succeeds if neap doctor fails, and its output matches as one line.
-doctor_fails() { fails_with "$1" 'target/dist/neap doctor'; }
+doctor_fails() { script_fails_with "$1" 'target/dist/neap doctor'; }
 
 check_doctor_beforehand() {
   case $1 in

@@ -1,8 +1,8 @@
 # Checks of charts/release: its files, its signatures and its errors. Sourced after readme.sh.
 # shellcheck shell=bash disable=SC2016,SC2154  # as_user expands the variables, and the suite sets them
 
-# fails_with PATTERN SCRIPT: succeeds if the script fails, and its output matches as one line.
-fails_with() {
+# script_fails_with PATTERN SCRIPT: succeeds if the script fails, and its output matches as one line.
+script_fails_with() {
   local out
   out=$(as_user "$2" 2>&1) && { echo "it succeeded: $out"; return 1; }
   prints "$1" echo "${out//$'\n'/ }"
@@ -33,44 +33,92 @@ check_files() {
   check "the archive's neap runs" prints "^neap $version" as_user 'tar -xzf target/dist/neap-*.tar.gz && neap-*/neap --version'
 }
 
+# release_next [OPTION]...: pushes the next version.
+release_next() {
+  local -x "NEAP_PROGRAMS_${architecture^^}=${NEAP_NEXT_PROGRAMS:-}"
+  as_user "charts/release --registry \$REGISTRY --version $next --out next $*"
+}
+
 # Builds the next version, signed, for the upgrade.
 check_signatures() {
   local name
   export COSIGN_PASSWORD=test
-  check "a signed release $next is pushed" as_user \
-    "cosign generate-key-pair && charts/release --registry \$REGISTRY --version $next --key cosign.key --out next" || return
+  check "cosign creates a key" as_user 'cosign generate-key-pair' || return
+  check "a signed release $next is pushed" release_next --key cosign.key || return
   for name in neap-agent neap-coordinator neap-interceptor charts/neap; do
     check "the signature of $name is valid" as_user "cosign verify --key cosign.pub --insecure-ignore-tlog \$REGISTRY/$name:$next"
   done
   check "so is that of the checksums" as_user \
     'cosign verify-blob --key cosign.pub --insecure-ignore-tlog --bundle next/SHA256SUMS.sigstore.json next/SHA256SUMS'
-  check "the first release has none" fails_with 'no signatures' "cosign verify --key cosign.pub --insecure-ignore-tlog \$REGISTRY/neap-agent:$version"
+  check "the first release has none" script_fails_with 'no signatures' "cosign verify --key cosign.pub --insecure-ignore-tlog \$REGISTRY/neap-agent:$version"
+}
+
+# small_program NAME [COMMIT [FILE]]: compiles a program that prints its version. It fails if the file does not exist.
+small_program() {
+  gcc -x c -o "$BED/small/$1" - <<C
+#include <stdio.h>
+int main(void) { puts("$1 $version (${2:-0a1b2c3d})"); return !fopen("${3:-/}", "r"); }
+C
 }
 
 # These do not depend on the content of the programs, and are quick with small ones.
 with_small_programs() {
   local program
   mkdir -p "$BED/small"
-  for program in neap neap-agent neap-coordinator neap-interceptor; do cp /bin/true "$BED/small/$program"; done
+  for program in neap neap-agent neap-coordinator neap-interceptor; do small_program $program; done
   local -x "NEAP_PROGRAMS_${architecture^^}=$BED/small"
   "$@"
 }
 
 check_errors() {
   local locked=${REGISTRY%:*}:5001
-  check "the chart of the checkout says how to get images" fails_with 'charts/release --registry' 'helm install neap charts/neap'
-  check "a missing tool is named, with the way to install it" fails_with 'tools are missing.*syft: micromamba create' \
+  check "the chart of the checkout says how to get images" script_fails_with 'charts/release --registry' 'helm install neap charts/neap'
+  check "a missing tool is named, with the way to install it" script_fails_with 'tools are missing.*syft: micromamba create' \
     "PATH=\${PATH/:${release_tools//\//\\/}\\/env\\/bin/} charts/release --out other"
-  check "an invalid registry is refused" fails_with "--registry is 'oci://x'; it must be a host" 'charts/release --registry oci://x'
-  check "an unusable key is refused" fails_with "cannot use the key 'none'.*generate-key-pair" 'charts/release --key none --out other'
-  check "a registry that does not answer is named" fails_with "no registry answers at $locked.*refused.*Check its name and port" \
+  check "an invalid registry is refused" script_fails_with "--registry is 'oci://x'; it must be a host" 'charts/release --registry oci://x'
+  check "an unusable key is refused" script_fails_with "cannot use the key 'none'.*generate-key-pair" 'charts/release --key none --out other'
+  check "a registry that does not answer is named" script_fails_with "no registry answers at $locked.*refused.*Check its name and port" \
     "charts/release --registry $locked --out other"
-  # The registry creates the file with one random password.
+  perl -e 'print "ann:", crypt("secret", q($2a$04$) . "." x 22), "\n"' >"$BED/htpasswd"
   sed "s/:5000/:5001/; \$a auth: {htpasswd: {realm: test, path: $BED/htpasswd}}" "$BED/registry.yaml" >"$BED/locked.yaml"
   in_background nsenter --net="$NETNS" docker-registry serve "$BED/locked.yaml" 2>/dev/null >&2
   soon prints UNAUTHORIZED as_user "curl -s --cacert \$SSL_CERT_FILE https://$locked/v2/" >/dev/null
-  check "a registry that refuses is named, with the way to log in" fails_with "401 Unauthorized.*did not accept.*crane auth login $locked" \
+  check "a registry that refuses is named, with the way to log in" script_fails_with "401 Unauthorized.*did not accept.*crane auth login $locked" \
     "charts/release --registry $locked/locked --out other"
+  check "after that login, it accepts the release" as_user "echo secret >FILE-WITH-PASSWORD
+    { charts/release --registry $locked/locked --out other 2>&1 || true; } | sed -n 's/ USER / ann /; s/^ *To log in: //p' | sh
+    charts/release --registry $locked/locked --out other"
+}
+
+check_programs() {
+  local release='charts/release --registry $REGISTRY/refused --out other'
+  check "programs of another version are refused" \
+    script_fails_with "reports 'neap-agent $version .*the release is $next" "$release --version $next"
+  small_program neap ffffffff
+  check "a program of another commit is refused" script_fails_with "reports 'neap $version .ffffffff.*the release is .*0a1b2c3d" "$release"
+  small_program neap-interceptor 0a1b2c3d /bin/sh
+  check "a program that runs here, but not in its image, is refused" script_fails_with "neap-interceptor-$architecture does not start" "$release"
+  rm "$BED/small/neap"
+  check "a missing program is named" script_fails_with 'which lacks neap;' "$release"
+  check "nothing of these releases was pushed" script_fails_with NAME_UNKNOWN 'crane ls $REGISTRY/refused/neap-agent'
+}
+
+# jobs_with CGROUP FILE LIMIT: prints the jobs of a build on a fake machine with 16 cores and 12 GiB.
+jobs_with() {
+  local root
+  root=$(mktemp -d "$BED/machine.XXXXXX")
+  echo "$1" | install -D /dev/stdin "$root/proc/self/cgroup"
+  echo "$3" | install -D /dev/stdin "$root/sys/fs/cgroup/$2"
+  echo "MemAvailable: $((12 << 20)) kB" >"$root/proc/meminfo"
+  CARGO_BUILD_JOBS='' as_user ". charts/images/lib.sh; . charts/images/memory.sh
+    nproc() { echo 16; }; limit_jobs $root; printenv CARGO_BUILD_JOBS"
+}
+
+check_memory() {
+  check "the machine's memory limits the jobs" reports 8 jobs_with 0::/ memory.max max
+  check "so does the limit of a parent cgroup" reports 2 jobs_with 0::/user/shell user/memory.max $((3 << 30))
+  check "so does that of a container with cgroup v1" reports 4 jobs_with 4:memory:/docker/1 memory/memory.limit_in_bytes $((6 << 30))
+  check "too little memory is refused" fails_with '2048 MiB of memory are available; the build needs' jobs_with 0::/ memory.max $((2 << 30))
 }
 
 # The tools need a container engine, so fakes record their arguments.
