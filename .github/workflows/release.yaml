@@ -1,12 +1,45 @@
-# Builds a release for each tag like v1.2.3, and attaches its files to the tag. docs/release.md lists the settings.
+# Tests each tag like v1.2.3. If all passes, it publishes a release. docs/release.md lists the settings.
 name: release
 on:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
 permissions:
-  contents: write
+  contents: read
 jobs:
+  version:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Compare the tag with Cargo.toml
+        run: |
+          source charts/images/lib.sh
+          expected=v$(workspace_version)
+          [[ $GITHUB_REF_NAME == "$expected" || $GITHUB_REF_NAME == "$expected"-* ]] ||
+            die "the tag is $GITHUB_REF_NAME; Cargo.toml allows $expected, or a candidate such as $expected-rc.1"
+
+  ci:
+    needs: version
+    uses: ./.github/workflows/test.yaml
+    with:
+      command: .ci/run
+
+  newest-kubernetes:
+    needs: version
+    uses: ./.github/workflows/test.yaml
+    with:
+      command: .ci/run
+      kubernetes: newest
+
+  nightly:
+    needs: version
+    uses: ./.github/workflows/nightly.yaml
+
   release:
+    needs: [ci, newest-kubernetes, nightly]
+    permissions:
+      contents: write
     # The archive of neap needs the glibc of this system or a later one.
     runs-on: ubuntu-24.04
     defaults:
@@ -15,22 +48,13 @@ jobs:
     env:
       REGISTRY: ${{ vars.REGISTRY }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          environment-file: charts/images/tools.yaml
-      - uses: azure/setup-helm@v4
-      - name: Install the compilers
-        run: |
-          rustup toolchain install 1.95.0 --profile minimal --target aarch64-unknown-linux-gnu
-          rustup default 1.95.0
-          sudo apt-get update
-          sudo apt-get install --yes gcc-aarch64-linux-gnu libc6-dev-arm64-cross
       # Build scripts of dependencies run here, before any credential is there.
-      - name: Build
-        run: charts/release --version "$GITHUB_REF_NAME"
+      - uses: ./.github/actions/build-release
+        with:
+          version: ${{ github.ref_name }}
       - name: Log in to the registry
         if: vars.REGISTRY
         env:
@@ -45,4 +69,4 @@ jobs:
       - name: Attach the files
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes target/dist/neap-* target/dist/SHA256SUMS*
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease=${{ contains(github.ref_name, '-') }} --generate-notes target/dist/neap-* target/dist/SHA256SUMS*

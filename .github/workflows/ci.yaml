@@ -1,0 +1,17 @@
+name: ci
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: ci-${{ github.event.pull_request.number || github.sha }}
+  cancel-in-progress: true
+jobs:
+  ci:
+    uses: ./.github/workflows/test.yaml
+    with:
+      command: .ci/run
+      base: ${{ github.event.pull_request.base.sha || github.event.before }}
+      minutes: 90

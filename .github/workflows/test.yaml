@@ -1,0 +1,44 @@
+# Runs one test command on Debian, for the other workflows.
+name: test
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+      base:
+        description: The commit with which .ci/run compares the changed paths
+        type: string
+      kubernetes:
+        description: The test bed's version of Kubernetes
+        type: string
+      minutes:
+        type: number
+        default: 360
+permissions:
+  contents: read
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.minutes }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          # The tests compare with earlier commits, and build the releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Make room for the builds
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
+      # The tests install Debian's packages. Test beds need namespaces, cgroups, and a /tmp that is no overlay.
+      - name: ${{ inputs.command }}
+        env:
+          COMMAND: ${{ inputs.command }}
+          NEAP_BASE: ${{ inputs.base }}
+          NEAP_KUBERNETES: ${{ inputs.kubernetes }}
+        run: |
+          # The commit before a first or forced push is not in the history.
+          git cat-file -e "$NEAP_BASE^{commit}" 2>/dev/null || unset NEAP_BASE
+          sudo modprobe --all br_netfilter overlay
+          docker run --rm --init --privileged --cgroupns host --volume /tmp --volume /dev:/dev --volume /lib/modules:/lib/modules:ro \
+            --volume "$PWD:/neap" --workdir /neap --env NEAP_BASE --env NEAP_KUBERNETES --env CARGO_INCREMENTAL=0 \
+            rust:1.95-bookworm bash -c "git config --system safe.directory /neap && $COMMAND"
