@@ -31,11 +31,11 @@ jobs_through_faults() {
   check "a ScaledJob becomes ready" gets_condition "$SCALED_JOBS/many" Ready ScaledJobReady
   leader=$(pid_of_leader neap-system) server=$("$bed_tools/service" "$bed_name" pid control kube-apiserver)
   redis rpush many {1..1000} >/dev/null
-  await_jobs many 100
+  check "the leader begins to create Jobs" await_jobs many 100
   check "the leader is killed while it creates Jobs" kill -KILL "$leader"
-  await_jobs many 400
+  check "the next leader goes on" await_jobs many 400
   # Longer than a request may take, so that it is applied after its client has given up.
-  kill -STOP "$server" && sleep 12
+  check "the API server is stopped" kill -STOP "$server" && sleep 12
   # Its parent, nsenter, has stopped with it.
   kill -CONT "$server" "$(awk '/^PPid/ { print $2 }' "/proc/$server/status")"
   check "the API server stalled before all Jobs existed" holds "$(jobs_of many)" '.items | length < 1000'

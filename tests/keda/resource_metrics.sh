@@ -3,14 +3,15 @@
 
 RESOURCE_METRICS=/apis/metrics.k8s.io/v1beta1
 
-# ask_replica ORDINAL [CERTIFICATE]: lists nodes at one coordinator, with a client certificate of the bed.
+# ask_replica ORDINAL [CERTIFICATE [CURL ARGUMENT]]: lists nodes at one coordinator, with a client certificate of the bed.
 ask_replica() {
   local address
   address=$(api "/api/v1/namespaces/neap-system/pods/neap-coordinator-$1" | jq -r .status.podIP)
-  nsenter --net="$NETNS" curl -fsSk --retry 10 ${2:+--cert "$BED/certs/$2.crt" --key "$BED/certs/$2.key"} \
+  nsenter --net="$NETNS" curl -fsSk --retry 10 ${2:+--cert "$BED/certs/$2.crt" --key "$BED/certs/$2.key"} "${@:3}" \
     -H 'X-Remote-User: admin' -H 'X-Remote-Group: system:masters' "https://$address:9444$RESOURCE_METRICS/nodes"
 }
-is_refused() { ! "$@"; }
+# is_refused CERTIFICATE ALERT: with HTTP/2, curl could fail on a write before it has read the TLS alert.
+is_refused() { fails_with "alert $2" ask_replica 0 "$1" --http1.1; }
 
 part_resource_metrics() {
   local ordinal usage='[0-9]+m +[1-9][0-9]*Mi'
@@ -22,12 +23,12 @@ part_resource_metrics() {
   for ordinal in 0 1 2; do
     check "replica $ordinal answers an API server" prints '"usage"' ask_replica $ordinal front-proxy-client
   done
-  check "a client without a certificate is refused" is_refused ask_replica 0
-  check "the certificate of a user is refused" is_refused ask_replica 0 admin
+  check "a client without a certificate is refused" is_refused '' 'certificate required'
+  check "the certificate of a user is refused" is_refused admin 'access denied'
   k -n neap-system create rolebinding ann --clusterrole view --user ann >/dev/null
   check "the role view reads its namespace" prints "$usage" k --as ann -n neap-system top pods
   check "it reads no other" prints Forbidden k --as ann top pods -A
-  k -n neap-system delete pod -l neap.dev/role=leader >/dev/null
+  check "the leader's pod is deleted" soon succeeds_with deleted k -n neap-system delete pod -l neap.dev/role=leader
   check "the next leader has the values" prints "neap-agent.* $usage" k -n neap-system top pods
   k -n neap-system rollout status statefulset/neap-coordinator >/dev/null
 }

@@ -26,6 +26,7 @@ part_drain() {
     least=$(least_ready <"$BED/$scenario.pods")
     cat "$BED/$scenario.figures"
     echo "figure ${name}_least_ready $least pods"
+    check "$scenario: kubectl tries to evict pods" succeeds_with "evicting pod $scenario/" cat "$BED/logs/$scenario.log"
     check "$scenario: ready replicas never fall below the budget" test "$least" -ge "$budget"
   done
   for scenario in drain-{9,10}-with; do
@@ -34,6 +35,7 @@ part_drain() {
     check "$scenario: the replicas fall again" eventually "$(deployment "$scenario")" '.spec.replicas <= 11'
   done
   check "without a policy, the strict budget blocks the drain" pods_left drain-10-without 3
+  check "kubectl names the budget as the cause" succeeds_with "violate the pod's disruption budget" cat "$BED/logs/drain-10-without.log"
   check "the replacements got no buffer in addition" holds "$PLACEHOLDERS" '.items == []'
 }
 

@@ -56,9 +56,9 @@ grow() {
   print_figures ramp "" "$full"
   print_figures jump jump_ "$full"
 
-  check "the pods of the jump needed no new node" holds "$(pods jump-with)" "[.items[].spec.nodeName] - $before == []"
+  check "the pods of the jump needed no new node" holds "$(pods jump-with)" ".items != [] and [.items[].spec.nodeName] - $before == []"
   check "no node is ordered twice for the jump" test "$("${@:2}" | grep -cx jump-with)" -eq 5
-  check "the ramp gets no nodes beyond its replicas and maxBuffer" test "$("${@:2}" | grep -cx ramp-with)" -le 8
+  check "the ramp gets no nodes beyond its replicas and maxBuffer" prints '^[1-8]$' echo "$("${@:2}" | grep -cx ramp-with)"
   check "the buffer of the jump shrinks before replicas are added" caps_hold jump-with 16 20
   check "the caps of the ramp hold after each write" caps_hold ramp-with 12 40
   local rate

@@ -91,7 +91,7 @@ replace_leader() {
   local leader='/api/v1/namespaces/neap-system/pods?labelSelector=neap.dev/role=leader'
   eventually /apis/apps/v1/namespaces/neap-system/statefulsets/neap-coordinator '.status.readyReplicas == 3' &&
     eventually "$leader" '.items | length == 1' &&
-    k -n neap-system delete pods -l neap.dev/role=leader
+    succeeds_with deleted k -n neap-system delete pods -l neap.dev/role=leader
 }
 
 add_definitions() {

@@ -31,8 +31,8 @@ part_scale_in() {
   for patch in 'spec: {unschedulable: true}' 'metadata: {labels: {pool: null}}' 'metadata: {annotations: {a: b}}'; do
     check "Neap cannot patch a node with $patch" is_denied node/shrink-1 "$patch"
   done
-  check "it can set the cost of a pod without annotations" k -n shrink --as "$COORDINATOR" annotate pods -l app=load \
-    controller.kubernetes.io/pod-deletion-cost=-1
+  check "it can set the cost of a pod without annotations" succeeds_with annotated \
+    k -n shrink --as "$COORDINATOR" annotate pods -l app=load controller.kubernetes.io/pod-deletion-cost=-1
 }
 
 # is_denied OBJECT PATCH

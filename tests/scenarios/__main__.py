@@ -31,6 +31,8 @@ def main():
     for name in set(sys.argv[1:]) - set(known):
         sys.exit(f"unknown source '{name}'; allowed are {' '.join(known)}")
     sources = [importlib.import_module(f"sources.{name}") for name in sys.argv[1:] or known]
+    for name in {source.__name__ for source in sources} - {steps.func.__module__ for steps in SCENARIOS.values()}:
+        sys.exit(f"{name} has no scenario")
     # Otherwise the servers would be left running.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     cluster.follow()

@@ -65,7 +65,7 @@ prints() {
 # pid_of_leader NAMESPACE: prints the process whose cgroup is that of the leader's container.
 pid_of_leader() {
   local container
-  container=$(api "/api/v1/namespaces/$1/pods?labelSelector=neap.dev/role=leader" | jq -er '.items[0].status.containerStatuses[0].containerID') &&
+  container=$(api "/api/v1/namespaces/$1/pods?labelSelector=neap.dev/role=leader" | jq -enr 'input.items[0].status.containerStatuses[0].containerID') &&
     grep -ls "${container#*//}" /proc/[0-9]*/cgroup | cut -d/ -f3
 }
 

@@ -1,4 +1,4 @@
-# Checks for a refusal or an absence. "! COMMAND" and "! COMMAND | grep" would also pass if the command were broken.
+# Checks of both the status and the output of a command. "! COMMAND" and "! COMMAND | grep" also pass if it is broken.
 # shellcheck shell=bash
 
 # fails_with PATTERN COMMAND...: succeeds if the command fails, and its output or errors match the extended pattern.
@@ -8,6 +8,13 @@ fails_with() {
     printf 'expected a failure of: %s\nfound: %s\n' "${*:2}" "$output"
     return 1
   fi
+  grep -qE -- "$1" <<<"$output" || { printf 'expected: %s\nfound: %s\n' "$1" "$output"; return 1; }
+}
+
+# succeeds_with PATTERN COMMAND...: succeeds if the command does, and its output matches the extended pattern.
+succeeds_with() {
+  local output
+  output=$("${@:2}") || { printf 'failed: %s\n%s\n' "${*:2}" "$output"; return 1; }
   grep -qE -- "$1" <<<"$output" || { printf 'expected: %s\nfound: %s\n' "$1" "$output"; return 1; }
 }
 

@@ -34,7 +34,7 @@ spec:
 YAML
   check "the API server has the length of the list" \
     eventually "$metric?labelSelector=scaledobject.keda.sh/name=list" '.items[0].value == "4"' || return
-  check "neap explain shows the HPA's metric" soon prints "s0-redis-$ns" run_neap explain hpa/worker -n "$ns"
+  check "neap explain shows the HPA's metric" soon succeeds_with "s0-redis-$ns" run_neap explain hpa/worker -n "$ns"
   check "neap adopt edits the HPA" soon run_neap adopt hpa/worker -n "$ns" || return
   redis rpush "$ns" {5..8} >/dev/null
   check "Neap scales it up" soon scaled_by neap/ 2

@@ -64,7 +64,7 @@ scale_llm() {
   check "20 requests in the queue of one pod start two more" reaches llm '.spec.replicas == 3 and .status.readyReplicas == 3'
   check "neap metrics lists the metrics of the pod" prints vllm:num_requests_waiting run_neap metrics "$first" -n "$ns" --port 8000
   check "with a query, it shows the 16 that wait" \
-    prints '\b16\b' run_neap metrics "$first" -n "$ns" --port 8000 --query 'sum(vllm:num_requests_waiting)'
+    succeeds_with '\b16\b' run_neap metrics "$first" -n "$ns" --port 8000 --query 'sum(vllm:num_requests_waiting)'
   # Kubernetes would remove the newest pods first.
   read -r busy address < <(newest_pod llm)
   start_requests "$address" 3
@@ -74,7 +74,7 @@ scale_llm() {
   kill "$queue"
   check "when those have left, one pod remains" eventually "/api/v1/namespaces/$ns/pods?labelSelector=app=llm" \
     '[.items[].metadata | select(.deletionTimestamp | not)] | length == 1' &&
-    check "it is the busy one, whose requests still run" prints '\b3\b' run_neap metrics "$busy" -n "$ns" --port 8000 --query 'sum(vllm:num_requests_running)'
+    check "it is the busy one, whose requests still run" succeeds_with '\b3\b' run_neap metrics "$busy" -n "$ns" --port 8000 --query 'sum(vllm:num_requests_running)'
   kill "$request"
 }
 
