@@ -43,6 +43,7 @@ impl Reading {
             return None;
         }
         let (before, after) = (earlier.stat, self.stat);
+        // Cache that has gone since may still have been there at the record.
         let cache = before.inactive_file.max(after.inactive_file);
         // Neither reading shows the cache of a file that was written and deleted in between. But
         // processes get their own memory by page faults, and writing a file causes none. This is only
@@ -144,6 +145,7 @@ mod tests {
             ("a short allocation", [150, 50, 550, 900], 500),
             ("a file was read", [550, 450, 550, 900], 100),
             ("both", [250, 150, 550, 900], 400),
+            ("cache was reclaimed meanwhile", [100, 0, 550, 900], 500),
             ("a temporary file", [150, 50, 550, 1], 101),
             ("a lower limit dropped the cache", [100, 0, 300, 900], 100),
         ] {
