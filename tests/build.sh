@@ -3,27 +3,31 @@
 # A newcomer's tests reuse what "cargo run" has built in the checkout. CI checks the project out anew each time and keeps
 # its builds in the cache.
 neap_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+. "$neap_root/tests/tools.sh"
 if [ -n "${NEAP_CI:-}" ]; then
   export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${NEAP_CACHE:-$HOME/.cache/neap}/target}
   # Clippy compiles Neap's crates, and warnings are errors. "cargo clippy" would check all dependencies first, and they
   # would then be built again for the tests.
   export RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
-  # Line tables cost time and disk space, and a panic names its line without them.
-  export CARGO_PROFILE_DEV_DEBUG=0
 else
   export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$neap_root/target}
 fi
+export NEAP_COMMIT=${NEAP_COMMIT:-$(git -C "$neap_root" rev-parse --short=8 HEAD 2>/dev/null || echo unknown)}
 
 # How programs are built: all packages together, because another selection means other features of the dependencies, and
-# builds them again. The scripts in tests/load set NEAP_OPTIMISED, so that their figures are honest.
-build_options=(--locked --workspace)
+# builds them again. The scripts in tests/load set NEAP_OPTIMISED, so that their figures are those of a release.
 if [ -n "${NEAP_OPTIMISED:-}" ]; then
-  build_options+=(--config "$neap_root/tests/optimised.toml")
+  build_options=(--locked --workspace --profile release)
+  neap_bin=$CARGO_TARGET_DIR/release
   shared_features=()
 else
+  build_options=(--locked --workspace --profile test)
+  neap_bin=$CARGO_TARGET_DIR/debug
   # Dependencies have more features if a test is among the targets. With this small one, they are those of "cargo test".
-  shared_features=(--test published_crds)
+  shared_features=(--test generated)
 fi
+# Not --all-targets, which also builds a test program for each target that has no tests.
+all_targets=(--bins --tests --examples --bench '*')
 
 # build_for_beds [TARGET OPTION]...: builds these targets, such as --bin neap-agent. Without an option: all programs, and
 # the tests that run on beds.

@@ -2,6 +2,9 @@
 //!
 //! This crate contains no logic. Each crate converts the messages that it uses. The `.proto` files document the
 //! meaning, unit and rules of each field, and the generated types repeat that text.
+//!
+//! The generated code is committed, so that a build needs no generator. After changing a `.proto` file, run
+//! `NEAP_UPDATE_GOLDEN=1 cargo test -p neap-proto`.
 
 pub mod codec;
 
@@ -35,21 +38,21 @@ pub mod external_scaler {
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 mod generated {
     pub mod externalscaler {
-        tonic::include_proto!("externalscaler");
+        include!("generated/externalscaler.rs");
     }
     pub mod http {
         pub mod v1 {
-            tonic::include_proto!("neap.http.v1");
+            include!("generated/neap.http.v1.rs");
         }
     }
     pub mod node {
         pub mod v1 {
-            tonic::include_proto!("neap.node.v1");
+            include!("generated/neap.node.v1.rs");
         }
     }
     pub mod peer {
         pub mod v1 {
-            tonic::include_proto!("neap.peer.v1");
+            include!("generated/neap.peer.v1.rs");
         }
     }
 }

@@ -89,7 +89,7 @@ gets_ready() {
 prepare_tour() {
   need_packages redis-server:redis-server
   build_programs --bin neap-workload
-  "$bed_tools/image" "$BED/tour.tar" "$TOUR_IMAGE" /neap-workload "$CARGO_TARGET_DIR/debug/neap-workload" "$(command -v redis-cli)"
+  "$bed_tools/image" "$BED/tour.tar" "$TOUR_IMAGE" /neap-workload "$neap_bin/neap-workload" "$(command -v redis-cli)"
   "$bed_tools/load" "$bed_name" "$BED/tour.tar" >/dev/null || give_up "the image of the workloads is loaded"
   add_namespace 'name: neap-capacity' >/dev/null || give_up "the namespace for placeholder pods is created"
   at_exit stop_background

@@ -1,4 +1,4 @@
-// Measures `neap ui` in a large cluster. Run by tests/load/ui, through tests/load/src/bin/coordinator/ui.rs.
+// Measures `neap ui` in a large cluster. Run by tests/load/ui, through tests/load/src/programs/coordinator/ui.rs.
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");

@@ -5,7 +5,9 @@
 
 mod answers;
 mod asking;
+mod chart;
 mod command;
 mod lint;
 mod metrics;
 mod proxy;
+mod quickstart;

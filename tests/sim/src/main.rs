@@ -1,6 +1,7 @@
 //! Simulates a cluster in virtual time: real coordinators (service, decider, watches, consensus, log and peer network)
 //! with fake agents, a fake API server and a fake event source, on a simulated network. A seed determines everything that
 //! happens.
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the seed
 
 mod agent;
 mod api;

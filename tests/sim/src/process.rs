@@ -16,7 +16,7 @@ use neap_service::{Ports, Service, ServiceConfig};
 use neap_signals::{SignalLimits, SignalStore};
 use neap_triggers::TriggerContext;
 use neap_units::clock::BootClock;
-use tokio::runtime::{Builder, RngSeed, Runtime};
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -164,15 +164,28 @@ fn config(host: Host) -> ServiceConfig {
     }
 }
 
+/// The seed determines which branch `select!` polls first.
+#[cfg(tokio_unstable)]
+fn seeded_runtime(seed: u64) -> Builder {
+    let mut builder = Builder::new_current_thread();
+    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+    builder
+}
+
+/// `RUSTFLAGS` replaces the flags of .cargo/config.toml. The workspace should compile even so.
+#[cfg(not(tokio_unstable))]
+fn seeded_runtime(_seed: u64) -> Builder {
+    panic!("the simulation cannot seed tokio: unset RUSTFLAGS, or add --cfg tokio_unstable to it")
+}
+
 impl Sim {
     /// Starts a coordinator process on `host`.
     fn start(&mut self, host: Host) {
         self.trace.log(format_args!("coordinator {host} starts"));
         let seed = self.random.u64(..);
-        let runtime = Builder::new_current_thread()
+        let runtime = seeded_runtime(seed)
             .enable_time()
             .start_paused(true)
-            .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
             .build()
             .unwrap();
         let coordinator = &mut self.coordinators[host];

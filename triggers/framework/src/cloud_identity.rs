@@ -159,7 +159,7 @@ impl TriggerConfig {
     }
 
     /// Returns a value of the metadata as the user wrote it, unless it is blank. A key that is in no table of fields
-    /// belongs in `tests/pages/field_names.rs`, or [`lint`](crate::lint) calls it unknown.
+    /// belongs in `tests/sources/keda_metadata/pages/field_names.rs`, or [`lint`](crate::lint) calls it unknown.
     #[must_use]
     pub fn metadata_value(&self, key: &str) -> Option<&str> {
         not_blank(self.metadata.get(key)?)

@@ -1,7 +1,8 @@
 //! Reads texts through the public interface.
-#![allow(clippy::unwrap_used, reason = "helpers of a test fail it by panicking")]
+#![allow(clippy::unwrap_used, clippy::expect_used)] // clippy does not treat helper functions as tests
 
 mod clients;
+mod fuzz_corpus;
 mod matching;
 mod reading;
 

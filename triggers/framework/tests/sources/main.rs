@@ -1,9 +1,10 @@
 //! Triggers against recorded schedules and against servers.
 
-#![allow(clippy::expect_used, reason = "helpers of a test fail it by panicking")]
+#![allow(clippy::unwrap_used, clippy::expect_used)] // clippy does not treat helper functions as tests
 
-#[path = "../fake_http/mod.rs"]
 mod fake_http;
+mod fuzz_corpus;
+mod keda_metadata;
 
 mod cluster_objects;
 mod cron_robfig;

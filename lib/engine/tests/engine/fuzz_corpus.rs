@@ -1,0 +1,17 @@
+//! Runs the fuzz targets on their corpus and on variants of it, without a fuzzer.
+
+#[path = "../../../../tests/fuzz/src/corpus.rs"]
+mod corpus;
+#[path = "../../../../tests/fuzz/src/lib.rs"]
+#[allow(unreachable_pub, reason = "public for the fuzz targets")]
+mod targets;
+
+#[test]
+fn formulas_of_the_corpus_and_variants_pass() {
+    corpus::run("formula", targets::formula);
+}
+
+#[test]
+fn states_of_the_corpus_and_variants_pass() {
+    corpus::run("state", targets::state);
+}

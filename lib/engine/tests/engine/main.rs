@@ -1,0 +1,11 @@
+//! Tests of the engine through its public interface.
+#![allow(clippy::unwrap_used, clippy::expect_used)] // clippy does not treat helper functions as tests
+
+mod conformance;
+mod event_driven;
+mod fuzz_corpus;
+mod properties;
+mod queues;
+mod scenarios;
+#[path = "../support/mod.rs"]
+mod support;

@@ -1,0 +1,26 @@
+//! Property: the same observations always result in the same state.
+
+use neap_engine::DecisionState;
+use proptest::prelude::*;
+
+use super::config;
+use super::simulation::{Simulation, scenario};
+
+proptest! {
+    #![proptest_config(config())]
+
+    /// The second simulation encodes and decodes the state before each evaluation, as if each was made by a new
+    /// leader.
+    #[test]
+    fn a_stored_state_results_in_the_same_evaluations(scenario in scenario(12)) {
+        let mut first = Simulation::new(&scenario.spec, scenario.start);
+        let mut second = first.clone();
+        for snapshot in &scenario.snapshots {
+            second.state = DecisionState::decode(&second.state.encode()).unwrap();
+            let (one, other) = (first.step(snapshot), second.step(snapshot));
+            prop_assert_eq!(&one, &other);
+            prop_assert_eq!(one.explanation.to_string(), other.explanation.to_string());
+            prop_assert_eq!(one.state.encode(), other.state.encode());
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Queues with a goal for the wait, in a closed loop with their workers.
+
+mod faults;
+mod limits;
+mod model;
+mod properties;
+mod scaling;

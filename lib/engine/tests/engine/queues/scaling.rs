@@ -1,0 +1,245 @@
+//! The goal is met at a moderate cost, and what it needs is learnt.
+
+use std::time::Duration;
+
+use neap_engine::{Basis, GoalStatus};
+
+use super::model::{Kind, Model};
+use crate::support::external;
+
+fn with_stated_time(mut model: Model) -> Model {
+    let time = Duration::from_secs_f64(model.seconds_per_message);
+    model.spec.wait_goal.as_mut().unwrap().time_per_message = Some(time);
+    model
+}
+
+#[test]
+fn a_jump_of_the_load_stays_within_the_goal() {
+    let depth = with_stated_time(Model::new(Kind::Depth, 1));
+    let others = [Kind::Shared, Kind::Partitioned(48)].map(|kind| Model::new(kind, 1));
+    for mut model in others.into_iter().chain([depth]) {
+        model.run(180, 25.0);
+        model.forget_results();
+        model.run(180, 45.0);
+        model.run(180, 25.0);
+        let (wait, replicas) = (model.wait_p99(), model.mean_replicas());
+        assert!(wait <= 10.0, "{:?}: {wait} s", model.kind);
+        assert!(replicas <= 1.6 * 7.0, "{:?}: {replicas} pods", model.kind);
+    }
+}
+
+#[test]
+fn the_threshold_applies_until_a_backlog_has_shown_the_rate() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.start_seconds = 12.0;
+    model.run(10, 40.0);
+    assert_eq!(model.status(), Some(GoalStatus::Learning));
+    assert_eq!(model.replicas.last(), Some(&4), "the HPA's first step");
+    model.run(50, 40.0);
+    assert_eq!(model.status(), Some(GoalStatus::ScalingByRates));
+    model.assert_pod_rate(5.0);
+    let queue = model.last.as_ref().unwrap().explanation.queues[0];
+    assert_eq!(queue.start_time, Duration::from_secs(12));
+}
+
+#[test]
+fn without_a_backlog_the_rate_is_learnt_from_messages_in_flight() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.spec.min_replicas = 1;
+    model.scale(40, 0.0);
+    model.run(20, 40.0);
+    assert_eq!(model.calculation().unwrap().basis, Basis::Estimated);
+    model.run(180, 40.0);
+    model.assert_pod_rate(5.0);
+    assert!((9..=12).contains(model.replicas.last().unwrap()));
+}
+
+#[test]
+fn without_messages_in_flight_it_is_learnt_from_cpu_time() {
+    for uses_cpu in [true, false] {
+        let mut model = Model::new(Kind::Partitioned(48), 1);
+        model.uses_cpu = uses_cpu;
+        model.scale(24, 0.0);
+        model.run(280, 40.0);
+        assert_eq!(model.status() == Some(GoalStatus::Learning), !uses_cpu);
+        if uses_cpu {
+            model.assert_pod_rate(5.0);
+        }
+    }
+}
+
+#[test]
+fn consumers_are_removed_step_by_step_until_a_backlog_shows_their_rate() {
+    let mut model = Model::new(Kind::Partitioned(48), 1);
+    // The lag that is not committed yet asks for about 20 pods.
+    model.spec.triggers = vec![external("queue", 5)];
+    model.spec.min_replicas = 1;
+    model.scale(48, 0.0);
+    model.run(1_800, 45.0);
+    assert_eq!(model.status(), Some(GoalStatus::ScalingByRates));
+    model.assert_pod_rate(5.0);
+    assert!(model.wait_p99() <= 10.0, "{}", model.wait_p99());
+    assert!(model.replicas.last() <= Some(&16));
+}
+
+#[test]
+fn a_backlog_that_rebalances_keep_from_being_measured_gives_a_first_guess() {
+    let mut model = Model::new(Kind::Partitioned(48), 1);
+    model.start_seconds = 1.0;
+    model.add(400, 0.0);
+    for replicas in [4, 5].repeat(5) {
+        (model.spec.min_replicas, model.spec.max_replicas) = (replicas, replicas);
+        model.run(7, 2.0);
+    }
+    let guess = model.calculation().unwrap();
+    assert_eq!(guess.basis, Basis::Guess);
+    assert!((2.0..5.0).contains(&guess.pod_rate), "{guess:?}");
+}
+
+#[test]
+fn a_depth_needs_the_time_per_message() {
+    let mut model = Model::new(Kind::Depth, 1);
+    model.run(120, 40.0);
+    assert_eq!(model.status(), Some(GoalStatus::NoCounters));
+    let mut model = with_stated_time(Model::new(Kind::Depth, 1));
+    model.run(120, 40.0);
+    assert_eq!(model.calculation().unwrap().basis, Basis::Stated);
+}
+
+#[test]
+fn starting_pods_count_as_capacity_to_come() {
+    let mut model = with_stated_time(Model::new(Kind::Shared, 1));
+    model.start_seconds = 60.0;
+    model.run(300, 10.0);
+    model.add(1_500, model.now());
+    model.run(5, 10.0);
+    model.forget_results();
+    model.run(55, 10.0);
+    let (lowest, highest) = model.range();
+    assert!(lowest > 4 && highest <= lowest + 1, "{lowest}, {highest}");
+}
+
+#[test]
+fn long_jobs_get_about_a_pod_each_and_keep_it() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.seconds_per_message = 600.0;
+    let mut model = with_stated_time(model);
+    model.run(60, 1e-9);
+    model.add(20, model.now());
+    model.run(20, 1e-9);
+    model.forget_results();
+    model.run(270, 1e-9);
+    let (lowest, highest) = model.range();
+    assert!(lowest >= 20 && highest <= 35, "{lowest}, {highest}");
+}
+
+#[test]
+fn a_long_job_outlasts_the_cooldown_unless_it_is_abandoned() {
+    let mut model = Model::new(Kind::Shared, 1);
+    (model.spec.min_replicas, model.spec.cooldown) = (0, Duration::from_secs(30));
+    model.seconds_per_message = 600.0;
+    let mut model = with_stated_time(model);
+    model.seconds_per_message = 100_000.0;
+    model.add(1, model.now());
+    model.run(20, 1e-9);
+    model.forget_results();
+    model.run(1_700, 1e-9);
+    assert!(model.range().0 >= 1);
+    model.run(300, 1e-9);
+    assert_eq!(model.replicas.last(), Some(&0));
+}
+
+#[test]
+fn a_job_that_has_waited_long_for_its_pod_is_not_abandoned() {
+    let mut model = Model::new(Kind::Shared, 1);
+    (model.spec.min_replicas, model.spec.cooldown) = (0, Duration::from_secs(30));
+    (model.seconds_per_message, model.start_seconds) = (60.0, 300.0);
+    let mut model = with_stated_time(model);
+    model.seconds_per_message = 100_000.0;
+    model.add(1, model.now());
+    model.run(300, 1e-9);
+    model.forget_results();
+    model.run(150, 1e-9);
+    assert!(model.range().0 >= 1);
+}
+
+#[test]
+fn what_was_learnt_survives_a_failover() {
+    let mut model = Model::new(Kind::Partitioned(48), 1);
+    model.run(300, 40.0);
+    let before = model.last.as_ref().unwrap().explanation.queues[0];
+    model.forget_results();
+    model.fail_over();
+    model.run(1, 40.0);
+    let after = model.last.as_ref().unwrap().explanation.queues[0];
+    assert_eq!(after.start_time, before.start_time);
+    let rates = [before, after].map(|queue| queue.calculation.unwrap().pod_rate);
+    assert_eq!(rates[0], rates[1]);
+    model.run(300, 40.0);
+    assert!(model.range().0 >= 10, "{:?}", model.range());
+}
+
+#[test]
+fn an_object_without_a_goal_drops_what_was_learnt() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.run(120, 40.0);
+    let goal = model.spec.wait_goal.take();
+    model.run(1, 40.0);
+    model.spec.wait_goal = goal;
+    model.fail_over();
+    model.run(1, 40.0);
+    assert_eq!(model.status(), Some(GoalStatus::Learning));
+}
+
+#[test]
+fn the_rate_is_learnt_again_after_a_rollout() {
+    for seconds_per_message in [0.1, 0.4] {
+        let mut model = Model::new(Kind::Shared, 1);
+        model.run(300, 40.0);
+        model.revision += 1;
+        model.seconds_per_message = seconds_per_message;
+        model.run(1, 40.0);
+        assert_eq!(model.calculation().unwrap().basis, Basis::FormerRevision);
+        model.run(300, 40.0);
+        model.assert_pod_rate(1.0 / seconds_per_message);
+    }
+}
+
+#[test]
+fn pods_that_were_slow_for_a_while_are_not_kept_for_good() {
+    let mut model = Model::new(Kind::Partitioned(96), 1);
+    model.run(200, 40.0);
+    model.seconds_per_message = 0.4;
+    model.run(300, 40.0);
+    model.assert_pod_rate(2.5);
+    model.seconds_per_message = 0.2;
+    model.run(3_600, 40.0);
+    model.assert_pod_rate(5.0);
+}
+
+#[test]
+fn a_queue_that_is_empty_at_each_poll_stays_active_while_messages_arrive() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.seconds_per_message = 0.0001;
+    model.run(900, 2.0);
+    assert_eq!(model.replicas[60..].iter().min(), Some(&1));
+    model.run(310, 1e-9);
+    assert_eq!(model.replicas.last(), Some(&0));
+}
+
+#[test]
+fn the_explanation_shows_the_calculation() {
+    let mut model = with_stated_time(Model::new(Kind::Depth, 1));
+    model.add(600, 0.0);
+    model.run(1, 1e-9);
+    let expected = "\
+scale up from 0 to 8 replicas
+  trigger s0-queue (mysql): proposes 8 for its goal
+    goal: wait at most 10 s; expected now: 135.0 s
+    one pod: 5.0/s (as stated), ready after 15.0 s
+    steady: 0.0/s arrive: 0 pods
+    catching up: 0.0/s arrive now, 600 wait, 0 pods are ready and 0 starting: 8 pods
+";
+    let text = model.last.unwrap().explanation.to_string();
+    assert!(text.starts_with(expected), "{text}");
+}

@@ -1,0 +1,10 @@
+//! Scenarios: what the engine decides for given observations.
+
+mod formulas;
+mod keda_layer;
+mod limits_and_schedules;
+mod long_run;
+mod next_change;
+mod plain_hpa;
+mod promptness;
+mod starting_and_floors;

@@ -1,0 +1,149 @@
+//! Measures the interceptor against other reverse proxies: requests per CPU-second, added latency, and its memory with
+//! held requests.
+//!
+//! `load interceptor INTERCEPTOR [ADD_ON NODE_IP]` is run by tests/load/interceptor, in its own network namespace. Each
+//! proxy is a process with one thread for requests and with 200 routes. All of them forward to the same nginx. They take
+//! turns in short rounds, so that noise of the machine affects them alike.
+
+mod client;
+mod coordinator;
+mod servers;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use client::Client;
+use futures::future::try_join_all;
+use neap_load::{figure, install_tls_provider, percentile};
+use servers::Server;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// Number of routes with an endpoint.
+const ROUTES: usize = 200;
+/// Routes without an endpoint. Each has its own namespace, because one may not have all connections.
+const COLD_HOSTS: [&str; 2] = ["cold-a", "cold-b"];
+const HELD_REQUESTS: usize = 10_000;
+const ROUNDS: u32 = 5;
+const ROUND: Duration = Duration::from_secs(2);
+/// Number of connections that send requests without a pause.
+const CONNECTIONS: usize = 50;
+/// Time between two requests whose latency is measured.
+const LATENCY_INTERVAL: Duration = Duration::from_millis(1);
+
+fn host(index: usize) -> String {
+    format!("web-{}.example", index % ROUTES)
+}
+
+/// Totals of one server over all rounds.
+#[derive(Default)]
+struct Totals {
+    requests: u32,
+    cpu: Duration,
+    latencies_ms: Vec<f64>,
+}
+
+impl Totals {
+    fn per_cpu_second(&self) -> f64 {
+        f64::from(self.requests) / self.cpu.as_secs_f64()
+    }
+
+    fn latency_ms(&self, share: f64) -> f64 {
+        percentile(&self.latencies_ms, share).unwrap_or(f64::NAN)
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn main() -> Result<()> {
+    install_tls_provider()?;
+    let arguments: Vec<String> = crate::arguments().collect();
+    let [program, add_on @ ..] = arguments.as_slice() else {
+        bail!("usage: load interceptor INTERCEPTOR [ADD_ON NODE_IP]");
+    };
+    let folder = tempfile::tempdir()?;
+    let in_flight = coordinator::start(folder.path()).await?;
+    let origin = Server::origin(folder.path()).await?;
+    let mut proxies = vec![
+        Server::interceptor(program, folder.path()).await?,
+        Server::nginx(folder.path()).await?,
+    ];
+    if let [program, node_ip] = add_on {
+        proxies.push(Server::add_on(program, node_ip).await?);
+    }
+
+    let mut direct = Totals::default();
+    let mut totals: Vec<Totals> = proxies.iter().map(|_| Totals::default()).collect();
+    for _ in 0..ROUNDS {
+        measure_latency(&origin, &mut direct).await?;
+        for (proxy, totals) in proxies.iter().zip(&mut totals) {
+            measure_throughput(proxy, totals).await?;
+            measure_latency(proxy, totals).await?;
+        }
+    }
+    for (proxy, totals) in proxies.iter().zip(&totals) {
+        print_figures(proxy.name, totals, &direct);
+    }
+    for (other, of_other) in proxies.iter().zip(&totals).skip(1) {
+        let ratio = totals[0].per_cpu_second() / of_other.per_cpu_second();
+        figure(&format!("interceptor_vs_{}", other.name), ratio, "times");
+    }
+    measure_memory(&proxies[0], in_flight).await
+}
+
+fn print_figures(proxy: &str, totals: &Totals, direct: &Totals) {
+    let print = |name, value, unit| figure(&format!("{proxy}_{name}"), value, unit);
+    let added = |share| totals.latency_ms(share) - direct.latency_ms(share);
+    let rate = f64::from(totals.requests) / (ROUND * ROUNDS).as_secs_f64();
+    print("requests", rate, "per_s");
+    print("efficiency", totals.per_cpu_second(), "per_cpu_second");
+    print("p99", totals.latency_ms(0.99), "ms");
+    print("added_p50", added(0.5), "ms");
+    print("added_p99", added(0.99), "ms");
+}
+
+/// Sends as many requests as the server answers in one round.
+async fn measure_throughput(server: &Server, totals: &mut Totals) -> Result<()> {
+    let before = server.usage()?;
+    let end = Instant::now() + ROUND;
+    let counts = try_join_all((0..CONNECTIONS).map(async |index| {
+        let mut client = Client::connect(server.port).await?;
+        let (host, mut count) = (host(index), 0);
+        while Instant::now() < end {
+            client.get(&host).await?;
+            count += 1;
+        }
+        anyhow::Ok(count)
+    }));
+    totals.requests += counts.await?.iter().sum::<u32>();
+    totals.cpu += server.usage()?.cpu - before.cpu;
+    Ok(())
+}
+
+/// Sends 1,000 requests per second for one round, to all routes in turn.
+async fn measure_latency(server: &Server, totals: &mut Totals) -> Result<()> {
+    let mut client = Client::connect(server.port).await?;
+    let mut interval = tokio::time::interval(LATENCY_INTERVAL);
+    for index in 0..ROUND.div_duration_f64(LATENCY_INTERVAL) as usize {
+        interval.tick().await;
+        let sent = Instant::now();
+        client.get(&host(index)).await?;
+        totals.latencies_ms.push(sent.elapsed().as_secs_f64() * 1e3);
+    }
+    Ok(())
+}
+
+async fn measure_memory(interceptor: &Server, mut in_flight: watch::Receiver<u32>) -> Result<()> {
+    let rss = || anyhow::Ok(interceptor.usage()?.rss as f64 / f64::from(1 << 20));
+    figure("interceptor_rss", rss()?, "MiB");
+    let mut clients = Vec::new();
+    for host in COLD_HOSTS.iter().cycle().take(HELD_REQUESTS) {
+        let mut client = Client::connect(interceptor.port).await?;
+        client.send(host).await?;
+        clients.push(client);
+    }
+    let all_held = in_flight.wait_for(|count| *count as usize == HELD_REQUESTS);
+    let all_held = tokio::time::timeout(Duration::from_secs(60), all_held).await;
+    all_held.context("the interceptor does not hold all requests")??;
+    figure("interceptor_held_rss", rss()?, "MiB");
+    Ok(())
+}

@@ -1,0 +1,329 @@
+//! Counters and sweeps, with a real server.
+
+use std::time::Duration;
+
+use crate::support::Redis;
+use neap_connect::traffic;
+use neap_triggers::testing::{poll, polled};
+use neap_triggers::{BuiltTrigger, TriggerConfig, TriggerContext, build};
+use neap_units::QueueCounters;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Server {
+    redis: Redis,
+    context: TriggerContext,
+}
+
+impl Server {
+    async fn start() -> Self {
+        Self::start_with(&[]).await
+    }
+
+    async fn start_with(arguments: &[&str]) -> Self {
+        Self {
+            redis: Redis::start(arguments).await,
+            context: TriggerContext::new(neap_driver_redis::triggers()).with_local_addresses(true),
+        }
+    }
+
+    /// `fields` are pairs such as `a=b c=d`.
+    fn trigger(&self, trigger_type: &str, fields: &str, wants_counters: bool) -> BuiltTrigger {
+        let mut config = TriggerConfig::new(trigger_type, self.context.clone());
+        let fields = format!("address={} password=s3cret {fields}", self.redis.address());
+        let pairs = fields.split(' ').filter_map(|pair| pair.split_once('='));
+        config.metadata = pairs
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect();
+        config.wants_counters = wants_counters;
+        build(&config).expect("valid")
+    }
+
+    async fn run(&self, commands: &str) {
+        for command in commands.split("; ") {
+            self.redis.run(&Vec::from_iter(command.split(' '))).await;
+        }
+    }
+
+    /// Adds `count` entries of `size` bytes to `stream`.
+    async fn add(&self, stream: &str, count: u32, size: usize) {
+        let value = "x".repeat(size);
+        for _ in 0..count {
+            self.redis.run(&["XADD", stream, "*", "a", &value]).await;
+        }
+    }
+}
+
+async fn counters(built: &BuiltTrigger) -> Option<QueueCounters> {
+    let reading = poll(built).await.expect("a value");
+    reading.counters.as_deref().cloned()
+}
+
+/// Lets a second pass, and checks all queues as the poller would. Returns those that need a poll, and the number of
+/// commands.
+async fn check(queues: &[BuiltTrigger]) -> (Vec<usize>, u32) {
+    tokio::time::pause();
+    tokio::time::advance(SECOND).await;
+    tokio::time::resume();
+    let checks = async {
+        let mut changed = Vec::new();
+        for (number, queue) in queues.iter().map(polled).enumerate() {
+            match queue.quick_check() {
+                Some(check) if check.is_unchanged(SECOND).await => {}
+                _ => changed.push(number),
+            }
+        }
+        changed
+    };
+    let (changed, traffic) = traffic::record(checks).await;
+    (changed, traffic.cheap_commands.counts.values().sum())
+}
+
+async fn poll_and_watch(queues: &[BuiltTrigger]) {
+    for queue in queues {
+        assert!(!poll(queue).await.expect("a value").active);
+    }
+    check(queues).await;
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_group_has_totals_and_anything_else_a_depth() {
+    let server = Server::start().await;
+    let stream =
+        |fields: &str| server.trigger("redis-streams", &format!("stream=s {fields}"), true);
+    let [lag, pending, length] = ["consumerGroup=g lagCount=5", "consumerGroup=g", ""].map(stream);
+    let shared = |arrived, completed, waiting, in_flight| {
+        Some(QueueCounters::Shared {
+            arrived,
+            completed,
+            waiting,
+            in_flight: Some(in_flight),
+        })
+    };
+    let depth = |count| Some(QueueCounters::Depth(count));
+    assert_eq!(counters(&lag).await, depth(0), "no stream");
+    for id in 1..=6 {
+        server.run(&format!("XADD s {id} a b")).await;
+    }
+    assert_eq!(counters(&lag).await, depth(6), "no group");
+    for (commands, expected) in [
+        ("XGROUP CREATE s g 0", shared(6, 0, 6, 0)),
+        (
+            "XREADGROUP GROUP g c COUNT 3 STREAMS s >",
+            shared(6, 0, 3, 3),
+        ),
+        ("XACK s g 1 2; XADD s 7 a b", shared(7, 2, 4, 1)),
+        ("XTRIM s MINID 2; XDEL s 2", shared(7, 2, 4, 1)),
+        ("XGROUP SETID s g $", depth(0)),
+    ] {
+        server.run(commands).await;
+        assert_eq!(counters(&lag).await, expected, "{commands}");
+        assert_eq!(counters(&pending).await, expected, "{commands}");
+    }
+    server.run("XGROUP SETID s g 4; XDEL s 6").await;
+    assert_eq!(counters(&pending).await, depth(1), "no lag");
+    assert_eq!(counters(&length).await, depth(4));
+
+    server.run("RPUSH l a b").await;
+    let list = |wants_counters| server.trigger("redis", "listName=l", wants_counters);
+    assert_eq!(counters(&list(true)).await, depth(2));
+    assert_eq!(counters(&list(false)).await, None);
+    assert_ne!(
+        polled(&list(true)).query_key(),
+        polled(&list(false)).query_key()
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn trimmed_entries_do_not_wait() {
+    let server = Server::start().await;
+    let lag = server.trigger("redis-streams", "stream=s consumerGroup=g lagCount=5", true);
+    let waiting = async || match counters(&lag).await {
+        Some(QueueCounters::Shared { waiting, .. }) => waiting,
+        other => panic!("{other:?}"),
+    };
+    server.run(&["XADD s * a b"; 6].join("; ")).await;
+    server
+        .run("XGROUP CREATE s g 0; XREADGROUP GROUP g c COUNT 1 STREAMS s >; XTRIM s MAXLEN 2")
+        .await;
+    assert_eq!(waiting().await, 2);
+    server.run("XREADGROUP GROUP g c STREAMS s >").await;
+    assert_eq!(waiting().await, 0);
+    server.run(&["XADD s * a b"; 20].join("; ")).await;
+    assert_eq!(waiting().await, 20);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn entries_are_counted_if_the_lag_is_unknown() {
+    let server = Server::start().await;
+    let lag = server.trigger("redis-streams", "stream=s consumerGroup=g lagCount=5", true);
+    server
+        .run("XADD s * a b; XADD s * a b; XGROUP CREATE s g $")
+        .await;
+    for (added, count, is_incomplete) in [(1, 1, false), (119, 120, false), (900, 1_000, true)] {
+        let script = format!("for _ = 1, {added} do redis.call('XADD', 's', '*', 'a', 'b') end");
+        server.redis.run(&["EVAL", script.as_str(), "0"]).await;
+        let reading = poll(&lag).await.expect("a value");
+        assert!(reading.active);
+        assert_eq!(
+            reading.counters.as_deref(),
+            Some(&QueueCounters::Depth(count))
+        );
+        assert_eq!(reading.incomplete.is_some(), is_incomplete);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn entries_that_exceed_a_reply_are_counted() {
+    let server = Server::start().await;
+    let lag = |group| {
+        let fields = format!("stream=s consumerGroup={group} lagCount=5");
+        server.trigger("redis-streams", &fields, true)
+    };
+    let (unknown, known) = (lag("end"), lag("start"));
+    server
+        .run("XADD s * a b; XADD s * a b; XGROUP CREATE s end $; XGROUP CREATE s start 0")
+        .await;
+    for (added, size, count, is_incomplete) in [(2, 300_000, 2, false), (58, 6_000, 50, true)] {
+        server.add("s", added, size).await;
+        let reading = poll(&unknown).await.expect("a value");
+        assert_eq!(
+            reading.counters.as_deref(),
+            Some(&QueueCounters::Depth(count))
+        );
+        assert_eq!(reading.incomplete.is_some(), is_incomplete);
+    }
+    assert!(matches!(
+        counters(&known).await,
+        Some(QueueCounters::Shared { waiting: 62, .. })
+    ));
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn four_commands_check_a_thousand_empty_lists() {
+    let server = Server::start().await;
+    let list = |number| server.trigger("redis", &format!("listName=q{number}"), false);
+    let lists: Vec<_> = (0..1_000).map(list).collect();
+    poll_and_watch(&lists).await;
+    assert_eq!(check(&lists).await, (vec![], 4));
+    server.run("RPUSH q7 a; ZADD q900 1 a").await;
+    let (changed, commands) = check(&lists).await;
+    assert_eq!(changed, [7, 900]);
+    assert!(commands <= 4 + 2 * 8, "{commands}");
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn one_command_checks_streams_and_delivers_nothing() {
+    let server = Server::start().await;
+    server
+        .run("XADD read 1 a b; XGROUP CREATE read g $; XGROUP CREATE empty g 0 MKSTREAM")
+        .await;
+    let stream = |fields| server.trigger("redis-streams", fields, false);
+    // Only groups have reviews, and those of the first and the third queue come last.
+    let streams = [
+        "stream=empty consumerGroup=g lagCount=1",
+        "stream=missing",
+        "stream=read consumerGroup=g lagCount=1",
+        "stream=empty",
+    ]
+    .map(stream);
+    poll_and_watch(&streams).await;
+    assert_eq!(check(&streams).await, (vec![], 1));
+    server.run("XADD missing 1 a b").await;
+    assert_eq!(check(&streams).await, (vec![1], 1));
+    server.run("XADD empty 1 a b").await;
+    assert_eq!(check(&streams).await, (vec![0, 1, 3], 1));
+    assert!(poll(&streams[0]).await.expect("a value").active);
+
+    // No sweep sees this, but a review within 30 s asks for a poll.
+    server.run("XGROUP SETID read g 0").await;
+    let mut reviews = 0;
+    for _ in 0..30 {
+        reviews += check(&streams[2..3]).await.0.len();
+    }
+    assert!(reviews >= 1);
+    assert!(poll(&streams[2]).await.expect("a value").active);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_user_who_may_not_sweep_is_polled() {
+    let server = Server::start().await;
+    server
+        .run("ACL SETUSER few on >s3cret ~* +type +llen")
+        .await;
+    let lists = [server.trigger("redis", "listName=q username=few", false)];
+    assert!(!poll(&lists[0]).await.expect("a value").active);
+    assert_eq!(check(&lists).await, (vec![0], 1));
+    assert_eq!(
+        check(&lists).await,
+        (vec![0], 0),
+        "it does not try again at once"
+    );
+
+    // What KEDA needs for streams.
+    server
+        .run("ACL SETUSER few +xlen +xinfo +xpending; XGROUP CREATE s g 0 MKSTREAM")
+        .await;
+    let fields = "stream=s consumerGroup=g lagCount=5 username=few";
+    let streams = [server.trigger("redis-streams", fields, true)];
+    assert!(!poll(&streams[0]).await.expect("a value").active);
+    assert_eq!(check(&streams).await.0, [0]);
+    server.add("s", 2, 1).await;
+    assert!(matches!(
+        counters(&streams[0]).await,
+        Some(QueueCounters::Shared { waiting: 2, .. })
+    ));
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn a_large_entry_does_not_pause_the_sweeps() {
+    let server = Server::start().await;
+    let stream = |number| server.trigger("redis-streams", &format!("stream=s{number}"), false);
+    // More than fit into one command.
+    let streams: Vec<_> = (0..300).map(stream).collect();
+    poll_and_watch(&streams).await;
+    server.add("s7", 1, 300_000).await;
+    let (changed, _) = check(&streams).await;
+    assert!(changed.contains(&7), "{changed:?}");
+    for number in changed {
+        let reading = poll(&streams[number]).await.expect("a value");
+        assert_eq!(reading.active, number == 7);
+    }
+    assert_eq!(check(&streams).await.0, [7]);
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn keys_of_different_slots_are_polled() {
+    // A node with all slots answers like the proxy of a cluster.
+    let server = Server::start_with(&["--cluster-enabled", "yes"]).await;
+    server.run("CLUSTER ADDSLOTSRANGE 0 16383").await;
+    let streams = ["stream=a", "stream=b"].map(|name| server.trigger("redis-streams", name, false));
+    let lists = ["listName=a", "listName=b"].map(|name| server.trigger("redis", name, false));
+    // The node uses its slots only some time after they were added.
+    let served = async {
+        while poll(&lists[0]).await.is_err() {
+            tokio::time::sleep(SECOND / 10).await;
+        }
+    };
+    tokio::time::timeout(60 * SECOND, served)
+        .await
+        .expect("the cluster is ready");
+    for queue in streams.iter().chain(&lists[1..]) {
+        assert!(!poll(queue).await.expect("a value").active);
+    }
+    assert_eq!(check(&lists).await, (vec![0, 1], 1));
+    assert_eq!(check(&streams).await, (vec![0, 1], 1));
+    for stream in &streams {
+        assert!(!poll(stream).await.expect("a value").active);
+        assert!(polled(stream).quick_check().is_none());
+    }
+}
