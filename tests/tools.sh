@@ -1,6 +1,6 @@
 # Installs what tests need: Debian's packages into the system, everything else into the cache. Sourced, not run.
 #
-# While $plan names a file, these functions install nothing. They add a line to that file for each thing that is missing.
+# While $NEAP_INSTALL_PLAN names a file, these functions install nothing. They add a line to that file for each thing that is missing.
 # shellcheck shell=bash
 
 tools_source=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -16,8 +16,8 @@ need_packages() {
   done
   if [ ${#missing[@]} -eq 0 ]; then
     :
-  elif [ -n "${plan:-}" ]; then
-    printf 'package %s\n' "${missing[@]}" >>"$plan"
+  elif [ -n "${NEAP_INSTALL_PLAN:-}" ]; then
+    printf 'package %s\n' "${missing[@]}" >>"$NEAP_INSTALL_PLAN"
   elif [ "$EUID" -ne 0 ]; then
     echo "missing packages, which root has to install: ${missing[*]}" >&2
   else
@@ -30,7 +30,7 @@ install_once() {
   local folder=$1
   shift
   [ ! -e "$folder/installed" ] || return 0
-  [ -z "${plan:-}" ] || { echo "download ${folder##*/}" >>"$plan"; return; }
+  [ -z "${NEAP_INSTALL_PLAN:-}" ] || { echo "download ${folder##*/}" >>"$NEAP_INSTALL_PLAN"; return; }
   mkdir -p "$folder" || return
   (
     # Suites run side by side.
@@ -68,7 +68,7 @@ install_conda() {
 # put_on_path FOLDER PROGRAM...: only these programs of FOLDER/env, because its others would hide those of the system.
 put_on_path() {
   local program
-  [ -z "${plan:-}" ] || return 0
+  [ -z "${NEAP_INSTALL_PLAN:-}" ] || return 0
   mkdir -p "$1/bin"
   for program in "${@:2}"; do
     [ -e "$1/bin/$program" ] || ln -sf "../env/bin/$program" "$1/bin/$program"
@@ -92,5 +92,5 @@ need_node() { { is_at_least v20 "$(node --version 2>/dev/null)" && command -v np
 need_nextest() { conda_tool cargo-nextest cargo-nextest=0.9.132; }
 need_clippy() {
   ! { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || return 0
-  if [ -n "${plan:-}" ]; then printf 'component %s\n' rustfmt clippy >>"$plan"; else rustup component add rustfmt clippy; fi
+  if [ -n "${NEAP_INSTALL_PLAN:-}" ]; then printf 'component %s\n' rustfmt clippy >>"$NEAP_INSTALL_PLAN"; else rustup component add rustfmt clippy; fi
 }

@@ -5,22 +5,15 @@ sources=$neap_root/tests/triggers/sources
 downloads=${NEAP_CACHE:-$HOME/.cache/neap}/triggers
 python=$downloads/python-$(cksum <"$neap_root/tests/servers/requirements.txt" | cut -d' ' -f1)
 
-# install_once FOLDER COMMAND...: runs a command that fills the folder, unless it has succeeded before.
-install_once() {
-  local folder=$1
-  shift
-  [ ! -e "$folder/installed" ] || return 0
-  echo "installing $(basename "$folder")"
-  mkdir -p "$folder" && timeout "${install_seconds:-150}" "$@" && touch "$folder/installed"
-}
-
 # from_maven NAME: installs the libraries in NAME.pom.xml, and puts their folder into NEAP_NAME. The file is in $servers,
 # or else in the folder of the source NAME.
 from_maven() {
   local pom=${servers:-$sources/$1}/$1.pom.xml folder
   folder=$downloads/$1-$(cksum <"$pom" | cut -d' ' -f1)
   export "NEAP_${1^^}=$folder"
-  install_once "$folder" mvn --quiet --batch-mode --file "$pom" -DoutputDirectory="$folder" -DincludeScope=runtime \
+  need_packages mvn:maven javac:default-jdk-headless
+  # Maven runs for seconds, so its second compiler would only cost time.
+  MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" install_once "$folder" mvn --quiet --batch-mode --file "$pom" -DoutputDirectory="$folder" -DincludeScope=runtime \
     org.apache.maven.plugins:maven-dependency-plugin:3.6.0:copy-dependencies
 }
 
@@ -29,13 +22,13 @@ from_maven() {
 from_conda() {
   local folder=$downloads/${2/=/-} name=${1%-server}
   export "NEAP_${name^^}=$folder/env/bin/$1"
-  install_once "$folder" micromamba create --quiet --yes --prefix "$folder/env" --channel conda-forge "$2"
+  install_conda "$folder" "$2"
 }
 
 # from_debian PROGRAM:PACKAGE...: like need_packages, but fails if a program is still missing.
 from_debian() {
   need_packages "$@"
-  PATH=$PATH:/usr/sbin hash "${@%%:*}" 2>/dev/null
+  [ -n "${NEAP_INSTALL_PLAN:-}" ] || PATH=$PATH:/usr/sbin hash "${@%%:*}" 2>/dev/null
 }
 
 # from_debian_13 PROGRAM VERSION PACKAGE...: like from_conda, for programs in Go of which Debian 13 has a later version.
@@ -49,7 +42,7 @@ from_debian_13() {
 from_npm() {
   local folder=$downloads/$1-$2
   export "NEAP_${1^^}=$folder/node_modules/.bin/$1"
-  from_debian npm:npm && install_once "$folder" npm install --silent --prefix "$folder" "$1@$2"
+  need_node && install_once "$folder" npm install --silent --prefix "$folder" "$1@$2"
 }
 
 # node_packages NAME PACKAGE@VERSION...: installs libraries of npm, and puts their folder into NODE_PATH.
@@ -57,17 +50,24 @@ node_packages() {
   local folder
   folder=$downloads/$1-$(cksum <<<"${*:2}" | cut -d' ' -f1)
   export NODE_PATH=$folder/node_modules
-  from_debian npm:npm && install_once "$folder" npm install --silent --ignore-scripts --prefix "$folder" "${@:2}"
+  need_node && install_once "$folder" npm install --silent --ignore-scripts --prefix "$folder" "${@:2}"
 }
 
 # install_browser: installs what the scripts in tests/ui need.
 install_browser() { from_debian chromium:chromium && node_packages browser playwright-core@1.66.1 axe-core@4.14.1; }
 
-# from_pypi FOLDER ARGUMENT...: creates a virtual environment, and calls "pip install" in it.
-from_pypi() {
-  python3 -c 'import ensurepip' 2>/dev/null || need_packages ensurepip:python3-venv
-  install_once "$1" sh -c 'python3 -m venv "$0" && "$0/bin/pip" install --quiet --no-compile "$@"' "$@"
-}
-
 # install_python: installs the packages in servers/requirements.txt into $python.
 install_python() { from_pypi "$python" --requirement "$neap_root/tests/servers/requirements.txt"; }
+
+# install_for_unit: installs what the ignored tests of the suite "unit" need.
+install_for_unit() {
+  need_packages mariadbd:mariadb-server pg_ctlcluster:postgresql redis-server:redis-server prometheus:prometheus ip:iproute2 \
+    nginx:nginx-light prometheus-nginx-exporter:prometheus-nginx-exporter python3-prometheus-client:python3-prometheus-client xz:xz-utils
+  [ -n "${NEAP_MYSQLD:-}" ] || from_conda mysqld mysql-server=9.6.0 || unset NEAP_MYSQLD
+  servers=$neap_root/lib/exposition/tests/clients from_maven client_java || unset NEAP_CLIENT_JAVA
+}
+
+python_linters=$tools_cache/ruff-0.17.8-mypy-2.5.0
+install_python_linters() { from_pypi "$python_linters" ruff==0.17.8 mypy==2.5.0; }
+install_javascript_linters() { node_packages linters eslint@9.39.5 globals@17.15.1 typescript@5.9.3; }
+install_actionlint() { conda_tool actionlint actionlint=1.7.12; }

@@ -3,6 +3,7 @@
 # NEAP_OPTIMISED=1 selects the optimised build, for the figures that a suite prints.
 export NEAP_OPTIMISED=${NEAP_OPTIMISED:-}
 . "$(dirname "${BASH_SOURCE[0]}")/../build.sh"
+. "$neap_root/tests/suites/evidence.sh"
 passed=0 failed=0 skipped=0
 # With NEAP_SHORT, suites repeat their faults less often and leave out the slowest parts. tests/run sets it for CI's suites.
 
@@ -54,21 +55,16 @@ ci_may_skip() {
 # is_missing NEED: succeeds, and prints the reason, if this machine lacks something: a program, a variable NEAP_*, or one
 # of the words below.
 is_missing() {
-  local minimum
   case $1 in
     root) [ "$EUID" -ne 0 ] && echo "needs root" ;;
-    go)
-      minimum=$(sed -n 's/^GO_MINIMUM=//p' "$neap_root/tests/bed/build")
-      ! printf '%s\n' "go$minimum" "$(go env GOVERSION 2>/dev/null)" | sort -CV && echo "needs Go $minimum or later"
-      ;;
     namespaces)
       ! unshare --net --mount true 2>/dev/null && ! unshare --map-root-user --net --mount true 2>/dev/null &&
         echo "needs the right to create namespaces"
       ;;
     bed) is_missing root || is_missing go || is_missing namespaces ;;
-    helm) [ -z "${NEAP_HELM:-}" ] && is_missing bed >/dev/null && echo "needs root and Go to build Helm, or its path in NEAP_HELM" ;;
+    helm) [ -z "${NEAP_HELM:-}" ] && is_missing bed >/dev/null && echo "needs root to install Helm, or its path in NEAP_HELM" ;;
     checkout) ! git -C "$neap_root" ls-files --error-unmatch Cargo.toml >/dev/null 2>&1 && echo "needs a checkout of git" ;;
-    keda) [ -z "${KEDA_SOURCE:-}" ] && echo "needs KEDA's sources in KEDA_SOURCE; see tests/suites/real-keda.sh" ;;
+    keda) [ -z "${NEAP_KEDA:-}" ] && echo "needs KEDA's programs and chart in NEAP_KEDA; see tests/suites/real-keda.sh" ;;
     cgroups)
       is_missing root || is_missing namespaces ||
         { ! grep -q ' /sys/fs/cgroup[^ ]* cgroup2\? rw' /proc/mounts && echo "needs writable cgroups in /sys/fs/cgroup"; }
@@ -90,6 +86,10 @@ is_missing() {
 can_run() {
   local need reason
   for need in "${@:2}"; do
+    case $need in
+      go | bed | helm) need_go ;;
+      micromamba) need_micromamba ;;
+    esac
     reason=$(is_missing "$need") || continue
     leave_out "$1" "$reason"
     return 1
@@ -126,23 +126,6 @@ ignored_tests() {
     /^ *#\[ignore/ { split($0, parts, "\""); reason = parts[2]; is_ignored = 1 }
     is_ignored && sub(/^ *(async )?fn /, "") { sub(/\(.*/, ""); print $0, reason; is_ignored = 0 }' {} + | sort
 }
-
-# need_packages PROGRAM:PACKAGE...: installs the Debian packages of missing programs, if run by root.
-need_packages() {
-  local pair missing=()
-  for pair in "$@"; do
-    PATH=$PATH:/usr/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
-  done
-  [ ${#missing[@]} -gt 0 ] || return 0
-  if [ "$(id -u)" -ne 0 ]; then
-    echo "missing packages, which root has to install: ${missing[*]}"
-    return 0
-  fi
-  echo "installing ${missing[*]}"
-  apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-}
-
-need_clippy() { { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy; }
 
 # use_own_bed NAME [BED ARGUMENT]...: starts a test bed for this suite, reads its environment, and stops it when the
 # suite ends. The suite fails if the bed does not start.
