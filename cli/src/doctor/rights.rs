@@ -108,7 +108,7 @@ pub(super) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
     if values.flag("rbac.create") && !denied(api, None, &granting).await?.is_empty() {
         return Err(Unchecked::new(
             "you may create the chart's objects, but may grant only rights that you have yourself",
-            "Install as an administrator of the cluster, or compare your rights with docs/rbac.md.",
+            "Install as an administrator of the cluster, or compare your rights with docs/reference/rbac.md.",
         ));
     }
     Ok(Outcome::ok("you may create the chart's objects"))
@@ -142,7 +142,7 @@ pub(super) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workl
                 "ServiceAccount {account} may not {}",
                 some_of(lacking, ", ")
             ),
-            "Upgrade the release with rbac.create=true, or grant the rights in docs/rbac.md.",
+            "Upgrade the release with rbac.create=true, or grant the rights in docs/reference/rbac.md.",
         ));
     }
     let resources = target_resources(api, workloads).await?;

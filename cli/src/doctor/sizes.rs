@@ -39,7 +39,7 @@ pub(super) fn check(sizes: Checked<Option<Sizes>>) -> Checked {
     if !sizes.status.problems.is_empty() {
         return Ok(Outcome::warning(
             sizes.status.problems.join("; "),
-            "See the leader's log and volume, and Right-sizing in docs/limits.md. Replicas are not affected.",
+            "See the leader's log and volume, and Right-sizing in docs/reference/limits.md. Replicas are not affected.",
         ));
     }
     Ok(match sizes.status.import_error {
@@ -82,7 +82,7 @@ pub(super) async fn check_vpas(
                 "ServiceAccount {account} may not {}",
                 some_of(lacking, ", ")
             ),
-            "Upgrade the release with rbac.create=true, or grant the rights in docs/rbac.md.",
+            "Upgrade the release with rbac.create=true, or grant the rights in docs/reference/rbac.md.",
         )
     } else if let Some(sign) = status.real_vpa {
         Outcome::warning(

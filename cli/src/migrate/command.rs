@@ -37,7 +37,7 @@ enum MigrateCommand {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 This command changes nothing in the cluster. The exit code is 1 as long as removing KEDA would lose
-something, or Neap has no current value for a trigger. The steps are in docs/migrate-from-keda.md.")]
+something, or Neap has no current value for a trigger. The steps are in docs/migrate/from-keda.md.")]
 struct CheckArgs {
     /// File for the objects; must not exist. Default: keda-TIME.json
     #[arg(long, value_name = "FILE")]

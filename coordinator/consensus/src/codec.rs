@@ -9,7 +9,7 @@ use crate::types::{
     Command, Entry, LogId, Membership, Payload, Peer, SnapshotMeta, StoredMembership, Vote, log_id,
 };
 
-/// Version of all records below. Members do not negotiate it. `docs/formats.md` says how to change
+/// Version of all records below. Members do not negotiate it. `docs/internals/formats.md` says how to change
 /// a record.
 pub(crate) const FORMAT: u8 = 1;
 

@@ -8,7 +8,7 @@
 //! The public interface contains no types of the libraries behind it: openraft (the protocol), redb
 //! (the log file) and tonic (the peer network, over mutual TLS).
 //!
-//! `docs/consensus.md` explains how the parts work together, and `docs/coordinators.md` how to
+//! `docs/internals/consensus.md` explains how the parts work together, and `docs/operate/coordinators.md` how to
 //! operate them.
 
 mod bootstrap;

@@ -2,7 +2,7 @@
 //!
 //! [`decide`] adjusts the spec, runs the engine and overrules its result. The decider and `neap simulate` call it, and
 //! `neap explain` prints the steps and conditions of its evaluation. [`action`] then says whether the result is written.
-//! `docs/engine.md` describes the same steps. In between, the decider lets [busy pods](super::busy_pods) stay.
+//! `docs/internals/engine.md` describes the same steps. In between, the decider lets [busy pods](super::busy_pods) stay.
 
 use std::borrow::Cow;
 use std::time::Duration;

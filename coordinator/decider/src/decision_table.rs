@@ -32,7 +32,7 @@ const LATEST_FORMAT: u8 = STATE_VERSIONS.len() as u8;
 const _: () = assert!(FORMAT <= LATEST_FORMAT);
 const _: () = assert!(
     STATE_VERSION <= STATE_VERSIONS[0],
-    "a new version of the decision state needs a new format, and a conversion for the earlier ones: see docs/formats.md"
+    "a new version of the decision state needs a new format, and a conversion for the earlier ones: see docs/internals/formats.md"
 );
 
 /// Returns the format to write if all members read `common`.

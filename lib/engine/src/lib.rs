@@ -3,7 +3,7 @@
 //! [`evaluate`] is a pure function. It does no I/O and reads no clock, so equal arguments give equal
 //! results. For 1 to N replicas it makes the same decisions as the HorizontalPodAutoscaler controller of
 //! Kubernetes 1.36. For scaling to and from zero, fallbacks, pauses and formulas it follows KEDA.
-//! `docs/differences.md` lists the differences.
+//! `docs/migrate/differences.md` lists the differences.
 //!
 //! A ScaledObject passes through the modules in this order: `pause` and `activation` apply KEDA's rules and can
 //! decide alone. Otherwise `hpa` decides: `metrics` computes a proposal per trigger, `normalize` applies

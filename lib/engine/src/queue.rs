@@ -10,7 +10,7 @@
 //!
 //! A [`QueueMeter`] turns successive counters into a [`QueueEstimate`]. It is soft state, which a new leader rebuilds
 //! in seconds. What takes longer to learn is part of the estimate, and [`crate::evaluate`] copies it into the decision
-//! state. The rule itself depends on nothing but the estimate. `docs/queues.md` explains it for users.
+//! state. The rule itself depends on nothing but the estimate. `docs/guides/queues.md` explains it for users.
 
 mod arrivals;
 mod calm;

@@ -13,7 +13,7 @@ use crate::rate_limits::MAX_EVENTS;
 use crate::spec::MAX_TRIGGERS;
 
 /// Version of the format that [`DecisionState::encode`] writes. All releases have written this one. A new one needs a
-/// new format of the Raft log: see `docs/formats.md`.
+/// new format of the Raft log: see `docs/internals/formats.md`.
 pub const STATE_VERSION: u8 = 2;
 
 /// Everything that [`crate::evaluate`] needs to know of earlier evaluations of a target.

@@ -126,7 +126,7 @@ impl SyncProgress {
             tracing::warn!(
                 %namespace,
                 resource = self.kind.name(),
-                "not allowed to list this resource; nothing is scaled in the namespace (see watchNamespaces in docs/rbac.md)"
+                "not allowed to list this resource; nothing is scaled in the namespace (see watchNamespaces in docs/reference/rbac.md)"
             );
             self.record_answer(false);
         }

@@ -132,7 +132,7 @@ async fn a_lost_majority_is_recovered_from_one_survivor() -> Result<()> {
         "scale requests without a majority: {writes:?}"
     );
 
-    // The recovery by hand of docs/coordinators.md. The survivor does not wait until the loss is proven.
+    // The recovery by hand of docs/operate/coordinators.md. The survivor does not wait until the loss is proven.
     upgrade(&[
         "--set",
         &format!("coordinator.recover={cluster}@{survivor}"),

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::{LIMIT, with_cluster};
 
-/// Objects whose watch has shown no sign of life for this long count as outdated (docs/ARCHITECTURE.md).
+/// Objects whose watch has shown no sign of life for this long count as outdated (docs/internals/architecture.md).
 const MAX_WATCH_AGE: Duration = Duration::from_secs(90);
 /// The last bytes may arrive this long after the watches were stopped.
 const DELIVERY: Duration = Duration::from_secs(2);

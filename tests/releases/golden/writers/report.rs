@@ -49,6 +49,9 @@ fn report(folder: &Path, changes: Vec<DecisionRow>) -> LeaderReport {
     for summary in list["targets"].as_array().unwrap() {
         let name = summary["name"].as_str().unwrap();
         let latest = &answers[name]["latest"];
+        let mut summary = summary.clone();
+        // The API's list also names an owner for a target that was never evaluated. A report does not.
+        summary["owner"] = answers[name]["owner"].clone();
         targets.push(TargetRow {
             key: ObjectKey::new("shop", name),
             summary: summary.to_string(),

@@ -1,4 +1,4 @@
-//! Tests of the settings in docs/platforms.md.
+//! Tests of the settings in docs/operate/platforms.md.
 
 use serde_json::{Value, json};
 
