@@ -2,7 +2,7 @@
 #
 # Both are in their default settings. They take turns because Neap writes nothing while KEDA runs. AUTOSCALERS=neap or
 # AUTOSCALERS=keda leaves out the other one.
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154  # tests/build.sh sets neap_bin
 # shellcheck source=tests/suites/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../suites/lib.sh"
 # shellcheck source=tests/suites/api.sh
@@ -41,7 +41,7 @@ YAML
 
 start_keda() {
   load_keda >/dev/null
-  "$bed_tools/image" "$BED/workload.tar" localhost/neap-workload:test /neap-workload "$CARGO_TARGET_DIR/debug/neap-workload"
+  "$bed_tools/image" "$BED/workload.tar" localhost/neap-workload:test /neap-workload "$neap_bin/neap-workload"
   "$bed_tools/load" "$bed_name" "$BED/workload.tar" >/dev/null
   start_prometheus
   "$bed_tools/helm" "$bed_name" install keda "$keda_chart" --namespace keda --create-namespace --set image.pullPolicy=Never \
@@ -61,7 +61,7 @@ stop_keda() {
 take_turn() {
   local namespace=neap-system workload=statefulset/neap-coordinator
   echo "$2, at a load of $(cut -d' ' -f1-3 /proc/loadavg) of $(nproc) processors"
-  NEAP_BED_AUDIT=$AUDIT_LOG "$bed_tools/in" "$bed_name" "$CARGO_TARGET_DIR/debug/$1" "${@:2}" | tee -a "$BED/figures" && return
+  NEAP_BED_AUDIT=$AUDIT_LOG "$bed_tools/in" "$bed_name" "$neap_bin/load" "$@" | tee -a "$BED/figures" && return
   failed=$((failed + 1))
   [ "$2" = neap ] || namespace=keda workload=deployment/keda-operator
   k -n $namespace logs $workload --tail 30 || true
@@ -72,9 +72,9 @@ take_turns() {
   local autoscalers=${AUTOSCALERS:-keda neap}
   [[ $autoscalers =~ ^(keda|neap|keda\ neap)$ ]] || { echo "AUTOSCALERS is '$autoscalers'; allowed are keda and neap"; return 1; }
   need_packages jq:jq prometheus:prometheus
-  [ "$autoscalers" = neap ] || build_keda
-  build_programs --bin "$1" --bin neap-agent --bin neap-coordinator --bin neap-interceptor --bin neap-workload
-  use_own_bed "${1#load-}"
+  [ "$autoscalers" = neap ] || find_keda
+  build_programs --bins
+  use_own_bed "$1"
   at_exit 'stop_background || true'
   if [ "$autoscalers" != neap ]; then
     start_keda

@@ -1,41 +1,42 @@
-# Builds KEDA from the sources in KEDA_SOURCE, for tests that compare Neap with it. Sourced after lib.sh.
+# The KEDA in the folder NEAP_KEDA, for tests that compare Neap with it. Sourced after lib.sh.
 # shellcheck shell=bash
 
-keda_chart=${KEDA_SOURCE:-}/../charts/keda
-
-# build_keda: builds its programs unless they are cached, and sets keda_version.
-build_keda() {
-  if [ ! -d "${KEDA_SOURCE:-}/cmd/operator" ] || [ ! -f "$keda_chart/Chart.yaml" ]; then
-    cat <<'HELP'
-KEDA_SOURCE has to be a checkout of KEDA, with one of its charts beside it. Both have to be of the same release:
-
-  git clone --depth 1 --branch v2.20.2 https://github.com/kedacore/keda
-  git clone --depth 1 --branch v2.20.2 https://github.com/kedacore/charts
-  export KEDA_SOURCE=$PWD/keda
-
-HELP
-    return 1
+# find_keda: sets keda_programs, keda_chart and keda_version, or explains what the folder lacks.
+find_keda() {
+  local program problems=()
+  if [ -d "${NEAP_KEDA:-}" ]; then
+    keda_programs=$(realpath "$NEAP_KEDA")
+    keda_chart=$keda_programs/chart
+    for program in keda keda-adapter keda-admission-webhooks; do
+      [[ -f $keda_programs/$program && -x $keda_programs/$program ]] || problems+=("has no executable file '$program'")
+    done
+    keda_version=$(sed -n 's/^version: *//p' "$keda_chart/Chart.yaml" 2>/dev/null) && [ -n "$keda_version" ] ||
+      problems+=("has no chart/Chart.yaml with a version")
+  else
+    problems=("is no folder")
   fi
-  keda_version=$(sed -n 's/^version: *//p' "$keda_chart/Chart.yaml")
-  keda_programs=${NEAP_CACHE:-$HOME/.cache/neap}/keda-$keda_version
-  [ ! -d "$keda_programs" ] || return 0
-  echo "building KEDA $keda_version, which takes about ten minutes"
-  rm -rf "$keda_programs.partial"
-  mkdir -p "$keda_programs.partial"
-  (cd "$KEDA_SOURCE" &&
-    CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$keda_programs.partial/" ./cmd/operator ./cmd/adapter ./cmd/webhooks) &&
-    mv "$keda_programs.partial" "$keda_programs"
+  [ ${#problems[@]} -gt 0 ] || return 0
+  cat >&2 <<HELP
+NEAP_KEDA is '${NEAP_KEDA:-}', which
+$(printf '  %s\n' "${problems[@]}")
+It has to be a folder with these parts of one release of KEDA, such as 2.20.2:
+  keda                      the file /keda of the image keda
+  keda-adapter              the file /keda-adapter of the image keda-metrics-apiserver
+  keda-admission-webhooks   the file /keda-admission-webhooks of the image keda-admission-webhooks
+  chart/                    the Helm chart keda, unpacked
+HELP
+  return 1
 }
 
 # load_keda: gives the bed the images that KEDA's chart names.
 load_keda() {
-  local program image command
-  while read -r program image command; do
-    "$bed_tools/image" "$BED/keda.tar" "ghcr.io/kedacore/$image:$keda_version" "/$command" "$command=$keda_programs/$program" || return
+  local program image
+  while read -r program image; do
+    "$bed_tools/image" "$BED/keda.tar" "ghcr.io/kedacore/$image:$keda_version" "/$program" "$program=$keda_programs/$program" || return
     "$bed_tools/load" "$bed_name" "$BED/keda.tar" || return
   done <<'LIST'
-operator keda keda
-adapter keda-metrics-apiserver keda-adapter
-webhooks keda-admission-webhooks keda-admission-webhooks
+keda keda
+keda-adapter keda-metrics-apiserver
+keda-admission-webhooks keda-admission-webhooks
 LIST
 }
