@@ -24,9 +24,10 @@ YAML
 running_images() { api /api/v1/namespaces/neap/pods | jq -r '[.items[].spec.containers[].image] | unique[]'; }
 # runs_version VERSION: succeeds if the pods have exactly the images of this release.
 runs_version() {
-  local programs=agent,coordinator,interceptor
+  local images programs=agent,coordinator,interceptor
   [ "$bed" != autopilot ] || programs=coordinator,interceptor
-  diff <(running_images) <(as_user "for image in \$REGISTRY/neap-{$programs}; do echo \$image@\$(crane digest \$image:$1); done")
+  images=$(running_images | grep .) || return
+  diff <(echo "$images") <(as_user "for image in \$REGISTRY/neap-{$programs}; do echo \$image@\$(crane digest \$image:$1); done")
 }
 
 # follows_queue REPLICAS: succeeds if the first workload gets this many replicas from its list.
@@ -56,9 +57,10 @@ leftovers() {
   for namespace in neap neap-capacity; do
     k --namespace $namespace get "$namespaced" -o name 2>&1 | grep -vE '^(serviceaccount/default|configmap/kube-root-ca.crt|Warning:.*)$'
   done
-  k get "$others,roles,rolebindings,leases" --all-namespaces -o name 2>&1 | grep -E '/.*neap|^[Ee]rror' |
+  { k get "$others,roles,rolebindings,leases" --all-namespaces -o name 2>&1 || echo "error: cannot list the other objects"; } | grep -E '/.*neap|^[Ee]rror' |
     grep -vFx apiservice.apiregistration.k8s.io/v1alpha1.neap.dev # belongs to the definition of CapacityPolicies
-  k get scaledobjects,scaledjobs,triggerauthentications --all-namespaces -o json | jq -r '.items[].metadata | select(.finalizers) | "finalizer of \(.name)"'
+  k get scaledobjects,scaledjobs,triggerauthentications --all-namespaces -o json | jq -r '.items[].metadata | select(.finalizers) | "finalizer of \(.name)"' ||
+    echo "cannot list the finalizers"
 }
 nothing_is_left() { diff /dev/null <(leftovers); }
 

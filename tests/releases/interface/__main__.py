@@ -41,7 +41,7 @@ def check(tree: Path, folder: Path) -> bool:
     for commit, items in promised.items():
         print(f"{commit} has {len(items)} names, of which {len(items - today)} are gone")
         write(items - today)
-    return all(items and items <= today for items in promised.values())
+    return bool(promised) and all(items and items <= today for items in promised.values())
 
 
 def main() -> int:

@@ -16,7 +16,7 @@ type_block() {
 }
 block_prints() { type_block "$1" && grep -qE -- "$2" "$BED/tutorial.out"; }
 leader_name() { run_neap status -o json | jq -er .leader.name; }
-leader_is_not() { local name && name=$(leader_name) && [ "$name" != "$1" ]; }
+leader_is_not() { local name && name=$(leader_name) && [ -n "$1" ] && [ -n "$name" ] && [ "$name" != "$1" ]; }
 
 step_tutorial() {
   local first
