@@ -1,4 +1,4 @@
-# Tests each tag like v1.2.3. If all passes, it publishes a release. docs/release.md lists the settings.
+# Tests each tag like v1.2.3. If all passes, it publishes a release. docs/internals/release.md lists the settings.
 name: release
 on:
   push:

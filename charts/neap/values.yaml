@@ -1,5 +1,5 @@
 # Settings of Neap. values.schema.json rejects settings that are not listed here.
-# docs/install.md describes the most important ones, and docs/platforms.md those that a platform needs.
+# docs/start/install.md describes the most important ones, and docs/operate/platforms.md those that a platform needs.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
 valuesVersion: 8
@@ -91,7 +91,7 @@ http:
     # Hosts, domains and networks that are reached without a proxy, such as .svc and 10.0.0.0/8.
     exceptions: []
 
-# The coordinator's own identities, which all TriggerAuthentications can use. See docs/authentication.md.
+# The coordinator's own identities, which all TriggerAuthentications can use. See docs/guides/authentication.md.
 podIdentity:
   # Hosts that may receive them, besides the APIs of the cloud providers: NAME or *.DOMAIN, optionally with :PORT. Needed
   # for Vault, Service Bus, PostgreSQL and RabbitMQ. List only servers that no tenant controls.
@@ -134,7 +134,7 @@ authentication:
 capacity:
   # Namespace of the CapacityBuffers or placeholder pods. It must exist, and nothing else should run in it,
   # because Neap may create Deployments there. If empty, Neap only computes and publishes how much room is needed. See
-  # docs/capacity.md.
+  # docs/guides/capacity.md.
   namespace: ""
   # Image of the placeholder pods.
   image: registry.k8s.io/pause:3.10.1
@@ -206,7 +206,7 @@ webhook:
   # budgets.scaledObjects and budgets.scaledJobs do not apply.
   enabled: true
 
-# What one namespace may use. See docs/limits.md.
+# What one namespace may use. See docs/reference/limits.md.
 budgets:
   # The webhook refuses further objects. Existing ones keep working.
   scaledObjects: 5000
@@ -228,10 +228,10 @@ budgets:
 
 hpas:
   # Whether Neap evaluates every plain HPA, to explain it. That changes nothing, but reads its custom and external
-  # metrics every 15 s. HPAs with the annotation neap.dev/adopt are scaled in any case. See docs/hpa.md.
+  # metrics every 15 s. HPAs with the annotation neap.dev/adopt are scaled in any case. See docs/guides/hpa.md.
   observe: true
 
-# The requests of containers. See docs/size.md.
+# The requests of containers. See docs/guides/size.md.
 size:
   # Whether to recommend CPU and memory for every workload, from what the agents measure. That changes nothing.
   enabled: true
@@ -259,10 +259,10 @@ size:
     secretName: ""
 
 resourceMetrics:
-  # Serves metrics.k8s.io for HPAs, VPAs and kubectl top. Uninstall metrics-server first. See docs/resource-metrics.md.
+  # Serves metrics.k8s.io for HPAs, VPAs and kubectl top. Uninstall metrics-server first. See docs/operate/resource-metrics.md.
   enabled: false
 
-# The coordinators register each of these two APIs only when no other adapter has it. See docs/resource-metrics.md.
+# The coordinators register each of these two APIs only when no other adapter has it. See docs/operate/resource-metrics.md.
 customMetrics:
   # Serves custom.metrics.k8s.io from the pods' own metrics, for Pods and Object metrics of HPAs.
   enabled: false
@@ -313,7 +313,7 @@ coordinator:
     annotations: {}
   # Ports of the pods. Those of the Service neap-coordinator stay the same. The API server connects to http (for the
   # command neap), webhook and resourceMetrics (for all three metrics APIs). An upgrade alone cannot change peers; see
-  # docs/install.md.
+  # docs/start/install.md.
   ports:
     nodes: 9700
     peers: 9701
@@ -327,8 +327,8 @@ coordinator:
   podSecurityContext: {}
   securityContext: {}
   # Storage of the decision state. Without a PersistentVolumeClaim a replica loses its copy with its pod; with three
-  # replicas the other two still have it. The disk should sync in 50 ms or less; see docs/coordinators.md. An upgrade
-  # alone cannot change persistence; see docs/install.md.
+  # replicas the other two still have it. The disk should sync in 50 ms or less; see docs/operate/coordinators.md. An upgrade
+  # alone cannot change persistence; see docs/start/install.md.
   persistence:
     enabled: false
     size: 1Gi
@@ -350,11 +350,11 @@ coordinator:
   terminationGracePeriodSeconds: 30
   # For a recovery by hand after the disks of a majority were lost: CLUSTER@POD, with the cluster as shown in
   # /api/v1/status and the replica to recover from. Sets the annotation neap.dev/recover of the StatefulSet. No pod
-  # restarts. Usually the coordinators recover by themselves; see docs/coordinators.md.
+  # restarts. Usually the coordinators recover by themselves; see docs/operate/coordinators.md.
   recover: ""
   tls:
     # Name of a Secret in the namespace of the release with tls.crt, tls.key and ca.crt, as cert-manager creates it. All
-    # replicas use this certificate, and reload it when it changes. docs/certificates.md lists its names and usages.
+    # replicas use this certificate, and reload it when it changes. docs/operate/certificates.md lists its names and usages.
     # If empty, the coordinators create and renew their own certificates.
     secretName: ""
   # Certificate authorities for event sources and their proxies, in addition to the public ones in the image: a ConfigMap
@@ -461,7 +461,7 @@ agent:
   podAnnotations: {}
   extraEnv: []
 
-# Proxies HTTP requests, and holds them while a workload has no replicas, like KEDA's HTTP add-on. See docs/http.md.
+# Proxies HTTP requests, and holds them while a workload has no replicas, like KEDA's HTTP add-on. See docs/guides/http.md.
 interceptor:
   # Whether to run interceptors, and to scale by HTTPScaledObjects and InterceptorRoutes.
   enabled: false
@@ -501,7 +501,7 @@ interceptor:
   # Whether to log each request.
   accessLog: false
   # Allows routes to bypass the interceptors while their pods are warm. Neap may then write the endpoints of Services whose
-  # names end in "-bypass". After it is turned off, those that exist lead to the interceptors. See docs/bypass.md.
+  # names end in "-bypass". After it is turned off, those that exist lead to the interceptors. See docs/guides/bypass.md.
   bypass: false
   resources:
     requests:
@@ -517,7 +517,7 @@ interceptor:
   terminationGracePeriodSeconds: 45
   podLabels: {}
   podAnnotations: {}
-  # Additional environment variables of the container, as EnvVars. docs/http.md has the most important ones.
+  # Additional environment variables of the container, as EnvVars. docs/guides/http.md has the most important ones.
   extraEnv: []
 
 priorityClasses:

@@ -1,4 +1,4 @@
-# The commands of docs/tutorial.md, word for word, and what the page says about their results.
+# The commands of docs/start/tutorial.md, word for word, and what the page says about their results.
 # shellcheck shell=bash disable=SC2034,SC2154  # the suite and run_step share the variables
 
 # A bed pulls nothing. So this machine's Redis gets the name of the page's image.
@@ -11,7 +11,7 @@ load_redis_image() {
 # type_block NUMBER: runs that block of commands, and keeps its output.
 type_block() {
   local block
-  block=$(awk -v wanted="$1" '/^```/ { inside = /sh$/ && ++seen == wanted; next } inside' "$neap_root/docs/tutorial.md")
+  block=$(awk -v wanted="$1" '/^```/ { inside = /sh$/ && ++seen == wanted; next } inside' "$neap_root/docs/start/tutorial.md")
   [ -n "$block" ] && as_user "PATH=\$PATH:$(dirname "$neap"); $block" | tee "$BED/tutorial.out"
 }
 block_prints() { type_block "$1" && grep -qE -- "$2" "$BED/tutorial.out"; }
@@ -21,7 +21,7 @@ leader_is_not() { local name && name=$(leader_name) && [ "$name" != "$1" ]; }
 step_tutorial() {
   local first
   ns=tutorial
-  check "this step knows all blocks of the page" test "$(grep -c '^```sh' "$neap_root/docs/tutorial.md")" -eq 9
+  check "this step knows all blocks of the page" test "$(grep -c '^```sh' "$neap_root/docs/start/tutorial.md")" -eq 9
   check "the image of Redis is loaded" load_redis_image || return
   check "a queue and a worker are created" type_block 1 || return
   check "with a ScaledObject and no message, there is no worker" block_prints 2 '^worker .* 0 +5 +0 ' || return

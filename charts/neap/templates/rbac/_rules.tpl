@@ -1,4 +1,4 @@
-{{/* Permissions of the coordinator. docs/rbac.md lists each with its reason, and a test compares the two. */}}
+{{/* Permissions of the coordinator. docs/reference/rbac.md lists each with its reason, and a test compares the two. */}}
 
 {{/* Objects without a namespace. */}}
 {{- define "neap.rules.cluster" -}}
