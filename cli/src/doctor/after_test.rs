@@ -104,7 +104,7 @@ async fn a_working_installation_passes() {
 
 #[tokio::test]
 async fn the_docs_list_every_check() {
-    let docs = std::fs::read_to_string("../docs/cli.md").unwrap();
+    let docs = std::fs::read_to_string("../docs/reference/cli.md").unwrap();
     for cluster in [FakeCluster::new(), FakeCluster::installed()] {
         for check in cluster.doctor().await.checks {
             assert!(

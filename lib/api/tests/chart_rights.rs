@@ -1,4 +1,4 @@
-//! Tests that the permissions of the coordinator in the chart match the table in docs/rbac.md exactly.
+//! Tests that the permissions of the coordinator in the chart match the table in docs/reference/rbac.md exactly.
 #![allow(clippy::unwrap_used, clippy::expect_used)] // in tests, a panic reports the error
 
 mod rendered;
@@ -33,7 +33,7 @@ fn the_rules_in_the_chart_are_those_in_the_documentation() {
         let missing: Vec<_> = expected.difference(&rendered).collect();
         assert!(
             undocumented.is_empty() && missing.is_empty(),
-            "{settings:?}\nin the chart, not in docs/rbac.md: {undocumented:#?}\nin docs/rbac.md, not in the chart: {missing:#?}"
+            "{settings:?}\nin the chart, not in docs/reference/rbac.md: {undocumented:#?}\nin docs/reference/rbac.md, not in the chart: {missing:#?}"
         );
     }
 }
@@ -131,9 +131,9 @@ fn each_far_reaching_right_comes_with_an_admission_policy() {
     }
 }
 
-/// Returns the rows of the table in docs/rbac.md, each with the condition under which it applies.
+/// Returns the rows of the table in docs/reference/rbac.md, each with the condition under which it applies.
 fn table() -> Vec<(Rule, String)> {
-    let text = std::fs::read_to_string(root().join("docs/rbac.md")).unwrap();
+    let text = std::fs::read_to_string(root().join("docs/reference/rbac.md")).unwrap();
     text.lines()
         .filter(|line| line.starts_with("| "))
         .map(|line| line.split('|').map(str::trim).collect::<Vec<_>>())
@@ -246,7 +246,7 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         }
         "rbac.watchSecrets" => false,
         "a named kind outside apps" => true,
-        other => panic!("docs/rbac.md: unknown condition {other:?}"),
+        other => panic!("docs/reference/rbac.md: unknown condition {other:?}"),
     };
     if rule.1 != "GROUP" {
         return vec![rule.clone()];
@@ -298,7 +298,7 @@ fn rules(object: &Value) -> Vec<Rule> {
     let name = object["metadata"]["name"].as_str().unwrap();
     let role = roles
         .get(&(kind(object), name))
-        .unwrap_or_else(|| panic!("{} {name} is not in docs/rbac.md", kind(object)));
+        .unwrap_or_else(|| panic!("{} {name} is not in docs/reference/rbac.md", kind(object)));
     let rules: Vec<PolicyRule> = typed(&object["rules"]);
     let join = |list: Option<Vec<String>>| -> String {
         let list = list.unwrap_or_default();

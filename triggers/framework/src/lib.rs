@@ -67,5 +67,5 @@ pub use triggers::pod_metric::{
 pub use triggers::resource::RESOURCE_WINDOW;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/writing-a-trigger.md")]
+#[doc = include_str!("../../../docs/internals/writing-a-trigger.md")]
 struct WritingATrigger;

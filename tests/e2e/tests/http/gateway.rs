@@ -16,7 +16,7 @@ const PORT: u16 = 18_080;
 
 /// Returns the example, after the Gateway that it refers to.
 fn manifests() -> Result<String> {
-    let manual = std::fs::read_to_string("../../docs/http.md")?;
+    let manual = std::fs::read_to_string("../../docs/guides/http.md")?;
     let mut blocks = manual
         .split("```")
         .filter_map(|block| block.strip_prefix("yaml"));
@@ -29,7 +29,7 @@ fn manifests() -> Result<String> {
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": {"name": "gateway", "namespace": NS},
         "spec": {"gatewayClassName": "traefik", "listeners": [{"name": "web", "protocol": "HTTP", "port": PORT}]},
     });
-    let example = example.context("docs/http.md has no HTTPRoute")?;
+    let example = example.context("docs/guides/http.md has no HTTPRoute")?;
     // A bed has Neap in another namespace than the manual.
     let example = example.replace("namespace: neap", &format!("namespace: {NEAP}"));
     Ok(format!("---\n{class}\n---\n{gateway}\n---{example}"))

@@ -101,7 +101,7 @@ fn assert_ends_with(name: &str, heading: &str, generated: &str) -> String {
     let text = std::fs::read_to_string(page(name)).expect(name);
     let (written, _) = text.split_once(heading).expect(name);
     let expected = format!(
-        "{written}{heading}\n<!-- Generated from here on; see ../writing-a-trigger.md. -->\n\n{generated}"
+        "{written}{heading}\n<!-- Generated from here on; see ../internals/writing-a-trigger.md. -->\n\n{generated}"
     );
     if std::env::var_os("NEAP_WRITE_PAGES").is_some() {
         std::fs::write(page(name), expected).expect(name);
