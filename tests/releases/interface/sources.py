@@ -61,7 +61,7 @@ def chart_values(values: Path) -> Iterator[Item]:
 
 
 def trigger_fields(docs: Path) -> Iterator[Item]:
-    """A test keeps the tables in docs/triggers equal to the code. Without that folder, docs/reference/triggers.md has tables."""
+    """A test keeps the tables in docs/triggers equal to the code. Without that folder, docs/triggers.md has tables."""
     tables = {page.stem: page.read_text().partition("\n## Fields\n")[2] for page in docs.glob("triggers/*.md")}
     if not tables:
         sections = re.findall(r"^## (?:\S+, )*([a-z-]+)\n(.*?)(?=^## )", (docs / "triggers.md").read_text(), re.DOTALL | re.MULTILINE)
