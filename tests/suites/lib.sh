@@ -62,7 +62,6 @@ is_missing() {
         echo "needs the right to create namespaces"
       ;;
     bed) is_missing root || is_missing go || is_missing namespaces ;;
-    helm) [ -z "${NEAP_HELM:-}" ] && is_missing bed >/dev/null && echo "needs root to install Helm, or its path in NEAP_HELM" ;;
     checkout) ! git -C "$neap_root" ls-files --error-unmatch Cargo.toml >/dev/null 2>&1 && echo "needs a checkout of git" ;;
     keda) [ -z "${NEAP_KEDA:-}" ] && echo "needs KEDA's programs and chart in NEAP_KEDA; see tests/suites/real-keda.sh" ;;
     cgroups)
@@ -87,7 +86,7 @@ can_run() {
   local need reason
   for need in "${@:2}"; do
     case $need in
-      go | bed | helm) need_go ;;
+      go | bed) need_go ;;
       micromamba) need_micromamba ;;
     esac
     reason=$(is_missing "$need") || continue

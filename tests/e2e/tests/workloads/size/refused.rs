@@ -82,7 +82,6 @@ async fn a_size_above_that_of_the_node_is_infeasible_and_not_repeated() -> Resul
         json!({"minAllowed": {"memory": "50Ti"}, "controlledResources": ["memory"]}),
     ))
     .await?;
-    app.await_verdict("Infeasible", "allocatable").await?;
     let attempts = || {
         anyhow::Ok(
             app.writes()?
@@ -91,6 +90,17 @@ async fn a_size_above_that_of_the_node_is_infeasible_and_not_repeated() -> Resul
                 .count(),
         )
     };
+    let minor: u32 = app.bed.client.apiserver_version().await?.minor.parse()?;
+    if minor >= 36 {
+        app.await_verdict("Infeasible", "allocatable").await?;
+    } else {
+        // The API server accepts the resize, and the kubelet refuses it.
+        app.await_verdict("Infeasible", "enough capacity").await?;
+        app.poll("the resize to be taken back", || async {
+            ready_if(app.ensure_writes("resize", 2).is_ok(), |done| *done)
+        })
+        .await?;
+    }
     let before = attempts()?;
     tokio::time::sleep(SETTLE).await;
     ensure!(attempts()? == before, "{:#?}", app.writes()?);
