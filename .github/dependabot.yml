@@ -5,6 +5,9 @@ updates:
     directories: [/, /tests/fuzz]
     schedule:
       interval: weekly
+    ignore:
+      # Its version selects a back end; see Cargo.toml.
+      - dependency-name: idna_adapter
     groups:
       # They compile only in matching versions.
       kubernetes:

@@ -1,6 +1,7 @@
 //! Resizes that the pod, its namespace or the API server forbids.
 
 use anyhow::{Result, ensure};
+use neap_e2e::ready_if;
 use serde_json::json;
 
 use super::app::{App, MIB, SETTLE, deployment, mode, oversized, pod_spec, policy};
