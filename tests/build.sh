@@ -15,7 +15,8 @@ fi
 export NEAP_COMMIT=${NEAP_COMMIT:-$(git -C "$neap_root" rev-parse --short=8 HEAD 2>/dev/null || echo unknown)}
 
 # How programs are built: all packages together, because another selection means other features of the dependencies, and
-# builds them again. The scripts in tests/load set NEAP_OPTIMISED, so that their figures are those of a release.
+# builds them again. The scripts in tests/load set NEAP_OPTIMISED, for the profile of a release. Unlike a release, that
+# has the simulation's features of tokio, and no LTO for the interceptor.
 if [ -n "${NEAP_OPTIMISED:-}" ]; then
   build_options=(--locked --workspace --profile release)
   neap_bin=$CARGO_TARGET_DIR/release

@@ -40,5 +40,5 @@ jobs:
           git cat-file -e "$NEAP_BASE^{commit}" 2>/dev/null || unset NEAP_BASE
           sudo modprobe --all br_netfilter overlay
           docker run --rm --init --privileged --cgroupns host --volume /tmp --volume /dev:/dev --volume /lib/modules:/lib/modules:ro \
-            --volume "$PWD:/neap" --workdir /neap --env NEAP_BASE --env NEAP_KUBERNETES --env CARGO_INCREMENTAL=0 \
+            --volume "$PWD:/neap" --workdir /neap --env CI --env NEAP_BASE --env NEAP_KUBERNETES --env CARGO_INCREMENTAL=0 \
             rust:1.95-bookworm bash -c "git config --system safe.directory /neap && $COMMAND"

@@ -50,7 +50,7 @@ finish() {
     bad=1
     echo "$1 ran no test"
   fi
-  ended[$1]=$bad
+  ended[$1]=1
   passed=$((passed + ok)) failed=$((failed + bad)) skipped=$((skipped + left_out))
   cpu=$(awk '{ print $1 + $2 }' "$log.cpu" 2>/dev/null)
   report+=("$(printf '%-24s %5d s %5d s  %s' "$1" $((SECONDS - ${started[$1]})) "${cpu:-0}" "$ok passed, $bad failed, $left_out skipped")")

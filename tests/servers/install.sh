@@ -13,7 +13,7 @@ from_maven() {
   export "NEAP_${1^^}=$folder"
   need_packages mvn:maven javac:default-jdk-headless
   # Maven runs for seconds, so its second compiler would only cost time.
-  MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" install_once "$folder" mvn --quiet --batch-mode --file "$pom" -DoutputDirectory="$folder" -DincludeScope=runtime \
+  MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1 -Djansi.noreset=true" install_once "$folder" mvn --quiet --batch-mode --file "$pom" -DoutputDirectory="$folder" -DincludeScope=runtime \
     org.apache.maven.plugins:maven-dependency-plugin:3.6.0:copy-dependencies
 }
 

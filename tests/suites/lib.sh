@@ -38,7 +38,7 @@ give_up() {
 # leave_out WHAT REASON: counts a test that cannot run on this machine as skipped; tests/run lists it at its end. In CI it
 # counts as failed, unless CONTRIBUTING.md names it.
 leave_out() {
-  if [ -z "${NEAP_CI:-}" ] || ci_may_skip "$1"; then
+  if [ -z "${NEAP_CI:-}${CI:-}" ] || ci_may_skip "$1"; then
     skipped=$((skipped + 1))
     echo "skipped: $1: $2"
   else
@@ -113,6 +113,8 @@ count_suite() {
   local output ok bad left_out
   output=$(mktemp)
   at_exit "rm -f '$output'"
+  # A signal reaches that suite too. With a trap, Bash waits until it has cleaned up.
+  trap 'exit 143' TERM
   "$@" 2>&1 | tee "$output"
   read -r ok _ bad _ left_out _ < <(grep -E '^[0-9]+ passed, [0-9]+ failed' "$output" | tail -n 1)
   [ -n "$ok" ] || echo "FAIL  $* ended without its closing line"
