@@ -351,7 +351,7 @@ impl Sim {
         {
             next.remove()(self);
         }
-        for index in 0..TARGETS.len() {
+        for (index, target) in TARGETS.iter().enumerate() {
             let deployment = &mut self.api.deployments[index];
             if deployment.pods_change_at.is_none_or(|due| self.now < due) {
                 continue;
@@ -364,7 +364,7 @@ impl Sim {
             let after = deployment.status;
             self.api.version += 1;
             self.api.deployments[index].version = self.api.version;
-            self.change_pods(TARGETS[index].name, before, after);
+            self.change_pods(target.name, before, after);
             self.publish(self.api.deployment_event(index));
         }
     }
@@ -389,8 +389,8 @@ impl Sim {
         self.api.paused = paused;
         let action = if paused { "pauses" } else { "resumes" };
         self.trace.log(format_args!("user {action} targets"));
-        for index in 0..TARGETS.len() {
-            if TARGETS[index].paused.is_some() {
+        for (index, target) in TARGETS.iter().enumerate() {
+            if target.paused.is_some() {
                 self.api.version += 1;
                 self.publish(self.api.scaled_object_event(index));
             }

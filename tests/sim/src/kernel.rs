@@ -56,7 +56,11 @@ fn next_random(state: &mut u64) -> u64 {
 /// # Safety
 /// As for the libc function: `buffer` must be valid for writes of `length` bytes.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
+pub(crate) unsafe extern "C" fn getrandom(
+    buffer: *mut c_void,
+    length: usize,
+    flags: c_uint,
+) -> isize {
     let Some((mut state, time)) = SIMULATED.get() else {
         // SAFETY: the arguments are those of the system call.
         return unsafe { syscall(SYSCALLS.0, buffer, length, flags) } as isize;
@@ -77,7 +81,7 @@ pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_
 
 /// The C type `struct timespec` of 64-bit Linux.
 #[repr(C)]
-pub struct Timespec {
+pub(crate) struct Timespec {
     seconds: i64,
     nanos: i64,
 }
@@ -87,7 +91,7 @@ pub struct Timespec {
 /// # Safety
 /// As for the libc function: `time` must be valid for writes.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut Timespec) -> c_int {
+pub(crate) unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut Timespec) -> c_int {
     let Some((_, micros)) = SIMULATED.get() else {
         // SAFETY: the arguments are those of the system call.
         return unsafe { syscall(SYSCALLS.1, c_long::from(clock), time) } as c_int;
