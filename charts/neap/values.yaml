@@ -20,8 +20,9 @@ image:
   # Names of Secrets of type kubernetes.io/dockerconfigjson in the release's namespace.
   pullSecrets: []
 
-# Labels and annotations of all objects and pods.
+# Labels of all objects and pods.
 commonLabels: {}
+# Annotations of all objects and pods.
 commonAnnotations: {}
 
 # Log format: text, or json with one object per line.
@@ -43,7 +44,7 @@ assignedUsers: false
 watchNamespaces: []
 
 crds:
-  # Whether to install the custom resource definitions. Helm skips those that exist already, such as KEDA's.
+  # Whether to install the CRDs. Helm skips those that exist already, such as KEDA's.
   install: true
 
 rbac:
@@ -76,7 +77,7 @@ rbac:
   # v1beta1.external.metrics.k8s.io. Set it if KEDA runs without its metrics server, or if another adapter serves that API.
   kedaNamespace: ""
 
-# Connections to event sources and secret stores.
+# Outgoing connections to event sources and secret stores. For scaling on HTTP requests, see interceptor.
 http:
   # Timeout of an HTTP request in milliseconds, for triggers that set none.
   timeout: 3000
@@ -91,7 +92,7 @@ http:
     # Hosts, domains and networks that are reached without a proxy, such as .svc and 10.0.0.0/8.
     exceptions: []
 
-# The coordinator's own identities, which all TriggerAuthentications can use. See docs/guides/authentication.md.
+# The coordinator's own identities, which all TriggerAuthentications can use. See docs/reference/authentication.md.
 podIdentity:
   # Hosts that may receive them, besides the APIs of the cloud providers: NAME or *.DOMAIN, optionally with :PORT. Needed
   # for Vault, Service Bus, PostgreSQL and RabbitMQ. List only servers that no tenant controls.
@@ -121,7 +122,7 @@ podIdentity:
 # Sources of TriggerAuthentications that an administrator has to allow.
 authentication:
   # ServiceAccounts for boundServiceAccountToken and Vault's serviceAccountName, each with namespace, name and audience.
-  # The coordinator gets the right to create their tokens.
+  # The coordinator gets the permission to create their tokens.
   boundTokens: []
   # A volume, without its name, with the files that ClusterTriggerAuthentications name in filePath.
   fileVolume: {}
@@ -174,8 +175,8 @@ prometheusRule:
   labels: {}
 
 podMonitor:
-  # Whether to create PodMonitors for the coordinators and the agents. Requires the Prometheus operator. The alerts
-  # above use the metrics of the coordinators.
+  # Whether to create PodMonitors for the coordinators, agents and interceptors. Requires the Prometheus operator. The
+  # alerts of prometheusRule use the metrics of the coordinators.
   enabled: false
   # Labels by which the operator selects monitors.
   labels: {}
@@ -236,9 +237,9 @@ size:
   # Whether to recommend CPU and memory for every workload, from what the agents measure. That changes nothing.
   enabled: true
   # Whether to write the status of VerticalPodAutoscalers, while the real VPA does not run. With crds.install, this also
-  # installs their definition, unless the real VPA's definitions exist.
+  # installs their CRD, unless the real VPA's CRDs exist.
   vpa: false
-  # Whether to resize their pods in place. Needs vpa, and adds the right to patch pods/resize.
+  # Whether to resize their pods in place. Needs vpa, and adds the permission to patch pods/resize.
   resize: false
   # Seconds between two samples of a container, at most 60.
   interval: 60
@@ -262,7 +263,8 @@ resourceMetrics:
   # Serves metrics.k8s.io for HPAs, VPAs and kubectl top. Uninstall metrics-server first. See docs/operate/resource-metrics.md.
   enabled: false
 
-# The coordinators register each of these two APIs only when no other adapter has it. See docs/operate/resource-metrics.md.
+# The coordinators register the custom and external metrics APIs only when no other adapter has them.
+# See docs/operate/resource-metrics.md.
 customMetrics:
   # Serves custom.metrics.k8s.io from the pods' own metrics, for Pods and Object metrics of HPAs.
   enabled: false
@@ -281,7 +283,7 @@ polling:
   # For aws-cloudwatch, azure-monitor, datadog, github-runner and new-relic.
   metered: 30
   # For cheap queries to private servers, such as Redis and Kafka, at zero or with neap.dev/max-wait. 0 turns this off.
-  # auto is 1, but leaves objects without a goal to atZero if that is not 30.
+  # "auto" polls every second. If you change atZero, your value applies instead, except to objects with neap.dev/max-wait.
   fast: auto
   # Budget of each server for these queries. Beyond it, their interval grows up to the one above that would apply.
   commandsPerSecond: 50
@@ -313,7 +315,7 @@ coordinator:
     annotations: {}
   # Ports of the pods. Those of the Service neap-coordinator stay the same. The API server connects to http (for the
   # command neap), webhook and resourceMetrics (for all three metrics APIs). An upgrade alone cannot change peers; see
-  # docs/start/install.md.
+  # docs/operate/upgrade.md.
   ports:
     nodes: 9700
     peers: 9701
@@ -328,7 +330,7 @@ coordinator:
   securityContext: {}
   # Storage of the decision state. Without a PersistentVolumeClaim a replica loses its copy with its pod; with three
   # replicas the other two still have it. The disk should sync in 50 ms or less; see docs/operate/coordinators.md. An upgrade
-  # alone cannot change persistence; see docs/start/install.md.
+  # alone cannot change persistence; see docs/operate/upgrade.md.
   persistence:
     enabled: false
     size: 1Gi
@@ -357,7 +359,7 @@ coordinator:
     # replicas use this certificate, and reload it when it changes. docs/operate/certificates.md lists its names and usages.
     # If empty, the coordinators create and renew their own certificates.
     secretName: ""
-  # Certificate authorities for event sources and their proxies, in addition to the public ones in the image: a ConfigMap
+  # CAs for event sources and their proxies, in addition to the public ones in the image: a ConfigMap
   # in the namespace of the release, as trust-manager creates it, and the key with the PEM bundle. Read at the start.
   extraCaBundle:
     configMapName: ""
@@ -485,7 +487,7 @@ interceptor:
     # Secrets of type kubernetes.io/tls for port 8443, chosen by SNI. The first one is the default. Without any, the port is
     # closed.
     secretNames: []
-  # A ConfigMap with the authorities of pods that speak TLS.
+  # A ConfigMap with the CAs of pods that speak TLS.
   upstreamCaBundle:
     configMapName: ""
     key: ca.crt
@@ -517,7 +519,7 @@ interceptor:
   terminationGracePeriodSeconds: 45
   podLabels: {}
   podAnnotations: {}
-  # Additional environment variables of the container, as EnvVars. docs/guides/http.md has the most important ones.
+  # Additional environment variables of the container, as EnvVars. docs/reference/http.md has the most important ones.
   extraEnv: []
 
 priorityClasses:
