@@ -70,7 +70,7 @@ install_as_readme() {
   run_readme 2 '$'
 }
 
-# upgrade ARGUMENTS: changes the release, as docs/start/install.md does.
+# upgrade ARGUMENTS: changes the release, as docs/operate/upgrade.md does.
 upgrade() { as_user "helm upgrade neap oci://\$REGISTRY/charts/neap --namespace neap --reset-then-reuse-values --wait $*"; }
 
 # add_tour_values [HELM ARGUMENT]...: fails only if the upgrade does. After it all programs run, so their versions are compared.
