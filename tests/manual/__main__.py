@@ -1,16 +1,21 @@
-"""Checks the Markdown pages.
+"""Checks and builds the manual.
 
-python3 tests/manual check ROOT NEAP         fails if a link or a command is wrong
+python3 tests/manual check ROOT NEAP         fails if a link, a command or a manifest is wrong
 python3 tests/manual itself ROOT NEAP        fails unless the check finds the faults of a wrong page
-python3 tests/manual manifests ROOT FOLDER   writes each block with Kubernetes objects to a file
+python3 tests/manual current ROOT NEAP       fails if a generated part is outdated
+python3 tests/manual write ROOT NEAP         updates the generated parts
+python3 tests/manual site ROOT FOLDER        builds the site, and fails if one of its links is wrong
+python3 tests/manual manifests ROOT FOLDER   writes each block with Kubernetes objects to a file, for the tour
 """
 
-import re
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
+import book
 import commands
+import generated
+import links
+import manifests
 import pages
 
 # Each line has one fault.
@@ -24,29 +29,26 @@ WRONG_LINES = [
     "`tests/run absent`",
     "`tests/load/absent`",
     "```sh\necho 'absent\n```",
+    "`helm upgrade neap oci://REGISTRY/charts/neap`",
+    "```console\n$ neap absent\noutput\n```",
+    "```console\n$ neap get\n```",
+    "```yaml\napiVersion: keda.sh/v1alpha1\nkind: ScaledObject\nmetadata: {name: absent}\n```",
+    (
+        "```yaml\napiVersion: keda.sh/v1alpha1\nkind: ScaledObject\nmetadata: {name: a}\nspec:\n  scaleTargetRef: {name: a}\n"
+        "  triggers: [{type: redis, metadata: {address: 'a.b:1', listName: a, absent: a}}]\n```"
+    ),
 ]
 
 
-def link_faults(page: pages.Page) -> Iterator[str]:
-    for link in page.links():
-        if re.match(r"[a-z]+:", link):
-            continue
-        name, _, anchor = link.partition("#")
-        target = page.path.parent / name if name else page.path
-        if not target.exists():
-            yield f"{link}: there is no such file"
-        elif anchor and anchor not in pages.read(target).anchors():
-            yield f"{link}: there is no such heading"
-
-
 def faults(page: pages.Page, root: Path, neap: Path) -> list[str]:
-    found = [*link_faults(page), *commands.faults(page, root, neap)]
+    found = [*links.faults(page), *commands.faults(page, root, neap), *manifests.faults(page, neap)]
     return [f"{page.path.relative_to(root)}: {fault}" for fault in found]
 
 
 def check(root: Path, neap: Path) -> list[str]:
     everything = pages.all_pages(root)
-    return [fault for page in everything for fault in faults(page, root, neap)] if everything else ["there is no page"]
+    found = [fault for page in everything for fault in faults(page, root, neap)] if everything else ["there is no page"]
+    return [*found, *links.printed_faults(root), *links.summary_faults(root)]
 
 
 def itself(root: Path, neap: Path) -> list[str]:
@@ -54,15 +56,32 @@ def itself(root: Path, neap: Path) -> list[str]:
     return [f"not exactly one fault in {page.text!r}" for page in wrong if len(faults(page, root, neap)) != 1]
 
 
-def manifests(root: Path, folder: Path) -> list[str]:
+def current(root: Path, neap: Path) -> list[str]:
+    outdated = [page.path for page in generated.expected_pages(root, neap) if page != pages.read(page.path)]
+    return [f"{path.relative_to(root)} is outdated: run tests/run manual --write" for path in outdated]
+
+
+def write(root: Path, neap: Path) -> list[str]:
+    for page in generated.expected_pages(root, neap):
+        page.path.write_text(page.text)
+    return []
+
+
+def site(root: Path, folder: Path) -> list[str]:
+    book.build(root, folder)
+    return list(book.faults(root, folder))
+
+
+def write_manifests(root: Path, folder: Path) -> list[str]:
     for page in pages.all_pages(root):
-        for block in page.blocks():
-            if block.language == "yaml" and re.search(r"^apiVersion:", block.text, re.MULTILINE):
-                (folder / f"{page.path.name}:{block.line}").write_text(block.text)
+        # The triggers' examples differ only in their metadata, which "neap lint" knows and the API server does not.
+        if page.path.parent != root / "docs/triggers":
+            for block in manifests.blocks(page):
+                (folder / f"{'-'.join(page.path.relative_to(root).parts)}:{block.line}").write_text(block.text)
     return [] if any(folder.iterdir()) else ["there is no manifest"]
 
 
-ACTIONS = {"check": check, "itself": itself, "manifests": manifests}
+ACTIONS = {"check": check, "itself": itself, "current": current, "write": write, "site": site, "manifests": write_manifests}
 if len(sys.argv) != 4 or sys.argv[1] not in ACTIONS:
     sys.exit(__doc__)
-sys.exit("\n".join(ACTIONS[sys.argv[1]](Path(sys.argv[2]), Path(sys.argv[3]))) or 0)
+sys.exit("\n".join(ACTIONS[sys.argv[1]](Path(sys.argv[2]).resolve(), Path(sys.argv[3]).absolute())) or 0)

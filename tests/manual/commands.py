@@ -18,6 +18,10 @@ def faults(page: Page, root: Path, neap: Path) -> Iterator[str]:
             if syntax.returncode:
                 yield f"the block at line {block.line} is no valid shell: {syntax.stderr.strip()}"
             lines += block.text.replace("\\\n", " ").splitlines()
+        elif block.language == "console":
+            lines += re.findall(r"^\$ (.*)", block.text, re.MULTILINE)
+            if re.search(r"^\$ .*\n(\$|\Z)", block.text, re.MULTILINE):
+                yield f"the block at line {block.line} lacks an output: add it to tests/manual/record"
     for line in lines:
         for command in re.split(r" \| | && |; |\$\(", re.sub(r"(^| )#.*", "", line)):
             words = re.sub(r"^([A-Z_]+=\S+ )*", "", command.strip()).split()
@@ -30,6 +34,8 @@ def command_faults(words: list[str], root: Path, neap: Path) -> Iterator[str]:
     if program in ("neap", "target/dist/neap"):
         yield from neap_faults(arguments, neap)
     elif program == "helm":
+        if arguments[:1] == ["upgrade"] and any("oci://" in word for word in arguments) and "--version" not in arguments:
+            yield "without --version, it installs the latest chart, but not its CRDs"
         for values in re.findall(r"--set(?:-string)?[ =]'?(\S+)", " ".join(arguments)):
             keys = re.findall(r"(?:^|,)([\w.]+)=", values)
             yield from (f"the chart has no value {key}" for key in keys if not is_chart_value(key, root))
@@ -41,10 +47,12 @@ def command_faults(words: list[str], root: Path, neap: Path) -> Iterator[str]:
 
 
 def neap_faults(arguments: list[str], neap: Path) -> Iterator[str]:
+    if arguments and re.fullmatch(r"\d+\.\d+\.\d+", arguments[0]):
+        return  # the output of "neap --version"
     command: tuple[str, ...] = ()
     for word in arguments:
         text = help_of(neap, command)
-        subcommands = re.findall(r"^  ([a-z-]+)  ", text.partition("Commands:\n")[2], re.MULTILINE)
+        subcommands = subcommands_in(text)
         flag = re.match(r"\[?(--[a-z][a-z-]*|-[a-zA-Z])", word)
         if flag and not re.search(rf"^ +(-\w, )?{flag[1]}(?![\w-])", text, re.MULTILINE):
             yield f"there is no flag {flag[1]}"
@@ -55,9 +63,14 @@ def neap_faults(arguments: list[str], neap: Path) -> Iterator[str]:
             return
 
 
+def subcommands_in(help_text: str) -> list[str]:
+    return re.findall(r"^  ([a-z-]+)  ", help_text.partition("Commands:\n")[2].partition("\n\n")[0], re.MULTILINE)
+
+
 @functools.cache
 def help_of(neap: Path, command: tuple[str, ...]) -> str:
-    return subprocess.check_output([neap, *command, "--help"], text=True)
+    # The help shows the values of variables, and adapts to a terminal.
+    return subprocess.check_output([neap, *command, "--help"], text=True, env={}, input="", stderr=subprocess.STDOUT)
 
 
 def is_chart_value(key: str, root: Path) -> bool:

@@ -49,3 +49,8 @@ def read(path: Path) -> Page:
 def all_pages(root: Path) -> list[Page]:
     files = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.md"]
     return [read(root / name) for name in subprocess.check_output(files, cwd=root, text=True).splitlines()]
+
+
+def chapters(root: Path) -> list[Path]:
+    """The pages of the table of contents."""
+    return [(root / "docs" / link).resolve() for link in read(root / "docs/SUMMARY.md").links()]

@@ -1,4 +1,4 @@
-# The API server and the webhook accept each manifest of the manual, and find no unknown field.
+# The API server and the webhook accept each manifest of the manual outside docs/triggers, and find no unknown field.
 # shellcheck shell=bash disable=SC2154  # run_step sets $ns
 
 # is_accepted FILE: tries a manifest in the step's namespace. Pod Security only warns of the pods in templates.
