@@ -69,8 +69,8 @@ def subcommands_in(help_text: str) -> list[str]:
 
 @functools.cache
 def help_of(neap: Path, command: tuple[str, ...]) -> str:
-    # The help shows the values of variables, and adapts to a terminal.
-    return subprocess.check_output([neap, *command, "--help"], text=True, env={}, input="", stderr=subprocess.STDOUT)
+    # The help shows the values of variables, and some builds wrap it to the width of the terminal.
+    return subprocess.check_output([neap, *command, "--help"], text=True, env={"COLUMNS": "1000"}, input="", stderr=subprocess.STDOUT)
 
 
 def is_chart_value(key: str, root: Path) -> bool:
