@@ -40,20 +40,22 @@ WRONG_LINES = [
 ]
 
 
-def faults(page: pages.Page, root: Path, neap: Path) -> list[str]:
-    found = [*links.faults(page), *commands.faults(page, root, neap), *manifests.faults(page, neap)]
-    return [f"{page.path.relative_to(root)}: {fault}" for fault in found]
+def faults(selected: list[pages.Page], root: Path, neap: Path) -> list[str]:
+    found = list(manifests.faults(selected, root, neap))
+    for page in selected:
+        found += [f"{page.path.relative_to(root)}: {fault}" for fault in [*links.faults(page), *commands.faults(page, root, neap)]]
+    return found
 
 
 def check(root: Path, neap: Path) -> list[str]:
     everything = pages.all_pages(root)
-    found = [fault for page in everything for fault in faults(page, root, neap)] if everything else ["there is no page"]
+    found = faults(everything, root, neap) if everything else ["there is no page"]
     return [*found, *links.printed_faults(root), *links.summary_faults(root)]
 
 
 def itself(root: Path, neap: Path) -> list[str]:
     wrong = [pages.Page(root / "README.md", line) for line in WRONG_LINES]
-    return [f"not exactly one fault in {page.text!r}" for page in wrong if len(faults(page, root, neap)) != 1]
+    return [f"not exactly one fault in {page.text!r}" for page in wrong if len(faults([page], root, neap)) != 1]
 
 
 def current(root: Path, neap: Path) -> list[str]:

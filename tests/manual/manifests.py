@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,20 +17,30 @@ def blocks(page: Page) -> list[Block]:
     return [block for block in page.blocks() if block.language == "yaml" and re.search(r"^apiVersion:", block.text, re.MULTILINE)]
 
 
-def faults(page: Page, neap: Path) -> Iterator[str]:
-    for block in blocks(page):
-        if LINTED.search(block.text) and (problems := lint(block.text, neap)):
-            yield f"the manifest at line {block.line}: {'; '.join(problems)}"
+def in_namespace(manifest: str, namespace: str) -> str:
+    manifest = re.sub(r"(?m)^  namespace: .*\n|^(metadata: \{.*), namespace: [\w-]+", r"\1", manifest)
+    manifest = re.sub(r"(?m)^metadata:$", f"metadata:\n  namespace: {namespace}", manifest)
+    return re.sub(r"(?m)^metadata: \{", f"metadata: {{namespace: {namespace}, ", manifest)
 
 
-def lint(manifest: str, neap: Path) -> list[str]:
+def faults(pages: list[Page], root: Path, neap: Path) -> Iterator[str]:
     """Like --strict, except for the values of triggers whose driver the command lacks, as it does in the tests' build.
 
     It still checks their names. A test of neap-triggers builds the example of each type with its driver.
     """
-    result = subprocess.run([neap, "lint", "--vpa", "-o", "json", "-"], input=manifest, text=True, capture_output=True, check=False)
+    linted = [(page, block) for page in pages for block in blocks(page) if LINTED.search(block.text)]
+    if not linted:
+        return
+    # One run for all, because each start takes half a second. Namespaces keep the examples apart.
+    with tempfile.TemporaryDirectory() as folder:
+        for number, (_, block) in enumerate(linted):
+            Path(folder, f"{number}.yaml").write_text(in_namespace(block.text, f"example-{number}"))
+        result = subprocess.run([neap, "lint", "--vpa", "-o", "json", folder], text=True, capture_output=True, check=False)
     report = json.loads(result.stdout or "{}")
     findings = [found for found in report.get("findings", []) if found["severity"] != "hint" and found["code"] != "no-driver"]
-    if not findings and (result.returncode or not report.get("checkedObjects")):
-        return [f"nothing was checked: {result.stderr.strip()}"]
-    return [f"{found.get('field')}: {found['message']}" for found in findings]
+    for found in findings:
+        page, block = linted[int(Path(found["file"]).stem)]
+        yield f"{page.path.relative_to(root)}: the manifest at line {block.line}: {found.get('field')}: {found['message']}"
+    objects = sum(len(LINTED.findall(block.text)) for _, block in linted)
+    if not findings and (result.returncode or report["checkedObjects"] != objects):
+        yield f"neap lint checked {report.get('checkedObjects', 0)} of {objects} objects: {result.stderr.strip()}"
