@@ -90,6 +90,7 @@ is_at_least() { [ -n "$2" ] && printf '%s\n' "$1" "$2" | sort -CV; }
 need_go() { is_at_least go1.26 "$(go env GOVERSION 2>/dev/null)" || conda_tool go go-nocgo=1.26.3; }
 need_node() { { is_at_least v20 "$(node --version 2>/dev/null)" && command -v npm >/dev/null; } || conda_tool node npm nodejs=22; }
 need_helm() { conda_tool helm kubernetes-helm=3.19.0; }
+need_mdbook() { conda_tool mdbook mdbook=0.5.2; }
 need_nextest() { conda_tool cargo-nextest cargo-nextest=0.9.132; }
 need_clippy() {
   ! { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || return 0
