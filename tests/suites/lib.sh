@@ -2,6 +2,7 @@
 # The suites use the same build as cargo test, also for load programs. A second one takes longer than CI may.
 # NEAP_OPTIMISED=1 selects the optimised build, for the figures that a suite prints.
 export NEAP_OPTIMISED=${NEAP_OPTIMISED:-}
+# shellcheck source=tests/build.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../build.sh"
 . "$neap_root/tests/suites/evidence.sh"
 passed=0 failed=0 skipped=0

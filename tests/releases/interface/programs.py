@@ -29,7 +29,8 @@ def command_line(folder: Path, command: list[str]) -> Iterator[Item]:
     name = " ".join(command)
     text = subprocess.check_output([folder / command[0], *command[1:], "--help"], text=True, env={})
     for short, flag, description in re.findall(r"^  (?:(-\w),|   ) (--[\w-]+)(.*(?:\n(?: {8}.*)?)*)", text, re.MULTILINE):
-        listed = re.search(r"\[possible values: (.*?)\]", description)
+        # Some builds of clap wrap long lines.
+        listed = re.search(r"\[possible values: (.*?)\]", " ".join(description.split()))
         values = listed[1].split(", ") if listed else re.findall(r"^ {10}- ([\w-]+)", description, re.MULTILINE)
         for spelling in filter(None, (short, flag, *(f"{flag}={value}" for value in values))):
             yield f"flags of {name}", spelling
