@@ -15,11 +15,16 @@ fi
 export NEAP_COMMIT=${NEAP_COMMIT:-$(git -C "$neap_root" rev-parse --short=8 HEAD 2>/dev/null || echo unknown)}
 
 # How programs are built: all packages together, because another selection means other features of the dependencies, and
-# builds them again. The scripts in tests/load set NEAP_OPTIMISED, for the profile of a release. Unlike a release, that
-# has the simulation's features of tokio, and no LTO for the interceptor.
+# builds them again.
+#
+# The scripts in tests/load set NEAP_OPTIMISED. That selects the flags, features and folder of charts/images/build, so they
+# measure the coordinator and agent that ship, and reuse their build. The interceptor gets its LTO only from that script.
 if [ -n "${NEAP_OPTIMISED:-}" ]; then
-  build_options=(--locked --workspace --profile release)
-  neap_bin=$CARGO_TARGET_DIR/release
+  export RUSTFLAGS=${RUSTFLAGS:-}
+  unset RUSTC_WORKSPACE_WRAPPER
+  build_options=(--locked --release --target "$(rustc --print host-tuple)" --features neap/drivers
+    --package=neap{,-agent,-coordinator,-interceptor,-consensus,-e2e,-load})
+  neap_bin=$CARGO_TARGET_DIR/$(rustc --print host-tuple)/release
   shared_features=()
 else
   build_options=(--locked --workspace --profile test)
