@@ -1,4 +1,4 @@
-//! A target with a goal for the wait. Its decision state has an entry that releases without goals do not know.
+//! A target with a goal for the wait. Its decision state has a further entry, which must last through a rollback.
 
 use anyhow::Result;
 use neap_e2e::{paused_deployment, ready_if, scaled_object, until};
@@ -7,8 +7,10 @@ use serde_json::{Value, json};
 use crate::targets::{MINUTE, Targets};
 
 const NAME: &str = "goal";
-/// Messages that wait. By the threshold, each needs one replica.
+/// Messages that wait. By the threshold and by the goal, each needs one replica.
 const BACKLOG: i64 = 3;
+/// Much longer than the start of a pod. Otherwise the goal would leave several messages to one replica.
+const TIME_PER_MESSAGE: &str = "60s";
 
 /// Creates the target, and waits for a scale write. The state is committed before that.
 pub(crate) async fn create(targets: &Targets) -> Result<()> {
@@ -47,6 +49,6 @@ fn object(max_replicas: i64) -> Value {
     let limits = json!({"minReplicaCount": 1, "maxReplicaCount": max_replicas});
     let mut object = scaled_object(NAME, "Deployment", NAME, triggers, limits);
     object["metadata"]["annotations"] =
-        json!({"neap.dev/max-wait": "10s", "neap.dev/time-per-message": "10s"});
+        json!({"neap.dev/max-wait": "10s", "neap.dev/time-per-message": TIME_PER_MESSAGE});
     object
 }
