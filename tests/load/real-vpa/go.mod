@@ -1,4 +1,3 @@
-// The libraries have the versions of tests/bed/controlplane, so that both builds share their compiled packages.
 module neap/real-vpa
 
 go 1.26.8
