@@ -123,6 +123,14 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
     if rule == QueueRule::WaitGoal {
         bed.await_condition(&ns, "prefork", "WaitGoal", "True")
             .await?;
+        let explained = bed.explain(&ns, "prefork").await?;
+        for change in explained["changes"].as_array().into_iter().flatten().rev() {
+            let why = &change["evaluation"]["why"];
+            print_result(&format!(
+                "{name}: {} replicas at {} for {}",
+                why["desired"], change["at"], why["queues"][0]
+            ));
+        }
         // The threshold applies until the rate of a pod is known. Its first step may add four pods.
         ensure!(
             counts.iter().all(|n| *n <= 5),
