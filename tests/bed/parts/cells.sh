@@ -65,7 +65,8 @@ run_service() {
   local id=$1.$2 parent
   local -a command
   eval "command=($(<"$BED/run/$id.cmd"))"
-  (cd "$BED" && OWN_SESSION=1 exec_in_cell "$1" "${command[@]}") </dev/null >>"$BED/logs/$id.log" 2>&1 &
+  # With fewer garbage collections, the daemons leave more CPU time to the tests.
+  (cd "$BED" && GOGC=300 OWN_SESSION=1 exec_in_cell "$1" "${command[@]}") </dev/null >>"$BED/logs/$id.log" 2>&1 &
   parent=$!
   wait_for 10 "$id to start" daemon_of "$parent" || {
     tail -n 20 "$BED/logs/$id.log" >&2
