@@ -4,8 +4,12 @@ use neap_connect::PollError;
 use neap_triggers::testing::{damaged, poll, serve_recorded, trigger};
 use neap_triggers::{Reading, TriggerContext};
 
-async fn poll_recorded(response: Vec<u8>) -> Result<Reading, PollError> {
-    let context = TriggerContext::new(neap_driver_cloud::triggers()).with_local_addresses(true);
+/// A test keeps one for all polls, because each new one reads the system's certificate authorities.
+fn context() -> TriggerContext {
+    TriggerContext::new(neap_driver_cloud::triggers()).with_local_addresses(true)
+}
+
+async fn poll_recorded(context: &TriggerContext, response: Vec<u8>) -> Result<Reading, PollError> {
     let port = serve_recorded(response).await;
     let connection = format!(
         "Endpoint=sb://127.0.0.1:{port};SharedAccessSignature=a;UseDevelopmentEmulator=true"
@@ -13,7 +17,7 @@ async fn poll_recorded(response: Vec<u8>) -> Result<Reading, PollError> {
     let storage = "BlobEndpoint=http://127.0.0.1:1;SharedAccessSignature=sig=a";
     let parameters = [("connection", &*connection), ("storageConnection", storage)];
     poll(&trigger(
-        &context,
+        context,
         "azure-eventhub",
         &[("eventHubName", "a")],
         &parameters,
@@ -87,6 +91,7 @@ fn recorded(extra: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn nested_and_false_values_need_no_stack_and_no_memory() {
+    let context = context();
     let size = |bytes: usize| (bytes as u32).to_be_bytes();
     let list = |item: &[u8]| [&[0xd0][..], &size(4 + item.len()), &size(1), item].concat();
     let flow = |fields: &[u8]| {
@@ -100,14 +105,14 @@ async fn nested_and_false_values_need_no_stack_and_no_memory() {
         )
     };
     let nested = (0..7_000).fold(vec![0x40], |item, _| list(&item));
-    let reading = poll_recorded(flow(&nested)).await;
+    let reading = poll_recorded(&context, flow(&nested)).await;
     assert_eq!(reading.map(|reading| reading.values[0].as_f64()), Ok(0.0));
 
     let descriptors_of_descriptors = list(&[0; 60_000]);
     let text_of_4_gib = list(b"\xb1\xff\xff\xff\xff");
     let billions_of_nulls = b"\xf0\0\0\0\x05\xff\xff\xff\xff\x40".to_vec();
     for fields in [descriptors_of_descriptors, text_of_4_gib, billions_of_nulls] {
-        let result = poll_recorded(flow(&fields)).await;
+        let result = poll_recorded(&context, flow(&fields)).await;
         assert!(
             matches!(result, Err(PollError::InvalidResponse { .. })),
             "{result:?}"
@@ -117,12 +122,13 @@ async fn nested_and_false_values_need_no_stack_and_no_memory() {
 
 #[tokio::test]
 async fn event_hubs() {
+    let context = context();
     let recorded = recorded(b"");
-    let intact = poll_recorded(recorded.clone()).await;
+    let intact = poll_recorded(&context, recorded.clone()).await;
     assert_eq!(intact.map(|reading| reading.values[0].as_f64()), Ok(0.0));
     for variant in damaged(&recorded) {
         let is_complete = variant.len() == recorded.len();
-        match poll_recorded(variant).await {
+        match poll_recorded(&context, variant).await {
             Ok(reading) => assert!(is_complete, "{reading:?}"),
             Err(error) => assert!(!matches!(error, PollError::Timeout { .. }), "{error}"),
         }
