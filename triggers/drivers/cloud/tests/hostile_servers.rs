@@ -2,27 +2,28 @@
 
 use neap_connect::PollError;
 use neap_triggers::testing::{damaged, poll, serve_recorded, trigger};
-use neap_triggers::{Reading, TriggerContext};
+use neap_triggers::{BuiltTrigger, Reading, TriggerContext};
 
-/// A test keeps one for all polls, because each new one reads the system's certificate authorities.
 fn context() -> TriggerContext {
     TriggerContext::new(neap_driver_cloud::triggers()).with_local_addresses(true)
 }
 
 async fn poll_recorded(context: &TriggerContext, response: Vec<u8>) -> Result<Reading, PollError> {
-    let port = serve_recorded(response).await;
+    poll(&event_hub(context, serve_recorded(response).await)).await
+}
+
+fn event_hub(context: &TriggerContext, port: u16) -> BuiltTrigger {
     let connection = format!(
         "Endpoint=sb://127.0.0.1:{port};SharedAccessSignature=a;UseDevelopmentEmulator=true"
     );
     let storage = "BlobEndpoint=http://127.0.0.1:1;SharedAccessSignature=sig=a";
     let parameters = [("connection", &*connection), ("storageConnection", storage)];
-    poll(&trigger(
+    trigger(
         context,
         "azure-eventhub",
         &[("eventHubName", "a")],
         &parameters,
-    ))
-    .await
+    )
 }
 
 /// A list or a map with `count` items.
@@ -123,6 +124,8 @@ async fn nested_and_false_values_need_no_stack_and_no_memory() {
 #[tokio::test]
 async fn event_hubs() {
     let context = context();
+    // It keeps the HTTP client alive. Each new one would read all of the system's certificate authorities.
+    let _idle = event_hub(&context, 1);
     let recorded = recorded(b"");
     let intact = poll_recorded(&context, recorded.clone()).await;
     assert_eq!(intact.map(|reading| reading.values[0].as_f64()), Ok(0.0));
