@@ -69,6 +69,25 @@ impl Consensus {
         clock: Arc<dyn BootClock>,
         ports: Ports,
     ) -> Result<Self, OpenError> {
+        Self::start_boxed(config, Box::new(state_machine), clock, ports).await
+    }
+
+    /// An async or generic function is compiled in each crate that calls it, and with it all of openraft. This is neither.
+    fn start_boxed(
+        config: Config,
+        state_machine: Box<dyn StateMachine>,
+        clock: Arc<dyn BootClock>,
+        ports: Ports,
+    ) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(Self::start(config, state_machine, clock, ports))
+    }
+
+    async fn start(
+        config: Config,
+        state_machine: Box<dyn StateMachine>,
+        clock: Arc<dyn BootClock>,
+        ports: Ports,
+    ) -> Result<Self, OpenError> {
         config.validate()?;
         let (log, identity, store) = open_storage(&config, &ports)?;
         let closed = log.closed();

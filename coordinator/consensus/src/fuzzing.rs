@@ -158,7 +158,10 @@ fn file(snapshot: &Snapshot) -> Vec<u8> {
 }
 
 fn adapter(state: impl StateMachine) -> StateMachineAdapter {
-    StateMachineAdapter::new(state, SnapshotStore::Memory(MemorySnapshot::default()))
+    StateMachineAdapter::new(
+        Box::new(state),
+        SnapshotStore::Memory(MemorySnapshot::default()),
+    )
 }
 
 /// Returns the result of a future that never waits.

@@ -47,9 +47,9 @@ pub(crate) struct StateMachineAdapter {
 
 impl StateMachineAdapter {
     /// Wraps an empty state machine. Openraft then installs the last snapshot.
-    pub(crate) fn new(state_machine: impl StateMachine, store: SnapshotStore) -> Self {
+    pub(crate) fn new(state_machine: Box<dyn StateMachine>, store: SnapshotStore) -> Self {
         Self {
-            inner: Box::new(state_machine),
+            inner: state_machine,
             applied: None,
             membership: StoredMembership::default(),
             formats: Arc::default(),

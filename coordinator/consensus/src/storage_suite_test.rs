@@ -38,7 +38,11 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, TempDir> for DiskSt
         let file = RedbFile::open(dir.path()).unwrap();
         let (log, _) = LogStore::open(file, |file| LogWriter::start_thread(file, None)).unwrap();
         let store = SnapshotStore::open(dir.path()).unwrap();
-        Ok((dir, log, StateMachineAdapter::new(EmptyStateMachine, store)))
+        Ok((
+            dir,
+            log,
+            StateMachineAdapter::new(Box::new(EmptyStateMachine), store),
+        ))
     }
 }
 

@@ -164,7 +164,21 @@ impl Service {
     ///
     /// # Errors
     /// [`ServiceError::Open`].
-    pub async fn start_on(
+    pub fn start_on(
+        config: ServiceConfig,
+        ports: Ports,
+        triggers: TriggerContext,
+        cache: Arc<ClusterCache>,
+        log_ports: neap_consensus::ports::Ports,
+        log_clock: Arc<dyn BootClock>,
+    ) -> BoxFuture<'static, Result<Self, ServiceError>> {
+        // Without the box, all tasks would be compiled again in each crate that starts them.
+        Box::pin(Self::start_tasks(
+            config, ports, triggers, cache, log_ports, log_clock,
+        ))
+    }
+
+    async fn start_tasks(
         config: ServiceConfig,
         ports: Ports,
         triggers: TriggerContext,
