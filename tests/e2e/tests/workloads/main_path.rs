@@ -193,9 +193,11 @@ async fn the_delay_of_an_accept_queue_scales_a_deployment() -> Result<()> {
 }
 
 /// A threshold alone climbs to the maximum, because it does not count the pods that are starting.
+///
+/// It runs alone. While other tests start their pods, requests reach new ones late, and that backlog calls for more replicas.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a bed: tests/run main-path"]
-async fn a_goal_for_the_wait_gives_an_accept_queue_the_replicas_that_it_needs() -> Result<()> {
+async fn zz_a_goal_for_the_wait_gives_an_accept_queue_the_replicas_that_it_needs() -> Result<()> {
     accept_queue(QueueRule::WaitGoal).await
 }
 
