@@ -42,9 +42,9 @@ tool_prefix() {
 # loader_of BINARY ARCHITECTURE: prints the path of its dynamic loader.
 loader_of() { LC_ALL=C "$(tool_prefix "$2")readelf" --program-headers "$1" | sed -n 's/.*interpreter: \(.*\)\]/\1/p'; }
 
-# copy_program BINARY ARCHITECTURE DESTINATION: leaves out debug information. Symbols stay, for backtraces and profiles.
+# copy_program BINARY ARCHITECTURE DESTINATION: leaves out symbols, which are a fifth of a program without LTO.
 copy_program() {
-  "$(tool_prefix "$2")objcopy" --strip-debug "$1" "$3"
+  "$(tool_prefix "$2")objcopy" --strip-all "$1" "$3"
   chmod 0755 "$3"
 }
 
