@@ -2,7 +2,8 @@
 # shellcheck shell=bash
 
 MINIMUM_MEBIBYTES=3072
-MEBIBYTES_PER_JOB=1536
+# The two largest crates need this much, and are compiled at the same time.
+MEBIBYTES_PER_JOB=2048
 
 # usable_mebibytes ROOT: prints the machine's available memory, or the lowest limit of this process's cgroups if that is
 # less. ROOT has proc/ and sys/.

@@ -115,9 +115,9 @@ jobs_with() {
 }
 
 check_memory() {
-  check "the machine's memory limits the jobs" reports 8 jobs_with 0::/ memory.max max
-  check "so does the limit of a parent cgroup" reports 2 jobs_with 0::/user/shell user/memory.max $((3 << 30))
-  check "so does that of a container with cgroup v1" reports 4 jobs_with 4:memory:/docker/1 memory/memory.limit_in_bytes $((6 << 30))
+  check "the machine's memory limits the jobs" reports 6 jobs_with 0::/ memory.max max
+  check "so does the limit of a parent cgroup" reports 1 jobs_with 0::/user/shell user/memory.max $((3 << 30))
+  check "so does that of a container with cgroup v1" reports 3 jobs_with 4:memory:/docker/1 memory/memory.limit_in_bytes $((6 << 30))
   check "too little memory is refused" fails_with '2048 MiB of memory are available; the build needs' jobs_with 0::/ memory.max $((2 << 30))
 }
 
