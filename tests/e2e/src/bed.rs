@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::coordinators::COORDINATOR_PODS;
-use crate::wait::{ready_if, until};
+use crate::driver::send_request;
+use crate::wait::{Probe, ready_if, until};
 use crate::{Audit, drive};
 
 /// A running test bed with Neap installed in the namespace `neap-system`.
@@ -456,6 +457,20 @@ impl Bed {
     /// There is no such process.
     pub fn kill(&self, pod: &Pod, program: &str) -> Result<()> {
         self.signal(pod, program, "KILL")
+    }
+
+    /// Waits until a Service answers a request. kube-proxy forwards to a pod only some time after it has become ready.
+    ///
+    /// # Errors
+    /// The Service has no address, or does not answer within a minute.
+    pub async fn await_answer(&self, namespace: &str, service: &str) -> Result<()> {
+        let to = self.cluster_address(namespace, service).await?;
+        let what = format!("an answer of the Service {namespace}/{service}");
+        until(&what, Duration::from_mins(1), || async {
+            tokio::time::timeout(Duration::from_secs(5), send_request(to)).await??;
+            Ok(Probe::Ready(()))
+        })
+        .await
     }
 
     /// Sends `rate` connections per second to a Service for `time`.

@@ -112,7 +112,7 @@ pub async fn drive(load: Load) -> LoadReport {
     }
 }
 
-async fn send_request(to: SocketAddr) -> std::io::Result<()> {
+pub(crate) async fn send_request(to: SocketAddr) -> std::io::Result<()> {
     let mut stream = TcpStream::connect(to).await?;
     stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await?;
     let mut answer = Vec::new();

@@ -66,6 +66,7 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
     bed.apply(&ns, &service("prefork")).await?;
     bed.await_ready("Deployment", &ns, "prefork", MINUTE)
         .await?;
+    bed.await_answer(&ns, "prefork").await?;
     let trigger = json!([{"type": "node-accept-queue", "metadata": {"port": "8080", "metric": metric, "value": value}}]);
     let mut so = scaled_object(
         "prefork",
@@ -218,6 +219,7 @@ async fn cpu_utilization_gives_the_replicas_of_the_hpa_formula() -> Result<()> {
     bed.apply(ns, &app.object()).await?;
     bed.apply(ns, &service("burner")).await?;
     bed.await_ready("Deployment", ns, "burner", MINUTE).await?;
+    bed.await_answer(ns, "burner").await?;
     let trigger =
         json!([{"type": "cpu", "metricType": "Utilization", "metadata": {"value": "60"}}]);
     let rest = json!({"minReplicaCount": 1, "maxReplicaCount": 8, "advanced": {"horizontalPodAutoscalerConfig":
@@ -450,15 +452,14 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
     print_result(&format!("two triggers: {reason}: {message}"));
     let since = Timestamp::now();
     bed.apply(ns, &batch(2)).await?;
-    until(
-        "the lower value in the explanation",
-        30 * SECOND,
-        || async {
-            ready_if(bed.explain(ns, "app").await?.to_string(), |text| {
-                text.contains("\"2")
-            })
-        },
-    )
+    // Pods count until they have ended, which takes a while on a busy node.
+    until("a proposal of 2 replicas", 2 * MINUTE, || async {
+        let explained = bed.explain(ns, "app").await?;
+        ready_if(
+            explained["latest"]["evaluation"]["why"]["triggers"][0]["outcome"].clone(),
+            |outcome| outcome["Proposed"]["replicas"] == 2,
+        )
+    })
     .await?;
     // Wait for longer than `reversal_hold` and two polling intervals.
     tokio::time::sleep(20 * SECOND).await;
