@@ -152,12 +152,10 @@ async fn errors_of_the_server_are_reported() {
         .unwrap_err();
     assert!(matches!(error, PrometheusError::Refused { .. }), "{error}");
     assert!(error.to_string().contains("parse error"), "{error}");
-    // A port that was free a moment ago, so that no server listens on it.
-    let free = TcpListener::bind("127.0.0.1:0")
-        .await
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    // It refuses connections, and keeps other tests from listening on its port.
+    let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+    not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let free = not_listening.local_addr().unwrap();
     let error = fetch_prometheus(&range_query(&format!("http://{free}"), "up"))
         .await
         .unwrap_err();

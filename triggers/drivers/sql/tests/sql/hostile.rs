@@ -8,7 +8,7 @@ use neap_triggers::testing::{
 use neap_triggers::{BuiltTrigger, PollError, Reading, TriggerConfig, TriggerContext, build};
 use neap_units::MilliValue;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 
 /// Greeting of a MySQL server: protocol 10, version 8, connection 1, and the first part of the nonce. Then capabilities,
 /// character set, status, the length of the nonce, its second part and the login method.
@@ -339,8 +339,12 @@ async fn postgresql_passes_over_a_frozen_host_but_not_a_wrong_password() {
     let error = refused.expect_err("too many hosts");
     assert!(error.to_string().contains("at most 256 hosts"), "{error}");
 
-    drop(listener);
-    let reading = poll(&through(format!("{frozen},").repeat(17))).await;
+    // It refuses connections, and keeps other tests from listening on its port.
+    let not_listening = TcpSocket::new_v4().expect("a socket");
+    let any_port = ([127, 0, 0, 1], 0).into();
+    not_listening.bind(any_port).expect("a free port");
+    let dead = not_listening.local_addr().expect("address");
+    let reading = poll(&through(format!("{dead},").repeat(17))).await;
     assert_eq!(
         reading.expect("a reading").values,
         [MilliValue::from_units(3)]
