@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
 
-use crate::queue::{Basis, Ceiling, Learnt, PodRate, QueueEstimate, QueueMeter, WaitGoal};
+use crate::queue::{
+    Basis, Ceiling, Learnt, PodRate, QueueEstimate, QueueMeter, Slowdown, WaitGoal,
+};
 use crate::state::{DecisionState, Rate};
 
 /// Follows the metric name in the key of [`DecisionState::rates`]. Releases without goals drop the entry as that of a
@@ -42,7 +44,7 @@ impl Learnt {
                 revision,
                 pods,
                 throughput,
-                ..,
+                appended @ ..,
             ],
         ) = entry.map(Vec::as_slice)
         else {
@@ -72,11 +74,18 @@ impl Learnt {
                     throughput: per_second,
                     at: throughput.at,
                 }),
+            slowdown: appended.first().and_then(|slot| {
+                Some(Slowdown {
+                    former_rate: positive(slot)?,
+                    since: slot.at,
+                })
+            }),
+            is_stalled: appended.get(1).and_then(number) == Some(1),
         }
     }
 
     /// Returns what is stored: one number for each slot, and -1 for what is unknown. Slots may only be appended.
-    fn slots(&self) -> [Rate; 7] {
+    fn slots(&self) -> [Rate; 9] {
         let slot = |number: Option<u64>, at: Option<Timestamp>| Rate {
             per_pod: MilliValue::new(number.and_then(|n| i64::try_from(n).ok()).unwrap_or(-1)),
             at: at.unwrap_or_default(),
@@ -94,6 +103,11 @@ impl Learnt {
                 ceiling.map(|c| c.throughput.to_bits()),
                 ceiling.map(|c| c.at),
             ),
+            slot(
+                self.slowdown.map(|s| s.former_rate.to_bits()),
+                self.slowdown.map(|s| s.since),
+            ),
+            slot(Some(self.is_stalled.into()), None),
         ]
     }
 }

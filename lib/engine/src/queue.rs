@@ -6,7 +6,8 @@
 //! replicas ─▶ starts ──────────────┘
 //! ```
 //!
-//! `partitions` is the part of `flow` for Kafka and its like; `calm`, `trials` and `ceiling` are parts of `pod_rate`.
+//! `partitions` and `depth` are the parts of `flow` for those sources, and `repeats` filters its input. `calm`, `trials`,
+//! `slowdown` and `ceiling` are parts of `pod_rate`. `progress` notices stalled pods, and `rises` sizes the reserve.
 //!
 //! A [`QueueMeter`] turns successive counters into a [`QueueEstimate`]. It is soft state, which a new leader rebuilds
 //! in seconds. What takes longer to learn is part of the estimate, and [`crate::evaluate`] copies it into the decision
@@ -15,19 +16,24 @@
 mod arrivals;
 mod calm;
 mod ceiling;
+mod depth;
 mod flow;
 mod goal;
 mod learnt;
 mod meter;
 mod partitions;
 mod pod_rate;
+mod progress;
+mod repeats;
+mod rises;
 pub(crate) mod rule;
+mod slowdown;
 mod starts;
 mod trials;
 
 pub use goal::WaitGoal;
 pub use learnt::Basis;
-pub(crate) use learnt::{Ceiling, Learnt, PodRate};
+pub(crate) use learnt::{Ceiling, Learnt, PodRate, Slowdown};
 pub use meter::{QueueEstimate, QueueMeter, Workers};
 
 /// Returns the middle of `values`, or the higher of the two in the middle.

@@ -132,7 +132,7 @@ impl GoalStatus {
             Self::NoProgress => (
                 False,
                 "NoProgress",
-                "messages wait and none is finished, in the queue or in a partition: look for a message that always fails",
+                "messages wait and none is finished, in the queue, a partition or a pod: look for stalled pods or a message that always fails",
             ),
         }
     }
@@ -145,7 +145,7 @@ pub(crate) fn explain(queue: &QueueEstimate, goal: &WaitGoal, current: i32) -> Q
     } else {
         GoalStatus::NoCounters
     };
-    let is_blocked = queue.is_stuck && queue.partitions.is_none();
+    let is_blocked = queue.is_blocked;
     let calculation = queue.pod_rate.map(|(pod_rate, basis)| {
         let need = rule::need(queue, pod_rate, goal.max_wait, current);
         let expected_wait = rule::expected_wait(queue, pod_rate);
@@ -162,16 +162,16 @@ pub(crate) fn explain(queue: &QueueEstimate, goal: &WaitGoal, current: i32) -> Q
             GoalStatus::ScalingByRates
         };
         let partitions = queue.partitions.and_then(|count| i32::try_from(count).ok());
-        for (limit, limited) in [
-            (partitions, GoalStatus::TooFewPartitions),
-            (queue.ceiling, GoalStatus::NoThroughputGain),
-        ] {
-            if let Some(limit) = limit.filter(|limit| replicas > *limit) {
-                replicas = limit;
-                if is_late(expected_wait, goal.max_wait) {
-                    status = limited;
-                }
+        if let Some(limit) = partitions.filter(|limit| replicas > *limit) {
+            replicas = limit;
+            if is_late(expected_wait, goal.max_wait) {
+                status = GoalStatus::TooFewPartitions;
             }
+        }
+        replicas = replicas.min(queue.ceiling.unwrap_or(i32::MAX));
+        // The ceiling also explains late messages during a trial, or while the rule asks for no more pods.
+        if queue.ceiling.is_some() && is_late(expected_wait, goal.max_wait) {
+            status = GoalStatus::NoThroughputGain;
         }
         if queue.is_stuck {
             status = GoalStatus::NoProgress;
@@ -271,6 +271,11 @@ impl fmt::Display for QueueExplanation {
             self.waiting, self.ready, self.starting, own.catch_up
         )?;
         match self.status {
+            GoalStatus::ScalingByRates if own.replicas < own.catch_up => write!(
+                f,
+                "\nlimited to {} pods, because nothing shows that more would help",
+                own.replicas
+            ),
             GoalStatus::ScalingByRates if self.is_held => {
                 f.write_str("\nno scale down until the counters have been read for a minute")
             }

@@ -10,6 +10,14 @@ const MEAN_MESSAGES: f64 = 3.0;
 const RECENT_SECONDS: (f64, f64) = (2.0, 15.0);
 /// Fewer messages in one interval are never taken for a batch.
 const MIN_BATCH: f64 = 3.0;
+/// The first readings count as at least this time. They may contain a whole step of a source's statistics.
+const MIN_SECONDS: f64 = 5.0;
+
+/// Returns the time constant of the mean rate.
+pub(super) fn mean_seconds(max_wait: Duration, pod_rate: Option<f64>) -> f64 {
+    let for_messages = pod_rate.map_or(0.0, |rate| MEAN_MESSAGES / rate);
+    max_wait.as_secs_f64().max(MEAN_SECONDS).max(for_messages)
+}
 
 /// An average whose weights fall with age. It is unbiased from the first interval on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,6 +52,8 @@ pub(super) struct Arrivals {
     last: f64,
     /// Seconds that a pod needs for a message, or 0. Arrivals during less time than that are no rate yet.
     per_message: f64,
+    /// The length of all intervals.
+    seconds: f64,
 }
 
 impl Arrivals {
@@ -54,15 +64,21 @@ impl Arrivals {
         max_wait: Duration,
         pod_rate: Option<f64>,
     ) {
-        let max_wait = max_wait.as_secs_f64();
         self.per_message = pod_rate.map_or(0.0, f64::recip);
-        let time_constant = max_wait
-            .max(MEAN_SECONDS)
-            .max(MEAN_MESSAGES * self.per_message);
-        self.mean.add(count, seconds, time_constant);
         // A batch counts as backlog. It must not count again, as a rate that goes on.
         let sustained = self.last.max(2.0 * self.recent.per_second()) * seconds + MIN_BATCH;
-        let time_constant = (max_wait / 4.0).clamp(RECENT_SECONDS.0, RECENT_SECONDS.1);
+        let time_constant = mean_seconds(max_wait, pod_rate);
+        // In a mean over the first few seconds, a batch would be a huge rate. It gets the weight that it would have later.
+        let batch = if self.seconds > 0.0 {
+            (count - sustained).max(0.0)
+        } else {
+            0.0
+        };
+        self.seconds += seconds;
+        let discount = batch * (1.0 - self.seconds / time_constant).max(0.0);
+        self.mean.add(count - discount, seconds, time_constant);
+        let time_constant =
+            (max_wait.as_secs_f64() / 4.0).clamp(RECENT_SECONDS.0, RECENT_SECONDS.1);
         self.recent.add(
             count.min(sustained),
             seconds,
@@ -91,6 +107,11 @@ impl Arrivals {
     fn rate(&self, count: f64, during: DecayingRate) -> f64 {
         let seconds = during.seconds.max(self.per_message);
         DecayingRate { count, seconds }.per_second()
+    }
+
+    /// The share of the rates for which pods are started. It is 1 after the first seconds.
+    pub(super) fn certainty(&self) -> f64 {
+        (self.seconds / MIN_SECONDS).min(1.0)
     }
 
     /// Whether a message arrived in the last interval.

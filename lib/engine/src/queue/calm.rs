@@ -96,16 +96,21 @@ impl Calm {
         Some(PodRate::guessed(next, now))
     }
 
+    /// Returns the rate by Little's law, if pods take one message at a time and enough of those were seen.
+    pub(super) fn by_messages_in_flight(&self) -> Option<f64> {
+        let margin = 1.0 - 1.0 / self.in_flight_seen.sqrt();
+        (self.in_flight_seen >= ESTIMATE_MESSAGES && !self.is_concurrent())
+            .then(|| self.completed / self.in_flight_seconds * margin)
+    }
+
     pub(super) fn estimate(&self, has_rate: bool) -> Option<f64> {
         let handled = self.handled();
         if self.is_concurrent() {
             // A pod takes several messages, or some are abandoned. How many it could take is unknown.
             return has_rate.then_some(handled * CONCURRENT_EXTRAPOLATION);
         }
-        if self.in_flight_seen >= ESTIMATE_MESSAGES {
-            // Little's law gives the time per message.
-            let margin = 1.0 - 1.0 / self.in_flight_seen.sqrt();
-            return Some(self.completed / self.in_flight_seconds * margin);
+        if let Some(rate) = self.by_messages_in_flight() {
+            return Some(rate);
         }
         let share = self.cpu_seconds? / self.pod_seconds;
         CPU_SHARES

@@ -10,11 +10,11 @@ use super::median;
 use super::starts::{PodRange, push_bounded};
 
 /// Throughputs are compared once the pods have grown by this share. A trial adds as many.
-const STEP: f64 = 0.3;
+pub(super) const STEP: f64 = 0.3;
 /// Pods that add less than this share of their rate add no throughput.
 const MIN_GAIN: f64 = 0.25;
 /// A ceiling is tried again after this time.
-const TRIAL_AFTER: Duration = Duration::from_secs(300);
+pub(super) const TRIAL_AFTER: Duration = Duration::from_secs(300);
 /// Number of measurements whose median counts.
 const MEASUREMENTS: usize = 3;
 

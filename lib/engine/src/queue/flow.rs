@@ -4,20 +4,21 @@ use std::time::Duration;
 
 use neap_units::{PodQueue, QueueCounters, Timestamp};
 
+use super::depth::Depth;
+use super::learnt::Ceiling;
 use super::partitions::Partitions;
 use super::starts::Starts;
 
 /// A queue counts as stuck if messages wait and none has been finished for this time.
 const STUCK_AFTER: Duration = Duration::from_secs(120);
 /// No pause is overdue before a pod could have finished this number of messages.
-const OVERDUE_MESSAGES: f64 = 20.0;
+pub(super) const OVERDUE_MESSAGES: f64 = 20.0;
 /// Pods do not suddenly become faster by this factor. A counter that says so has jumped.
 const MAX_SPEED_UP: f64 = 5.0;
 /// Smaller differences are never taken for a jump or a purge.
 pub(super) const MIN_JUMP: f64 = 100.0;
-/// Without a backlog, a depth does not show the arrivals. They are taken to be this share of the last estimate, which
-/// removes pods slowly until a backlog shows them again.
-const UNSEEN_ARRIVALS: f64 = 0.9;
+/// From this length on, a pod's own queue is a backlog.
+const POD_BACKLOG: f64 = 2.0;
 
 /// Messages, and the time that pods had for them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -69,6 +70,8 @@ pub(super) struct Interval {
     pub(super) busy: Option<BusyWork>,
     /// Whether all pods were busy, and not only some.
     pub(super) is_saturated: bool,
+    /// Whether messages waited and none was finished.
+    pub(super) is_standstill: bool,
 }
 
 /// The queue at one reading.
@@ -80,12 +83,17 @@ pub(super) struct Level {
     pub(super) partitions: Option<u32>,
     /// Whether the queue or one of its partitions makes no progress.
     pub(super) is_stuck: bool,
+    /// Whether the backlog is in the own queues of a few pods. No other pod can take it over.
+    pub(super) is_confined: bool,
 }
 
 /// What is known besides the counters.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Known<'a> {
     pub(super) starts: &'a Starts,
+    pub(super) start_time: Duration,
+    /// The time constant of `arrival_rate`.
+    pub(super) mean_seconds: f64,
     pub(super) pod_rate: Option<f64>,
     /// `None` before the first interval.
     pub(super) arrival_rate: Option<f64>,
@@ -123,11 +131,10 @@ impl Known<'_> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Flow {
     last: Option<(Timestamp, QueueCounters)>,
-    /// When a message was last finished, or none waited for a ready pod.
-    progress_at: Timestamp,
     /// Messages per second that were finished in the last interval.
     throughput: f64,
     partitions: Partitions,
+    depth: Depth,
 }
 
 impl Flow {
@@ -135,13 +142,19 @@ impl Flow {
         self.last.as_ref().map(|(at, _)| *at)
     }
 
+    /// See [`Depth::backlog_limit`].
+    pub(super) fn backlog_limit(&self, ready: u32, pod_rate: f64) -> Option<i32> {
+        self.depth.backlog_limit(ready, pod_rate)
+    }
+
     /// Returns the queue at `at`, and what happened since the last reading. That is `None` for the first reading, and
-    /// after a reset, a jump or a purge.
+    /// after a reset, a jump or a purge. A source with only a depth also maintains the `ceiling`.
     pub(super) fn advance(
         &mut self,
         counters: &QueueCounters,
         at: Timestamp,
         known: &Known<'_>,
+        ceiling: &mut Option<Ceiling>,
     ) -> (Level, Option<Interval>) {
         let last = self.last.replace((at, counters.clone()));
         let since = last.as_ref().map_or(at, |(since, _)| *since);
@@ -150,7 +163,10 @@ impl Flow {
         if !matches!(last, Some(QueueCounters::Partitioned(_))) {
             self.partitions = Partitions::default();
         }
-        let (mut level, interval) = match counters {
+        if !matches!(counters, QueueCounters::Depth(_)) {
+            self.depth = Depth::default();
+        }
+        let (level, interval) = match counters {
             QueueCounters::Partitioned(offsets) => {
                 return self.partitions.advance(offsets, (since, at), known);
             }
@@ -163,11 +179,18 @@ impl Flow {
                 let Some(QueueCounters::Depth(before)) = last else {
                     return (level, None);
                 };
-                return (level, of_depth(*before as f64, waiting, seconds, known));
+                let depths = (*before as f64, waiting);
+                return (
+                    level,
+                    self.depth.advance(depths, (seconds, at), known, ceiling),
+                );
             }
             QueueCounters::PerPod(queues) => {
+                let is_behind = |queue: &&PodQueue| queue.waiting.as_f64() >= POD_BACKLOG;
+                let behind = queues.iter().filter(is_behind).count();
                 let level = Level {
                     waiting: queues.iter().map(|queue| queue.waiting.as_f64()).sum(),
+                    is_confined: (1..=queues.len() / 2).contains(&behind),
                     ..Level::default()
                 };
                 let Some(QueueCounters::PerPod(before)) = last else {
@@ -189,12 +212,6 @@ impl Flow {
         };
         let completed = interval.and_then(|interval| interval.completed);
         self.throughput = completed.map_or(self.throughput, |completed| completed / seconds);
-        if completed != Some(0.0) || level.waiting == 0.0 || known.starts.ready() == 0 {
-            self.progress_at = at;
-        }
-        if known.is_stuck(at.since(self.progress_at)) {
-            (level.waiting, level.is_stuck) = (0.0, true);
-        }
         (level, interval)
     }
 
@@ -237,32 +254,9 @@ impl Flow {
             completed: Some(completed),
             busy: is_saturated.then_some(busy),
             is_saturated,
+            is_standstill: completed == 0.0 && waiting > 0.0,
         })
     }
-}
-
-/// Derives the arrivals from the change of the depth, and from what the pods can do.
-fn of_depth(waited: f64, waiting: f64, seconds: f64, known: &Known<'_>) -> Option<Interval> {
-    let ready = known.starts.ready();
-    let capacity = known.pod_rate? * f64::from(ready);
-    let growth = waiting - waited;
-    if !known.is_plausible(-growth, ready, seconds) {
-        return None;
-    }
-    // Some sources count the messages in flight too.
-    let is_backlog = |depth: f64| depth > capacity + f64::from(ready);
-    let arrived = if is_backlog(waited) && is_backlog(waiting) {
-        capacity * seconds + growth
-    } else {
-        let unseen = UNSEEN_ARRIVALS * known.arrival_rate.unwrap_or(capacity);
-        let seen = if is_backlog(waiting) { growth } else { 0.0 };
-        unseen.min(capacity) * seconds + seen
-    };
-    Some(Interval {
-        seconds,
-        arrived: arrived.max(0.0),
-        ..Interval::default()
-    })
 }
 
 /// A pod whose own queue was never empty shows its rate, whatever the others do.
@@ -283,7 +277,7 @@ fn of_pods(before: &[PodQueue], after: &[PodQueue], seconds: f64) -> Interval {
         let messages = (arrived + waited - waiting).max(0.0);
         interval.arrived += arrived;
         completed += messages;
-        if waited.min(waiting) >= 2.0 {
+        if waited.min(waiting) >= POD_BACKLOG {
             let busy = interval.busy.get_or_insert_default();
             busy.all.add(Work::of(messages, 1, seconds));
             busy.certain = busy.all;
@@ -293,6 +287,7 @@ fn of_pods(before: &[PodQueue], after: &[PodQueue], seconds: f64) -> Interval {
     }
     Interval {
         completed: Some(completed),
+        is_standstill: interval.busy.is_some_and(|busy| busy.all.messages == 0.0),
         ..interval
     }
 }

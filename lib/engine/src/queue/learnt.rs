@@ -43,6 +43,14 @@ pub(crate) struct Ceiling {
     pub(crate) at: Timestamp,
 }
 
+/// The pods have become much slower, which may pass.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Slowdown {
+    /// Messages per second that one pod handled before.
+    pub(crate) former_rate: f64,
+    pub(crate) since: Timestamp,
+}
+
 /// What survives a failover.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Learnt {
@@ -51,4 +59,7 @@ pub(crate) struct Learnt {
     /// The revision of the pods from which the rest was learnt.
     pub(crate) revision: Option<u32>,
     pub(crate) ceiling: Option<Ceiling>,
+    pub(crate) slowdown: Option<Slowdown>,
+    /// Whether messages wait and the pods finish none. Without it, a new leader would add pods for that whole backlog.
+    pub(crate) is_stalled: bool,
 }

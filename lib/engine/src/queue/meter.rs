@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use neap_units::{QueueCounters, Timestamp};
 
-use super::arrivals::Arrivals;
+use super::arrivals::{Arrivals, mean_seconds};
 use super::flow::{Flow, Interval, Known, Level};
 use super::goal::WaitGoal;
 use super::learnt::{Basis, Learnt, PodRate};
 use super::pod_rate::{PodRateLearner, Pods};
+use super::progress::Progress;
+use super::repeats::{Poll, Repeats};
+use super::rises::Rises;
 use super::starts::Starts;
 
 /// Assumed until a start has been timed.
@@ -77,6 +80,14 @@ pub struct QueueEstimate {
     pub pods_hold_messages: bool,
     /// Whether the arrival rate is known well enough to scale down.
     pub is_settled: bool,
+    /// The share by which the arrival rate typically rises during a start.
+    pub(crate) typical_rise: f64,
+    /// The backlog adds no pods beyond this number. It is 0 if pods have no effect on it, or cannot reach it.
+    pub(crate) backlog_limit: Option<i32>,
+    /// Whether a queue that all pods share is stuck.
+    pub(crate) is_blocked: bool,
+    /// Time for which a stalled queue has made no progress.
+    pub(crate) stalled_for: Duration,
     pub(crate) learnt: Learnt,
 }
 
@@ -87,7 +98,10 @@ pub struct QueueMeter {
     learnt: Learnt,
     starts: Starts,
     cpu_share: Option<f64>,
+    repeats: Repeats,
     flow: Flow,
+    progress: Progress,
+    rises: Rises,
     level: Level,
     has_counters: bool,
     /// `None` before the first interval.
@@ -110,7 +124,10 @@ impl QueueMeter {
             learnt,
             starts: Starts::new(learnt.start_time),
             cpu_share: None,
+            repeats: Repeats::default(),
             flow: Flow::default(),
+            progress: Progress::default(),
+            rises: Rises::default(),
             level: Level::default(),
             has_counters: true,
             arrivals: None,
@@ -143,19 +160,62 @@ impl QueueMeter {
 
     /// Records a reading that was taken at `at`. It may be passed more than once.
     pub fn observe_queue(&mut self, counters: &QueueCounters, at: Timestamp) {
-        let last_at = self.flow.last_at();
-        if last_at.is_some_and(|last| at < last + MIN_INTERVAL) {
+        let polled_at = self.repeats.polled_at();
+        if polled_at.is_some_and(|last| at < last + MIN_INTERVAL) {
             return;
         }
+        match self.repeats.observe(counters, at, self.flow.last_at()) {
+            Poll::Renewed(at) => self.measure(counters, at),
+            Poll::FirstStep => {
+                // The repeated values before it looked like an idle queue.
+                self.arrivals.take_if(|arrivals| arrivals.mean() == 0.0);
+                self.observe_gap();
+                self.measure(counters, at);
+            }
+            Poll::Repeated => {
+                if let QueueCounters::Shared { waiting, .. } = *counters
+                    && !self.level.is_stuck
+                {
+                    self.level.waiting = waiting as f64;
+                }
+            }
+        }
+    }
+
+    fn measure(&mut self, counters: &QueueCounters, at: Timestamp) {
+        let last_at = self.flow.last_at();
         let pod_rate = self.pod_rate().map(|(rate, _)| rate);
         let known = Known {
             starts: &self.starts,
+            start_time: self.start_time(),
+            mean_seconds: mean_seconds(self.goal.max_wait, pod_rate),
             pod_rate,
             arrival_rate: self.arrivals.as_ref().map(Arrivals::mean),
             possible_rate: self.possible_rate(),
             keeps_jumping: self.jumps >= MAX_JUMPS,
         };
-        let (level, interval) = self.flow.advance(counters, at, &known);
+        let learnt = &mut self.learnt;
+        let (mut level, mut interval) =
+            self.flow.advance(counters, at, &known, &mut learnt.ceiling);
+        if let Some(interval) = &interval {
+            self.progress.add(
+                interval,
+                &level,
+                &known,
+                learnt.start_time,
+                &mut learnt.is_stalled,
+            );
+        }
+        if known.is_stuck(self.progress.standstill()) {
+            (level.waiting, level.is_stuck) = (0.0, true);
+            // The arrivals of a depth assume that the ready pods work.
+            if let Some(interval) = interval
+                .as_mut()
+                .filter(|one| one.completed.is_none() && known.starts.ready() > 0)
+            {
+                interval.arrived = 0.0;
+            }
+        }
         let has_taken = level.in_flight > self.level.in_flight;
         self.level = level;
         let has_moved = |one: Interval| one.arrived > 0.0 || one.completed > Some(0.0);
@@ -178,6 +238,11 @@ impl QueueMeter {
             self.goal.max_wait,
             pod_rate,
         );
+        // The estimate from a depth rises with each backlog that shows the arrivals again.
+        if self.has_counters && self.unbroken_seconds >= SETTLING_SECONDS {
+            let rate = arrivals.mean();
+            self.rises.add(rate, self.start_time(), at);
+        }
         let pods = Pods {
             range: self.starts.range(since),
             ready: self.starts.ready(),
@@ -198,15 +263,20 @@ impl QueueMeter {
     /// Returns what is known at `now`, for the trigger with this index.
     #[must_use]
     pub fn estimate(&self, trigger: usize, now: Timestamp) -> QueueEstimate {
-        let start_time = self.learnt.start_time.unwrap_or(DEFAULT_START_TIME);
+        let start_time = self.start_time();
         let arrivals = self.arrivals.as_ref();
-        // Without counters, nothing could lift it.
-        let ceiling = self.learnt.ceiling.filter(|_| self.has_counters);
+        let Learnt {
+            ceiling,
+            is_stalled,
+            ..
+        } = self.learnt;
+        let limit_of_depth = |(rate, _)| self.flow.backlog_limit(self.starts.ready(), rate);
+        let certainty = arrivals.map_or(0.0, Arrivals::certainty);
         QueueEstimate {
             trigger,
-            arrival_rate: arrivals.map_or(0.0, Arrivals::mean),
+            arrival_rate: certainty * arrivals.map_or(0.0, Arrivals::mean),
             arrival_error: arrivals.map_or(0.0, Arrivals::error),
-            recent_arrival_rate: arrivals.map_or(0.0, Arrivals::recent),
+            recent_arrival_rate: certainty * arrivals.map_or(0.0, Arrivals::recent),
             waiting: self.level.waiting,
             in_flight: self.level.in_flight.unwrap_or(0.0),
             pod_rate: self.pod_rate(),
@@ -221,8 +291,26 @@ impl QueueMeter {
             is_stuck: self.level.is_stuck,
             pods_hold_messages: self.pods_hold_messages(),
             is_settled: self.unbroken_seconds >= SETTLING_SECONDS,
+            typical_rise: self.rises.typical(),
+            backlog_limit: if is_stalled || self.level.is_confined {
+                Some(0)
+            } else {
+                self.pod_rate().and_then(limit_of_depth)
+            },
+            is_blocked: self.level.is_stuck
+                && self.level.partitions.is_none()
+                && !self.level.is_confined,
+            stalled_for: if is_stalled {
+                self.progress.standstill()
+            } else {
+                Duration::ZERO
+            },
             learnt: self.learnt,
         }
+    }
+
+    fn start_time(&self) -> Duration {
+        self.learnt.start_time.unwrap_or(DEFAULT_START_TIME)
     }
 
     fn is_flowing(&self, now: Timestamp) -> Option<bool> {
@@ -257,7 +345,11 @@ impl QueueMeter {
             (Some((_, Basis::Guess)), Some(arrivals)) => {
                 arrivals.recent() / f64::from(self.starts.ready().max(1))
             }
-            _ => 0.0,
+            // Nor must the end of a slowdown.
+            _ => self
+                .learnt
+                .slowdown
+                .map_or(0.0, |slowdown| slowdown.former_rate),
         }
     }
 

@@ -183,14 +183,16 @@ impl Partitions {
                 certain: Work::of(completed, capacity(certain, backlog.partitions), seconds),
             }
         });
+        let level = self.level(at, known);
         let interval = Interval {
             seconds,
             arrived,
             completed: Some(completed),
             busy,
             is_saturated: backlog.is_some(),
+            is_standstill: completed == 0.0 && (level.waiting > 0.0 || level.is_stuck),
         };
-        (self.level(at, known), is_continuous.then_some(interval))
+        (level, is_continuous.then_some(interval))
     }
 
     /// Whether a lag of 1 is more likely a marker than a message. A wrong "yes" would hide a small backlog.
@@ -229,6 +231,7 @@ impl Partitions {
             in_flight: None,
             partitions: Some(self.count(|_| true)).filter(|count| *count > 0),
             is_stuck: self.all.iter().any(is_stuck),
+            is_confined: false,
         }
     }
 
@@ -260,6 +263,8 @@ mod tests {
         starts.observe(1, 1, time(0));
         let known = Known {
             starts: &starts,
+            start_time: Duration::ZERO,
+            mean_seconds: 0.0,
             pod_rate,
             arrival_rate: None,
             possible_rate: 0.0,

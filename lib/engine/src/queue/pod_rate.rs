@@ -14,6 +14,7 @@ use super::ceiling::{CeilingDetector, Saturation};
 use super::flow::{BusyWork, Interval, Level};
 use super::learnt::{Basis, Learnt, PodRate};
 use super::median;
+use super::slowdown::Recovery;
 use super::starts::{PodRange, push_bounded};
 use super::trials::TRIAL_STEP;
 
@@ -63,6 +64,7 @@ pub(super) struct PodRateLearner {
     /// The highest rate per pod in such intervals. It is applied when the backlog is gone.
     handled_in_backlog: Option<f64>,
     ceiling: CeilingDetector,
+    recovery: Recovery,
 }
 
 impl PodRateLearner {
@@ -97,8 +99,10 @@ impl PodRateLearner {
             self.ceiling.on_backlog_gone(&mut learnt.ceiling, now);
             self.calm
                 .add(interval, level, pods.range.most, pods.cpu_share);
-            // The user's figure is better than an estimate.
-            if pods.stated_rate.is_none() || learnt.pod_rate.is_some() {
+            if learnt.slowdown.is_some() {
+                self.recover(learnt, now);
+            } else if pods.stated_rate.is_none() || learnt.pod_rate.is_some() {
+                // The user's figure is better than an estimate.
                 self.estimate(&mut learnt.pod_rate, level.partitions.is_some(), now);
             }
         }
@@ -159,6 +163,19 @@ impl PodRateLearner {
             .retain(|earlier| now.since(earlier.at) < MAX_AGE);
         push_bounded(&mut self.measurements, measurement, *MEASUREMENTS.end());
         self.measure(&mut learnt.pod_rate, pods.stated_rate, now);
+        self.recovery.on_measurement(learnt, now);
+    }
+
+    fn recover(&mut self, learnt: &mut Learnt, now: Timestamp) {
+        if !self.calm.is_complete() {
+            return;
+        }
+        let shown = std::mem::take(&mut self.calm).by_messages_in_flight();
+        if self.recovery.on_calm(learnt, shown, now) {
+            // They would bring the slow rate back at the next backlog.
+            self.measurements.clear();
+            self.unfinished = Measurement::default();
+        }
     }
 
     /// Adds busy work to the next measurement, and returns that if it is complete.

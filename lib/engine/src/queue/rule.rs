@@ -11,6 +11,8 @@ const UTILIZATION: f64 = 0.85;
 const TAIL_EXPONENT: f64 = 4.0;
 /// Largest reserve, in standard deviations of the busy pods. With it, hardly any message waits at all.
 const MAX_DEVIATIONS: f64 = 2.3;
+/// Reserve for arrivals that rise while a pod starts, as a multiple of their typical rise.
+const RISE_RESERVE: f64 = 2.5;
 /// Share of the time left in which a backlog is to be cleared. The rest is a reserve for errors.
 const CLEARING_SHARE: f64 = 0.75;
 /// Pods are not started for less work than this, in seconds.
@@ -32,7 +34,8 @@ pub(crate) struct Need {
     pub(crate) steady: i32,
     /// Pods for the recent arrival rate, and for the backlog that there will be when a new pod is ready.
     pub(crate) catch_up: i32,
-    /// At least the larger of both. It is more where that saves a change, and no pod goes while messages are late.
+    /// The larger of both. It is more where that saves a change, and no pod goes while messages are late.
+    /// It is less if more pods would not help against the backlog.
     pub(crate) replicas: i32,
 }
 
@@ -42,7 +45,7 @@ pub(crate) fn need(queue: &QueueEstimate, pod_rate: f64, max_wait: Duration, cur
     let pods = |capacity| pods_for(capacity, queue.partitions);
     let steady_at = |arrival_rate| steady(queue, arrival_rate / pod_rate, pod_rate * max_wait);
     let (steady, catch_up) = (
-        steady_at(queue.arrival_rate),
+        steady_at(queue.arrival_rate).max(for_rise(queue, pod_rate, max_wait)),
         catch_up(queue, pod_rate, max_wait),
     );
     let needed = steady.max(catch_up);
@@ -54,10 +57,15 @@ pub(crate) fn need(queue: &QueueEstimate, pod_rate: f64, max_wait: Duration, cur
         ))
         .min(current),
     };
+    let mut replicas = pods(needed).max(for_fewer_changes);
+    if let Some(limit) = queue.backlog_limit {
+        let for_arrivals = pods(steady.max(queue.recent_arrival_rate / pod_rate));
+        replicas = replicas.min(for_arrivals.max(current).max(limit));
+    }
     Need {
         steady: pods(steady),
         catch_up: pods(catch_up),
-        replicas: pods(needed).max(for_fewer_changes),
+        replicas,
     }
 }
 
@@ -69,6 +77,14 @@ fn steady(queue: &QueueEstimate, busy: f64, messages_per_goal: f64) -> f64 {
     let reserves = queue.partitions.map_or(1.0, |_| busy.max(1.0));
     let for_chance = reserves * TAIL_EXPONENT / messages_per_goal;
     (busy / UTILIZATION).max(busy + for_chance.min(MAX_DEVIATIONS * busy.sqrt()))
+}
+
+/// Returns the pods that meet the goal until new ones are ready, if the arrivals rise as they have before.
+fn for_rise(queue: &QueueEstimate, pod_rate: f64, max_wait: f64) -> f64 {
+    let start = queue.start_time.as_secs_f64();
+    let risen = queue.arrival_rate * (1.0 + RISE_RESERVE * queue.typical_rise);
+    // What arrives during a start may be finished a goal later.
+    risen / pod_rate * start / (start + max_wait)
 }
 
 fn catch_up(queue: &QueueEstimate, pod_rate: f64, max_wait: f64) -> f64 {
@@ -124,8 +140,18 @@ fn step_up(needed: f64, partitions: u32) -> i32 {
 }
 
 /// Returns how many seconds a message that arrives now will wait, with the ready and the starting pods. At zero
-/// replicas, that includes the start of one.
+/// replicas, that includes the start of one. A stall is expected to last as long again.
 pub(crate) fn expected_wait(queue: &QueueEstimate, pod_rate: f64) -> f64 {
+    let at_ceiling = queue
+        .learnt
+        .ceiling
+        .map_or(0.0, |ceiling| queue.waiting / ceiling.throughput);
+    wait_at_full_rate(queue, pod_rate)
+        .max(at_ceiling)
+        .max(queue.stalled_for.as_secs_f64())
+}
+
+fn wait_at_full_rate(queue: &QueueEstimate, pod_rate: f64) -> f64 {
     let (ready, starting) = (f64::from(queue.ready), f64::from(queue.starting));
     let work = queue.waiting / pod_rate;
     let until_start = queue.start_time.as_secs_f64() - queue.head_start / starting.max(1.0);

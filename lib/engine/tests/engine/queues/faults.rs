@@ -163,6 +163,14 @@ fn a_new_leader_does_not_wake_an_idle_target_for_an_abandoned_message() {
 }
 
 #[test]
+fn a_new_leader_keeps_the_pods_of_a_depth() {
+    let mut model = Model::steady(Kind::Depth, 15, RATE);
+    model.fail_over();
+    model.run(180, RATE);
+    assert!(model.range().0 >= 6, "{:?}", model.range());
+}
+
+#[test]
 fn a_source_that_fails() {
     let models = check(|model| {
         model.is_failing = true;

@@ -50,6 +50,9 @@ pub(crate) struct Model {
     pub(crate) seconds_per_message: f64,
     pub(crate) start_seconds: f64,
     pub(crate) polling_seconds: u32,
+    /// The source renews its statistics at this interval, and repeats them meanwhile.
+    pub(crate) statistics_seconds: u32,
+    pub(crate) counts_in_flight: bool,
     /// Messages per second that all workers together can handle.
     pub(crate) max_throughput: f64,
     /// Whether the agents report the workers' time as CPU time.
@@ -72,6 +75,7 @@ pub(crate) struct Model {
     ready: usize,
     cpu_share: f64,
     meter: Option<QueueMeter>,
+    statistics: Option<(QueueCounters, u64)>,
 }
 
 impl Model {
@@ -93,6 +97,8 @@ impl Model {
             seconds_per_message: 0.2,
             start_seconds: 15.0,
             polling_seconds: 1,
+            statistics_seconds: 1,
+            counts_in_flight: true,
             max_throughput: f64::INFINITY,
             uses_cpu: false,
             revision: 1,
@@ -110,7 +116,25 @@ impl Model {
             ready: 0,
             cpu_share: 0.0,
             meter: None,
+            statistics: None,
         }
+    }
+
+    /// Returns workers with a stated time that have handled `rate` messages a second for a start and two minutes.
+    pub(crate) fn steady(kind: Kind, start_seconds: u32, rate: f64) -> Self {
+        let mut model = Self::new(kind, start_seconds.into());
+        (model.spec.min_replicas, model.start_seconds) = (1, start_seconds.into());
+        model.state_time();
+        model.scale((rate * model.seconds_per_message) as usize, 0.0);
+        model.run(start_seconds + 120, rate);
+        model.forget_results();
+        model
+    }
+
+    /// Sets `neap.dev/time-per-message` to the workers' current time.
+    pub(crate) fn state_time(&mut self) {
+        let time = Duration::from_secs_f64(self.seconds_per_message);
+        self.spec.wait_goal.as_mut().unwrap().time_per_message = Some(time);
     }
 
     /// Runs for `seconds`, in each of which `rate` messages arrive on average.
@@ -191,11 +215,12 @@ impl Model {
         match self.kind {
             Kind::Depth => (QueueCounters::Depth(waiting), waiting),
             Kind::Shared => {
+                let busy = self.workers.iter().filter(|w| w.work.is_some()).count();
                 let counters = QueueCounters::Shared {
                     arrived: lane.arrived,
                     completed: lane.completed,
                     waiting,
-                    in_flight: Some(self.workers.iter().filter(|w| w.work.is_some()).count() as u64),
+                    in_flight: self.counts_in_flight.then_some(busy as u64),
                 };
                 (counters, waiting)
             }
@@ -214,7 +239,10 @@ impl Model {
 
     fn decide(&mut self) {
         let now = Timestamp::from_millis(i64::from(self.second) * 1000);
-        let (counters, depth) = self.read();
+        if self.statistics.is_none() || self.second.is_multiple_of(self.statistics_seconds) {
+            self.statistics = Some(self.read());
+        }
+        let (counters, depth) = self.statistics.clone().unwrap();
         let replicas = self.workers.len() as i32;
         let mut queues = Vec::new();
         let is_polled = self.second.is_multiple_of(self.polling_seconds);
@@ -317,6 +345,15 @@ impl Model {
     pub(crate) fn range(&self) -> (i32, i32) {
         let replicas = || self.replicas.iter().copied();
         (replicas().min().unwrap(), replicas().max().unwrap())
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_at_most(&self, replicas: i32) {
+        let (kind, start, most) = (self.kind, self.start_seconds, self.range().1);
+        assert!(
+            most <= replicas,
+            "{kind:?}, starts of {start} s: {most} pods"
+        );
     }
 
     pub(crate) fn changes(&self) -> usize {

@@ -12,7 +12,7 @@ use proptest::test_runner::Config;
 use super::model::{Kind, Model};
 use crate::support::{at, units, value};
 
-fn desired(model: &Model, current: i32, queue: QueueEstimate) -> i32 {
+pub(super) fn desired(model: &Model, current: i32, queue: QueueEstimate) -> i32 {
     let values = [units(1)];
     let observation = Observation {
         spec_replicas: current,

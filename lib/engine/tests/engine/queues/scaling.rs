@@ -8,8 +8,7 @@ use super::model::{Kind, Model};
 use crate::support::external;
 
 fn with_stated_time(mut model: Model) -> Model {
-    let time = Duration::from_secs_f64(model.seconds_per_message);
-    model.spec.wait_goal.as_mut().unwrap().time_per_message = Some(time);
+    model.state_time();
     model
 }
 
@@ -242,4 +241,24 @@ scale up from 0 to 8 replicas
 ";
     let text = model.last.unwrap().explanation.to_string();
     assert!(text.starts_with(expected), "{text}");
+}
+
+#[test]
+fn the_reserve_covers_the_usual_rise_during_a_start() {
+    for (start, max_cost) in [(5, 1.4), (180, 1.9)] {
+        let mut model = Model::steady(Kind::Shared, start, 25.0);
+        // The first swing shows how fast the load rises.
+        for _ in 0..2 {
+            model.forget_results();
+            for second in 0..1_800 {
+                let angle = f64::from(second) / 1_800.0 * std::f64::consts::TAU;
+                model.run(1, 50.0 - 25.0 * angle.cos());
+            }
+        }
+        let (wait, cost) = (model.wait_p99(), model.mean_replicas() / 10.0);
+        assert!(
+            wait <= 10.0 && cost <= max_cost,
+            "{start} s: {wait} s, {cost}"
+        );
+    }
 }
