@@ -112,7 +112,11 @@ pub async fn drive(load: Load) -> LoadReport {
     }
 }
 
-pub(crate) async fn send_request(to: SocketAddr) -> std::io::Result<()> {
+/// Sends one request on a connection of its own, and reads the answer.
+///
+/// # Errors
+/// The connection fails, or is closed without an answer.
+pub async fn send_request(to: SocketAddr) -> std::io::Result<()> {
     let mut stream = TcpStream::connect(to).await?;
     stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await?;
     let mut answer = Vec::new();

@@ -17,7 +17,7 @@ mod wait;
 pub use audit::{Audit, ScaleWrite, Write, requested_replicas};
 pub use bed::{Bed, NEAP};
 pub use coordinators::{COORDINATOR, COORDINATOR_PODS, Coordinator, Partition};
-pub use driver::{Load, LoadReport, drive};
+pub use driver::{Load, LoadReport, drive, send_request};
 pub use fake_llm::{FakeLlm, LAST_EVENT};
 pub use http_server::{close_connections, serve_http};
 pub use objects::{REFUSING_SOURCE, Workload, paused_deployment, scaled_object, service};
