@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -209,6 +209,27 @@ impl Bed {
                 Err(error.context(format!("status: {status}; explanation: {explanation:?}")))
             }
         }
+    }
+
+    /// Waits for a further sync of a ScaledObject, after which the HPA's count is `replicas`. Only a load that a sync has
+    /// seen is in the stabilisation window.
+    ///
+    /// # Errors
+    /// There is no such sync within a minute.
+    pub async fn await_sync(&self, namespace: &str, name: &str, replicas: i64) -> Result<()> {
+        let first = OnceLock::new();
+        let what = format!("a sync of {namespace}/{name} at {replicas} replicas");
+        until(&what, Duration::from_mins(1), || async {
+            let explained = self.explain(namespace, name).await?;
+            let count = &explained["latest"]["evaluation"]["why"]["hpa_count"];
+            let next_sync = count["next_sync"].as_i64().context("no count of the HPA")?;
+            let has_synced = next_sync > *first.get_or_init(|| next_sync);
+            ready_if(count.to_string(), |_| {
+                has_synced && count["replicas"] == replicas
+            })
+        })
+        .await?;
+        Ok(())
     }
 
     /// Waits until all pods of a Deployment or StatefulSet are ready.

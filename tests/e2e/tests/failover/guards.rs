@@ -125,6 +125,22 @@ impl Targets {
         Ok(())
     }
 
+    /// Brings the loads of the targets `stabilized` and `cooldown` back for a while, so that the running version starts
+    /// their window and cooldown anew.
+    pub(crate) async fn renew_window_and_cooldown(&self) -> Result<()> {
+        for n in 1..5 {
+            self.create_pod(&format!("stabilized-{n}"), "stabilized")
+                .await?;
+        }
+        self.create_pod("cooldown-0", "cooldown").await?;
+        // The first may be from just before the pods were observed.
+        for _ in 0..2 {
+            self.bed.await_sync(self.ns, "stabilized", 5).await?;
+        }
+        self.delete_pods("stabilized", 1..5).await?;
+        self.delete_pods("cooldown", 0..1).await
+    }
+
     /// Starts a cooldown and a count of failures that end while leaders fail.
     pub(crate) async fn create_expiring_state(&self) -> Result<ExpiringState> {
         self.create_pod("short-cooldown-0", "short-cooldown")

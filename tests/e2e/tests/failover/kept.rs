@@ -75,6 +75,20 @@ impl Kept {
         }
     }
 
+    /// Checks that both the window and the cooldown have started anew since `earlier` was read.
+    pub(crate) fn check_renewed_since(&self, earlier: &Self) -> Result<()> {
+        for (now, before) in [
+            (&self.window, &earlier.window),
+            (&self.cooldown, &earlier.cooldown),
+        ] {
+            ensure!(
+                now.decision_time > before.decision_time,
+                "expected an end after {before:?}, found {now:?}"
+            );
+        }
+        Ok(())
+    }
+
     /// Checks that all replicas still show this state.
     pub(crate) async fn check(&self, targets: &Targets) -> Result<()> {
         let all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;

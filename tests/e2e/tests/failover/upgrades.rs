@@ -62,12 +62,15 @@ async fn zz_upgrade_and_rollback_keep_all_state() -> Result<()> {
 
     // A rollback is promised by one version.
     if is_latest {
+        // The release has to continue what this version has begun, not only its own.
+        targets.renew_window_and_cooldown().await?;
         goal::create(&targets).await?;
-        let kept = Kept::read(&targets).await.context("before the rollback")?;
+        let renewed = Kept::read(&targets).await.context("before the rollback")?;
+        renewed.check_renewed_since(&kept)?;
         rollback()?;
         let increases = increase_load_until_image(&mut targets, &commit).await?;
         println!("observed: rolled back to {commit}, while the load increased {increases} times");
-        let checked = kept.check(&targets).await;
+        let checked = renewed.check(&targets).await;
         checked.context("after the rollback")?;
         tenants.check().await.context("after the rollback")?;
         goal::check_still_scales(&targets).await?;
