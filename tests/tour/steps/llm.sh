@@ -15,7 +15,8 @@ add_llm_example() {
         else . end' | add
 }
 
-# add_peak: creates a fake, and a workload that is scaled on its gauge "now" plus the maximum of its gauge "peak" in 30 s.
+# add_peak: creates a fake, and a workload that is scaled on its gauge "now" plus the maximum of its gauge "peak" in 45 s.
+# That has to outlast a failover and the wait for a sync.
 add_peak() {
   local spec
   spec=$(pod_spec '[/neap-workload, llm]')
@@ -35,7 +36,7 @@ spec:
       metadata:
         podSelector: app=peak
         port: "8000"
-        query: sum(fake_gauge{name="now"}) + sum(max_over_time(fake_gauge{name="peak"}[30s]))
+        query: sum(fake_gauge{name="now"}) + sum(max_over_time(fake_gauge{name="peak"}[45s]))
         threshold: "1000"
 YAML
 }

@@ -25,6 +25,8 @@ async fn zz_wrong_clocks_do_not_change_stabilisation_windows() -> Result<()> {
     let increases = increase_load_until_image(&mut targets, "clocks").await?;
     println!("observed: all clocks shifted, while the load increased {increases} times");
     bed.apply(ns, &paused_deployment("brief", 1)).await?;
+    // The window runs from the last sync that saw the load. The first sync follows at once.
+    let created = Timestamp::now();
     bed.apply(ns, &scale_by_pod_count("brief", "all", BRIEF))
         .await?;
     bed.await_replicas("Deployment", ns, "brief", MINUTE, |n| n > 1)
@@ -42,7 +44,7 @@ async fn zz_wrong_clocks_do_not_change_stabilisation_windows() -> Result<()> {
         .await?;
     let writes = bed.audit.scale_writes(ns, "brief", load_removed)?;
     let down = writes.first().context("no write of brief")?;
-    let elapsed = Duration::try_from(down.at.duration_since(load_removed))?;
+    let elapsed = Duration::try_from(down.at.duration_since(created))?;
     println!(
         "figure bed_clocks_held {:.0} ms",
         elapsed.as_secs_f64() * 1e3

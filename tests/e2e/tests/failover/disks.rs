@@ -74,6 +74,7 @@ fn fill(dir: &Path) -> Result<File> {
 
 /// Increases the load while the disk of the coordinator at `index` stalls for two seconds. The leader has index 0.
 async fn stall(targets: &mut Targets, index: usize) -> Result<()> {
+    targets.await_end_of_collecting().await;
     let all = targets.bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
     let frozen = Frozen::freeze(&data_dir(&targets.bed, &all[index])?)?;
     let fault_at = Timestamp::now();

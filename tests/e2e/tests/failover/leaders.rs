@@ -34,6 +34,7 @@ impl Targets {
         inject: impl AsyncFn(&Bed, &[Coordinator]) -> Result<()>,
         undo: impl AsyncFn(&Bed, &[Coordinator]) -> Result<()>,
     ) -> Result<Outcome> {
+        self.await_end_of_collecting().await;
         let settled = self.bed.await_healthy(COORDINATORS, 2 * MINUTE).await;
         let all = settled.with_context(|| format!("before {kind}"))?;
         let term = all[0].status["term"].as_u64().unwrap_or_default();

@@ -12,6 +12,7 @@ use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, ResourceExt};
 use neap_e2e::{Bed, Probe, ScaleWrite, paused_deployment, ready_if, scaled_object, until};
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
 
 use crate::late::{Suspension, order_writes};
 
@@ -21,6 +22,8 @@ pub(crate) const MINUTE: Duration = Duration::from_secs(60);
 pub(crate) const TARGETS: usize = 100;
 pub(crate) const COORDINATORS: usize = 3;
 const MAX: i64 = 500;
+/// After a head start, Neap collects small additions for this long.
+const COLLECTING_TIME: Duration = Duration::from_secs(2);
 
 /// Waits until the leader receives reports from the agent of the single node.
 pub(crate) async fn await_agents(bed: &Bed) -> Result<()> {
@@ -42,7 +45,8 @@ pub(crate) fn scale_by_pod_count(name: &str, load: &str, down_after: u32) -> Val
     let trigger = json!([{"type": "kubernetes-workload",
                           "metadata": {"podSelector": format!("load={load}"), "value": "1"}}]);
     let behavior = json!({
-        "scaleUp": {"policies": [{"type": "Pods", "value": 100, "periodSeconds": 1}]},
+        // From ten replicas on, one more is within the default tolerance.
+        "scaleUp": {"tolerance": "0", "policies": [{"type": "Pods", "value": 100, "periodSeconds": 1}]},
         "scaleDown": {"stabilizationWindowSeconds": down_after,
                       "policies": [{"type": "Pods", "value": 100, "periodSeconds": 1}]},
     });
@@ -67,6 +71,8 @@ pub(crate) struct Targets {
     /// Number of pods with the label `load=all`, which is the replica count that every target needs.
     pub(crate) load: i64,
     began: Timestamp,
+    /// When all targets had followed the last increase of the load.
+    scaled_at: Instant,
     /// Periods in which a coordinator was suspended.
     pub(crate) suspensions: Vec<Suspension>,
 }
@@ -82,6 +88,7 @@ impl Targets {
             ns,
             load: 0,
             began: Timestamp::now(),
+            scaled_at: Instant::now(),
             suspensions: Vec::new(),
         };
         let bed = &bed;
@@ -133,7 +140,7 @@ impl Targets {
     }
 
     /// Waits until every target has the replicas that the load needs.
-    pub(crate) async fn await_scaled(&self) -> Result<()> {
+    pub(crate) async fn await_scaled(&mut self) -> Result<()> {
         let deployments = self.bed.objects("apps/v1", "Deployment", self.ns)?;
         until("replicas of every target", MINUTE, || async {
             let all = deployments.list(&ListParams::default()).await?;
@@ -152,7 +159,13 @@ impl Targets {
             ready_if(unscaled, Vec::is_empty)
         })
         .await?;
+        self.scaled_at = Instant::now();
         Ok(())
+    }
+
+    /// Waits until one more replica would be written at once, so that the time after a fault is only that of the fault.
+    pub(crate) async fn await_end_of_collecting(&self) {
+        sleep_until(self.scaled_at + COLLECTING_TIME).await;
     }
 
     /// Returns the first request for the current replica count of each target, whether it was accepted or not: on a

@@ -98,6 +98,7 @@ async fn explain_gives_the_reason_for_the_replica_count() -> Result<()> {
 
     bed.await_replicas("Deployment", ns, "held", MINUTE, |n| n == 4)
         .await?;
+    bed.await_sync(ns, "held", 4).await?;
     let paused = json!({"metadata": {"annotations": {"autoscaling.keda.sh/paused": "true"}}});
     bed.merge("keda.sh/v1alpha1", "ScaledObject", ns, "paused", paused)
         .await?;

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
+const SYNC_PERIOD: Duration = Duration::from_secs(15);
 
 /// Prints a result on a line of its own, because tests run in parallel.
 fn print_result(line: &str) {
@@ -231,11 +232,11 @@ async fn cpu_utilization_gives_the_replicas_of_the_hpa_formula() -> Result<()> {
     .await?;
     bed.await_condition(ns, "burner", "Ready", "True").await?;
 
-    // 12 ms for each of 12 requests per second is 144 m, plus the overhead of the server. At 60 % of 100 m this needs 3
-    // pods, with 48 % each. That is outside the tolerance of any other replica count.
+    // With the overhead of the server, 11 requests per second use 140 to 165 m. At 60 % of 100 m this needs 3 pods,
+    // also if the 2 s that size a head start have one request more. It is outside the tolerance of 2 pods.
     let load = tokio::spawn({
         let bed = bed.clone();
-        async move { bed.drive(ns, "burner", 12.0, 100 * SECOND).await }
+        async move { bed.drive(ns, "burner", 11.0, 100 * SECOND).await }
     });
     let began = Timestamp::now();
     bed.await_replicas("Deployment", ns, "burner", 90 * SECOND, |n| n == 3)
@@ -432,6 +433,8 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
     bed.await_replicas("Deployment", ns, "app", 30 * SECOND, |n| n == 4)
         .await?;
     print_result("two triggers: the higher recommendation, 4, was used");
+    // The pods of a head start would stay for a while in any case.
+    bed.await_sync(ns, "app", 4).await?;
     // With one failing trigger, fewer pods no longer scale the target down ...
     let failing = json!({"type": "prometheus", "metadata":
         {"serverAddress": REFUSING_SOURCE, "query": "up", "threshold": "1"}});
@@ -461,7 +464,7 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
         )
     })
     .await?;
-    // Wait for longer than `reversal_hold` and two polling intervals.
+    // Wait for longer than a sync period and two polling intervals.
     tokio::time::sleep(20 * SECOND).await;
     ensure!(
         bed.audit.scale_writes(ns, "app", since)?.is_empty(),
@@ -496,7 +499,7 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
         cpu_request: None,
     };
     bed.apply(ns, &app.object()).await?;
-    let window = 45;
+    let window = 75;
     let rest = json!({"minReplicaCount": 1, "maxReplicaCount": 9, "pollingInterval": 1, "advanced":
         {"horizontalPodAutoscalerConfig": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": window}}}}});
     bed.apply(
@@ -513,17 +516,18 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
     bed.await_replicas("Deployment", ns, "app", 30 * SECOND, |n| n == 4)
         .await?;
     bed.await_ready("Deployment", ns, "batch", MINUTE).await?;
+    // The window runs from this sync. The pods are gone before the next.
+    bed.await_sync(ns, "app", 4).await?;
     let lowered_at = Timestamp::now();
     bed.apply(ns, &batch(1)).await?;
-    until("deletion of the pods", 30 * SECOND, || async {
+    until("deletion of the pods", SYNC_PERIOD, || async {
         ready_if(bed.pods(ns, "app=batch").await?.len(), |n| *n == 1)
     })
     .await?;
-    let deleted_at = Timestamp::now();
-    // Kill it well inside the window.
-    let third = lowered_at + Duration::from_secs(window / 3);
+    // Late in the window, so that one which started again would end much later.
+    let kill_at = lowered_at + Duration::from_secs(window * 2 / 3);
     tokio::time::sleep(
-        Duration::try_from(third.duration_since(Timestamp::now())).unwrap_or_default(),
+        Duration::try_from(kill_at.duration_since(Timestamp::now())).unwrap_or_default(),
     )
     .await;
     let pod = bed
@@ -538,9 +542,9 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
         ready_if(bed.explain(ns, "app").await.is_ok(), |back| *back)
     })
     .await?;
+    let outage = seconds(killed, Timestamp::now());
     print_result(&format!(
-        "kill: the coordinator responds again after {:.1} s",
-        seconds(killed, Timestamp::now())
+        "kill: the coordinator responds again after {outage:.1} s"
     ));
     ensure!(
         bed.replicas("Deployment", ns, "app").await? == 4,
@@ -563,15 +567,11 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
         elapsed >= window as f64 - 1.0,
         "the window ended too early, after {elapsed:.1} s"
     );
-    // If the window started again at the restart, it would end a full window after it.
-    let restarted_end = seconds(lowered_at, killed) + window as f64;
+    // The time from the last sync before the outage may not count, and the scale-down waits for a sync.
+    let latest_end = window as f64 + outage + 2.0 * SYNC_PERIOD.as_secs_f64();
     ensure!(
-        elapsed < restarted_end,
-        "the window started again: it ended after {elapsed:.1} s, expected less than {restarted_end:.1} s"
-    );
-    ensure!(
-        seconds(deleted_at, write.at) < restarted_end,
-        "the window started again"
+        elapsed < latest_end,
+        "the window started again: it ended after {elapsed:.1} s, expected less than {latest_end:.1} s"
     );
     bed.drop_namespace(ns).await;
     Ok(())

@@ -23,6 +23,8 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 const CONCURRENCY: usize = 8;
 /// Lines of each coordinator's log that are printed if a test fails.
 const LOG_LINES: usize = 25;
+/// Every reading counts at once. A wait for the next sync would hide both a delay and a wrong scale-down.
+const FLAGS: &[&str] = &["--reversal-hold", "0"];
 
 pub(crate) struct Cluster {
     pub(crate) bed: Bed,
@@ -74,7 +76,8 @@ impl Cluster {
         let root = TempDir::new()?;
         std::fs::write(root.path().join("kubeconfig"), kubeconfig)?;
         let program = write_program(root.path())?;
-        let coordinators = Coordinators::start(program, root.path().to_owned())?;
+        let coordinators =
+            Coordinators::start_with_flags(program, root.path().to_owned(), REPLICAS, FLAGS)?;
         Ok(Self {
             bed,
             proxy,
