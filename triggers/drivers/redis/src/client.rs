@@ -149,6 +149,16 @@ impl RedisClient {
         self.node.stream.is_reusable() && !self.is_replaced
     }
 
+    /// Replaces the connection if a reply was too large to read to its end.
+    pub(crate) async fn reconnect_if_needed(&mut self) -> Result<(), PollError> {
+        if !self.is_reusable() {
+            let settings = Arc::clone(&self.settings);
+            *self = Box::pin(Self::connect(&settings)).await?;
+            Step::Query.begin();
+        }
+        Ok(())
+    }
+
     /// Sends a command and returns its reply, which may be an error. In a cluster, the command goes to the node that has
     /// the key.
     pub(crate) async fn call(&mut self, words: &[&str]) -> Result<Reply, PollError> {

@@ -5,7 +5,6 @@
 
 mod client;
 mod fields;
-mod group;
 mod keyspace_events;
 mod length;
 mod link;
@@ -14,6 +13,7 @@ mod settings;
 mod streams;
 mod sweeps;
 mod unread;
+mod xinfo;
 
 use std::sync::Arc;
 

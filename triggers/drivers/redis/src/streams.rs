@@ -15,17 +15,17 @@ use neap_units::{MilliValue, QueueCounters};
 
 use crate::client::{RedisClient, Reply, response_error, unexpected};
 use crate::fields::{CONNECTION_FIELDS, find_link, normalize_connection};
-use crate::group::{FIRST_ID, Group};
 use crate::keyspace_events::{KeyspaceEvents, PUSH_FIELD, STREAM_EVENTS};
 use crate::link::{Commands, RedisLink, RedisLinks};
 use crate::settings::Deployment;
 use crate::sweeps::StreamEnd;
-use crate::unread::{Trimmed, count_after};
+use crate::unread::{Trimmed, Unread};
+use crate::xinfo::{FIRST_ID, Group};
 
-/// Maximum number of entries that a poll counts if Redis does not know the lag.
-const MAX_COUNTED: u64 = 1_000;
 const COUNT_IS_PARTIAL: &str =
     "Redis does not know the lag, and there are too many unread entries to count";
+const BACKLOG_IS_UNKNOWN: &str =
+    "the goal for the wait needs the number of unread entries, but XINFO or XRANGE failed";
 
 const FIELDS: &[Field] = &[
     Field::integer("pendingEntriesCount").or_default("5"),
@@ -142,9 +142,9 @@ struct Stream {
 struct State {
     /// The value of the trigger.
     count: i64,
-    /// Set if the count is only a lower bound.
+    /// Set if the count or the backlog is only a lower bound.
     incomplete: Option<&'static str>,
-    /// Those of the group, if Redis knows them.
+    /// `None` if the count is the backlog, and nothing else is known.
     counters: Option<QueueCounters>,
     /// Set if the count is 0, and stays so until the stream has an entry after this ID.
     idle_after: Option<String>,
@@ -211,21 +211,31 @@ impl Stream {
             },
             other => return Err(unexpected(other)),
         };
-        // A user who may not ask for the groups still gets the count.
-        let counters = if self.wants_counters
-            && let Reply::List(groups) = self.groups(client).await?
-            && let Some(group) = Group::find(&groups, &self.group)
-        {
-            self.counters(client, group).await
-        } else {
-            None
-        };
-        Ok(State {
+        let mut state = State {
             count,
             incomplete: None,
-            counters,
+            counters: None,
             idle_after: None,
-        })
+        };
+        if self.wants_counters {
+            // A user who may not ask for the groups still gets the count.
+            let unread = if let Reply::List(groups) = self.groups(client).await?
+                && let Some(group) = Group::find(&groups, &self.group)
+            {
+                self.unread(client, group).await.ok()
+            } else {
+                None
+            };
+            // Pending entries are no backlog: their number follows that of the workers.
+            (state.counters, state.incomplete) = match unread {
+                Some(unread) => (
+                    Some(unread.counters),
+                    unread.is_partial.then_some(COUNT_IS_PARTIAL),
+                ),
+                None => (Some(QueueCounters::Depth(0)), Some(BACKLOG_IS_UNKNOWN)),
+            };
+        }
+        Ok(state)
     }
 
     /// Returns the lag of the group. If the stream does not exist, the lag is 0. If only the group does not exist,
@@ -240,35 +250,54 @@ impl Stream {
             return self.length(client).await;
         };
         let last_id = group.last_delivered_id();
-        let (count, incomplete) = match (group.field("lag"), last_id) {
-            (Some(&Reply::Integer(lag)), _) => (lag, None),
-            // KEDA reports -1 here, so its workload never wakes.
-            (Some(Reply::Null), Some(last_id)) => {
-                let (count, is_partial) =
-                    count_after(client, &self.stream, last_id, MAX_COUNTED).await?;
-                (count as i64, is_partial.then_some(COUNT_IS_PARTIAL))
+        let (count, unread) = match group.field("lag") {
+            Some(&Reply::Integer(lag)) if self.wants_counters => {
+                (lag, self.unread(client, group).await.ok())
             }
-            (Some(_), _) => return Err(response_error("XINFO GROUPS returned no lag".to_owned())),
-            (None, _) => return Err(response_error("lagCount needs Redis 7 or later".to_owned())),
+            Some(&Reply::Integer(lag)) => (lag, None),
+            // KEDA reports -1 here, so its workload never wakes.
+            Some(Reply::Null) => {
+                let unread = self.unread(client, group).await?;
+                (unread.count as i64, Some(unread))
+            }
+            Some(_) => return Err(response_error("XINFO GROUPS returned no lag".to_owned())),
+            None => return Err(response_error("lagCount needs Redis 7 or later".to_owned())),
         };
+        let is_partial = unread.as_ref().is_some_and(|unread| unread.is_partial);
         Ok(State {
             count,
-            incomplete,
-            counters: self.counters(client, group).await,
+            incomplete: is_partial.then_some(COUNT_IS_PARTIAL),
+            counters: unread.map(|unread| unread.counters),
             idle_after: last_id.filter(|_| count == 0).map(str::to_owned),
         })
     }
 
     /// Must be the last commands of a poll, because a failure may leave a reply half read.
-    async fn counters(&self, client: &mut RedisClient, group: Group<'_>) -> Option<QueueCounters> {
-        let lag = group.lag().filter(|_| self.wants_counters)?;
-        let last_id = group.last_delivered_id()?;
-        let waiting = self
-            .trimmed
-            .subtract_from(lag, client, &self.stream, last_id)
-            .await;
-        // The user may not be allowed to read entries.
-        group.counters(waiting.unwrap_or(lag))
+    async fn unread(
+        &self,
+        client: &mut RedisClient,
+        group: Group<'_>,
+    ) -> Result<Unread, PollError> {
+        let stream = &self.stream;
+        let (Some(lag), Some(last_id)) = (group.lag(), group.last_delivered_id()) else {
+            return Unread::find(client, stream, group).await;
+        };
+        // The lag has to do if the user is not allowed to read entries.
+        let (count, counters) = if let Some(read) = group.entries_read() {
+            let waiting = self.trimmed.subtract_from(lag, client, stream, last_id);
+            let waiting = waiting.await.unwrap_or(lag);
+            (waiting, group.counters(read + lag, read, waiting))
+        } else {
+            match Unread::find(client, stream, group).await {
+                Ok(unread) if !unread.is_partial => return Ok(unread),
+                _ => (lag, QueueCounters::Depth(lag)),
+            }
+        };
+        Ok(Unread {
+            count,
+            is_partial: false,
+            counters,
+        })
     }
 
     async fn groups(&self, client: &mut RedisClient) -> Result<Reply, PollError> {

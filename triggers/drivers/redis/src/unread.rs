@@ -3,23 +3,85 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use neap_triggers::PollError;
+use neap_units::QueueCounters;
 
-use crate::client::{RedisClient, Reply, unexpected};
+use crate::client::{RedisClient, Reply, response_error, unexpected};
+use crate::xinfo::{FIRST_ID, Group, StreamInfo};
 
 /// Maximum number of entries in a reply. `XRANGE` returns them with their content.
 const PAGE: u64 = 50;
-/// Maximum number of entries that are read to check a lag.
+/// Maximum number of entries that are read to see whether a group is near the end of its stream.
 const PROBE: u64 = 10;
+/// Maximum number of entries that a poll counts on each side of the group's position.
+const MAX_COUNTED: u64 = 1_000;
 
-/// Returns the number of entries after the ID `after`, up to `limit`, and whether there may be more.
+/// The entries that were not delivered to a group.
+pub(crate) struct Unread {
+    pub(crate) count: u64,
+    /// Whether there may be more.
+    pub(crate) is_partial: bool,
+    pub(crate) counters: QueueCounters,
+}
+
+impl Unread {
+    /// Finds them without the lag. Workers that delete finished entries leave few delivered ones in the stream, so
+    /// subtracting those from its length measures a backlog of any size.
+    pub(crate) async fn find(
+        client: &mut RedisClient,
+        stream: &str,
+        group: Group<'_>,
+    ) -> Result<Self, PollError> {
+        let position = group.last_delivered_id();
+        let position =
+            position.ok_or_else(|| response_error("XINFO GROUPS returned no ID".to_owned()))?;
+        let info = StreamInfo::read(client, stream).await?;
+        let unread = |(count, is_partial): (u64, bool)| Self {
+            count,
+            is_partial,
+            counters: match info.as_ref().and_then(|info| info.entries_added) {
+                Some(added) if !is_partial => {
+                    group.counters(added, added.saturating_sub(count), count)
+                }
+                _ => QueueCounters::Depth(count),
+            },
+        };
+        // Later entries are not in the totals of `info`.
+        let end = info.as_ref().map_or("+", |info| info.last_id.as_str());
+        if position == end {
+            return Ok(unread((0, false)));
+        }
+        // If Redis knows the lag but not the entries read, the group is at the start.
+        if let Some(info) = &info
+            && (info.has_deletions || group.lag().is_some())
+        {
+            let (found, has_more) = count_range(client, stream, position, end, PROBE).await?;
+            if !has_more {
+                return Ok(unread((found, false)));
+            }
+            let delivered = count_range(client, stream, FIRST_ID, position, MAX_COUNTED).await?;
+            if let (delivered, false) = delivered {
+                let count = info.length.saturating_sub(delivered).max(found);
+                return Ok(unread((count, false)));
+            }
+        }
+        count_range(client, stream, position, end, MAX_COUNTED)
+            .await
+            .map(unread)
+    }
+}
+
+/// Returns the number of entries after the ID `after` and up to the ID `end`, but at most `limit`, and whether there may
+/// be more.
 ///
 /// The page that exceeds the limit of a reply is the last that counts, because it ends the connection.
-pub(crate) async fn count_after(
+async fn count_range(
     client: &mut RedisClient,
     stream: &str,
     after: &str,
+    end: &str,
     limit: u64,
 ) -> Result<(u64, bool), PollError> {
+    client.reconnect_if_needed().await?;
     let (mut start, mut count) = (format!("({after}"), 0);
     while count < limit {
         let wanted = PAGE.min(limit - count);
@@ -28,7 +90,7 @@ pub(crate) async fn count_after(
             "XRANGE",
             stream,
             start.as_str(),
-            "+",
+            end,
             "COUNT",
             size.as_str(),
         ];
@@ -76,7 +138,8 @@ impl Trimmed {
         stream: &str,
         last_delivered_id: &str,
     ) -> Result<u64, PollError> {
-        let (found, _) = count_after(client, stream, last_delivered_id, lag.min(PROBE)).await?;
+        let (found, _) =
+            count_range(client, stream, last_delivered_id, "+", lag.min(PROBE)).await?;
         if found < PROBE {
             self.0.store(lag - found, Ordering::Relaxed);
             return Ok(found);

@@ -1,5 +1,6 @@
 //! Counters and sweeps, with a real server.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::support::Redis;
@@ -45,6 +46,14 @@ impl Server {
         }
     }
 
+    /// Runs `command` for each number, which replaces the `#` in it.
+    async fn repeat(&self, numbers: RangeInclusive<u64>, command: &str) {
+        let words = format!("'{}'", command.replace(' ', "', '")).replace("'#'", "number");
+        let (first, last) = numbers.into_inner();
+        let script = format!("for number = {first}, {last} do redis.call({words}) end");
+        self.redis.run(&["EVAL", &script, "0"]).await;
+    }
+
     /// Adds `count` entries of `size` bytes to `stream`.
     async fn add(&self, stream: &str, count: u32, size: usize) {
         let value = "x".repeat(size);
@@ -52,6 +61,15 @@ impl Server {
             self.redis.run(&["XADD", stream, "*", "a", &value]).await;
         }
     }
+}
+
+fn shared(arrived: u64, completed: u64, waiting: u64, in_flight: u64) -> Option<QueueCounters> {
+    Some(QueueCounters::Shared {
+        arrived,
+        completed,
+        waiting,
+        in_flight: Some(in_flight),
+    })
 }
 
 async fn counters(built: &BuiltTrigger) -> Option<QueueCounters> {
@@ -93,14 +111,6 @@ async fn a_group_has_totals_and_anything_else_a_depth() {
     let stream =
         |fields: &str| server.trigger("redis-streams", &format!("stream=s {fields}"), true);
     let [lag, pending, length] = ["consumerGroup=g lagCount=5", "consumerGroup=g", ""].map(stream);
-    let shared = |arrived, completed, waiting, in_flight| {
-        Some(QueueCounters::Shared {
-            arrived,
-            completed,
-            waiting,
-            in_flight: Some(in_flight),
-        })
-    };
     let depth = |count| Some(QueueCounters::Depth(count));
     assert_eq!(counters(&lag).await, depth(0), "no stream");
     for id in 1..=6 {
@@ -115,14 +125,14 @@ async fn a_group_has_totals_and_anything_else_a_depth() {
         ),
         ("XACK s g 1 2; XADD s 7 a b", shared(7, 2, 4, 1)),
         ("XTRIM s MINID 2; XDEL s 2", shared(7, 2, 4, 1)),
-        ("XGROUP SETID s g $", depth(0)),
+        ("XGROUP SETID s g $", shared(7, 6, 0, 1)),
+        // Redis has no lag.
+        ("XGROUP SETID s g 4; XDEL s 6", shared(7, 4, 2, 1)),
     ] {
         server.run(commands).await;
         assert_eq!(counters(&lag).await, expected, "{commands}");
         assert_eq!(counters(&pending).await, expected, "{commands}");
     }
-    server.run("XGROUP SETID s g 4; XDEL s 6").await;
-    assert_eq!(counters(&pending).await, depth(1), "no lag");
     assert_eq!(counters(&length).await, depth(4));
 
     server.run("RPUSH l a b").await;
@@ -163,16 +173,76 @@ async fn entries_are_counted_if_the_lag_is_unknown() {
     server
         .run("XADD s * a b; XADD s * a b; XGROUP CREATE s g $")
         .await;
-    for (added, count, is_incomplete) in [(1, 1, false), (119, 120, false), (900, 1_000, true)] {
-        let script = format!("for _ = 1, {added} do redis.call('XADD', 's', '*', 'a', 'b') end");
-        server.redis.run(&["EVAL", script.as_str(), "0"]).await;
+    for (added, expected, is_incomplete) in [
+        (1, shared(3, 2, 1, 0), false),
+        (119, shared(122, 2, 120, 0), false),
+        (900, Some(QueueCounters::Depth(1_000)), true),
+    ] {
+        server.repeat(1..=added, "XADD s * a b").await;
         let reading = poll(&lag).await.expect("a value");
         assert!(reading.active);
+        assert_eq!(reading.counters.as_deref(), expected.as_ref());
+        assert_eq!(reading.incomplete.is_some(), is_incomplete);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn workers_that_delete_entries_have_totals_at_any_backlog() {
+    let server = Server::start().await;
+    let [lag, pending] = ["lagCount=5", ""].map(|field| {
+        let fields = format!("stream=s consumerGroup=g {field}");
+        server.trigger("redis-streams", &fields, true)
+    });
+    server.run("XGROUP CREATE s g 0 MKSTREAM").await;
+    server.repeat(1..=3_000, "XADD s # a b").await;
+    for (delivered, commands, [arrived, completed, waiting, in_flight]) in [
+        (2, "XACK s g 2; XDEL s 2", [3_000, 1, 2_998, 1]),
+        (2, "XADD s 3001 a b", [3_001, 1, 2_997, 3]),
+        // One entry is only acknowledged, and one only deleted.
+        (1, "XACK s g 3; XDEL s 5", [3_001, 2, 2_996, 3]),
+        (1, "XACK s g 1 4 5 6; XDEL s 1 3 4 6", [3_001, 6, 2_995, 0]),
+        (2_990, "XACK s g 2996; XDEL s 2996", [3_001, 7, 5, 2_989]),
+    ] {
+        let read = format!("XREADGROUP GROUP g c COUNT {delivered} STREAMS s >");
+        server.run(&format!("{read}; {commands}")).await;
+        let expected = shared(arrived, completed, waiting, in_flight);
+        for (trigger, value) in [(&lag, waiting), (&pending, in_flight)] {
+            let (reading, traffic) = traffic::record(poll(trigger)).await;
+            let reading = reading.expect("a value");
+            assert_eq!(reading.counters.as_deref(), expected.as_ref(), "{commands}");
+            assert_eq!(reading.values[0].as_f64(), value as f64, "{commands}");
+            assert_eq!(reading.incomplete, None, "{commands}");
+            // The backlog is not downloaded.
+            let sent: u32 = traffic.cheap_commands.counts.values().sum();
+            assert!((1..=5).contains(&sent), "{commands}: {sent}");
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
+async fn pending_entries_do_not_stand_in_for_an_unknown_backlog() {
+    let server = Server::start().await;
+    server.repeat(1..=3_000, "XADD s # a b").await;
+    server
+        .run("XGROUP CREATE s g 1500; XREADGROUP GROUP g c COUNT 3 STREAMS s >; XDEL s 1503")
+        .await;
+    let fields = "stream=s consumerGroup=g username=few";
+    let [with_goal, without_goal] =
+        [true, false].map(|has_goal| server.trigger("redis-streams", fields, has_goal));
+    for (permission, at_least) in [("xpending", 0), ("xinfo", 0), ("xrange", 1_000)] {
+        server
+            .run(&format!("ACL SETUSER few on >s3cret ~* +{permission}"))
+            .await;
+        let reading = poll(&with_goal).await.expect("a value");
+        assert_eq!(reading.values[0].as_f64(), 3.0);
         assert_eq!(
             reading.counters.as_deref(),
-            Some(&QueueCounters::Depth(count))
+            Some(&QueueCounters::Depth(at_least))
         );
-        assert_eq!(reading.incomplete.is_some(), is_incomplete);
+        assert!(reading.incomplete.is_some(), "{permission}");
+        assert_eq!(poll(&without_goal).await.expect("a value").incomplete, None);
     }
 }
 
