@@ -51,6 +51,9 @@ async fn start_broker(world: &World, id: u32, controller: SocketAddr, proxies: &
         log.cleaner.dedupe.buffer.size=2097152
         offsets.topic.replication.factor=1
         offsets.topic.num.partitions=1
+        transaction.state.log.replication.factor=1
+        transaction.state.log.min.isr=1
+        transaction.state.log.num.partitions=1
         controller.quorum.voters=1@{controller}
         controller.listener.names=CONTROLLER
         broker.session.timeout.ms=600000
@@ -172,6 +175,31 @@ async fn rows_of_kafka() {
     let proxied = trigger.with(json!({"bootstrapServers": broker.proxy}));
     proxies.check_every_version(&proxied).await;
     check_sweeps(&trigger, broker.open).await;
+    check_open_transactions(&trigger, broker.open).await;
+}
+
+/// Adds to the ten mails, of which the group "shop" has read none.
+async fn check_open_transactions(trigger: &Trigger, server: SocketAddr) {
+    let open_transaction = || {
+        run(java("NEAP_KAFKA").args(["sources/kafka/OpenTransaction.java", &server.to_string()]))
+    };
+    let [shop, eager] = ["shop", "eager"].map(|group| {
+        trigger.with(json!({"@wantsCounters": true, "topic": "mails", "consumerGroup": group}))
+    });
+    let value_and_end = async |group: &Trigger| {
+        let reading = group.poll().await.unwrap();
+        match reading.counters.as_deref() {
+            Some(QueueCounters::Partitioned(all)) => (reading.values[0].as_f64(), all[0].end),
+            other => panic!("{other:?}"),
+        }
+    };
+    open_transaction();
+    assert_eq!(value_and_end(&shop).await, (13.0, 10));
+    assert_eq!(value_and_end(&eager).await, (1.0, 13));
+    // The marker that ends the first one takes an offset too.
+    open_transaction();
+    assert_eq!(value_and_end(&shop).await, (17.0, 14));
+    assert_eq!(value_and_end(&eager).await, (5.0, 17));
 }
 
 async fn check_counters(trigger: &Trigger) {

@@ -44,7 +44,7 @@ impl Broker {
 
     /// Returns the error code.
     async fn ask_versions(&mut self, version: i16) -> Result<i16, PollError> {
-        let request = Request::new(Api::ApiVersions as i16, version);
+        let request = Request::new(Api::ApiVersions.key(), version);
         let body = self.exchange(Api::ApiVersions, request).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         let code = fields.i16()?;
@@ -85,7 +85,7 @@ impl Broker {
         // Without a common version the connection is not kept, because only a new one would show an upgrade.
         self.stream.begin_response();
         let version = self.versions.choose(api)?;
-        let request = write(Request::new(api as i16, version));
+        let request = write(Request::new(api.key(), version));
         Ok((version, self.exchange(api, request).await?))
     }
 

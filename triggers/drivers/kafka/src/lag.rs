@@ -20,6 +20,8 @@ pub(crate) struct Positions {
     pub(crate) oldest: Offsets,
     /// Of all partitions that count.
     pub(crate) newest: Offsets,
+    /// The same without open transactions. Empty without a goal for the wait.
+    pub(crate) stable: Offsets,
 }
 
 /// The commits of earlier polls, which show the partitions that are stuck.
@@ -98,9 +100,9 @@ impl LagRules {
     }
 
     /// Returns the offsets of each partition, or `None` while the topics of the group are unknown. A partition without
-    /// a commit counts from where the group would begin.
-    pub(crate) fn counters(&self, positions: &Positions) -> Option<QueueCounters> {
-        let all = positions.newest.iter().map(|(partition, &end)| {
+    /// a commit counts from where the group would begin. `ends` says how far the group can read.
+    pub(crate) fn counters(&self, positions: &Positions, ends: &Offsets) -> Option<QueueCounters> {
+        let all = ends.iter().map(|(partition, &end)| {
             let (topic, index) = partition;
             let oldest = positions.oldest.get(partition);
             let start = oldest.filter(|_| !self.ignores_uncommitted);
@@ -233,7 +235,10 @@ mod tests {
 
     #[test]
     fn counters_are_bounded() {
-        let counters = |count| rules("").counters(&positions(&vec![1; count], &vec![3; count]));
+        let counters = |count| {
+            let positions = positions(&vec![1; count], &vec![3; count]);
+            rules("").counters(&positions, &positions.newest)
+        };
         assert_eq!(counters(0), None);
         assert_eq!(counters(5_000), Some(QueueCounters::Depth(10_000)));
     }

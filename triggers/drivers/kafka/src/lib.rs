@@ -11,6 +11,7 @@ mod broker;
 mod cluster;
 mod fields;
 mod idle;
+mod isolation;
 mod lag;
 mod messages;
 mod pools;

@@ -30,11 +30,13 @@ pub(crate) struct Metadata {
     pub(crate) leaders: BTreeMap<Partition, i32>,
 }
 
-/// An end of a partition, as the timestamp that asks for it.
+/// An end of a partition.
 #[derive(Clone, Copy)]
 pub(crate) enum LogEnd {
-    Newest = -1,
-    Oldest = -2,
+    Newest,
+    /// Where the oldest open transaction begins, or else the newest. Consumers with `read_committed` stop there.
+    Stable,
+    Oldest,
 }
 
 impl Cluster {
@@ -160,16 +162,21 @@ impl Cluster {
         partitions: Vec<Partition>,
         end: LogEnd,
     ) -> Result<Offsets, PollError> {
+        let (api, timestamp, reads_committed) = match end {
+            LogEnd::Newest => (Api::ListOffsets, -1_i64, [0]),
+            LogEnd::Stable => (Api::ListStableOffsets, -1, [1]),
+            LogEnd::Oldest => (Api::ListOffsets, -2, [0]),
+        };
         let write = |request: Request| {
-            let (not_a_replica, reads_uncommitted, any_leader_epoch) = (-1, [0], [0xff; 4]);
-            let request = request.i32(not_a_replica).since(2, &reads_uncommitted);
+            let (not_a_replica, any_leader_epoch) = (-1, [0xff; 4]);
+            let request = request.i32(not_a_replica).since(2, &reads_committed);
             by_topic(request, &partitions, |request| {
                 request
                     .since(4, &any_leader_epoch)
-                    .raw(&(end as i64).to_be_bytes())
+                    .raw(&timestamp.to_be_bytes())
             })
         };
-        let (version, body) = self.call(leader, Api::ListOffsets, &write).await?;
+        let (version, body) = self.call(leader, api, &write).await?;
         let fields = &mut Decoder::new(SOURCE_NAME, &body);
         if version >= 2 {
             let _throttle_time = fields.i32()?;

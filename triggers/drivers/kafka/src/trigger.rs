@@ -15,6 +15,7 @@ use crate::broker::Address;
 use crate::cluster::{Cluster, Clusters};
 use crate::fields;
 use crate::idle::{IdleGroup, sweep};
+use crate::isolation::Isolation;
 use crate::lag::{EarlierCommits, LagRules, Positions};
 use crate::messages::{LogEnd, Metadata, Offsets};
 use crate::wire::{MAX_NAME, SOURCE_NAME};
@@ -53,6 +54,7 @@ struct ConsumerGroup {
     earlier: Option<Mutex<EarlierCommits>>,
     idle: IdleQueue<IdleGroup>,
     wants_counters: bool,
+    isolation: Mutex<Isolation>,
 }
 
 impl ConsumerGroup {
@@ -78,6 +80,7 @@ impl ConsumerGroup {
         Ok(Self {
             idle: cluster.idle_groups.add(),
             wants_counters: config.wants_counters,
+            isolation: Mutex::default(),
             cluster,
             name,
             topics,
@@ -96,6 +99,12 @@ impl ConsumerGroup {
         } else {
             self.named_topics().await?
         };
+        // Read after the commits, so that those of consumers with `read_committed` are never beyond them.
+        let stable = if self.wants_counters {
+            self.cluster.list_offsets(&metadata, LogEnd::Stable).await?
+        } else {
+            Offsets::new()
+        };
         let newest = self.cluster.list_offsets(&metadata, LogEnd::Newest).await?;
         let starts_at_oldest = self.rules.starts_at_oldest;
         metadata
@@ -106,6 +115,7 @@ impl ConsumerGroup {
             committed,
             oldest,
             newest,
+            stable,
         };
         Ok((positions, coordinator))
     }
@@ -215,7 +225,10 @@ impl Query for ConsumerGroup {
         }
         let (positions, coordinator) = result?;
         let (lag, is_active) = self.measure(&positions, now);
-        let counters = self.wants_counters.then(|| self.rules.counters(&positions));
+        let counters = self.wants_counters.then(|| {
+            let ends = self.isolation.lock().readable_ends(&positions, now);
+            self.rules.counters(&positions, ends)
+        });
         let idle = (!is_active).then(|| self.as_idle(positions, coordinator, lag));
         self.idle.set(idle.flatten());
         let measured = Measured::value(lag as f64).active_if(is_active);
