@@ -1,15 +1,16 @@
 //! The arguments of `neap simulate`.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use super::drive::Pace;
+use super::pace::{Delivery, HpaTiming, Pace};
 use super::workload::PodModel;
 use crate::duration;
 use crate::load::{CsvOptions, LoadSource};
-use crate::queue::QueueModel;
+use crate::queue::{QueueModel, ServiceModel, Signal};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -21,6 +22,9 @@ Examples:
 
   # Simulate the last week, with the query of the prometheus trigger
   neap simulate -f scaledobject.yaml --load prometheus --since 7d --step 1m
+
+  # Serve requests per second, and compare pods, late requests and changes with those of the HPA
+  neap simulate -f scaledobject.yaml --load requests.csv --requests time=50ms --pods cpu=1 --against-hpa
 
   # Replay messages per second, from a column named arrivals, through a queue and its workers
   neap simulate -f scaledobject.yaml --load arrivals.csv --pods ready=15s,time-per-message=200ms
@@ -44,6 +48,19 @@ pub struct SimulateArgs {
     /// File with a second object to simulate under the same load
     #[arg(long, value_name = "FILE")]
     pub(crate) against: Option<PathBuf>,
+
+    /// Also simulate the object as KEDA and the HPA controller would scale it
+    #[arg(long, conflicts_with_all = ["keda", "pace"])]
+    pub(crate) against_hpa: bool,
+
+    /// The load is requests per second, which the pods serve: time=DURATION for each, concurrency=N for each pod
+    /// (default 1), spacing=random|even, seed=N. CPU and HTTP triggers then measure them
+    #[arg(long, value_name = "KEY=VALUE,...", requires = "load")]
+    pub(crate) requests: Option<ServiceModel>,
+
+    /// What another trigger measures of the requests: in-flight, response-time, rate:WINDOW or utilization:WINDOW
+    #[arg(long, value_name = "TRIGGER=SIGNAL", requires = "requests", value_parser = parse_reads)]
+    pub(crate) reads: Vec<(String, Signal)>,
 
     /// Compare the forecasts of a CapacityPolicy, if a new node takes this time; default: 2m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "2m", value_parser = parse_horizon)]
@@ -103,6 +120,15 @@ pub(crate) struct ScenarioArgs {
     /// Scale as KEDA does: every 15 s, from zero to one replica first, and without Neap's annotations
     #[arg(long, conflicts_with = "pace")]
     pub(crate) keda: bool,
+
+    /// For KEDA and the HPA controller: scrape=DURATION between the scrapes of metrics-server, phase=DURATION until
+    /// the first sync (default 0s), age=DURATION of the last scrape at that sync (default 7.5s)
+    #[arg(long, value_name = "KEY=VALUE,...", default_value = "scrape=15s")]
+    pub(crate) hpa_timing: HpaTiming,
+
+    /// Time over which Neap averages CPU usage, unless the trigger sets a window
+    #[arg(long, value_name = "DURATION", value_parser = parse_window, default_value = "15s")]
+    pub(crate) cpu_window: Duration,
 
     /// Target per replica of a trigger that cannot be built here
     #[arg(long, value_name = "TRIGGER=VALUE", value_parser = parse_target)]
@@ -178,17 +204,42 @@ impl std::str::FromStr for PaceArg {
 }
 
 impl PaceArg {
-    /// Returns the pace for an object with the polling interval `polling`.
-    pub(super) fn pace(self, polling: Duration) -> Pace {
+    pub(super) fn pace(self, deliveries: Vec<Delivery>) -> Pace {
         match self {
-            Self::Events => Pace::Events {
-                polling,
-                at_zero: polling,
-            },
+            Self::Events => Pace::Events(deliveries),
             Self::Rows => Pace::Rows,
             Self::Every(interval) => Pace::Every(interval),
         }
     }
+}
+
+/// Splits `KEY=VALUE,...`.
+pub(crate) fn pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let parts = text
+        .split(',')
+        .map(str::trim)
+        .filter(|part| !part.is_empty());
+    parts.map(|part| part.split_once('=').unwrap_or((part, "")))
+}
+
+pub(crate) fn duration_in(
+    text: &str,
+    allowed: RangeInclusive<Duration>,
+) -> Result<Duration, String> {
+    let time = duration::parse(text).ok();
+    time.filter(|time| allowed.contains(time)).ok_or_else(|| {
+        let [least, most] = [*allowed.start(), *allowed.end()].map(duration::format);
+        format!("{text:?} is not allowed: it must be a duration from {least} to {most}")
+    })
+}
+
+pub(crate) fn parse_window(text: &str) -> Result<Duration, String> {
+    duration_in(text, Duration::from_millis(200)..=Duration::from_secs(600))
+}
+
+fn parse_reads(text: &str) -> Result<(String, Signal), String> {
+    let (name, signal) = text.split_once('=').ok_or("it must be TRIGGER=SIGNAL")?;
+    Ok((name.to_owned(), signal.parse()?))
 }
 
 fn parse_horizon(text: &str) -> Result<Duration, String> {

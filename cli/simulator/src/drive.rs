@@ -6,54 +6,23 @@ use neap_decider::{Circumstances, ReplicaSchedule, decide};
 use neap_engine::{DecisionState, MetricSpec, Observation, Pod, ScalingSpec, ValueTarget};
 use neap_units::Timestamp;
 
-use super::inputs::{Input, Inputs};
+use super::inputs::{Input, Reader, World};
 use super::need;
 use super::summary::{Summary, Totals};
 use super::workload::{PodModel, Workload};
+use crate::environment::{Environment, Fault};
 use crate::load::Series;
-use crate::queue::RunningQueue;
+use crate::pace::{Pace, SYNC_PERIOD};
+use crate::queue::{RunningQueue, Service};
 use crate::reason;
+use crate::reference_hpa::ReferenceHpa;
 
-/// Interval at which agents sample pods with triggers.
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time between two writes to a target.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// Sync period of the HPA controller.
-const SYNC_PERIOD: Duration = Duration::from_secs(15);
-
-/// Determines when the engine evaluates the target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
-    /// On events, as in the coordinator: when a poll returns, a sample changes, a pod becomes ready, a cron trigger
-    /// or the schedule changes, or a deadline of the engine expires.
-    Events {
-        /// Polling interval of the event sources (`pollingInterval`).
-        polling: Duration,
-        /// The same at zero replicas, or at the idle count.
-        at_zero: Duration,
-    },
-    /// As with KEDA: its operator polls at zero and starts the first replica, and the HPA controller does the rest.
-    Keda {
-        /// Polling interval of the operator.
-        at_zero: Duration,
-    },
-    /// At a fixed interval, as in the HPA controller. All sources are polled each time.
-    Every(Duration),
-    /// Only at the rows of the load.
-    Rows,
-}
-
-impl Pace {
-    /// Returns the time between two polls, or `None` if they follow the rows.
-    fn polling_interval(self, is_at_zero: bool) -> Option<Duration> {
-        match self {
-            Self::Events { at_zero, .. } | Self::Keda { at_zero } if is_at_zero => Some(at_zero),
-            Self::Events { polling, .. } | Self::Every(polling) => Some(polling),
-            Self::Keda { .. } => Some(SYNC_PERIOD),
-            Self::Rows => None,
-        }
-    }
-}
+/// The same before a write that adds pods for held requests.
+const HELD_WRITE_INTERVAL: Duration = Duration::from_millis(100);
+/// The coordinator waits at least so long for a deadline.
+const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
 
 /// Input of a simulation.
 #[derive(Clone, Debug)]
@@ -74,6 +43,8 @@ pub struct Scenario<'a> {
     pub replicas: i32,
     /// Determines when the engine evaluates the target.
     pub pace: Pace,
+    /// Requests, delays and faults.
+    pub environment: Environment<'a>,
     /// Start time.
     pub start: Timestamp,
     /// Time from the start that does not count in the summary.
@@ -143,8 +114,13 @@ pub fn simulate(scenario: &Scenario<'_>) -> Outcome {
         now = next;
     }
     let mut summary = simulator.totals.summary();
+    let world = simulator.world;
+    summary.requests = world.service.map(|mut service| {
+        service.advance(scenario.end, world.workload.ready());
+        service.finish()
+    });
     let finish = |queue: RunningQueue<'_>| queue.finish(scenario.end, summary.replica_seconds);
-    let (queue, waits) = simulator.queue.map(finish).unzip();
+    let (queue, waits) = world.queue.map(finish).unzip();
     summary.queue = queue;
     Outcome {
         changes: simulator.changes,
@@ -156,21 +132,23 @@ pub fn simulate(scenario: &Scenario<'_>) -> Outcome {
 
 struct Simulator<'a> {
     scenario: &'a Scenario<'a>,
-    inputs: Inputs<'a>,
-    queue: Option<RunningQueue<'a>>,
-    workload: Workload,
+    readers: Vec<Reader<'a>>,
+    world: World<'a>,
     state: DecisionState,
+    reference_hpa: Option<ReferenceHpa<'a>>,
+    is_in_outage: bool,
+    next_fault_change: Timestamp,
     /// Index of the next point of `external_replicas`.
     external_index: usize,
-    last_poll: Timestamp,
+    first_evaluation: Timestamp,
+    last_evaluation: Timestamp,
+    last_write: Timestamp,
     /// The end of the warm-up.
     counts_from: Timestamp,
-    /// Time of the next evaluation that the engine, the schedule or a write requires.
-    deadline: Option<Timestamp>,
+    /// Time of the next evaluation that the engine, the schedule or a change of the pods requires.
+    deadline: Timestamp,
     /// The maximum that applied in the last evaluation.
     max_replicas: i32,
-    /// Whether the engine needs the individual pods.
-    needs_pods: bool,
     needed: Option<i32>,
     changes: Vec<Change>,
     track: Vec<Track>,
@@ -202,18 +180,35 @@ impl<'a> Simulator<'a> {
             )),
             _ => None,
         });
+        let environment = &scenario.environment;
         Self {
             scenario,
-            queue,
-            inputs: Inputs::new(scenario.inputs, &scenario.spec.triggers),
-            workload: Workload::new(scenario.pods, needs_pods, scenario.replicas, scenario.start),
+            readers: (0..scenario.inputs.len())
+                .map(|index| Reader::new(scenario, index))
+                .collect(),
+            world: World {
+                workload: Workload::new(
+                    scenario.pods,
+                    needs_pods,
+                    scenario.replicas,
+                    scenario.start,
+                ),
+                queue,
+                service: Service::new(scenario),
+            },
+            reference_hpa: environment
+                .uses_reference_hpa
+                .then(|| ReferenceHpa::new(scenario.spec)),
+            is_in_outage: false,
+            next_fault_change: scenario.start,
             state: DecisionState::default(),
             external_index: 0,
-            last_poll: Timestamp::MIN,
+            first_evaluation: scenario.start + environment.phase,
+            last_evaluation: Timestamp::MIN,
+            last_write: Timestamp::MIN,
             counts_from: scenario.start + scenario.warm_up,
-            deadline: None,
+            deadline: scenario.start,
             max_replicas: scenario.spec.max_replicas,
-            needs_pods,
             needed: None,
             changes: Vec::new(),
             track: Vec::new(),
@@ -223,31 +218,30 @@ impl<'a> Simulator<'a> {
 
     /// Processes all events at `now`.
     fn process(&mut self, now: Timestamp) {
-        let new_row = self.inputs.advance(now);
-        if let Some(queue) = &mut self.queue {
+        let mut new_row = false;
+        for reader in &mut self.readers {
+            new_row |= reader.advance(now);
+        }
+        if let Some(queue) = &mut self.world.queue {
             queue.advance(now);
         }
-        let pods_became_ready = self.workload.advance(now);
+        if let Some(service) = &mut self.world.service {
+            service.advance(now, self.world.workload.ready());
+        }
+        if self.next_fault_change <= now {
+            self.apply_faults(now);
+        }
+        let pods_became_ready = self.world.workload.advance(now);
         self.observe_workers(now);
         let scaled_externally = self.apply_external_replicas(now);
+        if pods_became_ready || scaled_externally {
+            self.deadline = now;
+        }
         let due = match self.scenario.pace {
-            Pace::Rows => new_row,
-            Pace::Every(_) | Pace::Keda { .. } => self.poll_if_due(now),
-            Pace::Events { .. } => {
-                let polled = self.poll_if_due(now);
-                let expired = self.deadline.is_some_and(|deadline| deadline <= now);
-                let sampled = self
-                    .inputs
-                    .means_change_until()
-                    .is_some_and(|until| now <= until);
-                polled || expired || sampled || pods_became_ready || scaled_externally
-            }
+            Pace::Rows => new_row && !self.is_in_outage,
+            _ => self.next_evaluation() <= now,
         };
         if due {
-            if self.scenario.pace == Pace::Rows {
-                self.inputs.poll(now, self.queue.as_mut());
-            }
-            self.inputs.read(now, &self.workload);
             self.evaluate(now);
         }
         if new_row || due {
@@ -263,27 +257,48 @@ impl<'a> Simulator<'a> {
         }
     }
 
+    fn apply_faults(&mut self, now: Timestamp) {
+        let environment = &self.scenario.environment;
+        let is_in_outage = environment.has(Fault::Outage, now);
+        if self.is_in_outage && !is_in_outage {
+            self.state = DecisionState::decode(&self.state.encode()).unwrap_or_default();
+            self.readers.iter_mut().for_each(Reader::restart);
+            if let Some(queue) = &mut self.world.queue {
+                queue.restart(self.scenario.spec, &self.state);
+            }
+        }
+        self.is_in_outage = is_in_outage;
+        self.next_fault_change = environment.next_fault_change(now);
+        self.deadline = now;
+    }
+
     fn observe_workers(&mut self, now: Timestamp) {
-        if let Some(queue) = &mut self.queue {
-            queue.observe_workers(&self.workload, now);
+        for reader in &mut self.readers {
+            reader.observe_pods(&self.world.workload, now);
+        }
+        if let Some(queue) = &mut self.world.queue {
+            queue.observe_workers(&self.world.workload, now);
         }
     }
 
     fn is_at_zero(&self) -> bool {
-        self.workload.replicas() <= self.scenario.spec.idle_replicas.unwrap_or(0)
+        self.world.workload.replicas() <= self.scenario.spec.idle_replicas.unwrap_or(0)
     }
 
-    fn next_poll(&self) -> Option<Timestamp> {
-        Some(self.last_poll + self.scenario.pace.polling_interval(self.is_at_zero())?)
-    }
-
-    fn poll_if_due(&mut self, now: Timestamp) -> bool {
-        if self.next_poll().is_none_or(|next| next > now) {
-            return false;
-        }
-        self.last_poll = now;
-        self.inputs.poll(now, self.queue.as_mut());
-        true
+    /// Returns the maximum time if time alone causes no evaluation.
+    fn next_evaluation(&self) -> Timestamp {
+        let is_at_zero = self.is_at_zero();
+        let next = match self.scenario.pace {
+            _ if self.is_in_outage => Timestamp::MAX,
+            Pace::Rows => Timestamp::MAX,
+            Pace::Every(interval) => self.last_evaluation + interval,
+            Pace::Keda { at_zero } if is_at_zero => self.last_evaluation + at_zero,
+            Pace::Keda { .. } => self.last_evaluation + SYNC_PERIOD,
+            Pace::Events(_) => self.readers.iter().fold(self.deadline, |next, reader| {
+                next.min(reader.next_reading(is_at_zero))
+            }),
+        };
+        next.max(self.first_evaluation)
     }
 
     fn apply_external_replicas(&mut self, now: Timestamp) -> bool {
@@ -306,23 +321,34 @@ impl<'a> Simulator<'a> {
 
     fn evaluate(&mut self, now: Timestamp) {
         self.totals.decisions += 1;
-        let pods: Vec<&Pod> = if self.needs_pods {
-            self.workload.pods().iter().collect()
-        } else {
-            Vec::new()
-        };
-        let readings = self.inputs.readings();
-        let estimate = self.queue.as_ref().and_then(|queue| queue.estimate(now));
-        let replicas = self.workload.replicas();
+        self.last_evaluation = now;
+        let is_at_zero = self.is_at_zero();
+        let mut readings = Vec::with_capacity(self.readers.len());
+        for reader in &mut self.readers {
+            reader.read(&mut self.world, is_at_zero, now);
+            readings.push(reader.reading(is_at_zero, now));
+        }
+        let pods: Vec<&Pod> = self.world.workload.pods().iter().collect();
+        let estimate = self
+            .world
+            .queue
+            .as_ref()
+            .and_then(|queue| queue.estimate(now));
+        let replicas = self.world.workload.replicas();
         let observation = Observation {
             spec_replicas: replicas,
             status_replicas: replicas,
-            ready_replicas: Some(self.workload.ready()),
+            ready_replicas: Some(self.world.workload.ready()),
             pods: &pods,
             selector_error: None,
             readings: &readings,
             queues: estimate.as_slice(),
         };
+        if let Some(hpa) = &mut self.reference_hpa {
+            let to = hpa.sync(&observation, now);
+            self.scale(to, now, Some("a sync of the HPA".to_owned()));
+            return;
+        }
         let wall = jiff::Timestamp::from_millisecond(now.as_millis()).unwrap_or_default();
         let circumstances = Circumstances {
             schedule: Some((self.scenario.schedule, wall)),
@@ -334,34 +360,49 @@ impl<'a> Simulator<'a> {
         let period_change = decision
             .next_period_change
             .map(|change| Timestamp::from_millis(change.as_millisecond()));
-        self.deadline = evaluation.deadline.into_iter().chain(period_change).min();
+        let deadline = evaluation
+            .deadline
+            .map_or(Timestamp::MAX, |at| at.max(now + MIN_DEADLINE_WAIT));
+        self.deadline = deadline.min(period_change.unwrap_or(Timestamp::MAX));
         self.max_replicas = decision.max_replicas;
         if let Some(needed) = need::pods_for_formula(self.need_by(), &evaluation) {
             self.needed = Some(needed);
         }
         if let Some(mut to) = evaluation.write {
-            if matches!(self.scenario.pace, Pace::Keda { .. }) && self.is_at_zero() {
+            let allowed_at = self.last_write + self.write_interval(to > replicas);
+            if now < allowed_at {
+                self.deadline = self.deadline.min(allowed_at);
+                self.state = evaluation.state_without_write().clone();
+                return;
+            }
+            if matches!(self.scenario.pace, Pace::Keda { .. }) && is_at_zero {
                 to = to.min(spec.hpa_min());
             }
             let why = reason::of(&evaluation.events, &evaluation.explanation.steps);
             self.scale(to, now, Some(why));
+            self.last_write = now;
             // The changed target is evaluated again.
-            let next_write = now + WRITE_INTERVAL;
-            self.deadline = Some(
-                self.deadline
-                    .map_or(next_write, |deadline| deadline.min(next_write)),
-            );
+            self.deadline = self.deadline.min(now + self.write_interval(true));
         }
         self.state = evaluation.state;
     }
 
+    fn write_interval(&self, adds_pods: bool) -> Duration {
+        let has_held_requests = self.readers.iter().any(|reader| reader.has_held_requests);
+        match self.scenario.pace {
+            Pace::Events(_) if adds_pods && has_held_requests => HELD_WRITE_INTERVAL,
+            Pace::Events(_) => WRITE_INTERVAL,
+            Pace::Keda { .. } | Pace::Every(_) | Pace::Rows => Duration::ZERO,
+        }
+    }
+
     fn scale(&mut self, to: i32, now: Timestamp, why: Option<String>) -> bool {
-        let from = self.workload.replicas();
+        let from = self.world.workload.replicas();
         if from == to {
             return false;
         }
-        self.workload.scale(to, now);
-        self.workload.advance(now);
+        self.world.workload.scale(to, now);
+        self.world.workload.advance(now);
         self.observe_workers(now);
         if now >= self.counts_from {
             self.totals.up += u64::from(to > from);
@@ -382,16 +423,15 @@ impl<'a> Simulator<'a> {
 
     fn update_needed(&mut self) {
         if self.scenario.spec.scaling_modifiers.is_none() {
-            let requests = &self.workload.model().requests;
-            self.needed = need::pods_for_load(self.need_by(), &self.inputs, requests);
+            self.needed = need::pods_for_load(self.need_by(), &self.readers, &self.world);
         }
     }
 
     fn current_track(&self, now: Timestamp) -> Track {
         Track {
             at: now,
-            replicas: self.workload.replicas(),
-            ready: self.workload.ready(),
+            replicas: self.world.workload.replicas(),
+            ready: self.world.workload.ready(),
             needed: self.needed,
         }
     }
@@ -402,39 +442,15 @@ impl<'a> Simulator<'a> {
             .scenario
             .external_replicas
             .and_then(|series| series.points().get(self.external_index));
-        let mut next = [
-            self.inputs.next_point(),
-            self.workload.next_ready(),
-            external.map(|point| point.at),
-        ];
-        let first = next
-            .iter_mut()
-            .filter_map(|next| *next)
-            .min()
-            .unwrap_or(Timestamp::MAX);
-        let decisions = match self.scenario.pace {
-            Pace::Rows => None,
-            Pace::Every(_) | Pace::Keda { .. } => self.next_poll(),
-            Pace::Events { .. } => {
-                let changing = self
-                    .inputs
-                    .means_change_until()
-                    .filter(|until| now < *until);
-                let sample = changing.map(|until| until.min(now + SAMPLE_INTERVAL));
-                [
-                    self.next_poll(),
-                    self.deadline,
-                    sample,
-                    self.inputs.next_calendar_change(),
-                ]
-                .into_iter()
-                .flatten()
-                .min()
-            }
-        };
         // A poll is overdue when its interval has just become shorter. A time that is not in the future would stop the
         // simulation.
-        let soonest = now + Duration::from_millis(1);
-        decisions.map_or(first, |decision| decision.max(soonest).min(first))
+        let evaluation = self.next_evaluation().max(now + Duration::from_millis(1));
+        let next = evaluation
+            .min(self.next_fault_change)
+            .min(self.world.workload.next_ready().unwrap_or(Timestamp::MAX))
+            .min(external.map_or(Timestamp::MAX, |point| point.at));
+        self.readers
+            .iter()
+            .fold(next, |next, reader| next.min(reader.next_point))
     }
 }

@@ -6,35 +6,39 @@ use neap_decider::{CompiledSpec, ReplicaSchedule};
 use neap_engine::ScalingSpec;
 
 use crate::args::ScenarioArgs;
-use crate::drive::{Pace, Scenario};
+use crate::drive::Scenario;
+use crate::environment::Environment;
 use crate::error::CliError;
 use crate::inputs::Input;
 use crate::load::{Load, Series};
-use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject, reading_interval};
+use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject};
+use crate::pace::Pace;
 use crate::period::Period;
 use crate::query_words;
+use crate::queue::ServiceModel;
 use crate::replay::{self, Replay};
 use crate::size::{Sizing, Vpa};
 use crate::workload::PodModel;
 
 /// KEDA's default for `pollingInterval`.
 const KEDA_POLLING_INTERVAL: Duration = Duration::from_secs(30);
-/// Approximate window of the samples of metrics-server.
-const KEDA_POD_WINDOW: Duration = Duration::from_secs(30);
+/// Name of the column with the requests per second, if there are several.
+const REQUESTS_COLUMN: &str = "requests";
 
 /// Owns what a [`Scenario`] borrows.
 #[derive(Debug)]
-pub(crate) struct Experiment<'a> {
+pub struct Experiment<'a> {
     pub(crate) spec: ScalingSpec,
     schedule: ReplicaSchedule,
     pub(crate) inputs: Vec<Input<'a>>,
     pub(crate) sizing: Option<Sizing<'a>>,
-    /// The columns of the load that are read: that of each trigger, and then those of `sizing`.
+    /// The columns of the load that are read: that of each trigger, and then those of `sizing` and the requests.
     columns: Vec<Option<usize>>,
     external_replicas: Option<&'a Series>,
     pods: PodModel,
     replicas: Option<i32>,
     pace: Pace,
+    environment: Environment<'a>,
 }
 
 impl<'a> Experiment<'a> {
@@ -44,6 +48,7 @@ impl<'a> Experiment<'a> {
         load: &'a Load,
         period: Period,
         replay: Option<&Replay>,
+        service: Option<ServiceModel>,
     ) -> Result<Self, CliError> {
         let queue = match replay {
             Some(replay) => Some((replay, replay::queue_trigger(object, args)?)),
@@ -62,13 +67,16 @@ impl<'a> Experiment<'a> {
         if let Some((replay, at)) = queue {
             columns[at] = Some(replay.column);
         }
-        let inputs = object.inputs(load, &columns);
+        let requests_column = service.map(|_| requests_column(load)).transpose()?;
+        let requests = requests_column.map(|at| &load.columns[at].series);
+        let inputs = object.inputs(load, &columns, requests);
         let mut sizing = None;
         if let Some(vpa) = &object.vpa {
             let usage = Vpa::columns(&object.spec, load, &columns);
             columns.extend([usage.cpu, usage.memory]);
             sizing = vpa.sizing(load, usage);
         }
+        columns.push(requests_column);
         let mut all = load.columns.iter();
         let external_replicas = all.find(|column| column.name == EXTERNAL_REPLICAS_COLUMN);
         let mut experiment = Self {
@@ -80,7 +88,11 @@ impl<'a> Experiment<'a> {
             external_replicas: external_replicas.map(|column| &column.series),
             pods: args.pods,
             replicas: args.replicas,
-            pace: object.pace,
+            pace: object.pace.clone(),
+            environment: Environment {
+                service: requests.zip(service),
+                ..Environment::default()
+            },
         };
         if let Some((replay, at)) = queue {
             experiment.inputs[at] = Input::Queue(replay.input(object, at, args, load)?);
@@ -92,12 +104,12 @@ impl<'a> Experiment<'a> {
         {
             experiment.spec.wait_goal = None;
         }
-        match (&object.compiled, queue, object.pace) {
-            (Some(compiled), ..) if args.keda => experiment.scale_as_keda(compiled),
-            (Some(compiled), Some((_, at)), Pace::Events { .. }) => {
-                experiment.pace = polling(compiled, at);
-            }
-            _ => {}
+        if let Some(compiled) = object.compiled.as_ref().filter(|_| !object.neap_scales) {
+            experiment.scale_as_keda(compiled);
+        }
+        if !object.neap_scales && matches!(experiment.pace, Pace::Keda { .. } | Pace::Every(_)) {
+            experiment.environment.phase = args.hpa_timing.phase;
+            experiment.environment.scrape_age = Some(args.hpa_timing.age);
         }
         experiment.spec.created_at = period.start;
         experiment.schedule = experiment.schedule.for_spec(&experiment.spec);
@@ -114,14 +126,11 @@ impl<'a> Experiment<'a> {
         // Each evaluation is one sync of the HPA controller.
         (settings.reversal_hold, settings.sync_period) = (Duration::ZERO, Duration::ZERO);
         settings.gradual_deactivation = false;
-        for input in &mut self.inputs {
-            if let Input::PerPod { window, .. } = input {
-                *window = KEDA_POD_WINDOW;
-            }
-        }
     }
 
-    pub(crate) fn scenario(&self, period: Period) -> Scenario<'_> {
+    /// Returns the input for [`crate::simulate`].
+    #[must_use]
+    pub fn scenario(&self, period: Period) -> Scenario<'_> {
         let idle = self.spec.idle_replicas.unwrap_or(self.spec.min_replicas);
         Scenario {
             spec: &self.spec,
@@ -131,7 +140,8 @@ impl<'a> Experiment<'a> {
             external_replicas: self.external_replicas,
             pods: self.pods,
             replicas: self.replicas.unwrap_or(idle),
-            pace: self.pace,
+            pace: self.pace.clone(),
+            environment: self.environment,
             start: period.start,
             warm_up: Duration::ZERO,
             end: period.end,
@@ -139,14 +149,14 @@ impl<'a> Experiment<'a> {
     }
 }
 
-/// Returns how often the coordinator polls the trigger `at`, if its server is private and has room in its budget.
-fn polling(compiled: &CompiledSpec, at: usize) -> Pace {
-    let trigger = &compiled.triggers[compiled.inputs[at].0];
-    let interval = |replicas| reading_interval(compiled, trigger, replicas);
-    Pace::Events {
-        polling: interval(i32::MAX),
-        at_zero: interval(0),
-    }
+fn requests_column(load: &Load) -> Result<usize, CliError> {
+    let names: Vec<&str> = load.columns.iter().map(|one| one.name.as_str()).collect();
+    let found = names
+        .iter()
+        .position(|name| names.len() == 1 || name.eq_ignore_ascii_case(REQUESTS_COLUMN));
+    found.ok_or_else(|| CliError::client(format!(
+    "--requests: the load must have only one column, or one named {REQUESTS_COLUMN}; the columns are {}",
+    names.join(", "))))
 }
 
 /// Fails if no experiment reads a column of the load. Its name is then probably misspelt.

@@ -4,14 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_engine::{
-    Failure, MetricSpec, PodReadings, Reading, Resource, Sample, TriggerSpec, ValueReading,
+    Failure, MetricSpec, PodReadings, Reading, Resource, Sample, Timing, ValueReading,
 };
 use neap_triggers::CronTrigger;
 use neap_units::{MilliValue, Timestamp};
 
-use super::workload::Workload;
+use crate::average::MovingAverage;
+use crate::cpu;
+use crate::drive::Scenario;
+use crate::environment::Fault;
 use crate::load::Series;
-use crate::queue::{QueueInput, RunningQueue};
+use crate::pace::{Delivery, Pace, SYNC_PERIOD};
+use crate::queue::{QueueInput, RunningQueue, Service, Signal};
+use crate::workload::Workload;
 
 /// Source of the values of a trigger.
 #[derive(Clone, Debug)]
@@ -30,237 +35,346 @@ pub enum Input<'a> {
     Calendar(Arc<CronTrigger>),
     /// A queue. The load contains its arrivals. A simulation has at most one.
     Queue(QueueInput<'a>),
+    /// The requests of [`crate::Environment::service`], and what the trigger measures of them.
+    Requests(&'a Series, Signal),
 }
 
-impl Input<'_> {
-    pub(super) fn series(&self) -> Option<&Series> {
+impl<'a> Input<'a> {
+    pub(super) fn series(&self) -> Option<&'a Series> {
         match self {
-            Self::Value(series) | Self::PerPod { total: series, .. } => Some(series),
+            Self::Value(series)
+            | Self::PerPod { total: series, .. }
+            | Self::Requests(series, _) => Some(series),
             Self::Queue(queue) => Some(queue.arrivals),
             Self::Calendar(_) => None,
         }
     }
 }
 
-/// The latest reading of a trigger.
+/// What triggers measure besides the load.
+#[derive(Debug)]
+pub(super) struct World<'a> {
+    pub(super) workload: Workload,
+    pub(super) queue: Option<RunningQueue<'a>>,
+    pub(super) service: Option<Service<'a>>,
+}
+
 #[derive(Clone, Debug)]
 enum LatestReading {
     NotRead,
     Value {
         value: [MilliValue; 1],
         active: Option<bool>,
-        at: Timestamp,
+        unread_share: f64,
     },
     Failed(Timestamp),
-    Pods(Vec<Option<Sample>>),
+    Pods {
+        samples: Vec<Option<Sample>>,
+        recent: Vec<Option<MilliValue>>,
+    },
 }
 
-/// The inputs of all triggers, with their current positions in the load.
+impl LatestReading {
+    fn value(value: MilliValue, active: Option<bool>) -> Self {
+        Self::Value {
+            value: [value],
+            active,
+            unread_share: 0.0,
+        }
+    }
+}
+
+/// Reads the input of one trigger.
 #[derive(Debug)]
-pub(super) struct Inputs<'a> {
-    inputs: &'a [Input<'a>],
-    triggers: &'a [TriggerSpec],
-    /// Index of the current point, for each input.
-    positions: Vec<Option<usize>>,
-    latest: Vec<LatestReading>,
-    /// Time of the next change of a cron trigger.
-    calendar_change: Option<Timestamp>,
+pub(super) struct Reader<'a> {
+    scenario: &'a Scenario<'a>,
+    index: usize,
+    pub(super) input: &'a Input<'a>,
+    /// `None` if the input is read for each evaluation, and causes none.
+    delivery: Option<Delivery>,
+    /// Index of the current point of the load.
+    position: Option<usize>,
+    /// The time of the point after it, or the maximum time.
+    pub(super) next_point: Timestamp,
+    /// The cores of one ready pod, if the load has the CPU usage.
+    usage: Option<MovingAverage>,
+    latest: LatestReading,
+    read_at: Timestamp,
+    /// Until then, only a change of the pods or a fault changes the reading.
+    constant_until: Timestamp,
+    pub(super) has_held_requests: bool,
 }
 
-impl<'a> Inputs<'a> {
-    pub(super) fn new(inputs: &'a [Input<'a>], triggers: &'a [TriggerSpec]) -> Self {
+impl<'a> Reader<'a> {
+    pub(super) fn new(scenario: &'a Scenario<'a>, index: usize) -> Self {
+        let input = &scenario.inputs[index];
         Self {
-            inputs,
-            triggers,
-            positions: vec![None; inputs.len()],
-            latest: vec![LatestReading::NotRead; inputs.len()],
-            calendar_change: None,
-        }
-    }
-
-    /// Advances to the points that apply at `now`. Returns whether a point has changed.
-    pub(super) fn advance(&mut self, now: Timestamp) -> bool {
-        let mut changed = false;
-        for (input, position) in self.inputs.iter().zip(&mut self.positions) {
-            let Some(series) = input.series() else {
-                continue;
-            };
-            let next = series.index_at(now, position.unwrap_or(0));
-            changed |= next != *position;
-            *position = next;
-        }
-        changed
-    }
-
-    /// Returns the time of the next point.
-    pub(super) fn next_point(&self) -> Option<Timestamp> {
-        let next = self
-            .inputs
-            .iter()
-            .zip(&self.positions)
-            .filter_map(|(input, position)| {
-                let after = position.map_or(0, |position| position + 1);
-                Some(input.series()?.points().get(after)?.at)
-            });
-        next.min()
-    }
-
-    /// Returns the current value of the input `index`, or `None` if its source does not answer.
-    pub(super) fn current_value(&self, index: usize) -> Option<MilliValue> {
-        self.inputs[index].series()?.points()[self.positions[index]?].value
-    }
-
-    /// Polls the event sources at `now`.
-    pub(super) fn poll(&mut self, now: Timestamp, queue: Option<&mut RunningQueue<'_>>) {
-        if let Some(queue) = queue {
-            let (value, active) = queue.poll();
-            self.latest[queue.trigger()] = LatestReading::Value {
-                value: [value],
-                active: Some(active),
-                at: now,
-            };
-        }
-        for index in 0..self.inputs.len() {
-            if matches!(self.inputs[index], Input::Value(_)) {
-                self.latest[index] = match self.current_value(index) {
-                    Some(value) => LatestReading::Value {
-                        value: [value],
-                        active: None,
-                        at: now,
-                    },
-                    None => LatestReading::Failed(now),
-                };
-            }
-        }
-    }
-
-    /// Reads the inputs that are not polled: cron triggers that are due, and metrics of pods.
-    pub(super) fn read(&mut self, now: Timestamp, workload: &Workload) {
-        let due = self.calendar_change.is_none_or(|change| change <= now);
-        let mut next_change: Option<Timestamp> = None;
-        for index in 0..self.inputs.len() {
-            match &self.inputs[index] {
-                Input::Value(_) | Input::Queue(_) => {}
-                Input::Calendar(cron) if due => {
-                    let wall =
-                        jiff::Timestamp::from_millisecond(now.as_millis()).unwrap_or_default();
-                    let reading = cron.read(wall);
-                    let change = reading
-                        .next_change
-                        .map(|edge| Timestamp::from_millis(edge.as_millisecond()));
-                    next_change = [next_change, change].into_iter().flatten().min();
-                    let (value, active) = ([reading.value], Some(reading.active));
-                    self.latest[index] = LatestReading::Value {
-                        value,
-                        active,
-                        at: now,
-                    };
-                }
-                Input::Calendar(_) => {}
-                Input::PerPod { total, window } => {
-                    self.latest[index] = self.read_pods(index, total, *window, now, workload);
-                }
-            }
-        }
-        if due {
-            self.calendar_change = next_change;
-        }
-    }
-
-    fn read_pods(
-        &self,
-        index: usize,
-        total: &Series,
-        window: Duration,
-        now: Timestamp,
-        workload: &Workload,
-    ) -> LatestReading {
-        let mean = self.positions[index].and_then(|position| total.mean(position, now, window));
-        let Some(mean) = mean else {
-            return LatestReading::Failed(now);
-        };
-        let ready = workload.ready();
-        let mut each = MilliValue::new(mean.get() / i64::from(ready.max(1)));
-        let cpu = matches!(
-            self.triggers[index].metric,
-            MetricSpec::Resource {
-                resource: Resource::Cpu,
-                ..
-            }
-        );
-        if let Some(limit) = workload.model().cpu_limit.filter(|_| cpu) {
-            each = each.min(limit);
-        }
-        // The engine ignores samples of pending pods. These are the last ones, so they have no entries.
-        let sample = Some(Sample {
-            value: each,
-            at: now,
-            window,
-        });
-        LatestReading::Pods(vec![sample; usize::try_from(ready).unwrap_or(0)])
-    }
-
-    /// Returns the time of the next change of a cron trigger.
-    pub(super) fn next_calendar_change(&self) -> Option<Timestamp> {
-        self.calendar_change
-    }
-
-    /// Returns the time until which the mean of a pod metric still changes, because its window includes earlier
-    /// points.
-    pub(super) fn means_change_until(&self) -> Option<Timestamp> {
-        let until = self
-            .inputs
-            .iter()
-            .zip(&self.positions)
-            .filter_map(|(input, position)| match input {
-                Input::PerPod { total, window } => Some(total.points()[(*position)?].at + *window),
+            scenario,
+            index,
+            input,
+            delivery: match &scenario.pace {
+                Pace::Events(deliveries) => Some(deliveries[index]),
                 _ => None,
-            });
-        until.max()
+            },
+            position: None,
+            next_point: input.series().map_or(Timestamp::MAX, Series::start),
+            usage: match (input, &scenario.spec.triggers[index].metric) {
+                (
+                    Input::PerPod { window, .. },
+                    MetricSpec::Resource {
+                        resource: Resource::Cpu,
+                        ..
+                    },
+                ) => Some(MovingAverage::for_window(*window)),
+                _ => None,
+            },
+            latest: LatestReading::NotRead,
+            read_at: Timestamp::MIN,
+            constant_until: Timestamp::MIN,
+            has_held_requests: false,
+        }
     }
 
-    /// Returns the readings for the engine, in the order of the triggers.
-    pub(super) fn readings(&self) -> Vec<Reading<'_>> {
-        let readings = self.latest.iter().map(|latest| match latest {
+    /// Advances to the point that applies at `now`. Returns whether it is another one.
+    pub(super) fn advance(&mut self, now: Timestamp) -> bool {
+        let Some(series) = self.input.series().filter(|_| self.next_point <= now) else {
+            return false;
+        };
+        self.position = series.index_at(now, self.position.unwrap_or(0));
+        let next = series.points().get(self.position.map_or(0, |at| at + 1));
+        self.next_point = next.map_or(Timestamp::MAX, |point| point.at);
+        true
+    }
+
+    /// Divides the current load among the pods that are ready from `now` on.
+    pub(super) fn observe_pods(&mut self, workload: &Workload, now: Timestamp) {
+        if let (Some(total), Some(usage)) = (self.load(), &mut self.usage) {
+            let each = total.as_f64() / f64::from(workload.ready().max(1));
+            let limit = workload.model().cpu_limit;
+            usage.set(now, limit.map_or(each, |limit| each.min(limit.as_f64())));
+        }
+    }
+
+    fn load(&self) -> Option<MilliValue> {
+        self.input.series()?.points()[self.position?].value
+    }
+
+    /// Returns the value from which the need follows, or `None` if it is unknown.
+    pub(super) fn demand(&self, world: &World<'_>) -> Option<MilliValue> {
+        match (self.input, &self.latest) {
+            (
+                Input::Calendar(_),
+                LatestReading::Value {
+                    value,
+                    active: Some(true),
+                    ..
+                },
+            ) => Some(value[0]),
+            (Input::Calendar(_), _) => Some(MilliValue::ZERO),
+            (Input::Requests(_, signal), _) => world
+                .service
+                .as_ref()?
+                .total_without_waits(*signal, self.load()?),
+            _ => self.load(),
+        }
+    }
+
+    /// Returns when the next reading causes an evaluation.
+    pub(super) fn next_reading(&self, is_at_zero: bool) -> Timestamp {
+        match (self.input, self.delivery) {
+            (Input::Calendar(_), _) => self.constant_until,
+            (_, None) => Timestamp::MAX,
+            (_, Some(fixed @ (Delivery::Polled { .. } | Delivery::Scraped))) => {
+                self.read_at + fixed.interval(is_at_zero)
+            }
+            (_, Some(live)) => self
+                .constant_until
+                .max(self.read_at + live.interval(is_at_zero)),
+        }
+    }
+
+    /// Makes the next reading due at once, as for a new leader.
+    pub(super) fn restart(&mut self) {
+        self.read_at = Timestamp::MIN;
+    }
+
+    /// Updates the reading for an evaluation at `now`.
+    pub(super) fn read(&mut self, world: &mut World<'_>, is_at_zero: bool, now: Timestamp) {
+        let keeps_its_reading = matches!(
+            (self.input, self.delivery),
+            (Input::Calendar(_), _) | (_, Some(Delivery::Polled { .. } | Delivery::Scraped))
+        );
+        if keeps_its_reading && now < self.next_reading(is_at_zero) {
+            return;
+        }
+        (self.read_at, self.constant_until) = (now, self.next_point);
+        let works = !self
+            .scenario
+            .environment
+            .has(Fault::Source(self.index), now);
+        if !works && let (Input::Queue(_), Some(queue)) = (self.input, &mut world.queue) {
+            queue.fail();
+        }
+        let reading = works.then(|| self.measure(world, now)).flatten();
+        self.latest = reading.unwrap_or_else(|| self.failure(now));
+        self.has_held_requests = matches!(self.delivery, Some(Delivery::Intercepted(_)))
+            && world.workload.ready() == 0
+            && world
+                .service
+                .as_ref()
+                .map_or(self.load() > Some(MilliValue::ZERO), Service::has_waiting);
+    }
+
+    /// For the fallback, a source that is not polled fails only as often as KEDA would ask it.
+    fn failure(&self, now: Timestamp) -> LatestReading {
+        let is_polled = matches!(self.delivery, None | Some(Delivery::Polled { .. }));
+        LatestReading::Failed(match self.latest {
+            LatestReading::Failed(at) if !is_polled && now < at + SYNC_PERIOD => at,
+            _ => now,
+        })
+    }
+
+    fn measure(&mut self, world: &mut World<'_>, now: Timestamp) -> Option<LatestReading> {
+        let workload = &world.workload;
+        match self.input {
+            Input::Value(_) => self.value_of_read_pods(self.load()?, workload, now),
+            Input::Calendar(cron) => {
+                let reading = cron
+                    .read(jiff::Timestamp::from_millisecond(now.as_millis()).unwrap_or_default());
+                if let Some(change) = reading.next_change {
+                    self.constant_until = Timestamp::from_millis(change.as_millisecond());
+                }
+                Some(LatestReading::value(reading.value, Some(reading.active)))
+            }
+            Input::Queue(_) => {
+                self.constant_until = now;
+                let (value, active) = world.queue.as_mut()?.poll();
+                Some(LatestReading::value(value, Some(active)))
+            }
+            Input::Requests(_, signal) => {
+                self.constant_until = now;
+                let service = world.service.as_ref()?;
+                match *signal {
+                    Signal::Cpu(window) => {
+                        Some(self.cpu(service.average(*signal)?, window, workload, now))
+                    }
+                    Signal::InFlight | Signal::Rate(_) => {
+                        self.value_of_read_pods(service.value(*signal, now)?, workload, now)
+                    }
+                    Signal::Utilization(_) | Signal::ResponseTime => {
+                        Some(LatestReading::value(service.value(*signal, now)?, None))
+                    }
+                }
+            }
+            &Input::PerPod { total, window } => {
+                let (position, _) = self.position.zip(self.load())?;
+                let changed = self.usage.as_ref().and_then(MovingAverage::last_change);
+                if now < changed.unwrap_or(total.points()[position].at) + window {
+                    self.constant_until = now;
+                }
+                if let Some(usage) = &self.usage {
+                    return Some(self.cpu(usage, window, workload, now));
+                }
+                let each =
+                    total.mean(position, now, window)?.get() / i64::from(workload.ready().max(1));
+                let sample = Sample {
+                    value: MilliValue::new(each),
+                    at: now,
+                    window,
+                };
+                // The engine ignores samples of pending pods. These are the last ones, so they have no entries.
+                let samples = vec![Some(sample); workload.ready_pods().len()];
+                Some(LatestReading::Pods {
+                    samples,
+                    recent: Vec::new(),
+                })
+            }
+        }
+    }
+
+    /// A sum over the metrics of pods lacks the part of those that cannot be read.
+    fn value_of_read_pods(
+        &self,
+        sum: MilliValue,
+        workload: &Workload,
+        now: Timestamp,
+    ) -> Option<LatestReading> {
+        let unread = self.scenario.environment.unread_pods(now);
+        if unread == 0 || self.scenario.spec.triggers[self.index].kind != neap_api::POD_METRIC {
+            return Some(LatestReading::value(sum, None));
+        }
+        let unread_share = unread as f64 / f64::from(workload.ready());
+        (unread_share < 1.0).then(|| LatestReading::Value {
+            value: [MilliValue::from_metric_f64(
+                sum.as_f64() * (1.0 - unread_share),
+            )],
+            active: None,
+            unread_share,
+        })
+    }
+
+    fn cpu(
+        &self,
+        usage: &MovingAverage,
+        window: Duration,
+        workload: &Workload,
+        now: Timestamp,
+    ) -> LatestReading {
+        let (environment, pods) = (&self.scenario.environment, workload.ready_pods());
+        let (at, mut recent) = match environment.scrape_age {
+            Some(first_age) => {
+                let first = self.scenario.start + environment.phase - first_age;
+                let age = now.since(first).as_millis() % window.as_millis().max(1);
+                (now - Duration::from_millis(age as u64), Vec::new())
+            }
+            None => (now, cpu::recent(usage, pods, now)),
+        };
+        let mut samples = cpu::samples(usage, pods, at, window);
+        let unread = environment.unread_pods(now);
+        samples
+            .iter_mut()
+            .take(unread)
+            .for_each(|sample| *sample = None);
+        recent
+            .iter_mut()
+            .take(unread)
+            .for_each(|value| *value = None);
+        LatestReading::Pods { samples, recent }
+    }
+
+    /// Returns the latest reading in the engine's form.
+    pub(super) fn reading(&self, is_at_zero: bool, now: Timestamp) -> Reading<'_> {
+        match &self.latest {
             LatestReading::NotRead => Reading::Failed(Failure::not_read_yet(Timestamp::MIN)),
             LatestReading::Failed(at) => {
                 Reading::Failed(Failure::source("the load has no value at this time", *at))
             }
-            LatestReading::Value { value, active, at } => Reading::Values(ValueReading {
+            LatestReading::Value {
+                value,
+                active,
+                unread_share,
+            } => Reading::Values(ValueReading {
                 values: value,
                 active: *active,
-                at: *at,
+                at: match self.input {
+                    Input::Calendar(_) => now,
+                    _ => self.read_at,
+                },
+                timing: match self.delivery {
+                    Some(Delivery::Polled { .. }) => Timing::Polled {
+                        next: self.next_reading(is_at_zero),
+                    },
+                    _ if self.has_held_requests => Timing::Urgent,
+                    _ => Timing::Live,
+                },
+                unread_share: *unread_share,
             }),
-            LatestReading::Pods(samples) => Reading::Pods(PodReadings {
+            LatestReading::Pods { samples, recent } => Reading::Pods(PodReadings {
                 samples,
                 unknown: &[],
                 arrival_rate: None,
+                recent,
             }),
-        });
-        readings.collect()
-    }
-
-    /// Returns the current value of the cron trigger `index`.
-    pub(super) fn calendar_value(&self, index: usize) -> Option<MilliValue> {
-        match (&self.inputs[index], &self.latest[index]) {
-            (
-                Input::Calendar(_),
-                LatestReading::Value {
-                    value: [value],
-                    active,
-                    ..
-                },
-            ) => Some(if *active == Some(true) {
-                *value
-            } else {
-                MilliValue::ZERO
-            }),
-            _ => None,
         }
-    }
-
-    /// Returns the input `index`.
-    pub(super) fn get(&self, index: usize) -> &Input<'a> {
-        &self.inputs[index]
     }
 }

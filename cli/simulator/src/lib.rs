@@ -7,12 +7,15 @@
 //! ```
 //!
 //! All decisions are made by the code of the coordinator. Start reading at [`run()`]. [`tune()`] repeats the simulation
-//! with changed manifests.
+//! with changed manifests. Tests and benchmarks [`prepare`] it, and can add faults or a separate HPA: see [`Environment`].
 #![forbid(unsafe_code)]
 
 mod args;
+mod average;
 pub mod chart;
+mod cpu;
 mod drive;
+mod environment;
 mod experiment;
 mod forecast;
 mod gather;
@@ -20,12 +23,14 @@ mod inputs;
 pub mod load;
 mod need;
 mod object;
+mod pace;
 mod parallel;
 mod period;
 mod placeholder;
 mod print;
 mod query_words;
 pub mod queue;
+mod reference_hpa;
 mod replay;
 mod run;
 pub mod size;
@@ -36,11 +41,14 @@ mod workload;
 use neap_console::{clock, duration, error, reason, table};
 
 pub use args::SimulateArgs;
-pub use drive::{Change, Outcome, Pace, Scenario, Track, simulate};
+pub use drive::{Change, Outcome, Scenario, Track, simulate};
+pub use environment::{Environment, Fault};
+pub use experiment::Experiment;
 pub use inputs::Input;
-pub use parallel::summarize_all;
+pub use pace::{Delivery, Pace};
+pub use parallel::{map_in_parallel, summarize_all};
 pub use period::Period;
-pub use run::run;
+pub use run::{prepare, run};
 pub use summary::Summary;
 pub use tune::{TuneArgs, tune};
 pub use workload::PodModel;

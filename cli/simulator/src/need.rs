@@ -8,54 +8,49 @@ use neap_engine::{
 };
 use neap_units::MilliValue;
 
-use super::inputs::{Input, Inputs};
+use super::inputs::{Input, Reader, World};
 
 /// Returns the number of pods that the current load needs, from the targets per pod of the triggers. Returns `None`
 /// if no trigger has such a target or no source answers. Targets of the type `Value` are not per pod: the value does
 /// not have to decrease with more replicas.
 pub(super) fn pods_for_load(
     spec: &ScalingSpec,
-    inputs: &Inputs<'_>,
-    requests: &Requests,
+    readers: &[Reader<'_>],
+    world: &World<'_>,
 ) -> Option<i32> {
-    let needs =
-        spec.triggers
-            .iter()
-            .enumerate()
-            .filter_map(|(index, trigger)| {
-                // The value of a cron trigger is a number of pods.
-                if matches!(inputs.get(index), Input::Calendar(_)) {
-                    return inputs
-                        .calendar_value(index)
-                        .map(|value| divide(value, MilliValue::from_units(1)));
-                }
-                let value = inputs.current_value(index)?;
-                if let Input::Queue(queue) = inputs.get(index) {
-                    return Some(pods_for_arrivals(value, queue.time_per_message));
-                }
-                match &trigger.metric {
-                    MetricSpec::External {
-                        target, activation, ..
-                    } => match target {
-                        ValueTarget::AverageValue(_) if value <= *activation => Some(0),
-                        ValueTarget::AverageValue(target) => Some(divide(value, *target)),
-                        ValueTarget::Value(_) => None,
-                    },
-                    MetricSpec::Object {
-                        target: ValueTarget::AverageValue(target),
-                        ..
-                    } => Some(divide(value, *target)),
-                    MetricSpec::Object {
-                        target: ValueTarget::Value(_),
-                        ..
-                    } => None,
-                    MetricSpec::Pods { average_value, .. } => Some(divide(value, *average_value)),
-                    MetricSpec::Resource {
-                        resource, target, ..
-                    } => target_per_pod(*resource, *target, requests)
-                        .map(|target| divide(value, target)),
-                }
-            });
+    let requests = &world.workload.model().requests;
+    let triggers = spec.triggers.iter().zip(readers);
+    let needs = triggers.filter_map(|(trigger, reader)| {
+        let value = reader.demand(world)?;
+        // The value of a cron trigger is a number of pods.
+        if matches!(reader.input, Input::Calendar(_)) {
+            return Some(divide(value, MilliValue::from_units(1)));
+        }
+        if let Input::Queue(queue) = reader.input {
+            return Some(pods_for_arrivals(value, queue.time_per_message));
+        }
+        match &trigger.metric {
+            MetricSpec::External {
+                target, activation, ..
+            } => match target {
+                ValueTarget::AverageValue(_) if value <= *activation => Some(0),
+                ValueTarget::AverageValue(target) => Some(divide(value, *target)),
+                ValueTarget::Value(_) => None,
+            },
+            MetricSpec::Object {
+                target: ValueTarget::AverageValue(target),
+                ..
+            } => Some(divide(value, *target)),
+            MetricSpec::Object {
+                target: ValueTarget::Value(_),
+                ..
+            } => None,
+            MetricSpec::Pods { average_value, .. } => Some(divide(value, *average_value)),
+            MetricSpec::Resource {
+                resource, target, ..
+            } => target_per_pod(*resource, *target, requests).map(|target| divide(value, target)),
+        }
+    });
     needs.max()
 }
 

@@ -6,28 +6,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::{Extensions, ScaledObject, keys};
-use neap_decider::{ADAPTER_INTERVAL, CompiledSpec, HPA_CPU_WINDOW, ReplicaSchedule};
+use neap_decider::{ADAPTER_INTERVAL, CompiledSpec, ReplicaSchedule};
 use neap_engine::hpa_spec::Adoption;
 use neap_engine::hpa_validation::validate_hpa;
-use neap_engine::{MetricSpec, ScalingSpec, Settings, TriggerSpec, ZeroHandling};
+use neap_engine::{
+    MetricSpec, Resource, ScalingSpec, Settings, TriggerSpec, WorkInProgress, ZeroHandling,
+};
 use neap_lint::{Coverage, Finding, Neighbours, Severity, offline};
 use neap_manifest::Document;
 use neap_triggers::lint::goal_triggers;
-use neap_triggers::{BuiltTrigger, CronTrigger, NodeLocal, Source, metadata};
+use neap_triggers::{
+    BuiltTrigger, CronTrigger, NodeLocal, RESOURCE_WINDOW, RequestMetric, ResourceKind, Source,
+    metadata,
+};
 
 use super::args::{PaceArg, ScenarioArgs};
 use super::inputs::Input;
-use super::{drive, placeholder};
+use super::placeholder;
 use crate::error::CliError;
-use crate::load::Load;
+use crate::load::{Load, Series};
+use crate::pace::{CONCURRENCY_INTERVAL, Delivery, Pace, SAMPLE_INTERVAL, SYNC_PERIOD};
+use crate::queue::Signal;
 use crate::size::Vpa;
 
-/// Approximate window of the samples of metrics-server, which an HPA uses.
-const METRICS_SERVER_WINDOW: Duration = Duration::from_secs(30);
-/// Sync period of the HPA controller.
-const HPA_SYNC_PERIOD: Duration = Duration::from_secs(15);
-/// The agents read the metrics of pods so often.
-const SCRAPE_INTERVAL: Duration = Duration::from_secs(1);
+/// The window that is assumed for the `Pods` metrics of an adapter.
+const ADAPTER_WINDOW: Duration = Duration::from_secs(30);
 /// Name of the load column that sets the replicas externally.
 pub(super) const EXTERNAL_REPLICAS_COLUMN: &str = "spec.replicas";
 
@@ -40,14 +43,14 @@ pub(super) struct SimulatedObject {
     pub(super) schedule: ReplicaSchedule,
     /// Kinds of the inputs of the triggers of `spec`.
     input_kinds: Vec<InputKind>,
-    pub(super) pace: drive::Pace,
+    pub(super) pace: Pace,
     pub(super) warnings: Vec<String>,
     /// Queries of `prometheus` triggers, for each trigger of `spec`.
     pub(super) queries: Vec<Option<Query>>,
     /// `None` for an HPA.
     pub(super) compiled: Option<CompiledSpec>,
     /// Whether Neap decides the replicas, and not the HPA controller.
-    neap_scales: bool,
+    pub(super) neap_scales: bool,
     pub(super) vpa: Option<Vpa>,
 }
 
@@ -57,6 +60,9 @@ enum InputKind {
     Value,
     PerPod(Duration),
     Calendar(Arc<CronTrigger>),
+    /// CPU usage or HTTP requests. The load has their values, unless requests are simulated.
+    Recorded(Signal),
+    Requests(Signal),
 }
 
 /// The query of a `prometheus` trigger.
@@ -70,12 +76,14 @@ pub(super) struct Query {
     pub(super) gaps_are_zero: bool,
 }
 
-/// Reads the object from the file `path`, with the VerticalPodAutoscaler of its target. `args` may contain its name.
-pub(super) fn read_object(path: &Path, args: &ScenarioArgs) -> Result<SimulatedObject, CliError> {
-    let documents =
-        neap_manifest::read(path).map_err(|error| CliError::client(error.to_string()))?;
-    let mut object = object_in(&documents, path, args)?;
-    match Vpa::find(&documents, &object.spec, object.neap_scales) {
+/// As [`object_in`], with the VerticalPodAutoscaler of the object's target.
+pub(super) fn object_with_vpa(
+    documents: &[Document],
+    path: &Path,
+    args: &ScenarioArgs,
+) -> Result<SimulatedObject, CliError> {
+    let mut object = object_in(documents, path, args)?;
+    match Vpa::find(documents, &object.spec, object.neap_scales) {
         Ok(vpa) => object.vpa = vpa,
         // The replicas do not depend on it.
         Err(why) => object
@@ -136,14 +144,18 @@ pub(super) fn object_in(
     }
 }
 
-fn settings(pace: PaceArg) -> Settings {
+fn settings(pace: PaceArg, args: &ScenarioArgs) -> Settings {
+    let settings = Settings {
+        cpu_window: args.cpu_window,
+        ..Settings::default()
+    };
     match pace {
-        PaceArg::Events => Settings::default(),
+        PaceArg::Events => settings,
         // Each evaluation corresponds to one sync of the HPA controller.
         PaceArg::Rows | PaceArg::Every(_) => Settings {
             reversal_hold: Duration::ZERO,
             sync_period: Duration::ZERO,
-            ..Settings::default()
+            ..settings
         },
     }
 }
@@ -170,20 +182,19 @@ fn scaled_object(
     let goal_triggers = goal_triggers(&object, &Extensions::read(&object, &mut Vec::new()));
     let replaced =
         placeholder::replace(&mut object, &mut triggers, &args.target).map_err(several)?;
-    let mut compiled = offline::compile(&object, triggers, settings(pace))
+    let mut compiled = offline::compile(&object, triggers, settings(pace, args))
         .map_err(|invalid| several(invalid.errors))?;
     placeholder::keep_goal(&mut compiled, &replaced, &goal_triggers.unwrap_or_default());
-    // A simulation has one pace, that of a running target.
-    let intervals = compiled
-        .triggers
-        .iter()
-        .map(|trigger| reading_interval(&compiled, trigger, i32::MAX));
-    let polling_interval = intervals.min().unwrap_or_default();
     let kept = compiled.clone();
     let mut spec = Arc::unwrap_or_clone(compiled.spec);
+    if replaced.iter().any(|trigger| trigger.kind != "prometheus") {
+        // A placeholder is a query, but most types for which it stands are queues.
+        spec.settings.work_in_progress = WorkInProgress::Hidden;
+    }
     let mut input_kinds = Vec::new();
+    let mut deliveries = Vec::new();
     let mut queries = Vec::new();
-    for (at, &(trigger_at, _)) in compiled.inputs.iter().enumerate() {
+    for (at, &(trigger_at, metric)) in compiled.inputs.iter().enumerate() {
         let trigger = &compiled.triggers[trigger_at];
         let placeholder = replaced
             .iter()
@@ -199,19 +210,8 @@ fn scaled_object(
             query: trigger.settings.text("query").to_owned(),
             gaps_are_zero: trigger.settings.boolean("ignoreNullValues"),
         }));
-        input_kinds.push(match &trigger.source {
-            Source::Schedule(cron) => InputKind::Calendar(cron.clone()),
-            Source::Resource(resource) => InputKind::PerPod(resource.window),
-            Source::NodeLocal(NodeLocal::AcceptQueue(queue)) => InputKind::PerPod(queue.window),
-            Source::NodeLocal(NodeLocal::Pressure(pressure)) => InputKind::PerPod(pressure.window),
-            Source::Polled(_)
-            | Source::PodMetric(_)
-            | Source::Spool(_)
-            | Source::Workload(_)
-            | Source::Requests(_)
-            | Source::Adapter
-            | Source::Invalid(_) => InputKind::Value,
-        });
+        input_kinds.push(input_kind(trigger, metric, args));
+        deliveries.push(delivery(&kept, trigger, metric));
     }
     // The names of the target are only used in messages.
     let kind = object.spec.scale_target_ref.group_version_kind();
@@ -223,7 +223,7 @@ fn scaled_object(
         .map_err(|fault| CliError::client(document.error(fault).to_string()))?;
     Ok(SimulatedObject {
         label: label(document),
-        pace: pace.pace(polling_interval),
+        pace: pace.pace(deliveries),
         warnings: warnings(document, &neighbours),
         schedule: compiled.replica_schedule,
         spec,
@@ -235,15 +235,52 @@ fn scaled_object(
     })
 }
 
-/// Returns how often the coordinator gets a value of `trigger` while the target has `replicas`.
-pub(super) fn reading_interval(
-    compiled: &CompiledSpec,
-    trigger: &BuiltTrigger,
-    replicas: i32,
-) -> Duration {
-    match trigger.source {
-        Source::PodMetric(_) => SCRAPE_INTERVAL,
-        _ => compiled.interval(&neap_poller::PollingDefaults::default(), trigger, replicas),
+fn input_kind(trigger: &BuiltTrigger, metric: usize, args: &ScenarioArgs) -> InputKind {
+    match &trigger.source {
+        Source::Schedule(cron) => InputKind::Calendar(cron.clone()),
+        Source::Resource(source) if source.resource == ResourceKind::Cpu => {
+            let window = if args.keda {
+                args.hpa_timing.scrape
+            } else {
+                source.window
+            };
+            InputKind::Recorded(Signal::Cpu(window))
+        }
+        Source::Resource(_) => InputKind::PerPod(RESOURCE_WINDOW),
+        Source::NodeLocal(NodeLocal::AcceptQueue(queue)) => InputKind::PerPod(queue.window),
+        Source::NodeLocal(NodeLocal::Pressure(pressure)) => InputKind::PerPod(pressure.window),
+        Source::Requests(requests) => InputKind::Recorded(match requests.metrics[metric] {
+            RequestMetric::Concurrency { .. } => Signal::InFlight,
+            RequestMetric::Rate { window, .. } => Signal::Rate(window),
+        }),
+        Source::Polled(_)
+        | Source::PodMetric(_)
+        | Source::Spool(_)
+        | Source::Workload(_)
+        | Source::Adapter
+        | Source::Invalid(_) => InputKind::Value,
+    }
+}
+
+/// Assumes that the server of a polled trigger is private, and has room in its budget.
+fn delivery(compiled: &CompiledSpec, trigger: &BuiltTrigger, metric: usize) -> Delivery {
+    let interval =
+        |replicas| compiled.interval(&neap_poller::PollingDefaults::default(), trigger, replicas);
+    match &trigger.source {
+        Source::Polled(_) | Source::Adapter | Source::Invalid(_) => Delivery::Polled {
+            interval: interval(i32::MAX),
+            at_zero: interval(0),
+        },
+        Source::PodMetric(_) => Delivery::Scraped,
+        Source::Requests(requests) => Delivery::Intercepted(match requests.metrics[metric] {
+            RequestMetric::Concurrency { .. } => CONCURRENCY_INTERVAL,
+            RequestMetric::Rate { .. } => SAMPLE_INTERVAL,
+        }),
+        Source::Schedule(_)
+        | Source::Resource(_)
+        | Source::NodeLocal(_)
+        | Source::Spool(_)
+        | Source::Workload(_) => Delivery::Live,
     }
 }
 
@@ -271,36 +308,50 @@ fn hpa(document: &Document, args: &ScenarioArgs) -> Result<SimulatedObject, CliE
     let annotations: BTreeMap<String, String> =
         document.get("metadata.annotations").unwrap_or_default();
     let adoption = Adoption::of(annotations.get(keys::ADOPT).map(String::as_str), &spec);
-    let neap_scales = matches!(adoption, Adoption::Adopted(_));
-    let (spec, pace, interval, window) = match adoption {
-        Adoption::None => (
-            spec,
-            PaceArg::Every(HPA_SYNC_PERIOD),
-            HPA_SYNC_PERIOD,
-            METRICS_SERVER_WINDOW,
-        ),
-        Adoption::Adopted(policies) => (
-            spec.with_select_policies(policies),
-            PaceArg::Events,
-            ADAPTER_INTERVAL,
-            HPA_CPU_WINDOW,
-        ),
+    let neap_scales = matches!(adoption, Adoption::Adopted(_)) && !args.keda;
+    let spec = match adoption {
+        Adoption::None => spec,
+        Adoption::Adopted(policies) => spec.with_select_policies(policies),
         Adoption::Refused(reason) => {
             return Err(CliError::client(document.error(reason).to_string()));
         }
     };
+    let (pace, interval, window) = if neap_scales {
+        (PaceArg::Events, ADAPTER_INTERVAL, args.cpu_window)
+    } else {
+        (
+            PaceArg::Every(SYNC_PERIOD),
+            SYNC_PERIOD,
+            args.hpa_timing.scrape,
+        )
+    };
     let pace = args.pace.unwrap_or(pace);
-    let spec = spec.to_scaling_spec(namespace, ZeroHandling::Disabled, settings(pace));
+    let mut spec = spec.to_scaling_spec(namespace, ZeroHandling::Disabled, settings(pace, args));
     check_requests(&spec, args)
         .map_err(|fault| CliError::client(document.error(fault).to_string()))?;
+    let deliveries = spec.triggers.iter().map(|trigger| match trigger.metric {
+        MetricSpec::Resource { .. } => Delivery::Live,
+        _ => Delivery::polled(interval),
+    });
+    let deliveries: Vec<Delivery> = deliveries.collect();
+    let work = spec.triggers.iter().map(|trigger| match trigger.metric {
+        MetricSpec::Resource { .. } => WorkInProgress::Counted,
+        MetricSpec::Pods { .. } => WorkInProgress::Unknown,
+        MetricSpec::Object { .. } | MetricSpec::External { .. } => WorkInProgress::Hidden,
+    });
+    spec.settings.work_in_progress = work.max().unwrap_or_default();
     let input_kinds = spec.triggers.iter().map(|trigger| match trigger.metric {
-        MetricSpec::Resource { .. } => InputKind::PerPod(window),
-        MetricSpec::Pods { .. } => InputKind::PerPod(METRICS_SERVER_WINDOW),
+        MetricSpec::Resource {
+            resource: Resource::Cpu,
+            ..
+        } => InputKind::Recorded(Signal::Cpu(window)),
+        MetricSpec::Resource { .. } => InputKind::PerPod(RESOURCE_WINDOW),
+        MetricSpec::Pods { .. } => InputKind::PerPod(ADAPTER_WINDOW),
         MetricSpec::Object { .. } | MetricSpec::External { .. } => InputKind::Value,
     });
     Ok(SimulatedObject {
         label: label(document),
-        pace: pace.pace(interval),
+        pace: pace.pace(deliveries),
         warnings: warnings(document, &Neighbours::new([], Coverage::Excerpt)),
         schedule: ReplicaSchedule::default(),
         input_kinds: input_kinds.collect(),
@@ -360,7 +411,26 @@ fn check_requests(spec: &ScalingSpec, args: &ScenarioArgs) -> Result<(), String>
 }
 
 impl SimulatedObject {
-    /// Returns the index of the load column for each trigger, or `None` for cron triggers.
+    /// Lets the triggers for CPU and HTTP measure simulated requests, and also those that `reads` names.
+    pub(super) fn measure_requests(&mut self, reads: &[(String, Signal)]) {
+        for at in 0..self.input_kinds.len() {
+            let named = reads.iter().find(|(name, _)| self.names(at).contains(name));
+            if let (&InputKind::Recorded(signal), _) | (InputKind::Value, Some(&(_, signal))) =
+                (&self.input_kinds[at], named)
+            {
+                self.input_kinds[at] = InputKind::Requests(signal);
+            }
+        }
+    }
+
+    /// Returns all names of the triggers whose type does not say what they measure.
+    pub(super) fn names_of_queries(&self) -> impl Iterator<Item = String> {
+        let all = 0..self.input_kinds.len();
+        all.filter(|at| matches!(self.input_kinds[*at], InputKind::Value))
+            .flat_map(|at| self.names(at))
+    }
+
+    /// Returns the index of the load column for each trigger, or `None` if it reads none.
     ///
     /// # Errors
     /// Returns an error text for the first trigger without a column.
@@ -369,7 +439,7 @@ impl SimulatedObject {
             .filter(|at| load.columns[*at].name != EXTERNAL_REPLICAS_COLUMN)
             .collect();
         let load_triggers: Vec<usize> = (0..self.input_kinds.len())
-            .filter(|at| !matches!(self.input_kinds[*at], InputKind::Calendar(_)))
+            .filter(|at| self.reads_load(*at))
             .collect();
         if let (&[column], &[trigger]) = (columns.as_slice(), load_triggers.as_slice()) {
             let mut found = vec![None; self.input_kinds.len()];
@@ -416,13 +486,21 @@ impl SimulatedObject {
         names
     }
 
-    /// Returns whether the trigger `at` reads the load, which cron triggers do not.
+    /// Returns whether the trigger `at` needs a column of the load.
     pub(super) fn reads_load(&self, at: usize) -> bool {
-        !matches!(self.input_kinds[at], InputKind::Calendar(_))
+        !matches!(
+            self.input_kinds[at],
+            InputKind::Calendar(_) | InputKind::Requests(_)
+        )
     }
 
     /// Returns the inputs of the triggers, with the series from `columns`.
-    pub(super) fn inputs<'a>(&self, load: &'a Load, columns: &[Option<usize>]) -> Vec<Input<'a>> {
+    pub(super) fn inputs<'a>(
+        &self,
+        load: &'a Load,
+        columns: &[Option<usize>],
+        requests: Option<&'a Series>,
+    ) -> Vec<Input<'a>> {
         let inputs = self
             .input_kinds
             .iter()
@@ -431,11 +509,14 @@ impl SimulatedObject {
                 let series = column.map(|column| &load.columns[column].series);
                 Some(match kind {
                     InputKind::Calendar(cron) => Input::Calendar(cron.clone()),
-                    InputKind::Value => Input::Value(series?),
-                    InputKind::PerPod(window) => Input::PerPod {
-                        total: series?,
-                        window: *window,
-                    },
+                    InputKind::Requests(signal) => Input::Requests(requests?, *signal),
+                    InputKind::PerPod(window) | InputKind::Recorded(Signal::Cpu(window)) => {
+                        Input::PerPod {
+                            total: series?,
+                            window: *window,
+                        }
+                    }
+                    InputKind::Value | InputKind::Recorded(_) => Input::Value(series?),
                 })
             });
         inputs.collect()

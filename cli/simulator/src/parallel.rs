@@ -1,5 +1,6 @@
 //! Runs many simulations on all cores.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
@@ -9,29 +10,38 @@ use crate::drive::{Scenario, simulate};
 use crate::summary::Summary;
 
 /// Returns the summary of each scenario. `progress` gets the number of those that are done, whenever it grows.
-pub fn summarize_all(scenarios: &[Scenario<'_>], mut progress: impl FnMut(usize)) -> Vec<Summary> {
+pub fn summarize_all(scenarios: &[Scenario<'_>], progress: impl FnMut(usize)) -> Vec<Summary> {
+    map_in_parallel(scenarios, |scenario| simulate(scenario).summary, progress)
+}
+
+/// Returns the result of `work` for each task, in their order. `progress` is as for [`summarize_all`].
+pub fn map_in_parallel<T: Sync, R: Send>(
+    tasks: &[T],
+    work: impl Fn(&T) -> R + Sync,
+    mut progress: impl FnMut(usize),
+) -> Vec<R> {
     let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    let next = &AtomicUsize::new(0);
-    let mut summaries = vec![Summary::default(); scenarios.len()];
+    let (next, work) = (&AtomicUsize::new(0), &work);
+    let mut done = BTreeMap::new();
     let (sender, results) = mpsc::sync_channel(cores);
     thread::scope(|scope| {
-        for sender in vec![sender; cores.min(scenarios.len())] {
+        for sender in vec![sender; cores.min(tasks.len())] {
             scope.spawn(move || {
                 loop {
                     let index = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(scenario) = scenarios.get(index) else {
+                    let Some(task) = tasks.get(index) else {
                         return;
                     };
-                    if sender.send((index, simulate(scenario).summary)).is_err() {
+                    if sender.send((index, work(task))).is_err() {
                         return;
                     }
                 }
             });
         }
-        for (done, (index, summary)) in (1..).zip(results) {
-            summaries[index] = summary;
-            progress(done);
+        for (index, result) in results {
+            done.insert(index, result);
+            progress(done.len());
         }
     });
-    summaries
+    done.into_values().collect()
 }

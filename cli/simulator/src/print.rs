@@ -11,7 +11,7 @@ use super::forecast::ForecastCost;
 use super::summary::Summary;
 use crate::duration;
 use crate::period::Period;
-use crate::queue::QueueSummary;
+use crate::queue::{QueueSummary, RequestSummary};
 use crate::size::{self, SizeOutcome};
 use crate::table::Table;
 
@@ -71,6 +71,7 @@ pub(super) fn text(
             std::iter::once(name.to_owned()).chain(summaries.iter().map(|summary| format(summary))),
         );
     }
+    add_request_rows(&mut table, &summaries);
     add_queue_rows(&mut table, &summaries);
     table.write(out)?;
     for result in results {
@@ -87,6 +88,26 @@ pub(super) fn text(
         }
     }
     Ok(())
+}
+
+fn add_request_rows(table: &mut Table, summaries: &[&Summary]) {
+    let all: Vec<&RequestSummary> = summaries.iter().flat_map(|one| &one.requests).collect();
+    if all.is_empty() {
+        return;
+    }
+    type Format = fn(&RequestSummary) -> String;
+    let rows: [(&str, Format); 3] = [
+        ("requests", |f| f.total.to_string()),
+        ("  late (waited over 1s)", |f| {
+            let percent = f.late as f64 * 100.0 / f.total.max(1) as f64;
+            format!("{} ({percent:.1} %)", f.late)
+        }),
+        ("  wait, p99", |f| wait(f.wait_p99)),
+    ];
+    for (name, format) in rows {
+        let cells = all.iter().map(|requests| format(requests));
+        table.row(std::iter::once(name.to_owned()).chain(cells));
+    }
 }
 
 fn add_queue_rows(table: &mut Table, summaries: &[&Summary]) {

@@ -1,13 +1,17 @@
 //! Runs `neap simulate`: reads the objects and the load, simulates and prints.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 
-use super::args::{Format, SimulateArgs};
+use clap::{Args, FromArgMatches};
+use neap_manifest::Document;
+
+use super::args::{Format, ScenarioArgs, SimulateArgs};
 use super::drive::simulate;
 use super::experiment::{Experiment, check_columns};
 use super::gather::gather;
-use super::object::read_object;
+use super::object::{SimulatedObject, object_with_vpa};
 use super::period::Period;
 use super::print::{self, SimulationResult};
 use super::replay::Replay;
@@ -27,22 +31,15 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
         ));
     }
     let scenario = &args.scenario;
-    let mut objects = vec![read_object(&scenario.filename, scenario)?];
-    if let Some(against) = &args.against {
-        objects.push(read_object(against, scenario)?);
-    }
+    let documents = neap_manifest::read(&scenario.filename).map_err(client_error)?;
+    let objects = objects(args, &documents)?;
     for object in &objects {
         for warning in &object.warnings {
             eprintln!("Warning: {}: {warning}", object.label);
         }
     }
     let (load, period) = gather(scenario, &objects, clock)?;
-    let replay = Replay::find(scenario, &objects, &load, false)?;
-    let experiments = objects
-        .iter()
-        .map(|object| Experiment::new(object, scenario, &load, period, replay.as_ref()))
-        .collect::<Result<Vec<_>, _>>()?;
-    check_columns(&objects, &experiments, &load)?;
+    let experiments = experiments(args, &objects, &load, period)?;
     let started = (clock.elapsed)();
     let mut results = Vec::new();
     for (object, experiment) in objects.into_iter().zip(&experiments) {
@@ -82,6 +79,97 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
     // Printed to standard error, because the output itself is deterministic.
     eprintln!("{decisions} decisions in {:.2} s", duration.as_secs_f64());
     Ok(())
+}
+
+/// Returns what `neap simulate` would run with these `flags`, for a manifest and a load that are not in files.
+///
+/// # Errors
+/// Invalid flags, manifests or loads.
+pub fn prepare<'a>(
+    manifest: &str,
+    flags: &str,
+    load: &'a Load,
+) -> Result<Vec<Experiment<'a>>, CliError> {
+    let words = ["simulate", "--filename=manifest", "--load=unused"]
+        .into_iter()
+        .chain(flags.split_whitespace());
+    let matches =
+        SimulateArgs::augment_args(clap::Command::new("simulate")).try_get_matches_from(words);
+    let args =
+        SimulateArgs::from_arg_matches(&matches.map_err(client_error)?).map_err(client_error)?;
+    let documents = neap_manifest::split("manifest", manifest).map_err(client_error)?;
+    experiments(&args, &objects(&args, &documents)?, load, Period::of(load))
+}
+
+fn client_error(error: impl ToString) -> CliError {
+    CliError::client(error.to_string())
+}
+
+/// Returns the object in `documents`, and those with which it is compared.
+fn objects(args: &SimulateArgs, documents: &[Document]) -> Result<Vec<SimulatedObject>, CliError> {
+    let scenario = &args.scenario;
+    let mut objects = vec![object_with_vpa(documents, &scenario.filename, scenario)?];
+    if let Some(path) = &args.against {
+        let documents = neap_manifest::read(path).map_err(client_error)?;
+        objects.push(object_with_vpa(&documents, path, scenario)?);
+    }
+    if args.against_hpa {
+        if !objects[0].neap_scales {
+            return Err(CliError::client(format!(
+                "--against-hpa: {} is scaled by the HPA controller already: it must be a ScaledObject or an adopted HPA",
+                objects[0].label
+            )));
+        }
+        let as_keda = ScenarioArgs {
+            keda: true,
+            ..scenario.clone()
+        };
+        let mut twin = object_with_vpa(documents, &scenario.filename, &as_keda)?;
+        "with the HPA".clone_into(&mut twin.label);
+        twin.warnings.clear();
+        objects.push(twin);
+    }
+    let names: BTreeSet<String> = objects
+        .iter()
+        .flat_map(SimulatedObject::names_of_queries)
+        .collect();
+    if let Some((name, _)) = args.reads.iter().find(|(name, _)| !names.contains(name)) {
+        return Err(CliError::client(format!(
+            "--reads: {name:?} is not allowed: it must name a trigger that queries a value; those are [{}]",
+            Vec::from_iter(names).join(", ")
+        )));
+    }
+    if args.requests.is_some() {
+        for object in &mut objects {
+            object.measure_requests(&args.reads);
+        }
+    }
+    Ok(objects)
+}
+
+fn experiments<'a>(
+    args: &SimulateArgs,
+    objects: &[SimulatedObject],
+    load: &'a Load,
+    period: Period,
+) -> Result<Vec<Experiment<'a>>, CliError> {
+    let scenario = &args.scenario;
+    let replay = Replay::find(scenario, objects, load, false)?;
+    let experiments = objects
+        .iter()
+        .map(|object| {
+            Experiment::new(
+                object,
+                scenario,
+                load,
+                period,
+                replay.as_ref(),
+                args.requests,
+            )
+        })
+        .collect::<Result<Vec<_>, _>>()?;
+    check_columns(objects, &experiments, load)?;
+    Ok(experiments)
 }
 
 fn write_chart(

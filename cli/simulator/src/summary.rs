@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::queue::QueueSummary;
+use crate::queue::{QueueSummary, RequestSummary};
 
 /// Totals and averages of a simulation. Times are in seconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -42,6 +42,9 @@ pub struct Summary {
     /// What happened to the messages, if a queue was simulated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueSummary>,
+    /// What happened to the requests, if they were simulated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests: Option<RequestSummary>,
 }
 
 /// Sums over periods of time, in milliseconds.
@@ -119,6 +122,7 @@ impl Totals {
             at_max_seconds: seconds(self.at_max),
             decisions: self.decisions,
             queue: None,
+            requests: None,
         }
     }
 }

@@ -38,12 +38,7 @@ impl FromStr for PodModel {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut model = Self::default();
-        for part in text
-            .split(',')
-            .map(str::trim)
-            .filter(|part| !part.is_empty())
-        {
-            let (key, value) = part.split_once('=').unwrap_or((part, ""));
+        for (key, value) in crate::args::pairs(text) {
             let quantity = || match value.parse::<Quantity>() {
                 Ok(quantity) if !quantity.is_zero() && !quantity.is_negative() => {
                     Ok(quantity.milli())
@@ -192,6 +187,11 @@ impl Workload {
     /// Returns the individual pods, ready ones first.
     pub(super) fn pods(&self) -> &[Pod] {
         &self.pods
+    }
+
+    /// Returns the individual pods that are ready, the oldest first.
+    pub(super) fn ready_pods(&self) -> &[Pod] {
+        &self.pods[..self.pods.len().saturating_sub(self.starting.len())]
     }
 
     /// Returns the properties of the pods.

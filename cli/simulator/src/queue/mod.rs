@@ -6,12 +6,15 @@
 //! ```
 //!
 //! Time passes in ticks, and the messages of one tick travel together. So a busy queue costs no more than a quiet one.
+//! `service` builds the queue of requests from the same parts.
 
 mod arrivals;
 mod backlog;
 mod model;
 mod partitioned;
 mod running;
+mod service;
+mod service_model;
 mod shared;
 mod source;
 mod ticks;
@@ -20,5 +23,8 @@ mod waits;
 pub use model::{QueueModel, Spacing};
 pub use running::QueueInput;
 pub(crate) use running::RunningQueue;
+pub use service::RequestSummary;
+pub(crate) use service::Service;
+pub use service_model::{ServiceModel, Signal};
 pub use source::{LagLimit, Measure, QueueSource};
 pub use waits::QueueSummary;

@@ -51,9 +51,7 @@ impl FromStr for QueueModel {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut model = Self::default();
-        let parts = text.split(',').map(str::trim);
-        for part in parts.filter(|part| !part.is_empty()) {
-            let (key, value) = part.split_once('=').unwrap_or((part, ""));
+        for (key, value) in crate::args::pairs(text) {
             let invalid =
                 |allowed: &str| format!("{key}: {value:?} is not allowed: it must be {allowed}");
             let time = || duration::parse(value).map_err(|fault| format!("{key}: {fault}"));

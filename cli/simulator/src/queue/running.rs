@@ -96,8 +96,12 @@ impl<'a> RunningQueue<'a> {
         }
     }
 
-    pub(crate) fn trigger(&self) -> usize {
-        self.trigger
+    /// Forgets what the meter has not stored in `state`, as a new leader does.
+    pub(crate) fn restart(&mut self, spec: &ScalingSpec, state: &DecisionState) {
+        let name = &spec.triggers[self.trigger].metric_name;
+        self.meter = spec
+            .wait_goal
+            .map(|goal| QueueMeter::new(goal, state, name));
     }
 
     /// Lets messages arrive and pods work until `now`.
@@ -150,6 +154,13 @@ impl<'a> RunningQueue<'a> {
             _ => MilliValue::from_units(i64::try_from(count).unwrap_or(i64::MAX)),
         };
         (value(limited), value(count) > self.activation)
+    }
+
+    /// Records that a poll has failed.
+    pub(crate) fn fail(&mut self) {
+        if let Some(meter) = &mut self.meter {
+            meter.observe_gap();
+        }
     }
 
     /// Updates `counters`. Returns the messages that the trigger counts, without and with the limit of a lag.

@@ -41,6 +41,11 @@ impl Shared {
         }
     }
 
+    /// Returns the messages that pods have on average during the last tick.
+    pub(super) fn mean_in_flight(&self) -> f64 {
+        self.in_work as f64 / self.ticks.batch as f64
+    }
+
     /// Returns the messages that pods have at one moment of the last tick, which `random` selects.
     pub(super) fn in_flight(&self, random: &mut fastrand::Rng) -> u64 {
         (self.in_work + random.u64(..self.ticks.batch)) / self.ticks.batch

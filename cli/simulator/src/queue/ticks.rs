@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Longest tick, in nanoseconds. Waits are exact to one tick.
-const MAX_LENGTH: u64 = 250_000_000;
+/// Longest tick of a queue of messages. Waits are exact to one tick.
+const MAX_LENGTH: Duration = Duration::from_millis(250);
 
 /// A tick is a multiple or a fraction of the time per message, so no work is lost to rounding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,8 +18,12 @@ pub(super) struct Ticks {
 
 impl Ticks {
     pub(super) fn new(time_per_message: Duration) -> Self {
-        let time = nanos(time_per_message).max(1);
-        let (batch, per_batch) = ((MAX_LENGTH / time).max(1), time.div_ceil(MAX_LENGTH));
+        Self::at_most(MAX_LENGTH, time_per_message)
+    }
+
+    pub(super) fn at_most(length: Duration, time_per_message: Duration) -> Self {
+        let (most, time) = (nanos(length), nanos(time_per_message).max(1));
+        let (batch, per_batch) = ((most / time).max(1), time.div_ceil(most));
         Self {
             length: time * batch / per_batch,
             batch,

@@ -47,7 +47,7 @@ pub fn tune(args: &TuneArgs, clock: &CommandClock, out: &mut dyn Write) -> Resul
     }
     let (load, period) = gather(scenario, slice::from_ref(&object), clock)?;
     let replay = find_replay(args, &object, &load)?;
-    let experiment = Experiment::new(&object, scenario, &load, period, replay.as_ref())?;
+    let experiment = Experiment::new(&object, scenario, &load, period, replay.as_ref(), None)?;
     check_columns(
         slice::from_ref(&object),
         slice::from_ref(&experiment),

@@ -111,7 +111,7 @@ impl<'a> Subject<'a> {
             return Err(CliError::client("the goal applies to several triggers"));
         }
         let replay = self.queue.map(|(replay, _)| replay);
-        Experiment::new(&object, self.args, self.load, period, replay)
+        Experiment::new(&object, self.args, self.load, period, replay, None)
     }
 
     /// Simulates `part` of the load. Settings that the object cannot have are left out, such as a fraction where a

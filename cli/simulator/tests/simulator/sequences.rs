@@ -8,7 +8,7 @@ use std::time::Duration;
 use neap_engine::hpa_spec::HpaSpec;
 use neap_engine::{Settings, ZeroHandling};
 use neap_simulator::load::{Point, Series};
-use neap_simulator::{Change, Input, Pace, PodModel, Scenario, simulate};
+use neap_simulator::{Change, Environment, Input, Pace, PodModel, Scenario, simulate};
 use neap_units::{MilliValue, Timestamp};
 use serde::Deserialize;
 
@@ -54,6 +54,18 @@ const UNSUPPORTED_TAGS: [&str; 4] = [
 
 #[test]
 fn simulations_reproduce_the_recorded_decisions() {
+    replay_all(Environment::default());
+}
+
+#[test]
+fn the_reference_hpa_reproduces_them_too() {
+    replay_all(Environment {
+        uses_reference_hpa: true,
+        ..Environment::default()
+    });
+}
+
+fn replay_all(environment: Environment<'_>) {
     let folder = Path::new("../../lib/engine/tests/vectors");
     let path = folder.join("behavior_sequences.open.jsonl.gz");
     let file = File::open(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -68,7 +80,7 @@ fn simulations_reproduce_the_recorded_decisions() {
         if sequence.family != "rec" || !supported {
             continue;
         }
-        let changes = replay(&sequence);
+        let changes = replay(&sequence, environment);
         let decided = changes.iter().filter(|change| change.why.is_some());
         let decided: Vec<(i64, i32)> = decided
             .map(|change| (change.at.as_millis(), change.to))
@@ -88,7 +100,7 @@ fn simulations_reproduce_the_recorded_decisions() {
     );
 }
 
-fn replay(sequence: &Sequence) -> Vec<Change> {
+fn replay(sequence: &Sequence, environment: Environment<'_>) -> Vec<Change> {
     let settings = Settings {
         tolerance: sequence.controller.tolerance,
         downscale_stabilization: Duration::from_millis(
@@ -124,6 +136,7 @@ fn replay(sequence: &Sequence) -> Vec<Change> {
         },
         replicas: sequence.steps[0].spec_replicas,
         pace: Pace::Rows,
+        environment,
         start: load.start(),
         warm_up: Duration::ZERO,
         end: load.end(),

@@ -9,11 +9,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use neap_console::table::Table;
-use neap_engine::{MetricSpec, ScalingSpec, TriggerSpec, ValueTarget, WaitGoal};
+use neap_engine::{
+    MetricSpec, ScalingSpec, Settings, TriggerSpec, ValueTarget, WaitGoal, WorkInProgress,
+};
 use neap_load::{figure, traces};
 use neap_simulator::load::Series;
 use neap_simulator::queue::{Measure, QueueInput, QueueModel, QueueSource};
-use neap_simulator::{Input, Pace, PodModel, Scenario, Summary, summarize_all};
+use neap_simulator::{
+    Delivery, Environment, Input, Pace, PodModel, Scenario, Summary, summarize_all,
+};
 use neap_units::MilliValue;
 
 const GOALS: [u64; 2] = [15, 60];
@@ -126,10 +130,8 @@ impl Trace {
                     ..PodModel::default()
                 },
                 replicas: MEAN_NEED,
-                pace: Pace::Events {
-                    polling,
-                    at_zero: polling,
-                },
+                pace: Pace::Events(vec![Delivery::polled(polling)]),
+                environment: Environment::default(),
                 start: self.arrivals.start(),
                 warm_up: WARM_UP,
                 end: self.arrivals.end(),
@@ -175,6 +177,10 @@ fn spec(threshold: f64, goal: Option<u64>) -> ScalingSpec {
             time_per_message: None,
             has_up_policies: false,
         }),
+        settings: Settings {
+            work_in_progress: WorkInProgress::Hidden,
+            ..Settings::default()
+        },
         ..ScalingSpec::default()
     }
 }

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use neap_console::table::Table;
-use neap_decider::{ADAPTER_INTERVAL, HPA_CPU_WINDOW};
+use neap_decider::ADAPTER_INTERVAL;
 use neap_engine::{Requests, Settings};
 use neap_load::{figure, traces};
 use neap_simulator::size::{Reservation, Sizing, horizontal_targets, resize};
-use neap_simulator::{Input, Pace, PodModel, Scenario};
+use neap_simulator::{Delivery, Environment, Input, Pace, PodModel, Scenario};
 use neap_size::PerResource;
 use neap_size::rule::Policy;
 use neap_units::MilliValue;
@@ -83,17 +83,17 @@ pub(crate) fn main() -> Result<()> {
 
 fn compare(case: &Case) -> Result<[(&'static str, Score); 5]> {
     let model = |mode| vpa_model::simulate(case, mode);
-    let [hpa, _] = simulate(case, hpa_settings(), Pace::Every(HPA_SYNC), METRICS_WINDOW)?;
+    let [hpa, _] = simulate(case, hpa_settings(), Pace::Every(HPA_SYNC))?;
     let control = model(Mode::Off);
     ensure!(
         hpa == control,
         "without the VPA, the model and the simulator must agree: {control:?} is not {hpa:?}"
     );
-    let pace = Pace::Events {
-        polling: ADAPTER_INTERVAL,
-        at_zero: ADAPTER_INTERVAL,
-    };
-    let [neap, resizing] = simulate(case, Settings::default(), pace, HPA_CPU_WINDOW)?;
+    let pace = Pace::Events(vec![match case.target {
+        Target::Utilisation => Delivery::Live,
+        Target::Rate => Delivery::polled(ADAPTER_INTERVAL),
+    }]);
+    let [neap, resizing] = simulate(case, Settings::default(), pace)?;
     Ok([
         ("hpa", hpa),
         ("hpa-vpa-model-recreate", model(Mode::Recreate)),
@@ -104,7 +104,7 @@ fn compare(case: &Case) -> Result<[(&'static str, Score); 5]> {
 }
 
 /// Returns what `neap simulate` finds without and with resizing.
-fn simulate(case: &Case, settings: Settings, pace: Pace, window: Duration) -> Result<[Score; 2]> {
+fn simulate(case: &Case, settings: Settings, pace: Pace) -> Result<[Score; 2]> {
     let spec = case.spec(settings);
     let scenario = Scenario {
         spec: &spec,
@@ -113,7 +113,7 @@ fn simulate(case: &Case, settings: Settings, pace: Pace, window: Duration) -> Re
         inputs: &[match case.target {
             Target::Utilisation => Input::PerPod {
                 total: &case.cpu,
-                window,
+                window: METRICS_WINDOW,
             },
             Target::Rate => Input::Value(&case.rate),
         }],
@@ -128,6 +128,7 @@ fn simulate(case: &Case, settings: Settings, pace: Pace, window: Duration) -> Re
         },
         replicas: MEAN_PODS,
         pace,
+        environment: Environment::default(),
         start: case.cpu.start(),
         warm_up: Duration::ZERO,
         end: case.cpu.end(),

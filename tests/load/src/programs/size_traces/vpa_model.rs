@@ -16,7 +16,8 @@ use crate::size_traces::Score;
 use crate::size_traces::case::{Case, MEAN_PODS, READY_AFTER, REQUEST, Target};
 
 pub(crate) const HPA_SYNC: Duration = Duration::from_secs(15);
-pub(crate) const METRICS_WINDOW: Duration = Duration::from_secs(30);
+/// That of metrics-server's manifest, and Neap's default. Each scrape comes just before a sync.
+pub(crate) const METRICS_WINDOW: Duration = HPA_SYNC;
 const VPA_INTERVAL: Duration = Duration::from_mins(1);
 /// An older pod follows a target that is 10 % off.
 const LONG_LIVED: Duration = Duration::from_hours(12);
@@ -42,14 +43,16 @@ pub(crate) fn simulate(case: &Case, mode: Mode) -> Score {
     let (spec, load) = (case.spec(hpa_settings()), &case.cpu);
     let mut cluster = Cluster::default();
     cluster.scale(MEAN_PODS as usize, load.start() - Duration::from_hours(24));
+    cluster.start_pods(load.start());
     let (mut index, mut next_update) = (0, load.start() + VPA_INTERVAL);
     // The rate has a point for each sync.
     for rate in case.rate.points() {
         let mut now = rate.at;
         index = load.index_at(now, index).unwrap_or(0);
+        let ready_in_window = cluster.ready();
         cluster.start_pods(now);
         if let Some((total, rate)) = load.mean(index, now, METRICS_WINDOW).zip(rate.value) {
-            let each = total.get() / cluster.ready().max(1) as i64;
+            let each = total.get() / ready_in_window.max(1) as i64;
             cluster.sync_hpa(&spec, case.target, each, rate, now);
             if mode != Mode::Off && now >= next_update {
                 cluster.recommend(each, now);
@@ -148,12 +151,9 @@ impl Cluster {
                 samples: &samples,
                 unknown: &[],
                 arrival_rate: None,
+                recent: &[],
             }),
-            Target::Rate => Reading::Values(ValueReading {
-                values: &values,
-                active: None,
-                at: now,
-            }),
+            Target::Rate => Reading::Values(ValueReading::new(&values, now)),
         };
         let pods: Vec<&Pod> = self.pods.iter().collect();
         let observation = Observation {
