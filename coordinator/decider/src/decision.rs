@@ -5,13 +5,12 @@
 //! `docs/internals/engine.md` describes the same steps. In between, the decider lets [busy pods](super::busy_pods) stay.
 
 use std::borrow::Cow;
-use std::time::Duration;
 
 use neap_api::condition::reason;
 use neap_cluster::CapacityBounds;
 use neap_engine::{
-    Behavior, ConditionStatus, ConditionType, DecisionState, Evaluation, Failure, Observation,
-    PolicyKind, Reading, ScalingPolicy, ScalingRules, ScalingSpec, evaluate,
+    ConditionStatus, ConditionType, DecisionState, Evaluation, Failure, Observation, Reading,
+    ScalingSpec, Step, evaluate,
 };
 use neap_units::Timestamp;
 use neap_units::clock::BootTime;
@@ -24,8 +23,6 @@ use super::replica_schedule::ReplicaSchedule;
 pub struct Circumstances<'a> {
     /// The periods of `neap.dev/replica-schedule`, and the time on the wall clock.
     pub schedule: Option<(&'a ReplicaSchedule, jiff::Timestamp)>,
-    /// Whether HTTP requests wait for a pod.
-    pub has_held_requests: bool,
     /// What a CapacityPolicy requires.
     pub capacity: Option<&'a CapacityBounds>,
     /// The positions of the readings that lack a part of their data, with the reasons.
@@ -65,9 +62,6 @@ pub fn decide(
         .schedule
         .map_or((None, None), |(schedule, wall)| schedule.read(wall));
     let mut spec = Cow::Borrowed(in_period.unwrap_or(spec));
-    if circumstances.has_held_requests && spec.behavior.is_none() {
-        scale_up_at_once(spec.to_mut());
-    }
     if let Some(bounds) = circumstances.capacity {
         narrow_to_capacity(spec.to_mut(), bounds, current);
     }
@@ -76,9 +70,9 @@ pub fn decide(
     let mut evaluation = evaluate(&spec, state, observation, now);
 
     // Overrule.
-    if evaluation.desired < current && !circumstances.incomplete.is_empty() {
-        // In this state, the answers have ended earlier failures and their fallback.
-        let state = evaluation.state_without_write();
+    if !circumstances.incomplete.is_empty() && leads_down(&evaluation) {
+        // The answers have ended earlier failures and their fallback.
+        let state = &state.with_health_of(&evaluation.state);
         evaluation = evaluate_as_failed(circumstances.incomplete, &spec, state, observation, now);
     }
     if let Some(errors) = circumstances.trigger_errors {
@@ -138,22 +132,15 @@ pub(super) fn action(write: Option<i32>, restraints: &Restraints) -> Action {
     }
 }
 
-/// Lifts the default limits for scaling up. The first step from zero follows the first request of a burst, and they would
-/// keep the others waiting for 15 s per step.
-fn scale_up_at_once(spec: &mut ScalingSpec) {
-    let up_to_max = ScalingPolicy {
-        kind: PolicyKind::Pods,
-        value: spec.max_replicas,
-        period: Duration::from_secs(15),
-    };
-    spec.behavior = Some(Behavior {
-        scale_up: ScalingRules {
-            policies: vec![up_to_max],
-            ..ScalingRules::default_up()
-        },
-        scale_down: ScalingRules::default_down(),
-    });
-    spec.settings.reversal_hold = Duration::ZERO;
+/// Whether the readings lower the replicas, now or once a window or the cooldown has passed.
+fn leads_down(evaluation: &Evaluation) -> bool {
+    let why = &evaluation.explanation;
+    why.desired < why.current
+        || why.steps.iter().any(|step| match *step {
+            Step::Stabilized { from, to, .. } => from < to,
+            Step::CoolingDown { .. } => true,
+            _ => false,
+        })
 }
 
 /// Narrows the minimum and the maximum for a target with `current` replicas. The range stays within that of the spec.

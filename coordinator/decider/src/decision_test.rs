@@ -1,5 +1,7 @@
+use std::time::Duration;
+
 use neap_api::ReplicaPeriod;
-use neap_engine::{MetricSpec, Settings, TriggerSpec, ValueReading, ValueTarget};
+use neap_engine::{MetricSpec, Settings, Timing, TriggerSpec, ValueReading, ValueTarget};
 use neap_units::MilliValue;
 
 use super::*;
@@ -30,12 +32,18 @@ fn spec() -> ScalingSpec {
 
 /// Returns the decision on a target with 4 replicas that have matched its load until now.
 fn decide_on(load: i64, circumstances: &Circumstances<'_>) -> Decision {
+    decide_with(Timing::Live, load, circumstances)
+}
+
+fn decide_with(timing: Timing, load: i64, circumstances: &Circumstances<'_>) -> Decision {
     let decide_at = |seconds: i64, load, circumstances, state: &DecisionState| {
         let now = Timestamp::from_millis(seconds * 1_000);
         let reading = Reading::Values(ValueReading {
             values: &[MilliValue::from_units(load)],
             active: None,
             at: now,
+            timing,
+            unread_share: 0.0,
         });
         let observation = Observation {
             spec_replicas: 4,
@@ -50,14 +58,15 @@ fn decide_on(load: i64, circumstances: &Circumstances<'_>) -> Decision {
     };
     let usual = Circumstances::default();
     let before = decide_at(0, 4, &usual, &DecisionState::default());
-    decide_at(600, load, circumstances, &before.evaluation.state)
+    decide_at(15, load, circumstances, &before.evaluation.state)
 }
 
 #[test]
 fn held_requests_lift_the_policies_but_neither_the_schedule_nor_the_capacity() {
     let mut circumstances = Circumstances::default();
     assert_eq!(decide_on(40, &circumstances).evaluation.write, Some(8));
-    circumstances.has_held_requests = true;
+    let decide_on =
+        |load, circumstances: &Circumstances<'_>| decide_with(Timing::Urgent, load, circumstances);
     assert_eq!(decide_on(40, &circumstances).evaluation.write, Some(40));
 
     let night = ReplicaPeriod {

@@ -9,14 +9,15 @@ use neap_units::MilliValue;
 use crate::evaluation::{ConditionStatus, ConditionType, Event, EventKind};
 use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
 use crate::explanation::{Bound, Direction, NextCause, Step};
+use crate::hpa_count::Counts;
 use crate::metrics::{Replicas, TriggerInputs};
 use crate::observation::Observation;
 use crate::queue::QueueEstimate;
-use crate::rate_limits::{self, Events};
+use crate::rate_limits;
 use crate::replica_calculator::total;
 use crate::spec::{FirstStep, MetricSpec, ScalingSpec};
 use crate::trigger_input::TriggerInput;
-use crate::{flapping, hpa, normalize};
+use crate::{cooldown, hpa, normalize, reversal};
 
 /// Whether a target is active, and the health of its triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -249,8 +250,9 @@ fn decide_active(
         }
         return Some(activate(builder, inputs));
     }
+    // Unlike in KEDA, also while another trigger fails. Its failure would otherwise use up the cooldown.
+    builder.state.last_active = Some(builder.now);
     if activity.failed {
-        // As in KEDA, the cooldown is not started anew.
         set_not_ready(
             builder,
             inputs,
@@ -260,7 +262,6 @@ fn decide_active(
         );
     } else {
         set_ready(builder);
-        builder.state.last_active = Some(builder.now);
     }
     None
 }
@@ -277,21 +278,26 @@ fn activate(builder: &mut EvaluationBuilder<'_>, inputs: &TriggerInputs<'_, '_>)
         forced: spec.force_activation,
     });
     normalize::record_initial(builder, min_active);
-    builder.record_sync();
+    builder.state.last_sync = Some(builder.now);
     let replicas = Replicas {
         spec: current,
         status: builder.observation.status_replicas,
     };
     let proposal = hpa::combined_proposal(builder, inputs, replicas);
     let desired = match proposal.map(|proposal| proposal.replicas) {
-        Some(recommendation) if recommendation > min_active => match spec.first_step {
-            FirstStep::Value => recommendation.min(spec.max_replicas),
-            FirstStep::Behavior => {
-                normalize::normalize(builder, min_active, recommendation).max(min_active)
-            }
-        },
+        Some(recommendation) if recommendation > min_active => {
+            let allowed = match spec.first_step {
+                FirstStep::Value => recommendation.min(spec.max_replicas),
+                FirstStep::Behavior => {
+                    normalize::normalize(builder, Counts::at(min_active), recommendation)
+                }
+            };
+            normalize::record(builder, recommendation);
+            allowed.max(min_active)
+        }
         _ => min_active,
     };
+    builder.set_hpa_count(desired, desired);
     builder.state.last_active = Some(builder.now);
     let cause = if spec.force_activation {
         "caused by forced activation annotation".to_owned()
@@ -357,7 +363,7 @@ fn decide_inactive(
     // yet has not failed: it may be active.
     let ignores_failures = spec.fallback.is_some_and(|fallback| fallback.replicas == 0)
         && !has_unpolled_trigger(inputs);
-    if activity.failed && !ignores_failures {
+    if (activity.failed && !ignores_failures) || has_unread_pods(inputs) {
         return None;
     }
     // The maximum comes first and in a step of its own, because much can delay a deactivation.
@@ -394,6 +400,12 @@ fn raise_to_lowest(
             hpa_from: to,
         },
     }
+}
+
+fn has_unread_pods(inputs: &TriggerInputs<'_, '_>) -> bool {
+    let mut triggers = inputs.triggers.iter();
+    triggers
+        .any(|input| matches!(input, TriggerInput::Value(reading) if reading.unread_share > 0.0))
 }
 
 fn has_unpolled_trigger(inputs: &TriggerInputs<'_, '_>) -> bool {
@@ -436,6 +448,7 @@ fn deactivate(
     let spec = builder.spec;
     let current = builder.observation.spec_replicas;
     let to = spec.inactive_replicas();
+    let cooldown_end = cooldown::observe_inactivity(builder);
     if spec.pause.scale_in {
         builder.steps.push(Step::DirectionPaused {
             direction: Direction::Down,
@@ -443,11 +456,6 @@ fn deactivate(
         });
         return None;
     }
-    let (since, cooldown, initial) = match builder.state.last_active {
-        None => (spec.created_at, spec.initial_cooldown, true),
-        Some(last_active) => (last_active, spec.cooldown, false),
-    };
-    let cooldown_end = since + cooldown;
     if builder.now <= cooldown_end {
         builder.set_condition(
             ConditionType::Active,
@@ -457,12 +465,12 @@ fn deactivate(
         );
         // The cooldown includes its last millisecond.
         let until = cooldown_end + Duration::from_millis(1);
+        let initial = builder.state.last_active.is_none();
         builder.steps.push(Step::CoolingDown { until, initial });
         builder.add_deadline(until, NextCause::Cooldown);
         return None;
     }
-    if let Some(until) = flapping::reversal_hold_end(builder, Direction::Down) {
-        flapping::report_hold(builder, Direction::Down, to, until);
+    if reversal::holds(builder, to) {
         return None;
     }
     hpa::list_triggers(builder, inputs);
@@ -496,16 +504,13 @@ fn gradual_step(builder: &mut EvaluationBuilder<'_>, to: i32) -> Option<Decision
         .as_ref()
         .filter(|_| spec.settings.gradual_deactivation)?;
     let current = builder.observation.spec_replicas;
-    let events = Events {
-        up: &builder.state.up_events,
-        down: &builder.state.down_events,
-    };
+    let events = builder.state.events();
     let allowed = rate_limits::limit(Direction::Down, &behavior.scale_down, current, events, now);
     // There are no steps between the minimum and the idle count.
     if allowed < spec.hpa_min() {
         return None;
     }
-    let desired = normalize::limit_by_policies(builder, behavior, current, to);
+    let desired = normalize::limit_by_policies(builder, behavior, Counts::at(current), to);
     builder.add_deadline(now + spec.settings.sync_period, NextCause::Cooldown);
     Some(Decision {
         desired,
@@ -527,11 +532,10 @@ mod tests {
 
     #[test]
     fn an_unknown_flow_keeps_a_target_active_whose_pods_are_not_seen() {
-        let inputs = [TriggerInput::Value(ValueReading {
-            values: &[MilliValue::ZERO],
-            active: None,
-            at: Timestamp::from_millis(0),
-        })];
+        let inputs = [TriggerInput::Value(ValueReading::new(
+            &[MilliValue::ZERO],
+            Timestamp::from_millis(0),
+        ))];
         let observation = Observation {
             spec_replicas: 2,
             status_replicas: 2,
@@ -568,11 +572,7 @@ mod tests {
         let now = Timestamp::from_millis(0);
         let steps = |value| {
             let values = [value];
-            let reading = Reading::Values(ValueReading {
-                values: &values,
-                active: None,
-                at: now,
-            });
+            let reading = Reading::Values(ValueReading::new(&values, now));
             let observation = Observation {
                 spec_replicas: 0,
                 status_replicas: 0,

@@ -12,7 +12,7 @@ use crate::state::DecisionState;
 use crate::trigger_input::{
     TriggerInput, forget_removed_triggers, reading, trigger_input, update_failures,
 };
-use crate::{activation, hpa, learnt_entry, pause, queue_explanation, wait_goal};
+use crate::{activation, hpa, hpa_count, learnt_entry, pause, queue_explanation, wait_goal};
 
 /// Decides how many replicas a target should have at `now`.
 ///
@@ -31,8 +31,11 @@ pub fn evaluate(
     observation: &Observation<'_>,
     now: Timestamp,
 ) -> Evaluation {
-    let spec = &*wait_goal::adjusted_spec(spec, observation.queues);
+    let spec = &*wait_goal::adjusted_spec(spec, observation);
     let mut builder = EvaluationBuilder::new(spec, state, observation, now);
+    if !spec.pause.is_full() {
+        hpa_count::resume(&mut builder);
+    }
     let replicas = Replicas {
         spec: observation.spec_replicas,
         status: observation.status_replicas,
@@ -96,7 +99,7 @@ fn apply_wait_goal(builder: &mut EvaluationBuilder<'_>) {
             && !matches!(reading, Reading::Failed(_))
         {
             learnt_entry::remember(&mut builder.state, &trigger.metric_name, estimate);
-            let explanation = queue_explanation::explain(estimate, goal, observation.spec_replicas);
+            let explanation = queue_explanation::explain(estimate, goal, builder.counts().hpa);
             builder.queues.push(explanation);
         }
     }

@@ -263,6 +263,10 @@ impl Evaluation {
         {
             event.delta = self.explanation.current - fewest;
         }
+        let before = self.state_without_write().pacing.counts;
+        if let Some((counts, before)) = self.state.pacing.counts.as_mut().zip(before) {
+            (counts.replicas, counts.hpa) = (fewest, before.hpa.min(fewest));
+        }
         self.state.scaled_to_zero = self.state.scaled_to_zero.map(|_| false);
 
         let limited = ConditionType::ScalingLimited;

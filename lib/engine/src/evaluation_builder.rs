@@ -10,8 +10,9 @@ use crate::evaluation::{
     rescale_message,
 };
 use crate::explanation::{
-    Direction, Explanation, NextCause, NextChange, Step, TriggerExplanation, direction_of,
+    Direction, Explanation, HpaCount, NextCause, NextChange, Step, TriggerExplanation, direction_of,
 };
+use crate::hpa_count::Counts;
 use crate::observation::Observation;
 use crate::queue_explanation::{QueueExplanation, note_limits};
 use crate::rate_limits;
@@ -32,6 +33,12 @@ pub(crate) struct EvaluationBuilder<'a> {
     pub(crate) composite_metric: Option<MilliValue>,
     /// Value of the HPA's condition ScaledToZero after a successful write.
     pub(crate) scaled_to_zero: Option<bool>,
+    /// Up to these replicas, no policy limits scaling up.
+    pub(crate) unlimited_up_to: i32,
+    pub(crate) unread_share: f64,
+    pub(crate) hpa_count: Option<HpaCount>,
+    hpa_after_write: Option<i32>,
+    deadline: Option<Timestamp>,
     conditions: Vec<Condition>,
     events: Vec<Event>,
     next: Option<NextChange>,
@@ -75,6 +82,11 @@ impl<'a> EvaluationBuilder<'a> {
             error: None,
             composite_metric: None,
             scaled_to_zero: None,
+            unlimited_up_to: 0,
+            unread_share: 0.0,
+            hpa_count: None,
+            hpa_after_write: None,
+            deadline: None,
             conditions: Vec::with_capacity(7),
             events: Vec::new(),
             next: None,
@@ -117,6 +129,7 @@ impl<'a> EvaluationBuilder<'a> {
     /// Records that the decision can change at `at` although no reading does. The earliest time becomes
     /// the deadline of the evaluation.
     pub(crate) fn add_deadline(&mut self, at: Timestamp, cause: NextCause) {
+        self.evaluate_again_by(at);
         if at > self.now && self.next.is_none_or(|next| at < next.at) {
             self.next = Some(NextChange { at, cause });
         }
@@ -127,18 +140,59 @@ impl<'a> EvaluationBuilder<'a> {
         self.spec.settings.sync_period
     }
 
-    /// Updates the time of the last HPA sync if a sync period has elapsed.
-    pub(crate) fn record_sync(&mut self) {
-        let due = |last| self.now >= last + self.sync_period();
-        if self.state.last_sync.is_none_or(due) {
-            self.state.last_sync = Some(self.now);
+    /// Asks for an evaluation at `at`, which need not change the decision.
+    pub(crate) fn evaluate_again_by(&mut self, at: Timestamp) {
+        if at > self.now && self.deadline.is_none_or(|deadline| at < deadline) {
+            self.deadline = Some(at);
         }
+    }
+
+    /// Asks for an evaluation soon enough that the time until then counts as observed.
+    pub(crate) fn keep_observing(&mut self) {
+        self.evaluate_again_by(self.now + self.sync_period());
+    }
+
+    /// Returns the counts before this decision.
+    pub(crate) fn counts(&self) -> Counts {
+        let (stored, replicas) = (self.state.pacing.counts, self.observation.spec_replicas);
+        stored
+            .filter(|counts| counts.replicas == replicas)
+            .unwrap_or(Counts::at(replicas))
+    }
+
+    pub(crate) fn next_sync(&self) -> Timestamp {
+        match self.state.last_sync.zip(self.counts().decided) {
+            Some((last, _)) => last + self.spec.settings.sync_interval(),
+            None => self.now,
+        }
+    }
+
+    pub(crate) fn is_sync_due(&self) -> bool {
+        self.next_sync() <= self.now
+    }
+
+    /// Sets the HPA's count after a successful write, and the result of the last sync.
+    pub(crate) fn set_hpa_count(&mut self, hpa: i32, decided: i32) {
+        let before = self.counts();
+        self.hpa_after_write = Some(hpa);
+        self.state.pacing.counts = Some(Counts {
+            replicas: before.replicas,
+            hpa: hpa.max(before.hpa).min(before.replicas),
+            decided: Some(decided),
+        });
+        self.evaluate_again_by(self.next_sync());
+    }
+
+    /// Exempts a proposal from the default limits for scaling up.
+    pub(crate) fn lift_limit_to(&mut self, replicas: i32) {
+        self.unlimited_up_to = self.unlimited_up_to.max(replicas);
     }
 
     /// Returns the evaluation. If `decision` changes the replicas, adds its event and records the change.
     pub(crate) fn finish(mut self, decision: Decision) -> Evaluation {
         let current = self.observation.spec_replicas;
         let desired = decision.desired;
+        let decided = self.counts().decided;
         let mut state_without_write = None;
         if let Some(direction) = direction_of(current, desired) {
             state_without_write = Some(Box::new(self.state.clone()));
@@ -162,12 +216,20 @@ impl<'a> EvaluationBuilder<'a> {
             };
             if let Some(from) = hpa_from {
                 self.record_scale_event(from, desired);
+                self.state.pacing.counts = Some(Counts::at(desired));
                 self.state.scaled_to_zero = self.scaled_to_zero;
                 self.state.last_change = Some(LastChange {
                     direction,
                     at: self.now,
                 });
             }
+        }
+        if let Some(hpa) = self.hpa_after_write {
+            self.state.pacing.counts = Some(Counts {
+                replicas: desired,
+                hpa,
+                decided,
+            });
         }
         note_limits(&mut self.queues, &self.steps, desired);
         let explanation = Explanation {
@@ -178,6 +240,8 @@ impl<'a> EvaluationBuilder<'a> {
             queues: self.queues,
             steps: self.steps,
             next: self.next,
+            hpa_count: self.hpa_count,
+            unread_share: (self.unread_share > 0.0).then_some(self.unread_share),
         };
         Evaluation {
             desired,
@@ -185,7 +249,7 @@ impl<'a> EvaluationBuilder<'a> {
             hpa_desired: decision.hpa_desired,
             state: self.state,
             state_without_write,
-            deadline: self.next.map(|next| next.at),
+            deadline: self.deadline,
             explanation,
             conditions: self.conditions,
             events: self.events,
@@ -198,12 +262,16 @@ impl<'a> EvaluationBuilder<'a> {
     /// Records a change that counts towards scaling policies.
     ///
     /// Without `behavior` the HPA records nothing, because it limits each sync to twice the replicas. Neap
-    /// evaluates more often than the HPA syncs, so it needs the scale-ups of the last sync period.
+    /// evaluates more often than the HPA syncs, so it needs the changes of the last sync period.
     fn record_scale_event(&mut self, from: i32, to: i32) {
         let Some(direction) = direction_of(from, to) else {
             return;
         };
         let behavior = crate::pause::effective_behavior(self.spec);
+        // Pods that are taken back have to offset their head start for as long as that counts.
+        let taking_back = behavior.as_deref().filter(|_| self.counts().is_ahead());
+        let offset_for =
+            taking_back.map_or(Duration::ZERO, |rules| rules.scale_up.longest_period());
         let (events, rules) = match direction {
             Direction::Up => (
                 &mut self.state.up_events,
@@ -216,8 +284,8 @@ impl<'a> EvaluationBuilder<'a> {
         };
         let sync_period = self.spec.settings.sync_period;
         let longest_period = match rules {
-            Some(rules) => rules.longest_period(),
-            None if direction == Direction::Up && !sync_period.is_zero() => sync_period,
+            Some(rules) => rules.longest_period().max(offset_for),
+            None if !sync_period.is_zero() => sync_period,
             None => return,
         };
         let delta = to.saturating_sub(from).saturating_abs();

@@ -30,6 +30,35 @@ pub struct Explanation {
     pub steps: Vec<Step>,
     /// The next time at which the decision can change although no reading does.
     pub next: Option<NextChange>,
+    /// `None` if the decision does not depend on the HPA's pace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hpa_count: Option<HpaCount>,
+    /// The largest [`crate::ValueReading::unread_share`], if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread_share: Option<f64>,
+}
+
+/// The count that the HPA would have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HpaCount {
+    /// The count after this decision.
+    pub replicas: i32,
+    /// When measurements can change it next.
+    pub next_sync: Timestamp,
+    /// Why a high reading has to wait for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restraint: Option<Restraint>,
+}
+
+/// Why a reading beyond the tolerance gets no head start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Restraint {
+    /// The load often varies by as much.
+    Noise,
+    /// False starts have used up their budget.
+    Budget,
+    /// Scaling down is paused or disabled, or a trigger fails.
+    NoScaleDown,
 }
 
 impl Explanation {
@@ -242,7 +271,7 @@ pub enum Step {
         /// Replicas without the pause.
         from: i32,
     },
-    /// The change waits, because it would reverse the last one too soon or because noise alone can explain it.
+    /// The change waits, because it would reverse the last one too soon.
     ReversalHeld {
         /// Direction of the change.
         direction: Direction,

@@ -7,8 +7,8 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 use crate::explanation::{
-    Bound, Direction, Explanation, MetricValue, NextCause, Proposal, Step, TriggerExplanation,
-    TriggerOutcome,
+    Bound, Direction, Explanation, MetricValue, NextCause, Proposal, Restraint, Step,
+    TriggerExplanation, TriggerOutcome,
 };
 
 impl fmt::Display for Explanation {
@@ -35,9 +35,20 @@ impl fmt::Display for Explanation {
                 write!(f, "\n    {line}")?;
             }
         }
+        if let Some(share) = self.unread_share {
+            let percent = (share * 100.0).ceil();
+            write!(
+                f,
+                "\n  {percent} % of the pods are unread, and count as at the target for scaling down"
+            )?;
+        }
         for step in &self.steps {
             f.write_str("\n  ")?;
             self.fmt_step(f, step)?;
+        }
+        if let Some((count, both)) = self.hpa_count.zip(self.both_counts()) {
+            let wait = Seconds(count.next_sync.since(self.at));
+            write!(f, "\n  {both}; the next sync is in {wait}")?;
         }
         if let Some(next) = self.next {
             let cause = match next.cause {
@@ -177,6 +188,27 @@ impl fmt::Display for Proposal {
 }
 
 impl Explanation {
+    /// Compares the replicas with the HPA's count, in a sentence without its full stop.
+    #[must_use]
+    pub fn both_counts(&self) -> Option<String> {
+        let count = self.hpa_count?;
+        let (own, hpa) = (self.desired, count.replicas);
+        let counts = if own == hpa {
+            format!("Neap runs {own}, as the HPA would")
+        } else {
+            format!("Neap runs {own} where the HPA would run {hpa}")
+        };
+        let restraint = match count.restraint {
+            None => return Some(counts),
+            Some(Restraint::Noise) => "the high reading may be noise",
+            Some(Restraint::Budget) => "false starts have used up their budget",
+            Some(Restraint::NoScaleDown) => "it could not remove them again",
+        };
+        Some(format!(
+            "{counts}, and adds no pods early because {restraint}"
+        ))
+    }
+
     fn fmt_step(&self, f: &mut fmt::Formatter<'_>, step: &Step) -> fmt::Result {
         let relative = |at| RelativeTime { now: self.at, at };
         match step {

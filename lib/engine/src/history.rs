@@ -42,6 +42,15 @@ impl History {
         &self.entries
     }
 
+    /// Makes all entries younger by a time that does not count for the windows.
+    pub(crate) fn postpone(&mut self, by: Duration, now: Timestamp) {
+        if !by.is_zero() {
+            for entry in &mut self.entries {
+                entry.at = (entry.at + by).min(now);
+            }
+        }
+    }
+
     /// Records a recommendation. It replaces the last entry for which `is_expired` returns true, if any.
     pub(crate) fn record(
         &mut self,

@@ -11,9 +11,10 @@ use crate::metrics::{
 };
 use crate::observation::SelectorError;
 use crate::spec::{MetricSpec, ZeroHandling};
-use crate::{flapping, normalize};
+use crate::{hpa_count, normalize};
 
 const BELOW_MIN: &str = "Current number of replicas below Spec.MinReplicas";
+const FALSE_START: &str = "The load has not lasted";
 const ABOVE_MAX: &str = "Current number of replicas above Spec.MaxReplicas";
 
 /// Decides from the metrics, and sets the conditions and events of an HPA.
@@ -42,8 +43,8 @@ pub(crate) fn decide(
         return move_to_bound(builder, inputs, min, Bound::Min);
     }
 
+    builder.keep_observing();
     let Some(proposal) = combined_proposal(builder, inputs, replicas) else {
-        flapping::skip_update(builder);
         return Decision {
             desired: current,
             hpa_desired: None,
@@ -52,7 +53,6 @@ pub(crate) fn decide(
             },
         };
     };
-    builder.record_sync();
     let recommendation = proposal.replicas.max(0);
     // As in the HPA, the reason depends on the recommendation before stabilization and limits.
     let mut reason = match recommendation.cmp(&current) {
@@ -61,20 +61,22 @@ pub(crate) fn decide(
         Ordering::Greater => format!("{} above target", proposal.metric),
         Ordering::Less => "All metrics below target".to_owned(),
     };
-    let mut desired = normalize::normalize(builder, current, recommendation);
+    let before = builder.counts();
+    let mut desired = hpa_count::follow(builder, &proposal.demands);
+    if before.is_ahead() && (before.hpa..current).contains(&desired) {
+        reason = FALSE_START.to_owned();
+    } else if desired > current.max(recommendation)
+        && desired > builder.hpa_count.map_or(desired, |count| count.replicas)
+    {
+        // Only the last seconds show the whole load.
+        reason = format!("{} above target", proposal.metric);
+    }
     if current == 0 && min != 0 && desired < min {
         desired = min;
+        builder.set_hpa_count(min, min);
         if reason.is_empty() {
             reason = BELOW_MIN.to_owned();
         }
-    }
-    let last_noise =
-        flapping::update_noise_detector(builder, current, recommendation, proposal.ratio);
-    // Scaling up to the count of a schedule is not flapping.
-    let scheduled = proposal.scheduled.min(desired);
-    if desired > scheduled.max(current) || desired < current {
-        let ratio = proposal.highest_ratio;
-        desired = flapping::limit(builder, current, desired, ratio, last_noise).max(scheduled);
     }
     set_scaled_to_zero(builder, current, desired);
     Decision {

@@ -6,8 +6,8 @@
 //! `docs/migrate/differences.md` lists the differences.
 //!
 //! A ScaledObject passes through the modules in this order: `pause` and `activation` apply KEDA's rules and can
-//! decide alone. Otherwise `hpa` decides: `metrics` computes a proposal per trigger, `normalize` applies
-//! stabilization and limits, and `flapping` delays changes that would soon be reversed. An `EvaluationBuilder`
+//! decide alone. Otherwise `hpa` decides: `metrics` computes a proposal per trigger, `hpa_count` follows them at the
+//! HPA's pace, `head_start` runs ahead of it, and `normalize` applies stabilization and limits. An `EvaluationBuilder`
 //! collects the results. For a queue with a goal for the wait, `queue` replaces the trigger's proposal.
 //!
 //! Values are 64-bit integers in thousandths, and sums have 128 bits. Averages and percentages are truncated as in the
@@ -19,15 +19,17 @@
 mod activation;
 mod behavior;
 mod capacity;
+mod cooldown;
 mod error;
 mod evaluate;
 mod evaluation;
 mod evaluation_builder;
 mod explanation;
 mod explanation_text;
-mod flapping;
+mod head_start;
 mod history;
 mod hpa;
+mod hpa_count;
 pub mod hpa_spec;
 pub mod hpa_validation;
 pub mod jobs;
@@ -36,15 +38,17 @@ mod messages;
 mod metric_targets;
 mod metrics;
 mod names;
-mod noise;
 mod normalize;
 mod observation;
+mod pacing;
 mod pause;
 mod pods;
 mod queue;
 mod queue_explanation;
 mod rate_limits;
 pub mod replica_calculator;
+mod retired_state;
+mod reversal;
 mod scaling_modifiers;
 mod spec;
 mod stabilization;
@@ -61,14 +65,15 @@ pub use evaluation::{
     MetricStatus,
 };
 pub use explanation::{
-    Bound, Direction, Explanation, MetricValue, NextCause, NextChange, PodCounts, Proposal, Step,
-    TriggerExplanation, TriggerOutcome,
+    Bound, Direction, Explanation, HpaCount, MetricValue, NextCause, NextChange, PodCounts,
+    Proposal, Restraint, Step, TriggerExplanation, TriggerOutcome,
 };
 pub use history::Recommendation;
 pub use metric_targets::MetricTargets;
 pub use observation::{
     Container, ContainerKind, Failure, FailureCause, Observation, Pod, PodPhase, PodReadings,
-    Reading, Ready, ReadyStatus, Requests, Sample, SelectorError, ValueReading,
+    RECENT_WINDOW, Reading, Ready, ReadyStatus, Requests, Sample, SelectorError, Timing,
+    ValueReading,
 };
 pub use pods::{PodGroup, StartPeriods, group_of, sum_containers};
 pub use queue::{Basis, QueueEstimate, QueueMeter, WaitGoal, Workers};
@@ -76,7 +81,7 @@ pub use queue_explanation::{GoalStatus, QueueExplanation, RateCalculation};
 pub use spec::{
     CapacityFloor, Fallback, FallbackBehavior, FirstStep, MAX_TRIGGERS, MetricSpec,
     ModifierMetricType, Pause, Resource, ResourceTarget, ScalingModifiers, ScalingSpec, Settings,
-    TriggerSpec, ValueTarget, ZeroHandling,
+    TriggerSpec, ValueTarget, WorkInProgress, ZeroHandling,
 };
 pub use state::{DecisionState, LastChange, Rate, STATE_VERSION, ScaleEvent, TriggerHealth};
 pub use validation::{SpecError, validate_spec};

@@ -1,23 +1,27 @@
 //! Computes the proposal of every metric and combines them, as the HPA does.
 
 mod composite;
+mod demand;
 mod outcome;
 mod trigger;
+mod value;
 
 use composite::compute_composite;
 
 use crate::evaluation::EventKind;
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::explanation::{Step, TriggerExplanation, TriggerOutcome};
+use crate::explanation::{Step, TriggerExplanation};
 use crate::messages::{self, MetricError};
 use crate::pause::effective_behavior;
 use crate::replica_calculator::Tolerances;
 use crate::scaling_modifiers::CompositeMetric;
-use crate::spec::{MetricSpec, ModifierMetricType, ScalingSpec, TriggerSpec, ValueTarget};
+use crate::spec::{MetricSpec, ScalingSpec, TriggerSpec};
 use crate::trigger_input::TriggerInput;
+pub(crate) use demand::{Demand, Load, whole_pods};
 pub(crate) use outcome::{not_computed, single_value};
 use outcome::{outcome_with_proposal, outcome_without_proposal};
 use trigger::compute;
+pub(crate) use value::RatioBase;
 
 /// The current replicas of a target.
 #[derive(Clone, Copy, Debug)]
@@ -34,12 +38,8 @@ pub(crate) struct CombinedProposal {
     pub(crate) replicas: i32,
     /// The metric that proposed them, as named in the HPA's messages.
     pub(crate) metric: String,
-    /// Ratio of value to target of that metric, for `spec.replicas`. `None` for a fallback or a capacity floor.
-    pub(crate) ratio: Option<f64>,
-    /// Highest ratio of value to target of all metrics.
-    pub(crate) highest_ratio: Option<f64>,
-    /// Largest proposal of a schedule, or 0.
-    pub(crate) scheduled: i32,
+    /// One for each metric that did not fail.
+    pub(crate) demands: Vec<Demand>,
 }
 
 /// The inputs of all triggers after failure handling and activation.
@@ -69,17 +69,17 @@ struct Results {
     /// Largest proposal, with the index of its trigger. The index is `None` for the formula.
     largest: Option<(i32, Option<usize>)>,
     first_error: Option<MetricError>,
-    /// Largest proposal of a schedule.
-    scheduled: i32,
+    demands: Vec<Demand>,
     failed: u32,
     total: u32,
 }
 
 impl Results {
-    fn add(&mut self, result: Result<i32, MetricError>, trigger: Option<usize>) {
+    fn add(&mut self, result: Result<Demand, MetricError>, trigger: Option<usize>) {
         self.total += 1;
         match result {
-            Ok(replicas) => {
+            Ok(demand @ (Demand::Exact(replicas) | Demand::Measured { replicas, .. })) => {
+                self.demands.push(demand);
                 // As in the HPA, any proposal replaces one of 0.
                 let replaces = match self.largest {
                     None | Some((0, _)) => true,
@@ -115,14 +115,8 @@ pub(crate) fn combine(
             let computed = compute(builder, trigger, index, input, replicas);
             let (status, outcome, result) = outcome_with_proposal(trigger, input, computed);
             builder.current_metrics.push(status);
-            match &result {
-                Ok(replicas) if trigger.is_schedule() => {
-                    results.scheduled = results.scheduled.max(*replicas);
-                }
-                Ok(_) => {}
-                Err(error) => {
-                    builder.add_event(EventKind::Warning, error.reason, error.message.clone());
-                }
+            if let Err(error) = &result {
+                builder.add_event(EventKind::Warning, error.reason, error.message.clone());
             }
             results.add(result, Some(index));
             outcome
@@ -136,14 +130,11 @@ pub(crate) fn combine(
             outcome,
         });
     }
-    let mut composite_ratio = None;
     if let (Some(modifiers), Some(composite)) = (&spec.scaling_modifiers, inputs.composite) {
-        let result = compute_composite(builder, modifiers, composite, replicas);
-        let ratio = result.as_ref().ok().map(|calculation| calculation.ratio);
-        composite_ratio = ratio.filter(|ratio| ratio.is_finite() && !composite.is_fallback);
-        results.add(result.map(|calculation| calculation.replicas), None);
+        let result = compute_composite(builder, modifiers, composite, inputs, replicas);
+        results.add(result, None);
     }
-    select(builder, results, composite_ratio, replicas)
+    select(builder, results, replicas)
 }
 
 /// Returns whether the trigger proposes replicas. With a formula, external triggers are only its inputs, and
@@ -160,7 +151,6 @@ fn has_own_proposal(spec: &ScalingSpec, trigger: &TriggerSpec) -> bool {
 fn select(
     builder: &mut EvaluationBuilder<'_>,
     results: Results,
-    composite_ratio: Option<f64>,
     scale: Replicas,
 ) -> Result<CombinedProposal, MetricError> {
     let spec = builder.spec;
@@ -181,49 +171,14 @@ fn select(
         return Err(results.first_error.unwrap_or_else(no_metrics));
     }
     builder.steps.push(Step::Aggregated { replicas, trigger });
-    let ratio = match trigger {
-        Some(index) => builder.triggers.get(index).and_then(ratio_of),
-        None => composite_ratio,
-    };
-    // Otherwise the load would seem to rise and fall whenever `status.replicas` follows a write, which looks like noise.
-    let per_spec_replica = if is_divided_by_status(spec, trigger) && scale.status > 0 {
-        f64::from(scale.status) / f64::from(scale.spec.max(1))
-    } else {
-        1.0
-    };
-    let ratios = builder.triggers.iter().filter_map(ratio_of);
     Ok(CombinedProposal {
         replicas,
         metric: match trigger.map(|index| &spec.triggers[index]) {
             Some(trigger) => messages::metric_title(trigger),
             None => messages::composite_title(),
         },
-        ratio: ratio.map(|ratio| ratio * per_spec_replica),
-        highest_ratio: ratios.chain(composite_ratio).reduce(f64::max),
-        scheduled: results.scheduled,
+        demands: results.demands,
     })
-}
-
-/// Whether the value of a trigger, or else of the formula, is averaged over `status.replicas`.
-fn is_divided_by_status(spec: &ScalingSpec, trigger: Option<usize>) -> bool {
-    match trigger.map(|index| &spec.triggers[index].metric) {
-        Some(MetricSpec::External { target, .. } | MetricSpec::Object { target, .. }) => {
-            matches!(target, ValueTarget::AverageValue(_))
-        }
-        Some(MetricSpec::Resource { .. } | MetricSpec::Pods { .. }) => false,
-        None => (spec.scaling_modifiers.as_ref())
-            .is_some_and(|formula| formula.metric_type == ModifierMetricType::AverageValue),
-    }
-}
-
-/// Returns the ratio of value to target. `None` if the proposal comes from a fallback or a capacity floor.
-fn ratio_of(trigger: &TriggerExplanation) -> Option<f64> {
-    match &trigger.outcome {
-        TriggerOutcome::Proposed(proposal) if proposal.raised_by_floor.is_none() => {
-            Some(proposal.ratio)
-        }
-        _ => None,
-    }
 }
 
 /// Returns the tolerances in effect: the controller's, or those of the behavior.

@@ -6,8 +6,9 @@ use crate::behavior::{Behavior, SelectPolicy};
 use crate::evaluation::{ConditionStatus, ConditionType};
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{Bound, Direction, NextCause, Step, direction_of};
+use crate::hpa_count::Counts;
 use crate::pause::effective_behavior;
-use crate::rate_limits::{self, Events};
+use crate::rate_limits;
 use crate::stabilization::{self, Stabilized, Windows};
 
 /// Starts the history of a new target with its current replicas, as the HPA does.
@@ -21,36 +22,42 @@ pub(crate) fn record_initial(builder: &mut EvaluationBuilder<'_>, current: i32) 
     }
 }
 
-/// Returns the desired replicas for a recommendation, and records the recommendation.
-pub(crate) fn normalize(
-    builder: &mut EvaluationBuilder<'_>,
-    current: i32,
-    recommendation: i32,
-) -> i32 {
-    match effective_behavior(builder.spec) {
-        Some(behavior) => with_behavior(builder, &behavior, current, recommendation),
-        None => without_behavior(builder, current, recommendation),
-    }
-}
-
-fn with_behavior(
-    builder: &mut EvaluationBuilder<'_>,
-    behavior: &Behavior,
-    current: i32,
-    recommendation: i32,
-) -> i32 {
-    let windows = Windows::new(behavior, &builder.spec.settings);
-    let stabilized = stabilization::with_behavior(
-        &mut builder.state.history,
-        current,
+/// Enters a recommendation into the stabilization windows.
+pub(crate) fn record(builder: &mut EvaluationBuilder<'_>, recommendation: i32) {
+    let settings = &builder.spec.settings;
+    let windows = match effective_behavior(builder.spec) {
+        Some(behavior) => Windows::new(&behavior, settings),
+        None => Windows {
+            up: Duration::ZERO,
+            down: settings.downscale_stabilization,
+        },
+    };
+    let history = &mut builder.state.history;
+    stabilization::record(
+        history,
         recommendation,
         windows,
-        builder.spec.settings.sync_period,
+        settings.sync_period,
         builder.now,
     );
-    let is_scale_up = recommendation >= current;
+}
+
+/// Returns how far the HPA's count may move towards a recommendation. The policies count the changes of the replicas.
+pub(crate) fn normalize(
+    builder: &mut EvaluationBuilder<'_>,
+    counts: Counts,
+    recommendation: i32,
+) -> i32 {
+    let Some(behavior) = effective_behavior(builder.spec) else {
+        return without_behavior(builder, counts.replicas, recommendation);
+    };
+    let windows = Windows::new(&behavior, &builder.spec.settings);
+    let history = &builder.state.history;
+    let stabilized =
+        stabilization::with_behavior(history, counts.hpa, recommendation, windows, builder.now);
+    let is_scale_up = recommendation >= counts.hpa;
     report_stabilization(builder, stabilized, recommendation, is_scale_up);
-    limit_by_policies(builder, behavior, current, stabilized.replicas)
+    limit_by_policies(builder, &behavior, counts, stabilized.replicas)
 }
 
 fn report_stabilization(
@@ -91,27 +98,30 @@ fn report_stabilization(
     }
 }
 
-/// Limits the change from `current` to `replicas` by the scaling policies, then by min or max.
+/// Limits the change from the HPA's count to `replicas` by the scaling policies, then by min or max.
 pub(crate) fn limit_by_policies(
     builder: &mut EvaluationBuilder<'_>,
     behavior: &Behavior,
-    current: i32,
+    counts: Counts,
     replicas: i32,
 ) -> i32 {
+    let current = counts.hpa;
     let Some(direction) = direction_of(current, replicas) else {
         report_within_range(builder);
         return replicas;
     };
     let (spec, now) = (builder.spec, builder.now);
-    let events = Events {
-        up: &builder.state.up_events,
-        down: &builder.state.down_events,
-    };
+    let events = builder.state.events();
     let rules = match direction {
         Direction::Up => &behavior.scale_up,
         Direction::Down => &behavior.scale_down,
     };
-    let allowed = rate_limits::limit(direction, rules, current, events, now);
+    let allowed = rate_limits::limit(direction, rules, counts.replicas, events, now);
+    let allowed = match direction {
+        Direction::Up if rules.select_policy == SelectPolicy::Disabled => allowed,
+        Direction::Up => allowed.max(builder.unlimited_up_to),
+        Direction::Down => allowed.min(current),
+    };
     let (bound, side, limited_by_policy, is_beyond) = match direction {
         Direction::Up => {
             let bound = spec.max_replicas.min(allowed);
@@ -166,12 +176,11 @@ pub(crate) fn limit_by_policies(
 fn without_behavior(builder: &mut EvaluationBuilder<'_>, current: i32, recommendation: i32) -> i32 {
     let (sync_period, now, spec) = (builder.sync_period(), builder.now, builder.spec);
     let stabilized = stabilization::without_behavior(
-        &mut builder.state.history,
+        &builder.state.history,
         recommendation,
         spec.settings.downscale_stabilization,
         sync_period,
         builder.state.last_sync.unwrap_or(now),
-        now,
     );
     report_stabilization(builder, stabilized, recommendation, false);
 
@@ -186,7 +195,8 @@ fn without_behavior(builder: &mut EvaluationBuilder<'_>, current: i32, recommend
     // The limit never requires a scale-down, however much was added in this sync period.
     let double = i32::try_from(before.saturating_mul(2).max(4))
         .unwrap_or(i32::MAX)
-        .max(current.min(spec.max_replicas));
+        .max(current.min(spec.max_replicas))
+        .max(builder.unlimited_up_to);
     let (min, max) = (spec.hpa_min(), spec.max_replicas);
     if replicas < min {
         report_clamped(builder, replicas, min, Bound::Min);

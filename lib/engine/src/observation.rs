@@ -152,7 +152,12 @@ pub struct PodReadings<'a> {
     pub unknown: &'a [MilliValue],
     /// Arrivals per second over all pods, for [`crate::CapacityFloor`].
     pub arrival_rate: Option<MilliValue>,
+    /// The CPU usage of each pod over [`RECENT_WINDOW`], in the order of `samples`. Where it is missing, the sample counts.
+    pub recent: &'a [Option<MilliValue>],
 }
+
+/// The short window that shows the size of a step in CPU usage, long before the trigger's own does.
+pub const RECENT_WINDOW: Duration = Duration::from_secs(2);
 
 /// The value of a metric for one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,6 +180,45 @@ pub struct ValueReading<'a> {
     pub active: Option<bool>,
     /// Time of the reading. Unique among the readings of one source.
     pub at: Timestamp,
+    /// When the value can change.
+    pub timing: Timing,
+    /// For a value that is collected from pods: the share of them that it lacks, from 0 to 1. They count as at the target
+    /// when scaling down, and prevent the step to zero.
+    pub unread_share: f64,
+}
+
+impl<'a> ValueReading<'a> {
+    /// Returns a complete reading that can change at any time.
+    #[must_use]
+    pub const fn new(values: &'a [MilliValue], at: Timestamp) -> Self {
+        Self {
+            values,
+            active: None,
+            at,
+            timing: Timing::Live,
+            unread_share: 0.0,
+        }
+    }
+}
+
+/// When a value can change, and whether it can wait for a sync. A formula has the lowest timing of its inputs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Timing {
+    /// HTTP requests wait for a pod.
+    Urgent,
+    /// It can change at any time.
+    Live,
+    /// It stays until the next poll.
+    Polled {
+        /// Time of that poll.
+        next: Timestamp,
+    },
+}
+
+impl Timing {
+    pub(crate) fn lasts_beyond(self, at: Timestamp) -> bool {
+        matches!(self, Self::Polled { next } if next > at)
+    }
 }
 
 /// A failed attempt to read a trigger.

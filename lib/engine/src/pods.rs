@@ -201,16 +201,18 @@ fn peak_of_containers(pod: &Pod, resource: Resource) -> Option<i128> {
 
 /// Returns the number of running and ready pods, including terminating ones. `None` if there are no pods.
 pub(crate) fn ready_pods(pods: &[&Pod]) -> Option<i64> {
-    if pods.is_empty() {
-        return None;
-    }
+    (!pods.is_empty()).then(|| ready_pods_at(pods, Timestamp::MAX))
+}
+
+/// Returns how many of the ready pods were ready at that time already.
+pub(crate) fn ready_pods_at(pods: &[&Pod], at: Timestamp) -> i64 {
     let ready = pods.iter().filter(|pod| {
         pod.phase == PodPhase::Running
             && pod
                 .ready
-                .is_some_and(|ready| ready.status == ReadyStatus::True)
+                .is_some_and(|ready| ready.status == ReadyStatus::True && ready.since <= Some(at))
     });
-    i64::try_from(ready.count()).ok()
+    i64::try_from(ready.count()).unwrap_or(i64::MAX)
 }
 
 /// Returns the sum of a resource over the containers in a pod's metrics. As in the HPA, the pod has no sample

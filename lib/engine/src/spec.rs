@@ -134,21 +134,21 @@ pub struct Settings {
     /// Feature gate HPAConfigurableTolerance: whether `behavior.*.tolerance` is used.
     pub configurable_tolerance: bool,
     /// Minimum time between two changes in opposite directions. The HPA has no such limit, but evaluates a
-    /// target only once per sync period. Zero disables the limit and the noise detection.
+    /// target only once per sync period. A shorter hold is also the time between two syncs. With zero, every reading counts.
     pub reversal_hold: Duration,
     /// `--horizontal-pod-autoscaler-sync-period`. The HPA applies some limits per sync and not per time, for
     /// example the doubling without `behavior`. Zero: every evaluation counts as one sync.
     pub sync_period: Duration,
-    /// Share by which noise can change the ratio of value to target. While the load is noisy, a smaller
-    /// change of the ratio has to persist before the target scales up.
-    pub noise_margin: f64,
+    /// The time over which CPU usage is averaged unless a trigger sets its own: the resolution of metrics-server.
+    pub cpu_window: Duration,
+    /// The highest of the target's measured triggers.
+    pub work_in_progress: WorkInProgress,
     /// Whether the policies for scaling down also limit the way to zero or to the idle count. In KEDA they do not.
     pub gradual_deactivation: bool,
 }
 
 impl Default for Settings {
-    /// Returns the defaults of kube-controller-manager 1.36, a reversal hold of 15 s and a noise margin of
-    /// 10 %.
+    /// Returns the defaults of kube-controller-manager 1.36 and metrics-server, and a reversal hold of 15 s.
     fn default() -> Self {
         Self {
             tolerance: 0.1,
@@ -158,10 +158,43 @@ impl Default for Settings {
             configurable_tolerance: true,
             reversal_hold: Duration::from_secs(15),
             sync_period: Duration::from_secs(15),
-            noise_margin: 0.1,
+            cpu_window: Duration::from_secs(15),
+            work_in_progress: WorkInProgress::default(),
             gradual_deactivation: false,
         }
     }
+}
+
+impl Settings {
+    /// Returns the time between two syncs.
+    pub(crate) fn sync_interval(&self) -> Duration {
+        self.sync_period.min(self.reversal_hold)
+    }
+
+    /// Returns the time between two observations if Neap had no leader or no readings in it, and otherwise zero. A target
+    /// with replicas is evaluated at least once per sync period.
+    pub(crate) fn unobserved(&self, from: Timestamp, to: Timestamp) -> Duration {
+        /// For a failover, or a slow write.
+        const USUAL_DELAY: Duration = Duration::from_secs(5);
+        let is_gap = !self.sync_period.is_zero() && to > from + self.sync_period + USUAL_DELAY;
+        if is_gap {
+            to.since(from)
+        } else {
+            Duration::ZERO
+        }
+    }
+}
+
+/// Whether a metric includes the work that pods have begun. That decides how soon the pods of a false start may go.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum WorkInProgress {
+    /// It does, like CPU usage or requests in flight.
+    #[default]
+    Counted,
+    /// The metric is a query. A value of 0 is taken for a queue that the pods have drained.
+    Unknown,
+    /// It may not, like the length of a queue. Pods that have started stay for the scale-down window.
+    Hidden,
 }
 
 /// One trigger of a spec.

@@ -49,16 +49,15 @@ impl Windows {
     }
 }
 
-/// Stabilizes a recommendation for a target with `behavior`, and records it.
+/// Stabilizes a recommendation for a target with `behavior`.
 ///
 /// The replicas change only as far as every recommendation of the window agrees. A recommendation that is
 /// exactly as old as the window no longer counts.
 pub(crate) fn with_behavior(
-    history: &mut History,
+    history: &History,
     current: i32,
     recommendation: i32,
     windows: Windows,
-    sync_period: Duration,
     now: Timestamp,
 ) -> Stabilized {
     let (up_since, down_since) = (now - windows.up, now - windows.down);
@@ -81,9 +80,19 @@ pub(crate) fn with_behavior(
             entry.replicas >= replicas
         }),
     });
-    let is_expired = |entry: &Recommendation| entry.at < up_since && entry.at < down_since;
-    history.record(recommendation, now, sync_period, is_expired);
     Stabilized { replicas, hold }
+}
+
+/// Records a recommendation, in place of one that has left both windows.
+pub(crate) fn record(
+    history: &mut History,
+    recommendation: i32,
+    windows: Windows,
+    sync_period: Duration,
+    now: Timestamp,
+) {
+    let since = now - windows.up.max(windows.down);
+    history.record(recommendation, now, sync_period, |entry| entry.at < since);
 }
 
 /// Returns the latest recommendation in the window that holds the change back.
@@ -107,18 +116,17 @@ fn latest_hold(
     })
 }
 
-/// Stabilizes a recommendation for a target without `behavior`, and records it.
+/// Stabilizes a recommendation for a target without `behavior`.
 ///
 /// The result is the highest recommendation of the window. A recommendation that is exactly as old as the
 /// window still counts, so the HPA drops it one sync later. For the same result, the window ends at
 /// `last_sync`, the last time at which the HPA would have evaluated the target.
 pub(crate) fn without_behavior(
-    history: &mut History,
+    history: &History,
     recommendation: i32,
     window: Duration,
     sync_period: Duration,
     last_sync: Timestamp,
-    now: Timestamp,
 ) -> Stabilized {
     let since = last_sync - window;
     let inside = history.entries().iter().filter(|entry| entry.at >= since);
@@ -126,7 +134,6 @@ pub(crate) fn without_behavior(
     let by = highest
         .copied()
         .max_by_key(|entry| (entry.replicas, entry.at));
-    history.record(recommendation, now, sync_period, |entry| entry.at < since);
     let hold = by.map(|by| Hold {
         direction: Direction::Down,
         by,
@@ -159,12 +166,12 @@ mod tests {
 
     #[test]
     fn a_count_between_the_lowest_and_highest_recommendation_is_kept() {
-        let mut history = history(&[(4, 0), (9, 10)]);
+        let history = history(&[(4, 0), (9, 10)]);
         let windows = Windows {
             up: MINUTE,
             down: MINUTE,
         };
-        let result = with_behavior(&mut history, 6, 2, windows, Duration::ZERO, at(20));
+        let result = with_behavior(&history, 6, 2, windows, at(20));
         assert_eq!(result.replicas, 6);
         let hold = result.hold.unwrap();
         assert_eq!((hold.by.replicas, hold.until), (9, at(70)));
@@ -176,14 +183,7 @@ mod tests {
             up: Duration::ZERO,
             down: MINUTE,
         };
-        let out = with_behavior(
-            &mut history(&[(9, 0)]),
-            9,
-            2,
-            windows,
-            Duration::ZERO,
-            at(60),
-        );
+        let out = with_behavior(&history(&[(9, 0)]), 9, 2, windows, at(60));
         assert_eq!(
             out,
             Stabilized {
@@ -191,14 +191,7 @@ mod tests {
                 hold: None
             }
         );
-        let out = without_behavior(
-            &mut history(&[(9, 0)]),
-            2,
-            MINUTE,
-            Duration::ZERO,
-            at(60),
-            at(60),
-        );
+        let out = without_behavior(&history(&[(9, 0)]), 2, MINUTE, Duration::ZERO, at(60));
         assert_eq!(out.replicas, 9);
         assert_eq!(out.hold.unwrap().until, Timestamp::from_millis(60_001));
     }
@@ -219,7 +212,7 @@ mod tests {
         };
         let slots = |windows, second| {
             let mut history = history(&[(9, 0), (9, 30)]);
-            with_behavior(&mut history, 9, 2, windows, Duration::ZERO, at(second));
+            record(&mut history, 2, windows, Duration::ZERO, at(second));
             history.entries().len()
         };
         assert_eq!((slots(both, 60), slots(both, 61)), (3, 2));
@@ -227,19 +220,6 @@ mod tests {
             assert_eq!((slots(longer, 61), slots(longer, 120)), (3, 3));
             assert_eq!(slots(longer, 121), 2);
         }
-        let slots = |second| {
-            let mut history = history(&[(9, 0), (9, 30)]);
-            without_behavior(
-                &mut history,
-                2,
-                MINUTE,
-                Duration::ZERO,
-                at(second),
-                at(second),
-            );
-            history.entries().len()
-        };
-        assert_eq!((slots(60), slots(61)), (3, 2));
     }
 
     #[test]
@@ -254,14 +234,14 @@ mod tests {
 
     #[test]
     fn the_scale_up_window_applies_the_lowest_recommendation() {
-        let mut history = history(&[(3, 0), (5, 30)]);
+        let history = history(&[(3, 0), (5, 30)]);
         let windows = Windows {
             up: MINUTE,
             down: Duration::ZERO,
         };
-        let out = with_behavior(&mut history, 3, 8, windows, Duration::ZERO, at(40));
+        let out = with_behavior(&history, 3, 8, windows, at(40));
         assert_eq!(out.replicas, 3);
-        let out = with_behavior(&mut history, 3, 8, windows, Duration::ZERO, at(60));
+        let out = with_behavior(&history, 3, 8, windows, at(60));
         assert_eq!(out.replicas, 5, "the entry of second 0 has left the window");
     }
 }

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::error::StateError;
 use crate::explanation::Direction;
 use crate::history::{History, MAX_RECOMMENDATIONS, Recommendation};
-use crate::noise::NoiseDetector;
-use crate::rate_limits::MAX_EVENTS;
+use crate::pacing::{self, Pacing};
+use crate::rate_limits::{Events, MAX_EVENTS};
+use crate::retired_state::NoiseDetector;
 use crate::spec::MAX_TRIGGERS;
 
 /// Version of the format that [`DecisionState::encode`] writes. All releases have written this one. A new one needs a
@@ -30,9 +31,9 @@ pub struct DecisionState {
     pub(crate) up_events: Vec<ScaleEvent>,
     /// Scale-downs within the periods of the scaling policies.
     pub(crate) down_events: Vec<ScaleEvent>,
-    /// Detects noise in the load. `None` if the last recommendation was not based on a measured load.
+    /// Only in the state of an earlier release.
     #[serde(rename = "signal")]
-    pub(crate) noise_detector: Option<NoiseDetector>,
+    pub(crate) noise_detector: Option<Box<NoiseDetector>>,
     /// Time of the last evaluation that an HPA would have made as well.
     #[serde(rename = "last_look")]
     pub(crate) last_sync: Option<Timestamp>,
@@ -50,6 +51,9 @@ pub struct DecisionState {
     /// Whether the last change of an HPA without a ScaledObject was to zero. `None` without the feature gate
     /// HPAScaleToZero.
     pub(crate) scaled_to_zero: Option<bool>,
+    /// Encoded as an entry of `rates`.
+    #[serde(skip)]
+    pub(crate) pacing: Pacing,
 }
 
 /// A change of replicas that counts towards scaling policies.
@@ -96,10 +100,16 @@ impl DecisionState {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Enough for the state of a steady target.
-        let mut bytes = Vec::with_capacity(128);
+        let mut bytes = Vec::with_capacity(256);
         bytes.push(STATE_VERSION);
+        let mut stored = self.clone();
+        // No release reads more entries. Without this one, a new leader takes the replicas for the HPA's count.
+        if self.pacing != Pacing::default() && self.rates.len() < MAX_TRIGGERS {
+            let slots = self.pacing.slots(self.last_sync);
+            stored.rates.insert(pacing::KEY.to_owned(), slots);
+        }
         // Serializing plain data into memory cannot fail. `decode` would reject an empty result.
-        postcard::to_extend(self, bytes).unwrap_or_default()
+        postcard::to_extend(&stored, bytes).unwrap_or_default()
     }
 
     /// Decodes a state from [`Self::encode`].
@@ -115,11 +125,14 @@ impl DecisionState {
                 supported: STATE_VERSION,
             });
         }
-        let (state, trailing): (Self, &[u8]) = postcard::take_from_bytes(rest)
+        let (mut state, trailing): (Self, &[u8]) = postcard::take_from_bytes(rest)
             .map_err(|error| StateError::Malformed(error.to_string()))?;
         if !trailing.is_empty() {
             let message = format!("{} trailing bytes", trailing.len());
             return Err(StateError::Malformed(message));
+        }
+        if let Some(slots) = state.rates.remove(pacing::KEY) {
+            state.pacing = Pacing::from_slots(&slots, state.last_sync).unwrap_or_default();
         }
         let lists = [
             (
@@ -156,6 +169,23 @@ impl DecisionState {
         self.down_events.clone_from(&attempted.down_events);
         self.last_change = attempted.last_change;
         self.scaled_to_zero = attempted.scaled_to_zero;
+        self.pacing.counts = attempted.pacing.counts;
+    }
+
+    /// Returns this state with the failures that `later` has counted or ended.
+    #[must_use]
+    pub fn with_health_of(&self, later: &Self) -> Self {
+        Self {
+            health: later.health.clone(),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn events(&self) -> Events<'_> {
+        Events {
+            up: &self.up_events,
+            down: &self.down_events,
+        }
     }
 
     /// Returns the state without its last change, if that change to `to` replicas has not been written.
@@ -195,6 +225,14 @@ impl DecisionState {
             at: event.at,
         });
         state.last_change = up.chain(down).max_by_key(|change| change.at);
+        if let Some(counts) = &mut state.pacing.counts {
+            counts.replicas = observed;
+            counts.hpa = match last.direction {
+                Direction::Up => counts.hpa.min(observed),
+                // The pods that wait for this write are no false start.
+                Direction::Down => observed,
+            };
+        }
         // An HPA changes a target from zero only if it has scaled it to zero before.
         state.scaled_to_zero = state.scaled_to_zero.map(|_| from == 0);
         Some(state)
@@ -240,7 +278,8 @@ impl DecisionState {
     /// stabilization windows then start from the current replicas.
     pub fn clear_history(&mut self) {
         self.history = History::default();
-        self.noise_detector = None;
+        self.last_sync = None;
+        self.pacing = Pacing::default();
         self.up_events.clear();
         self.down_events.clear();
         self.last_change = None;

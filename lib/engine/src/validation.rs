@@ -133,7 +133,11 @@ impl Errors {
         let (mut metric_names, mut names) = (BTreeSet::new(), BTreeSet::new());
         for (index, trigger) in spec.triggers.iter().enumerate() {
             let path = format!("spec.triggers[{index}]");
-            self.check_target(trigger, &path);
+            // The target of a formula replaces those of its inputs.
+            let is_external = matches!(trigger.metric, MetricSpec::External { .. });
+            if !(is_external && spec.scaling_modifiers.is_some()) {
+                self.check_target(trigger, &path);
+            }
             // The decision state of a ScaledObject stores failures by metric name. A plain HPA has no such
             // state and can use a metric twice.
             let is_new = metric_names.insert(trigger.metric_name.as_str());
@@ -220,7 +224,7 @@ impl Errors {
         let path = "spec.advanced.scalingModifiers";
         let positive = modifiers.target > MilliValue::ZERO;
         let field = format!("{path}.target");
-        self.check(positive, &field, modifiers.target, "must be more than 0");
+        self.check(positive, &field, modifiers.target, "must be at least 0.001");
         let external = spec
             .triggers
             .iter()
@@ -247,12 +251,6 @@ impl Errors {
             is_valid(settings.tolerance),
             "tolerance",
             settings.tolerance,
-            allowed,
-        );
-        self.check(
-            is_valid(settings.noise_margin),
-            "noise margin",
-            settings.noise_margin,
             allowed,
         );
     }

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use crate::behavior::{Behavior, PolicyKind, ScalingPolicy, ScalingRules};
+use crate::behavior::{Behavior, ScalingPolicy, ScalingRules};
+use crate::observation::{Observation, Reading};
 use crate::queue::QueueEstimate;
 use crate::spec::ScalingSpec;
 
@@ -18,42 +19,40 @@ const STARTS_PER_DOWN_WINDOW: u32 = 2;
 /// Time between two steps of a threshold on partitions: for a rebalance, two commits, and steps that come in pieces.
 const MEASURING_PERIOD: Duration = Duration::from_secs(30);
 
-/// Returns the spec with the defaults that fit its queues.
+/// Returns the spec with the defaults that fit its queues. They would apply to the proposals of other triggers too, so a
+/// spec that measures anything else stays as it is.
 pub(crate) fn adjusted_spec<'a>(
     spec: &'a ScalingSpec,
-    queues: &[QueueEstimate],
+    observation: &Observation<'_>,
 ) -> Cow<'a, ScalingSpec> {
-    let known = || queues.iter().filter(|queue| queue.pod_rate.is_some());
-    let policies = if known().next().is_some() {
-        unlimited(spec)
-    } else if queues.iter().any(|queue| queue.partitions.is_some()) {
-        spaced_out()
-    } else {
+    let queues = observation.queues;
+    let is_known = |queue: &QueueEstimate| queue.pod_rate.is_some();
+    let has_partitions = queues.iter().any(|queue| queue.partitions.is_some());
+    let measured = spec.triggers.iter().filter(|other| !other.is_schedule());
+    if !(has_partitions || queues.iter().any(is_known)) || measured.count() > queues.len() {
         return Cow::Borrowed(spec);
-    };
+    }
     let mut spec = spec.clone();
     let behavior = spec.behavior.get_or_insert_with(Behavior::default);
-    if spec.wait_goal.is_some_and(|goal| !goal.has_up_policies) {
-        behavior.scale_up.policies = policies;
+    if !queues.iter().any(is_known) && spec.wait_goal.is_some_and(|goal| !goal.has_up_policies) {
+        behavior.scale_up.policies = spaced_out();
     }
-    // A message cannot wait for the end of a hold.
-    spec.settings.reversal_hold = Duration::ZERO;
-    let measured = spec.triggers.iter().filter(|other| !other.is_schedule());
-    if measured.count() == known().count() {
-        let starts = known().map(|queue| queue.start_time * STARTS_PER_DOWN_WINDOW);
+    // Neither a fallback nor a schedule is the goal's proposal.
+    let is_read = |queue: &QueueEstimate| {
+        let reading = observation.readings.get(queue.trigger);
+        matches!(reading, Some(Reading::Values(_) | Reading::Pods(_)))
+    };
+    let by_goal = queues
+        .iter()
+        .filter(|queue| is_known(queue) && is_read(queue));
+    if by_goal.count() == spec.triggers.len() {
+        let starts = queues
+            .iter()
+            .map(|queue| queue.start_time * STARTS_PER_DOWN_WINDOW);
         let window = starts.fold(MIN_DOWN_WINDOW, Duration::max);
         spec.settings.downscale_stabilization = spec.settings.downscale_stabilization.min(window);
     }
     Cow::Owned(spec)
-}
-
-/// The HPA's limits dampen a rule that overshoots. This one counts the starting pods instead.
-fn unlimited(spec: &ScalingSpec) -> Vec<ScalingPolicy> {
-    vec![ScalingPolicy {
-        kind: PolicyKind::Pods,
-        value: spec.max_replicas,
-        period: Duration::from_secs(1),
-    }]
 }
 
 /// Returns the HPA's limits, with the time to measure between two steps. Consumers that keep rebalancing show no rate.

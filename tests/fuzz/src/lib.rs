@@ -68,15 +68,12 @@ fn decide(spec: &ScalingSpec, state: &DecisionState, now: Timestamp) {
             window: Duration::from_secs(15),
         };
         let readings = [
-            Reading::Values(ValueReading {
-                values: &[value],
-                active: None,
-                at: now,
-            }),
+            Reading::Values(ValueReading::new(std::slice::from_ref(&value), now)),
             Reading::Pods(PodReadings {
                 samples: &[],
                 unknown: &[sample.value],
                 arrival_rate: Some(value),
+                recent: &[],
             }),
         ];
         let observation = Observation {

@@ -92,7 +92,7 @@ fn sentence(step: &Step, decision: &Decision) -> String {
         Step::DirectionPaused { direction, from } => overruled(decision, *from)
             .unwrap_or_else(|| format!("Scaling {direction} to {from} is paused by an annotation, or disabled by selectPolicy.")),
         Step::ReversalHeld { direction, from, .. } => {
-            format!("Scaling {direction} to {from} would undo the last change too soon, or follow noise.")
+            format!("Scaling {direction} to {from} would undo the last change too soon.")
         }
         Step::Activated { forced: true, .. } => "An annotation forces it to be active.".to_owned(),
         Step::Activated { .. } => "A trigger became active.".to_owned(),

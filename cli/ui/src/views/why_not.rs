@@ -50,7 +50,20 @@ pub(super) fn why_not(direction: Direction, decision: &Decision, row: &Row) -> V
     if !limits.is_empty() {
         return limits;
     }
-    vec![bound.unwrap_or_else(|| demand(direction, why))]
+    let reason = bound.or_else(|| pace(direction, why));
+    vec![reason.unwrap_or_else(|| demand(direction, why))]
+}
+
+/// Returns a reason if the readings point in `direction`, and the replicas wait for the HPA's count.
+fn pace(direction: Direction, why: &Explanation) -> Option<Reason> {
+    let is_lower =
+        |step: &Step| matches!(*step, Step::Aggregated { replicas, .. } if replicas < why.desired);
+    let waits = match direction {
+        Direction::Up => why.hpa_count?.restraint.is_some(),
+        Direction::Down => why.steps.iter().any(is_lower),
+    };
+    let counts = why.both_counts().filter(|_| waits)?;
+    Some(Reason::new("Pace of the HPA", format!("{counts}.")))
 }
 
 /// After the cooldown, a target is deactivated in spite of its stabilization window and its minimum while active.

@@ -1,45 +1,45 @@
 //! Computes the proposal of the formula.
 
-use super::{Replicas, tolerances};
+use super::{Demand, Replicas, TriggerInputs, value};
 use crate::evaluation::{EventKind, MetricStatus};
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::Step;
 use crate::messages::{self, MetricError};
-use crate::replica_calculator::{self as calculator, Calculation, Tolerances};
+use crate::observation::ValueReading;
+use crate::replica_calculator::external_average_replicas;
 use crate::scaling_modifiers::CompositeMetric;
-use crate::spec::{MetricSpec, ModifierMetricType, ScalingModifiers};
+use crate::spec::{ModifierMetricType, ScalingModifiers, ValueTarget};
+use crate::trigger_input::TriggerInput;
 
 /// Computes the proposal of the formula, and adds its status, step and event.
 pub(super) fn compute_composite(
     builder: &mut EvaluationBuilder<'_>,
     modifiers: &ScalingModifiers,
     composite: &CompositeMetric,
+    inputs: &TriggerInputs<'_, '_>,
     replicas: Replicas,
-) -> Result<Calculation, MetricError> {
-    let triggers = builder.spec.triggers.iter();
-    let mut variables =
-        triggers.filter(|trigger| matches!(trigger.metric, MetricSpec::External { .. }));
-    let is_count = composite.is_fallback || variables.all(|trigger| trigger.is_schedule());
-    let tolerances = match modifiers.metric_type {
-        ModifierMetricType::AverageValue if is_count => Tolerances::NONE,
-        _ => tolerances(builder.spec),
+) -> Result<Demand, MetricError> {
+    let measurement = measurement(builder, inputs).filter(|_| !composite.is_fallback);
+    let target = modifiers.target;
+    let value_target = match modifiers.metric_type {
+        ModifierMetricType::AverageValue => ValueTarget::AverageValue(target),
+        ModifierMetricType::Value => ValueTarget::Value(target),
     };
-    let (target, pods) = (modifiers.target, builder.observation.pods);
-    let computed =
-        match (&composite.value, modifiers.metric_type) {
-            (Err(message), _) => {
-                let namespace = &builder.spec.namespace;
-                Err(messages::composite_error(namespace, message))
-            }
-            (Ok(value), ModifierMetricType::AverageValue) => Ok(
-                calculator::external_average_replicas(replicas.status, *value, target, tolerances),
-            ),
-            (Ok(value), ModifierMetricType::Value) => {
-                calculator::value_replicas(replicas.spec, *value, target, pods, tolerances)
-                    .map_err(|error| messages::composite_calculation_error(&error))
-            }
-        };
-    let calculation = computed.as_ref().ok();
+    let mut computed = match &composite.value {
+        Err(message) => Err(messages::composite_error(&builder.spec.namespace, message)),
+        Ok(value) => value::calculate(
+            builder,
+            (*value, value_target),
+            measurement,
+            replicas,
+            external_average_replicas,
+        )
+        .map_err(|error| messages::composite_calculation_error(&error)),
+    };
+    if let (Ok((calculation, load)), Some(reading)) = (&mut computed, &measurement) {
+        value::add_unread_pods(builder, reading, &mut calculation.replicas, load);
+    }
+    let calculation = computed.as_ref().ok().map(|(calculation, _)| calculation);
     let status = calculation.map(|calculation| match modifiers.metric_type {
         ModifierMetricType::AverageValue => MetricStatus {
             average_value: Some(calculation.usage),
@@ -60,5 +60,24 @@ pub(super) fn compute_composite(
     if let Err(error) = &computed {
         builder.add_event(EventKind::Warning, error.reason, error.message.clone());
     }
-    computed
+    let (calculation, load) = computed?;
+    let timing = measurement.map(|reading| reading.timing);
+    Ok(value::demand(builder, calculation.replicas, load, timing))
+}
+
+/// Merges the times and gaps of the formula's measured inputs. `None` if it has none.
+fn measurement<'a>(
+    builder: &EvaluationBuilder<'_>,
+    inputs: &TriggerInputs<'_, 'a>,
+) -> Option<ValueReading<'a>> {
+    let triggers = builder.spec.triggers.iter().zip(inputs.triggers);
+    let measured = triggers.filter_map(|(trigger, input)| match input {
+        TriggerInput::Value(reading) if !trigger.is_schedule() => Some(*reading),
+        _ => None,
+    });
+    measured.reduce(|a, b| ValueReading {
+        timing: a.timing.min(b.timing),
+        unread_share: a.unread_share.max(b.unread_share),
+        ..ValueReading::new(&[], a.at.max(b.at))
+    })
 }

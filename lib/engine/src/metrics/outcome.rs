@@ -2,8 +2,8 @@
 
 use neap_units::{MilliValue, Timestamp};
 
-use super::TriggerInputs;
 use super::trigger::ComputedTrigger;
+use super::{Demand, TriggerInputs};
 use crate::evaluation::MetricStatus;
 use crate::explanation::{Proposal, TriggerExplanation, TriggerOutcome};
 use crate::messages::MetricError;
@@ -12,17 +12,17 @@ use crate::replica_calculator::{self as calculator, Calculation};
 use crate::spec::{MetricSpec, ScalingSpec, TriggerSpec, ValueTarget};
 use crate::trigger_input::{TriggerInput, reading};
 
-/// Returns the status, the outcome and the proposed replicas of a computed trigger.
+/// Returns the status, the outcome and the demand of a computed trigger.
 pub(super) fn outcome_with_proposal(
     trigger: &TriggerSpec,
     input: TriggerInput<'_>,
-    computed: Result<ComputedTrigger, MetricError>,
+    computed: Result<(ComputedTrigger, Demand), MetricError>,
 ) -> (
     Option<MetricStatus>,
     TriggerOutcome,
-    Result<i32, MetricError>,
+    Result<Demand, MetricError>,
 ) {
-    let computed = match computed {
+    let (computed, demand) = match computed {
         Ok(computed) => computed,
         Err(error) => {
             let failures = match input {
@@ -65,7 +65,7 @@ pub(super) fn outcome_with_proposal(
         })
     };
     let status = metric_status(trigger, &calculation);
-    (Some(status), outcome, Ok(calculation.replicas))
+    (Some(status), outcome, Ok(demand))
 }
 
 fn metric_status(trigger: &TriggerSpec, calculation: &Calculation) -> MetricStatus {

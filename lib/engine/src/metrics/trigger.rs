@@ -2,22 +2,22 @@
 
 use neap_units::MilliValue;
 
-use super::{Replicas, tolerances};
+use super::value::{self, Average};
+use super::{Demand, Load, Replicas, tolerances};
 use crate::capacity;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{MetricValue, NextCause};
 use crate::messages::{self, MetricError};
-use crate::observation::{Failure, PodReadings, Reading};
-use crate::pods::StartPeriods;
-use crate::replica_calculator::{
-    self as calculator, Calculation, PodMetrics, PodTarget, Tolerances,
-};
+use crate::observation::{Failure, PodReadings, Reading, Sample, Timing, ValueReading};
+use crate::pods::{StartPeriods, ready_pods};
+use crate::replica_calculator::{self as calculator, Calculation, PodMetrics, PodTarget};
 use crate::spec::{CapacityFloor, MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget};
 use crate::trigger_input::{TriggerInput, WRONG_READING, reading};
 
 /// A trigger's calculation and its inputs.
 pub(super) struct ComputedTrigger {
     pub(super) calculation: Calculation,
+    load: Load,
     pub(super) value: MetricValue,
     pub(super) target: MetricValue,
     /// Minimum from the capacity floor, if it raised the proposal.
@@ -31,21 +31,53 @@ pub(super) fn compute(
     index: usize,
     input: TriggerInput<'_>,
     replicas: Replicas,
-) -> Result<ComputedTrigger, MetricError> {
+) -> Result<(ComputedTrigger, Demand), MetricError> {
     let mut computed = by_threshold(builder, trigger, index, input, replicas)?;
+    let measurement = measurement(builder, trigger, index);
+    let (calculation, current) = (&mut computed.calculation, builder.counts().hpa);
+    let of_pods = calculation.pods.map(|_| Timing::Live);
+    let mut timing = measurement.map(|reading| reading.timing).or(of_pods);
     let queue = builder.queues.iter().find(|queue| queue.trigger == index);
     if let Some(queue) = queue.filter(|_| !matches!(input, TriggerInput::Fallback { .. })) {
-        let calculation = &mut computed.calculation;
         // The arrivals of a pod without a sample are unknown.
         let is_partial = calculation.pods.is_some_and(|pods| pods.missing > 0);
-        let lowest = if is_partial { replicas.spec } else { 0 };
-        let proposal = queue.proposal(calculation.replicas, replicas.spec);
-        calculation.replicas = proposal.max(lowest);
-        if queue.calculation.is_some() {
+        let lowest = if is_partial { current } else { 0 };
+        calculation.replicas = queue.proposal(calculation.replicas, current).max(lowest);
+        if let Some(own) = queue.calculation {
             (calculation.within_tolerance, computed.raised_by_floor) = (false, None);
+            (computed.load, timing) = (Load::of(calculation.replicas.into()), None);
+            // The HPA's limits dampen a rule that overshoots. This one counts the starting pods instead.
+            if builder
+                .spec
+                .wait_goal
+                .is_some_and(|goal| !goal.has_up_policies)
+            {
+                builder.lift_limit_to(own.replicas.min(calculation.replicas));
+            }
         }
     }
-    Ok(computed)
+    if let Some(reading) = &measurement {
+        value::add_unread_pods(
+            builder,
+            reading,
+            &mut calculation.replicas,
+            &mut computed.load,
+        );
+    }
+    let demand = value::demand(builder, calculation.replicas, computed.load, timing);
+    Ok((computed, demand))
+}
+
+/// Returns the reading of a trigger, if it is one measured value.
+fn measurement<'a>(
+    builder: &EvaluationBuilder<'a>,
+    trigger: &TriggerSpec,
+    index: usize,
+) -> Option<ValueReading<'a>> {
+    match reading(builder.observation, index, builder.now) {
+        Reading::Values(reading) if !trigger.is_schedule() => Some(reading),
+        _ => None,
+    }
 }
 
 /// Computes the proposal as the HPA does.
@@ -85,17 +117,19 @@ fn by_threshold(
                 value: *average_value,
                 resource: None,
             };
-            let mut calculation = compute_pods(builder, trigger, target, readings, replicas.spec)?;
+            let (mut calculation, mut load) =
+                compute_pods(builder, trigger, target, readings, replicas.spec)?;
             let floor = capacity_floor.filter(|_| calculation.usage <= *average_value);
-            let raised_by_floor = floor.and_then(|floor| {
-                raise_to_floor(builder, trigger, floor, &readings, &calculation, replicas)
-            });
+            let raised_by_floor = floor
+                .and_then(|floor| raise_to_floor(builder, trigger, floor, &readings, &calculation));
             if let Some(min) = raised_by_floor {
+                load = Load::of(min.into());
                 calculation.replicas = min;
                 calculation.within_tolerance = false;
             }
             Ok(ComputedTrigger {
                 calculation,
+                load,
                 value: MetricValue::Average(calculation.usage),
                 target: MetricValue::Average(*average_value),
                 raised_by_floor,
@@ -110,22 +144,13 @@ fn by_threshold(
             let Some(value) = values.first().copied() else {
                 return Err(wrong_reading(builder, trigger));
             };
-            let (tolerances, average) = (tolerances(builder.spec), calculator::average_replicas);
-            compute_value(
-                builder, trigger, *target, value, replicas, tolerances, average,
-            )
+            let average = calculator::average_replicas;
+            compute_value(builder, index, *target, value, replicas, average)
         }
         MetricSpec::External { target, .. } => {
             let value = external_value(builder, trigger, index, input, *target)?;
             let average = calculator::external_average_replicas;
-            let is_count = trigger.is_schedule() || matches!(input, TriggerInput::Fallback { .. });
-            let tolerances = match target {
-                ValueTarget::AverageValue(_) if is_count => Tolerances::NONE,
-                _ => tolerances(builder.spec),
-            };
-            compute_value(
-                builder, trigger, *target, value, replicas, tolerances, average,
-            )
+            compute_value(builder, index, *target, value, replicas, average)
         }
     }
 }
@@ -149,7 +174,7 @@ fn compute_resource(
             resource: Some(resource),
         },
     };
-    let calculation = compute_pods(builder, trigger, pod_target, readings, replicas.spec)?;
+    let (calculation, load) = compute_pods(builder, trigger, pod_target, readings, replicas.spec)?;
     if resource == Resource::Cpu && calculation.pods.is_some_and(|pods| pods.unready > 0) {
         add_initialization_deadline(builder);
     }
@@ -165,6 +190,7 @@ fn compute_resource(
     };
     Ok(ComputedTrigger {
         calculation,
+        load,
         value,
         target,
         raised_by_floor: None,
@@ -196,39 +222,33 @@ fn external_value(
     })
 }
 
-/// Computes an `Object` or `External` metric. `average_replicas` computes `AverageValue` targets.
+/// Computes an `Object` or `External` metric.
 fn compute_value(
-    builder: &EvaluationBuilder<'_>,
-    trigger: &TriggerSpec,
+    builder: &mut EvaluationBuilder<'_>,
+    index: usize,
     target: ValueTarget,
     value: MilliValue,
     replicas: Replicas,
-    tolerances: Tolerances,
-    average_replicas: fn(i32, MilliValue, MilliValue, Tolerances) -> Calculation,
+    average: Average,
 ) -> Result<ComputedTrigger, MetricError> {
-    let (calculation, value, target) = match target {
-        ValueTarget::Value(target) => {
-            let pods = builder.observation.pods;
-            let calculation =
-                calculator::value_replicas(replicas.spec, value, target, pods, tolerances)
-                    .map_err(|error| messages::calculation_error(trigger, &error))?;
-            (
-                calculation,
-                MetricValue::Value(value),
-                MetricValue::Value(target),
-            )
+    let trigger = &builder.spec.triggers[index];
+    let measurement = measurement(builder, trigger, index);
+    let (calculation, load) =
+        value::calculate(builder, (value, target), measurement, replicas, average)
+            .map_err(|error| messages::calculation_error(trigger, &error))?;
+    let (value, target) = match target {
+        ValueTarget::Value(target) => (MetricValue::Value(value), MetricValue::Value(target)),
+        ValueTarget::AverageValue(target) if replicas.status == 0 => {
+            (MetricValue::Value(value), MetricValue::Average(target))
         }
-        ValueTarget::AverageValue(target) => {
-            let calculation = average_replicas(replicas.status, value, target, tolerances);
-            let value = match replicas.status {
-                0 => MetricValue::Value(value),
-                _ => MetricValue::Average(calculation.usage),
-            };
-            (calculation, value, MetricValue::Average(target))
-        }
+        ValueTarget::AverageValue(target) => (
+            MetricValue::Average(calculation.usage),
+            MetricValue::Average(target),
+        ),
     };
     Ok(ComputedTrigger {
         calculation,
+        load,
         value,
         target,
         raised_by_floor: None,
@@ -241,7 +261,7 @@ fn compute_pods(
     target: PodTarget<'_>,
     readings: PodReadings<'_>,
     current: i32,
-) -> Result<Calculation, MetricError> {
+) -> Result<(Calculation, Load), MetricError> {
     let metrics = PodMetrics {
         pods: builder.observation.pods,
         samples: readings.samples,
@@ -253,8 +273,41 @@ fn compute_pods(
         initial_readiness_delay: settings.initial_readiness_delay,
     };
     let tolerances = tolerances(builder.spec);
-    calculator::pod_replicas(current, target, metrics, tolerances, periods, builder.now)
-        .map_err(|error| messages::calculation_error(trigger, &error))
+    let calculate = |metrics: PodMetrics<'_>| {
+        calculator::pod_replicas(current, target, metrics, tolerances, periods, builder.now)
+    };
+    let calculation =
+        calculate(metrics).map_err(|error| messages::calculation_error(trigger, &error))?;
+
+    let pods = calculation.pods.unwrap_or_default();
+    let (read, missing) = (f64::from(pods.ready), f64::from(pods.missing));
+    let mut load = Load::of(calculation.ratio * read);
+    load.most += match target {
+        PodTarget::Utilization { percent, .. } => missing * (100.0 / f64::from(percent)).max(1.0),
+        PodTarget::Average { .. } => missing,
+    };
+    if pods.unready > 0 {
+        // A pod that has just become ready takes load from the others, but its own sample does not count yet.
+        let serving = ready_pods(metrics.pods).unwrap_or(0) as f64;
+        load.most += (serving - read).clamp(0.0, pods.unready.into()) * calculation.ratio;
+    }
+    if !readings.recent.is_empty() {
+        let samples = &recent_samples(&readings);
+        let recent = calculate(PodMetrics { samples, ..metrics });
+        load.latest = recent.map_or(load.least, |recent| recent.ratio * read);
+    }
+    Ok((calculation, load))
+}
+
+/// Returns the samples with their recent values. They keep their windows, so the same pods count.
+fn recent_samples(readings: &PodReadings<'_>) -> Vec<Option<Sample>> {
+    let mut samples = readings.samples.to_vec();
+    for (sample, recent) in samples.iter_mut().zip(readings.recent) {
+        if let (Some(sample), Some(recent)) = (sample, recent) {
+            sample.value = *recent;
+        }
+    }
+    samples
 }
 
 fn pod_readings<'a>(
@@ -293,7 +346,6 @@ fn raise_to_floor(
     floor: CapacityFloor,
     readings: &PodReadings<'_>,
     calculation: &Calculation,
-    replicas: Replicas,
 ) -> Option<i32> {
     let now = builder.now;
     let pods = calculation.pods.unwrap_or_default();
@@ -301,7 +353,7 @@ fn raise_to_floor(
     let arrival_rate = readings.arrival_rate.filter(|_| pods.missing == 0);
     let Some(arrival_rate) = arrival_rate else {
         // Without a rate, do not scale down.
-        return Some(replicas.spec).filter(|min| *min > calculation.replicas);
+        return Some(builder.counts().hpa).filter(|min| *min > calculation.replicas);
     };
     let ready_pods = i64::from(pods.ready).max(1);
     let per_pod = MilliValue::new(arrival_rate.get() / ready_pods);

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // helpers of tests are not seen as tests by clippy
 #![allow(dead_code, reason = "each test uses a part of this module")]
 
+use std::ops::Range;
 use std::time::Duration;
 
 use neap_engine::{
@@ -114,11 +115,7 @@ pub(crate) fn samples(count: usize, milli: i64, now: Timestamp) -> Vec<Option<Sa
 }
 
 pub(crate) fn value(values: &[MilliValue], now: Timestamp) -> Reading<'_> {
-    Reading::Values(ValueReading {
-        values,
-        active: None,
-        at: now,
-    })
+    Reading::Values(ValueReading::new(values, now))
 }
 
 pub(crate) fn of_pods(samples: &[Option<Sample>]) -> Reading<'_> {
@@ -126,6 +123,7 @@ pub(crate) fn of_pods(samples: &[Option<Sample>]) -> Reading<'_> {
         samples,
         unknown: &[],
         arrival_rate: None,
+        recent: &[],
     })
 }
 
@@ -177,6 +175,13 @@ impl Target {
             .map(|one| value(std::slice::from_ref(one), now))
             .collect();
         self.step(&readings, now)
+    }
+
+    /// Steps once per second with the same values. Returns the writes with their seconds.
+    pub(crate) fn run(&mut self, values: &[i64], seconds: Range<i64>) -> Vec<(i64, i32)> {
+        seconds
+            .filter_map(|second| Some((second, self.step_values(values, at(second)).write?)))
+            .collect()
     }
 }
 

@@ -109,7 +109,9 @@ impl Reasons<'_> {
             .find_map(overriding_rule)
             .or_else(|| self.failure())
             .or_else(|| steps().find_map(|step| self.inactivity(step)))
+            .or_else(|| self.head_start())
             .or_else(|| steps().find_map(|step| self.limit(step)))
+            .or_else(|| self.next_sync())
             .or_else(|| missed_goal(self.why).map(|reason| reason.replace(':', ";").into()))
             .unwrap_or_else(|| self.reading().into())
     }
@@ -186,6 +188,21 @@ impl Reasons<'_> {
         }
     }
 
+    fn head_start(self) -> Option<Cause> {
+        let hpa = self.why.hpa_count?.replicas;
+        (hpa < self.why.desired)
+            .then(|| format!("{}, and the HPA would run only {hpa}", self.reading()).into())
+    }
+
+    fn next_sync(self) -> Option<Cause> {
+        let (count, (needed, _)) = (self.why.hpa_count?, demand(self.why)?);
+        let waits = needed < self.why.desired || count.restraint.is_some();
+        (waits && self.why.desired == self.why.current).then(|| Cause {
+            clause: format!("{}, but that has to last until the next sync", self.need()),
+            until: Some(count.next_sync),
+        })
+    }
+
     fn limit(self, step: &Step) -> Option<Cause> {
         let next = |cause| {
             self.why
@@ -230,9 +247,10 @@ impl Reasons<'_> {
             Step::Clamped { to, .. } if demand_beyond_maximum(self.why).is_some() => {
                 (format!("the maximum is {to}"), None)
             }
-            Step::ReversalHeld { until, .. } => {
-                ("a change so soon could be noise".to_owned(), Some(*until))
-            }
+            Step::ReversalHeld { until, .. } => (
+                "the last change went the other way".to_owned(),
+                Some(*until),
+            ),
             Step::DirectionPaused { direction, .. } => (
                 self.veto()
                     .unwrap_or_else(|| format!("scaling {direction} is paused")),

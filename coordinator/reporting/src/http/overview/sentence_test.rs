@@ -59,14 +59,18 @@ impl Worker {
         evaluation
     }
 
+    /// Reads `messages` at each sync of the next `seconds`. Only the last decision is written.
     fn after(&mut self, seconds: u64, messages: i64) -> Evaluation {
-        self.now = self.now + Duration::from_secs(seconds);
+        let (end, replicas) = (self.now + Duration::from_secs(seconds), self.replicas);
         let values = &[MilliValue::from_units(messages)];
-        self.read(Reading::Values(ValueReading {
-            values,
-            active: None,
-            at: self.now,
-        }))
+        loop {
+            self.now = end.min(self.now + self.spec.settings.sync_period);
+            let evaluation = self.read(Reading::Values(ValueReading::new(values, self.now)));
+            if self.now == end {
+                return evaluation;
+            }
+            (self.state, self.replicas) = (evaluation.state_without_write().clone(), replicas);
+        }
     }
 }
 
@@ -217,6 +221,8 @@ fn no_end_of_a_hold_is_promised_at_the_minimum() {
         values,
         active: Some(true),
         at: worker.now,
+        timing: neap_engine::Timing::Live,
+        unread_share: 0.0,
     }));
     assert_eq!(
         row(&active),
@@ -239,4 +245,26 @@ fn the_metrics_of_an_hpa_are_called_by_their_names() {
         (metric.kind, metric.metric_name) = (kind.to_owned(), name.to_owned());
         assert!(row(&evaluation).contains(clause), "{}", row(&evaluation));
     }
+}
+
+#[test]
+fn a_head_start_names_both_counts_and_a_low_reading_waits_for_the_sync() {
+    let mut worker = Worker::new(3);
+    worker.after(0, 30);
+    assert_eq!(
+        row(&worker.after(5, 0)),
+        "Healthy Holds 3 replicas for 5 more minutes: no trigger is active, but the cooldown has not ended."
+    );
+    assert_eq!(
+        row(&worker.after(1, 60)),
+        "Healthy Scales up from 3 to 6 replicas: the queue is at 20 per replica (target 10), and the HPA would run only 3."
+    );
+    worker.after(9, 60);
+    worker.spec.behavior = Some(neap_engine::Behavior::default());
+    worker.spec.settings.downscale_stabilization = Duration::ZERO;
+    let waiting = row(&worker.after(5, 20));
+    assert!(
+        waiting.ends_with("needs only 2, but that has to last until the next sync."),
+        "{waiting}"
+    );
 }

@@ -106,7 +106,8 @@ impl Controller {
             // Every step is one sync of the HPA controller.
             reversal_hold: std::time::Duration::ZERO,
             sync_period: std::time::Duration::ZERO,
-            noise_margin: 0.0,
+            cpu_window: std::time::Duration::ZERO,
+            work_in_progress: neap_engine::WorkInProgress::Counted,
         }
     }
 
@@ -223,13 +224,10 @@ impl StepData {
                         samples,
                         unknown,
                         arrival_rate: None,
+                        recent: &[],
                     })
                 }
-                (false, false) => Reading::Values(ValueReading {
-                    values: &self.values[index],
-                    active: None,
-                    at: now,
-                }),
+                (false, false) => Reading::Values(ValueReading::new(&self.values[index], now)),
             }
         })
         .collect()

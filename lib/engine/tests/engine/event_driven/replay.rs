@@ -46,6 +46,8 @@ pub(crate) struct Outcome {
     pub(crate) reversals: usize,
     /// Replicas after each recorded step.
     pub(crate) replicas: Vec<i32>,
+    /// Number of steps before the metrics first gave no recommendation.
+    pub(crate) first_gap: Option<usize>,
     last_direction: Option<Direction>,
 }
 
@@ -101,6 +103,11 @@ impl Simulation {
             "{}",
             evaluation.explanation
         );
+        if evaluation.explanation.hpa_count.is_none() {
+            self.outcome
+                .first_gap
+                .get_or_insert(self.outcome.replicas.len());
+        }
         self.deadline = evaluation.deadline;
         let Some(to) = evaluation.write else {
             self.state = evaluation.state;
@@ -148,7 +155,6 @@ pub(crate) fn replay(sequence: &Sequence, run: Run) -> Outcome {
             let defaults = Settings::default();
             spec.settings.reversal_hold = defaults.reversal_hold;
             spec.settings.sync_period = defaults.sync_period;
-            spec.settings.noise_margin = defaults.noise_margin;
         }
         spec
     };

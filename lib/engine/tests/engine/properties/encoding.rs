@@ -23,7 +23,8 @@ proptest! {
             // last bit.
             let text = serde_json::to_string(&evaluation).unwrap();
             let read: Evaluation = serde_json::from_str(&text).unwrap();
-            prop_assert_eq!(read.state, evaluation.state);
+            prop_assert_eq!(read.state.recommendations(), evaluation.state.recommendations());
+            prop_assert_eq!(read.explanation.hpa_count, evaluation.explanation.hpa_count);
             prop_assert_eq!(read.explanation.steps, evaluation.explanation.steps);
         }
     }

@@ -162,11 +162,14 @@ impl ReadingData {
                 samples: &self.samples,
                 unknown: &self.values,
                 arrival_rate: arrivals.map(MilliValue::new),
+                recent: &[],
             }),
             GeneratedReading::Values { active, .. } => Reading::Values(ValueReading {
                 values: &self.values,
                 active,
                 at: now,
+                timing: neap_engine::Timing::Live,
+                unread_share: 0.0,
             }),
             GeneratedReading::Failed { cause, counts } => Reading::Failed(Failure {
                 cause,

@@ -49,15 +49,17 @@ fn there_are_no_more_replicas_than_partitions() {
 
 #[test]
 fn partitions_get_fewer_changes() {
-    let changes = [Kind::Shared, Kind::Partitioned(48)].map(|kind| {
-        let mut model = Model::new(kind, 1);
+    let with_seed = |kind, seed| {
+        let mut model = Model::new(kind, seed);
         model.run(120, 25.0);
         model.forget_results();
         for rate in (25..60).chain((25..60).rev()) {
             model.run(10, f64::from(rate));
         }
         model.changes()
-    });
+    };
+    let changes: [usize; 2] = [Kind::Shared, Kind::Partitioned(48)]
+        .map(|kind| (1..=10).map(|seed| with_seed(kind, seed)).sum());
     assert!(changes[1] * 3 <= changes[0] * 2, "{changes:?}");
 }
 

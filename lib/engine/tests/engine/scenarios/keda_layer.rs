@@ -98,6 +98,7 @@ fn after_the_cooldown_the_target_scales_to_zero_in_one_step() {
     // Without `behavior`, the HPA would continue to scale up to the highest recommendation.
     target.spec.behavior = Some(Behavior::default());
     target.step_values(&[100], at(0));
+    target.run(&[0], 1..100);
     let cooling = target.step_values(&[0], at(100));
     assert_eq!(cooling.write, None, "{}", cooling.explanation);
     assert_eq!(
@@ -112,7 +113,7 @@ fn after_the_cooldown_the_target_scales_to_zero_in_one_step() {
             .any(|step| matches!(step, Step::CoolingDown { initial: false, .. }))
     );
     // The cooldown ends after 300 s, exclusive.
-    target.step_values(&[0], at(300));
+    target.run(&[0], 101..301);
     assert!(target.replicas > 0);
     let before = target.replicas;
     let gone = target.step_values(&[0], at(301));
@@ -151,7 +152,7 @@ fn a_target_scales_to_and_from_its_idle_replicas_in_one_step() {
     target.replicas = 1;
     assert_eq!(target.step_values(&[0], at(0)).write, None, "stays idle");
     assert_eq!(target.step_values(&[1], at(1)).write, Some(3));
-    assert_eq!(target.step_values(&[0], at(100)).write, None, "cools down");
+    assert_eq!(target.run(&[0], 2..302), [], "cools down");
     assert_eq!(target.step_values(&[0], at(302)).write, Some(1));
 }
 
@@ -405,6 +406,7 @@ fn a_capacity_floor_keeps_the_replicas_that_the_arrivals_need() {
             samples: &samples,
             unknown: &[],
             arrival_rate: Some(units(rate)),
+            recent: &[],
         });
         target.step(&[reading], at(second));
         target.replicas
@@ -469,6 +471,7 @@ fn an_explanation_is_formatted_as_lines() {
          trigger s0-queue (mysql): 0.5 (avg), target 5 (avg): proposes 1; active\n  \
          largest proposal: 1, from s0-queue\n  \
          stabilization: 10 instead of 1, since 10 was recommended 20 s ago (scale down window 300 s)\n  \
+         Neap runs 10, as the HPA would; the next sync is in 15 s\n  \
          next possible change in 280 s: a recommendation leaves the stabilization window"
     );
 }

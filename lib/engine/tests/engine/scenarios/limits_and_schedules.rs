@@ -112,7 +112,7 @@ fn the_count_of_a_schedule_has_no_tolerance() {
         let mut target = Target::new(spec(vec![cron("day"), cron("peak")]), 50);
         target.spec.scaling_modifiers = modifiers;
         assert_eq!(target.step_values(&[50, 52], at(0)).desired, 52);
-        assert_eq!(target.step_values(&[50, 0], at(600)).desired, 50);
+        assert_eq!(target.run(&[50, 0], 1..600), [(301, 50)]);
     }
     let measured = queue(50, 0, None).step_values(&[52], at(0));
     assert_eq!(measured.write, None, "other triggers keep theirs");
@@ -141,10 +141,14 @@ fn neither_noise_nor_a_recent_scale_down_delays_a_schedule() {
     };
     for load in [50, 57] {
         let mut noisy = target();
-        for second in 0..10 {
-            noisy.step_values(&[49 + second % 2, 0], at(second));
+        for second in 0..100 {
+            noisy.step_values(&[50 - second % 3 * 15, 0], at(second));
         }
-        assert_eq!(noisy.step_values(&[load, 52], at(10)).desired, 52, "{load}");
+        assert_eq!(
+            noisy.step_values(&[load, 52], at(100)).desired,
+            52,
+            "{load}"
+        );
     }
     let mut shrunk = target();
     shrunk.step_values(&[50, 0], at(0));

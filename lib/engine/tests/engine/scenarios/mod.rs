@@ -1,6 +1,7 @@
 //! Scenarios: what the engine decides for given observations.
 
 mod formulas;
+mod head_start;
 mod keda_layer;
 mod limits_and_schedules;
 mod long_run;
@@ -8,3 +9,4 @@ mod next_change;
 mod plain_hpa;
 mod promptness;
 mod starting_and_floors;
+mod unobserved;

@@ -48,7 +48,14 @@ fn next(evaluation: &Evaluation) -> Option<(Timestamp, NextCause)> {
         .explanation
         .next
         .map(|next| (next.at, next.cause));
-    assert_eq!(evaluation.deadline, next.map(|(at, _)| at));
+    let sync = evaluation
+        .explanation
+        .hpa_count
+        .map(|count| count.next_sync);
+    assert_eq!(
+        evaluation.deadline,
+        next.map(|(at, _)| at).into_iter().chain(sync).min()
+    );
     next
 }
 
@@ -108,7 +115,7 @@ fn a_scale_down_policy_allows_more_when_the_oldest_change_leaves_its_period() {
 }
 
 #[test]
-fn a_disabled_direction_has_no_deadline() {
+fn a_disabled_direction_names_no_next_change() {
     let mut behavior = limited(&[policy(PolicyKind::Pods, 2, 60)]);
     if let Some(behavior) = &mut behavior {
         behavior.scale_up.select_policy = SelectPolicy::Disabled;
@@ -124,7 +131,7 @@ fn a_disabled_direction_has_no_deadline() {
 }
 
 #[test]
-fn a_bound_has_no_deadline() {
+fn a_bound_names_no_next_change() {
     let mut target = queue(10, limited(&[policy(PolicyKind::Pods, 100, 60)]));
     let up = target.step_values(&[900], at(0));
     assert_eq!(up.write, Some(50));
@@ -164,19 +171,20 @@ fn the_latest_recommendation_that_holds_the_change_sets_the_deadline() {
     let held = target.step_values(&[10], at(45));
     assert_eq!(held.write, None, "{}", held.explanation);
     assert_eq!(next(&held), Some((at(100), NextCause::Stabilization)));
+    assert_eq!(target.run(&[10], 46..100), []);
     let gone = target.step_values(&[10], at(100));
     assert_eq!(gone.write, Some(1), "{}", gone.explanation);
     // A later recommendation for fewer replicas does not hold the change.
     let mut target = queue(10, windows(0, 60));
     target.step_values(&[100], at(0));
     target.step_values(&[80], at(20));
-    let held = target.step_values(&[10], at(45));
+    let held = target.step_values(&[10], at(35));
     assert_eq!(held.write, None, "{}", held.explanation);
     assert_eq!(next(&held), Some((at(60), NextCause::Stabilization)));
 }
 
 #[test]
-fn an_applied_recommendation_has_no_deadline() {
+fn an_applied_recommendation_names_no_next_change() {
     let mut target = queue(10, windows(60, 60));
     let still = target.step_values(&[100], at(0));
     assert_eq!(next(&still), None);
@@ -254,6 +262,7 @@ fn without_behavior_a_recommendation_holds_until_the_sync_after_the_window() {
     let early = target.step_values(&[10], at(20));
     let until = Timestamp::from_millis(300_001);
     assert_eq!(next(&early), Some((until, NextCause::Stabilization)));
+    assert_eq!(target.run(&[10], 21..290), []);
     let late = target.step_values(&[10], at(290));
     assert_eq!(late.write, None);
     assert_eq!(

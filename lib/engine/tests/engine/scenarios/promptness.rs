@@ -1,9 +1,9 @@
-//! Reaction to load above the target with and without noise.
+//! A quiet load gets its replicas with the first reading beyond the tolerance.
 
 use std::time::Duration;
 
 use crate::support::{Target, at, external, spec, value};
-use neap_engine::{Evaluation, ModifierMetricType, ScalingModifiers, Step};
+use neap_engine::{Evaluation, ModifierMetricType, ScalingModifiers};
 use neap_formula::Formula;
 use neap_units::{MilliValue, Timestamp};
 
@@ -18,19 +18,6 @@ fn ten() -> Target {
 fn step(target: &mut Target, thousandths: i64, now: Timestamp) -> Evaluation {
     let load = MilliValue::new(thousandths);
     target.step(&[value(std::slice::from_ref(&load), now)], now)
-}
-
-/// Evaluates the target once per second with a load of `thousandths` and up to 10 % of noise.
-fn steps_with_noise(target: &mut Target, thousandths: i64, seconds: std::ops::Range<i64>) {
-    for second in seconds {
-        let noise = [7, -4, 10, -9, 2, -6, 5, -1][second as usize % 8];
-        step(target, thousandths + thousandths * noise / 100, at(second));
-    }
-}
-
-fn is_held(evaluation: &Evaluation) -> bool {
-    let mut steps = evaluation.explanation.steps.iter();
-    steps.any(|step| matches!(step, Step::ReversalHeld { .. }))
 }
 
 #[test]
@@ -63,20 +50,6 @@ fn a_rising_load_scales_up_as_it_exceeds_the_tolerance() {
 }
 
 #[test]
-fn in_noise_the_certain_part_of_a_scale_up_is_immediate() {
-    let mut target = ten();
-    steps_with_noise(&mut target, 10_000, 0..60);
-    assert_eq!(target.replicas, 10);
-    let evaluation = step(&mut target, 18_000, at(60));
-    // 4 of the 18 replicas could be due to noise of 10 % in each direction.
-    assert_eq!(evaluation.write, Some(14), "{}", evaluation.explanation);
-    for second in 61..76 {
-        step(&mut target, 18_000, at(second));
-    }
-    assert_eq!(target.replicas, 18, "the rest follows a hold later");
-}
-
-#[test]
 fn manual_changes_of_the_replicas_are_not_noise() {
     let mut target = ten();
     for round in 0..3 {
@@ -85,34 +58,6 @@ fn manual_changes_of_the_replicas_are_not_noise() {
         assert_eq!(evaluation.write, Some(12), "{}", evaluation.explanation);
         assert_eq!(step(&mut target, 12_000, at(2 * round + 1)).write, None);
     }
-}
-
-#[test]
-fn in_noise_a_small_scale_up_waits_until_it_is_confirmed() {
-    let mut target = ten();
-    steps_with_noise(&mut target, 10_000, 0..20);
-    steps_with_noise(&mut target, 10_500, 20..60);
-    assert_eq!(
-        target.replicas, 10,
-        "within the tolerance without the noise"
-    );
-    steps_with_noise(&mut target, 12_000, 60..100);
-    assert!(target.replicas >= 11, "{}", target.replicas);
-}
-
-#[test]
-fn in_noise_a_reversal_has_to_be_confirmed_for_longer() {
-    let mut target = ten();
-    steps_with_noise(&mut target, 12_500, 0..60);
-    let up = target.replicas;
-    assert!(up > 10);
-    steps_with_noise(&mut target, 9_000, 60..80);
-    assert_eq!(target.replicas, up, "not within 20 s");
-    let waits = step(&mut target, 9_000, at(80));
-    assert!(is_held(&waits), "{}", waits.explanation);
-    assert!(waits.deadline.is_some_and(|deadline| deadline > at(80)));
-    steps_with_noise(&mut target, 9_000, 81..100);
-    assert!(target.replicas < up, "{}", target.replicas);
 }
 
 #[test]

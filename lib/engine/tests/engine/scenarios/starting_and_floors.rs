@@ -132,6 +132,7 @@ fn with_arrivals(samples: &[Option<Sample>], arrivals: Option<i64>) -> Reading<'
         samples,
         unknown: &[],
         arrival_rate: arrivals.map(units),
+        recent: &[],
     })
 }
 
@@ -173,7 +174,7 @@ fn a_capacity_floor_raises_the_proposal_to_the_minimum_for_the_arrivals() {
         &state,
         &pods,
         with_arrivals(&samples, Some(5)),
-        at(100),
+        at(15),
     );
     let found = proposal(&least);
     assert_eq!((found.replicas, found.raised_by_floor), (1, None));

@@ -1,0 +1,33 @@
+//! The cooldown. It runs only while the triggers are known to be inactive.
+
+use std::time::Duration;
+
+use neap_units::Timestamp;
+
+use crate::evaluation_builder::EvaluationBuilder;
+
+/// How much of the time since the last activity has been observed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CooldownWatch {
+    /// When the triggers were last seen to be inactive.
+    pub(crate) at: Timestamp,
+    /// The time without a leader or without readings.
+    pub(crate) extension: Duration,
+}
+
+/// Records that all triggers have been read and are inactive. Returns the end of the cooldown.
+pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timestamp {
+    let (spec, now) = (builder.spec, builder.now);
+    let (last_active, watch) = (
+        builder.state.last_active,
+        &mut builder.state.pacing.cooldown,
+    );
+    let (since, earlier) = match *watch {
+        Some(watch) if Some(watch.at) > last_active => (watch.at, watch.extension),
+        _ => (last_active.unwrap_or(now), Duration::ZERO),
+    };
+    let extension = earlier.saturating_add(spec.settings.unobserved(since, now));
+    *watch = Some(CooldownWatch { at: now, extension });
+    let initial_end = spec.created_at + spec.initial_cooldown;
+    last_active.map_or(initial_end, |last_active| last_active + spec.cooldown) + extension
+}

@@ -1,0 +1,85 @@
+//! The part of the decision state that keeps the HPA's pace, and how it is stored.
+
+use std::time::Duration;
+
+use neap_units::{MilliValue, Timestamp};
+
+use crate::cooldown::CooldownWatch;
+use crate::head_start::HeadStart;
+use crate::hpa_count::Counts;
+use crate::metrics::RatioBase;
+use crate::state::Rate;
+
+/// Its key among the encoded rates. Earlier releases drop or ignore the entry, so it needs no new version of the state.
+pub(crate) const KEY: &str = "#pacing";
+
+/// What Neap has to remember because it evaluates a target more often than the HPA.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pacing {
+    /// `None` before the first evaluation by this release.
+    pub(crate) counts: Option<Counts>,
+    pub(crate) head_start: HeadStart,
+    pub(crate) ratio_base: Option<RatioBase>,
+    pub(crate) cooldown: Option<CooldownWatch>,
+}
+
+impl Pacing {
+    /// Returns a number and a time for each slot: -1 and the earliest time if there is none. Slots may only be appended.
+    pub(crate) fn slots(&self, last_sync: Option<Timestamp>) -> Vec<Rate> {
+        let (counts, head, base) = (self.counts, self.head_start, self.ratio_base);
+        let extension = |watch: CooldownWatch| i64::try_from(watch.extension.as_millis()).ok();
+        let slots = [
+            (counts.map(|counts| counts.replicas.into()), last_sync),
+            (counts.map(|counts| counts.hpa.into()), head.since),
+            (
+                counts.and_then(|counts| counts.decided).map(i64::from),
+                head.needed_at,
+            ),
+            (Some(head.noise.get()), head.repaid_at),
+            (Some(head.peak.get()), head.high_since),
+            (Some(head.fall.get()), None),
+            (base.map(|base| base.pods), base.map(|base| base.at)),
+            (
+                self.cooldown.and_then(extension),
+                self.cooldown.map(|watch| watch.at),
+            ),
+        ];
+        let slot = |(number, at): (Option<i64>, Option<Timestamp>)| Rate {
+            per_pod: MilliValue::new(number.unwrap_or(-1)),
+            at: at.unwrap_or(Timestamp::MIN),
+        };
+        slots.map(slot).into()
+    }
+
+    /// Reads [`Self::slots`]. `None` if they are too few, or belong to another sync than the last: an earlier release has
+    /// then decided in the meantime.
+    pub(crate) fn from_slots(slots: &[Rate], last_sync: Option<Timestamp>) -> Option<Self> {
+        let [replicas, hpa, decided, noise, peak, fall, base, cooldown] = slots.first_chunk()?;
+        let time = |slot: &Rate| Some(slot.at).filter(|at| *at != Timestamp::MIN);
+        let number = |slot: &Rate| Some(slot.per_pod.get()).filter(|number| *number >= 0);
+        let count = |slot| i32::try_from(number(slot)?).ok();
+        (time(replicas) == last_sync).then(|| Self {
+            counts: count(replicas)
+                .zip(count(hpa))
+                .map(|(replicas, hpa)| Counts {
+                    replicas,
+                    hpa: hpa.min(replicas),
+                    decided: count(decided),
+                }),
+            head_start: HeadStart {
+                since: time(hpa),
+                needed_at: time(decided),
+                repaid_at: time(noise),
+                high_since: time(peak),
+                noise: noise.per_pod,
+                peak: peak.per_pod,
+                fall: fall.per_pod,
+            },
+            ratio_base: number(base).map(|pods| RatioBase { pods, at: base.at }),
+            cooldown: number(cooldown).map(|millis| CooldownWatch {
+                at: cooldown.at,
+                extension: Duration::from_millis(millis.unsigned_abs()),
+            }),
+        })
+    }
+}

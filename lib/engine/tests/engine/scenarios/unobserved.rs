@@ -1,0 +1,70 @@
+//! Time without a leader or without readings, and pods without a reading.
+
+use std::time::Duration;
+
+use neap_engine::{Reading, ValueReading};
+
+use crate::support::{Target, at, external, failed, spec, units, value};
+
+/// Returns a target with a window and a cooldown of 40 s, which has needed its 10 replicas until second 30.
+fn busy(min: i32) -> Target {
+    let mut target = Target::new(spec(vec![external("queue", 1)]), 10);
+    target.spec.min_replicas = min;
+    target.spec.cooldown = Duration::from_secs(40);
+    target.spec.settings.downscale_stabilization = Duration::from_secs(40);
+    assert_eq!(target.run(&[10], 0..31), []);
+    target
+}
+
+#[test]
+fn windows_and_cooldowns_stand_still_without_a_leader_or_readings() {
+    for (min, write) in [(0, (1026, 0)), (1, (1030, 1))] {
+        for failing in [0..0, 46..1000] {
+            let mut target = busy(min);
+            assert_eq!(target.run(&[0], 31..46), []);
+            for second in failing {
+                target.step(&failed(second), at(second));
+            }
+            assert_eq!(target.run(&[0], 1000..1100), [write]);
+        }
+    }
+}
+
+#[test]
+fn replicas_that_were_set_during_a_pause_start_the_window_anew() {
+    let mut target = busy(1);
+    target.spec.pause.replicas = Some(3);
+    assert_eq!(target.run(&[1], 31..100), [(31, 3)]);
+    target.spec.pause.replicas = None;
+    assert_eq!(target.run(&[1], 100..200), [(145, 1)]);
+}
+
+#[test]
+fn an_active_trigger_renews_the_cooldown_while_another_fails() {
+    let mut target = busy(0);
+    target.run(&[0], 31..66);
+    target.spec.triggers.push(external("other", 1));
+    for second in 66..76 {
+        target.step(
+            &[value(&[units(10)], at(second)), failed(second)[0]],
+            at(second),
+        );
+    }
+    assert_eq!(target.run(&[0, 0], 76..200), [(116, 0)]);
+}
+
+#[test]
+fn unread_pods_count_as_at_the_target_and_prevent_zero() {
+    for (sum, unread, replicas) in [(0, 1.0, 1), (3, 4.0, 7), (5, 7.0, 10), (15, 7.0, 15)] {
+        let mut target = busy(0);
+        let values = [units(sum)];
+        for second in 31..300 {
+            let reading = ValueReading {
+                unread_share: unread / f64::from(target.replicas),
+                ..ValueReading::new(&values, at(second))
+            };
+            target.step(&[Reading::Values(reading)], at(second));
+        }
+        assert_eq!(target.replicas, replicas, "{sum} with {unread} unread");
+    }
+}
