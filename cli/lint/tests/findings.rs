@@ -482,3 +482,24 @@ fn a_placeholder_that_has_reached_a_cluster_is_an_error() {
     let findings = check(&object, &Neighbours::new([&object], Coverage::Excerpt)).unwrap();
     assert_eq!(outline(&findings), ["Error invalid-trigger 0"]);
 }
+
+#[test]
+fn only_the_inputs_of_a_formula_need_no_target() {
+    let formula = "advanced: {scalingModifiers: {formula: input, target: '2'}},";
+    for trigger in [
+        "type: kubernetes-workload, metadata: {podSelector: app=mail}",
+        "type: prometheus, metadata: {serverAddress: 'http://metrics', query: sum(up), threshold: '0'}",
+    ] {
+        let errors = |formula: &str| {
+            let spec = format!(
+                "{{scaleTargetRef: {{name: web}}, {formula} triggers: [{{name: input, {trigger}}}]}}"
+            );
+            let text = object("keda.sh/v1alpha1", "ScaledObject", "web", &spec);
+            let mut findings = lint(&[("a.yaml", &text)]);
+            findings.retain(|finding| finding.severity == neap_lint::Severity::Error);
+            findings
+        };
+        assert_eq!(errors(formula), []);
+        assert_eq!(errors("").len(), 1, "{trigger}");
+    }
+}

@@ -1,12 +1,13 @@
 //! The validating admission webhook for the kinds of KEDA and of its HTTP add-on. Every replica serves it.
 //!
-//! The rules are those of [`neap_api::validate`]. The coordinator applies them again before it scales, so the webhook only
-//! lets `kubectl apply` show an error at once. The exception is the [`ObjectBudget`], which nothing else enforces.
-//! Its warnings are those of [`neap_triggers::lint`].
+//! The rules are those of [`neap_api::validate`] and of the engine. The coordinator applies them again before it scales,
+//! so the webhook only lets `kubectl apply` show an error at once. The exception is the [`ObjectBudget`], which nothing
+//! else enforces. Its warnings are those of [`neap_triggers::lint`].
 
 mod ca_bundle;
 mod findings;
 mod metrics;
+mod missing_fields;
 mod object_budget;
 mod review;
 mod routes;
@@ -15,6 +16,7 @@ mod warnings;
 
 pub use ca_bundle::publish_ca_bundle;
 pub use metrics::AdmissionMetrics;
+pub use missing_fields::missing_fields;
 pub use object_budget::ObjectBudget;
-pub use review::Reviewer;
+pub use review::{Reviewer, scaled_object_refusals};
 pub use server::serve;

@@ -14,6 +14,7 @@ use neap_api::{
     TriggerAuthentication, TriggerAuthenticationSpec,
 };
 use neap_cluster::{ClusterCache, ConfigReader, TargetProblem};
+use neap_decider::CompiledSpec;
 use neap_kube::{Discovery, KubeStatusWriter, ScaledJobs};
 use neap_triggers::cron::times_of;
 use neap_triggers::lint::{self, Known, Warning};
@@ -26,6 +27,7 @@ use tokio::sync::watch;
 
 use crate::AdmissionMetrics;
 use crate::findings::Findings;
+use crate::missing_fields::missing_fields;
 use crate::object_budget::{Limit, ObjectBudget};
 use crate::routes;
 use crate::warnings::{missing_authentications, within_limits};
@@ -80,6 +82,30 @@ impl Request {
         refusals.extend(validate::size(&object));
         refusals.is_empty().then_some(object)
     }
+}
+
+/// Returns the violations of KEDA's rules or, if there are none, what the engine would refuse.
+#[must_use]
+pub fn scaled_object_refusals(
+    object: &ScaledObject,
+    surroundings: &Surroundings,
+    request: validate::Request,
+) -> Vec<Refusal> {
+    let mut refusals = validate::scaled_object(object, surroundings, request);
+    if refusals.is_empty() {
+        let errors = CompiledSpec::engine_errors(object).into_iter();
+        refusals.extend(errors.map(|error| {
+            let message = "Neap cannot scale this object";
+            Refusal::new(
+                Reason::Unlabelled,
+                message,
+                error.field,
+                error.value,
+                error.allowed,
+            )
+        }));
+    }
+    refusals
 }
 
 /// Applies the rules.
@@ -204,7 +230,8 @@ impl Reviewer {
             probe_delay: self.probe_delay(&namespace, object).await,
             missing_authentications: &missing_authentications(&self.cache, &namespace, triggers),
         };
-        texts(lint::scaled_object(object, known), triggers)
+        let has_formula = object.spec.scaling_modifiers().is_some();
+        texts(lint::scaled_object(object, known), triggers, has_formula)
     }
 
     fn warn_of_scaled_job(&self, object: &ScaledJob) -> Vec<String> {
@@ -216,7 +243,7 @@ impl Reviewer {
             probe_delay: None,
             missing_authentications: &missing_authentications(&self.cache, &namespace, triggers),
         };
-        texts(lint::scaled_job(object, known), triggers)
+        texts(lint::scaled_job(object, known), triggers, false)
     }
 
     /// Reads the target only if a warning depends on it.
@@ -262,7 +289,7 @@ impl Reviewer {
             self.read_workload(&namespace, object, &mut surroundings)
                 .await;
         }
-        let mut refusals = validate::scaled_object(
+        let mut refusals = scaled_object_refusals(
             object,
             &surroundings,
             validate::Request {
@@ -353,8 +380,8 @@ fn pod_of(workload: &Value) -> Option<PodSpec> {
 }
 
 /// Adds the fields that `triggers` lack. Like KEDA's, the webhook does not build triggers, and admits them.
-fn texts(mut warnings: Vec<Warning>, triggers: &[ScaleTrigger]) -> Vec<String> {
-    warnings.extend(lint::missing_fields(triggers));
+fn texts(mut warnings: Vec<Warning>, triggers: &[ScaleTrigger], has_formula: bool) -> Vec<String> {
+    warnings.extend(missing_fields(triggers, has_formula));
     warnings.iter().map(ToString::to_string).collect()
 }
 

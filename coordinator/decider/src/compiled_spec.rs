@@ -9,12 +9,13 @@ use neap_api::validate::{
     self, ContainerResources, Reason, Refusal, Request, Surroundings, Workload,
 };
 use neap_api::{
-    FallbackBehavior as ApiFallback, ModifiersMetricType, Pause as ApiPause, ScaledObject,
+    FallbackBehavior as ApiFallback, ModifiersMetricType, Pause as ApiPause, ScaleTrigger,
+    ScaledObject,
 };
 use neap_cluster::{ContainerRole, MetricQuery, PodInfo, Requests, TargetInfo};
 use neap_engine::{
-    Fallback, FallbackBehavior, FirstStep, MetricTargets, ModifierMetricType, Pause,
-    ScalingModifiers, ScalingSpec, Settings, ZeroHandling,
+    Fallback, FallbackBehavior, FirstStep, MetricSpec, MetricTargets, ModifierMetricType, Pause,
+    ScalingModifiers, ScalingSpec, Settings, SpecError, TriggerSpec, ValueTarget, ZeroHandling,
 };
 use neap_formula::Formula;
 use neap_poller::{Resolved, common_trigger_config};
@@ -65,6 +66,26 @@ pub struct CompiledSpec {
 }
 
 impl CompiledSpec {
+    /// Returns what the engine refuses in `object`, whatever the metadata of its triggers is. No trigger is built, so
+    /// the webhook can afford it. `object` should have passed [`validate::scaled_object`].
+    #[must_use]
+    pub fn engine_errors(object: &ScaledObject) -> Vec<SpecError> {
+        let extensions = neap_api::Extensions::read(object, &mut Vec::new());
+        let scaling_modifiers = scaling_modifiers(object).unwrap_or_default();
+        let has_resource_variables = extensions.resources_in_formula && scaling_modifiers.is_some();
+        let triggers = object.spec.triggers.iter().enumerate();
+        neap_engine::validate_spec(&ScalingSpec {
+            triggers: triggers
+                .map(|(index, trigger)| placeholder(index, trigger, has_resource_variables))
+                .collect(),
+            behavior: behavior::convert(object).unwrap_or_default(),
+            fallback: object.spec.fallback.as_ref().map(fallback),
+            scaling_modifiers,
+            wait_goal: wait_goal::convert(object, &extensions),
+            ..limits(object)
+        })
+    }
+
     /// Changes the spec, and its copy for each period of the schedule.
     pub(super) fn change_specs(&mut self, change: impl Fn(&mut ScalingSpec)) {
         for spec in self.replica_schedule.specs_mut().chain([&mut self.spec]) {
@@ -124,6 +145,12 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         None
     });
     let (mut specs, inputs) = trigger_specs::trigger_specs(&triggers);
+    for (spec, &(trigger, metric)) in specs.iter_mut().zip(&inputs) {
+        // Names must be unique. That of a trigger with several metrics stands for the last one.
+        if metric + 1 < triggers[trigger].metrics.len() {
+            spec.name = None;
+        }
+    }
     if extensions.resources_in_formula && scaling_modifiers.is_some() {
         formula_resources::make_variables(&mut specs);
     }
@@ -248,6 +275,30 @@ pub(super) fn limits(object: &ScaledObject) -> ScalingSpec {
     }
 }
 
+/// Returns a valid trigger with the name of `trigger`. Like that, it has a value either per pod or for the whole target.
+fn placeholder(index: usize, trigger: &ScaleTrigger, has_resource_variables: bool) -> TriggerSpec {
+    let is_variable =
+        has_resource_variables && trigger.is_cpu_or_memory() && trigger.name().is_some();
+    let target = MilliValue::from_units(1);
+    TriggerSpec {
+        metric_name: format!("s{index}"),
+        name: trigger.name().map(str::to_owned),
+        kind: trigger.type_.clone(),
+        metric: if trigger.is_pod_local() && !is_variable {
+            MetricSpec::Pods {
+                average_value: target,
+                capacity_floor: None,
+            }
+        } else {
+            MetricSpec::External {
+                selector: None,
+                target: ValueTarget::AverageValue(target),
+                activation: MilliValue::ZERO,
+            }
+        },
+    }
+}
+
 fn schedule_warning(trigger: &BuiltTrigger) -> Option<String> {
     let Source::Schedule(times) = &trigger.source else {
         return None;
@@ -326,9 +377,10 @@ fn trigger_config(input: &CompileInput<'_>, index: usize, resolved: &Resolved) -
     let trigger = &object.spec.triggers[index];
     let has_formula = object.spec.scaling_modifiers().is_some();
     TriggerConfig {
+        cpu_window: input.settings.cpu_window,
         request_metrics: input.request_metrics.get(index).cloned().flatten(),
         wants_counters: !has_formula && object.annotations().contains_key(neap_api::keys::MAX_WAIT),
-        as_metric_source: has_formula && trigger.name().is_some() && !trigger.is_pod_local(),
+        as_metric_source: has_formula && !trigger.is_pod_local(),
         ..common_trigger_config(object, trigger, index, resolved, input.context)
     }
 }

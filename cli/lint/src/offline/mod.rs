@@ -79,7 +79,7 @@ pub fn triggers_of_object(
     let has_formula = object.spec.scaling_modifiers().is_some();
     let build = |(index, trigger): (usize, &ScaleTrigger)| {
         let config = TriggerConfig {
-            as_metric_source: has_formula && trigger.name().is_some() && !trigger.is_pod_local(),
+            as_metric_source: has_formula && !trigger.is_pod_local(),
             ..common_trigger_config(object, trigger, index, &Resolved::default(), context())
         };
         build(config, trigger, &sources)

@@ -19,6 +19,7 @@ async fn row_of_liiklus() {
         .with(json!({"address": relay.address}));
     trigger.reads(json!({"groupVersion": 1}), 20.0).await;
     trigger.reads(json!({"lagThreshold": 1}), 3.0).await;
+    trigger.reads(json!({"lagThreshold": 0}), 7.0).await;
     trigger.is_empty(json!({"topic": "other"})).await;
     let positions = partitioned(&[(5, 10), (0, 2), (9, 8)]);
     trigger.counts(json!({"lagThreshold": 1}), positions).await;

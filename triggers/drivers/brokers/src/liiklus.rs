@@ -55,7 +55,11 @@ pub(crate) fn build(config: &TriggerConfig, pools: &Pools<Channel>) -> BuildResu
         Ok(Lag {
             partitions: pools.query(config, &query_fields, partitions)?,
             thresholds: LagThresholds {
-                target: settings.count("lagThreshold"),
+                target: match settings.count("lagThreshold") {
+                    // Only the input of a formula can have 0, which would limit its lag to 0.
+                    0 => u64::MAX,
+                    target => target,
+                },
                 activation: settings.count("activationLagThreshold"),
             },
             wants_counters: config.wants_counters,
