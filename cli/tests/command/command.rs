@@ -186,9 +186,14 @@ spec:
         ("01:00:00", 2),
         ("02:00:00", 4),
         ("04:00:00", 9),
-        ("05:00:00", 4),
     ];
-    assert_eq!(changes, expected);
+    let (last, earlier) = changes.split_last().unwrap();
+    assert_eq!(earlier, expected);
+    // A lower minimum forces no change, so the scale-down waits for a sync.
+    assert!(
+        ("05:00:00"..="05:00:15").contains(&last.0) && last.1 == 4,
+        "{last:?}"
+    );
     assert_eq!(simulation["figures"]["atMaxSeconds"], 3_600.0);
 }
 
