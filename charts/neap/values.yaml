@@ -2,7 +2,7 @@
 # docs/start/install.md describes the most important ones, and docs/operate/platforms.md those that a platform needs.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
-valuesVersion: 8
+valuesVersion: 9
 
 global:
   # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
@@ -297,8 +297,12 @@ decision:
   tolerance: 0.1
   # Stabilization window for scaling down, for ScaledObjects that do not set one.
   downscaleStabilizationSeconds: 300
-  # Minimum time between scaling in one direction and scaling in the other. 0 disables it, as in the HPA.
+  # Minimum time between scaling in one direction and scaling in the other. Below 15, the HPA's rule also runs more
+  # often, and keeps pods for more peaks. With 0, it runs on every reading.
   reversalHoldSeconds: 15
+  # CPU usage is averaged over this time, 1 to 600, for HPAs and for cpu triggers without a window. To get the replicas
+  # that the HPA gave you, set it to the --metric-resolution of metrics-server, which is 60 in some clusters.
+  cpuWindowSeconds: 15
 
 coordinator:
   # 1, 3, 5 or 7. A restart interrupts scaling for some seconds with 1 replica, and for less than a second with 3. Can

@@ -193,6 +193,10 @@ pub struct Config {
     /// Minimum time in seconds between changes of replicas in opposite directions.
     #[arg(long, env = "NEAP_REVERSAL_HOLD", default_value_t = 15, value_parser = clap::value_parser!(u32).range(0..=3600))]
     pub reversal_hold: u32,
+    /// Seconds over which CPU usage is averaged, for HPAs and for cpu triggers without a window. Set it to the
+    /// --metric-resolution of metrics-server.
+    #[arg(long, env = "NEAP_CPU_WINDOW", default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=600))]
+    pub cpu_window: u32,
     /// Format of log lines.
     #[arg(long, env = "NEAP_LOG_FORMAT", value_enum, default_value = "text")]
     pub log_format: LogFormat,
@@ -345,6 +349,7 @@ impl Config {
             tolerance: self.tolerance,
             downscale_stabilization: seconds(self.downscale_stabilization),
             reversal_hold: seconds(self.reversal_hold),
+            cpu_window: seconds(self.cpu_window),
             ..neap_engine::Settings::default()
         }
     }
@@ -402,6 +407,8 @@ mod tests {
         assert!(config.interceptor_accounts().is_empty());
         assert!(config.observe_hpas && !parse(&["--observe-hpas=false"]).unwrap().observe_hpas);
         assert_eq!(config.engine(), neap_engine::Settings::default());
+        let engine = parse(&["--cpu-window=60"]).unwrap().engine();
+        assert_eq!(engine.cpu_window, Duration::from_secs(60));
     }
 
     #[test]
@@ -462,6 +469,7 @@ mod tests {
             ("--keda-namespace", "Keda", "a-z, 0-9 and -"),
             ("--pod-name", "coordinator", "such as neap-coordinator-0"),
             ("--metrics-apis", "pods", "resource, custom or external"),
+            ("--cpu-window", "601", "1..=600"),
             ("--size-interval", "61", "1..=60"),
             ("--size-min-cpu", "25Mi", "such as 25m"),
             ("--size-min-memory", "250m", "such as 250Mi"),

@@ -26,7 +26,7 @@ networkPolicy:
   egress: {enabled: true, coordinator: [{ports: [{port: 443}]}], interceptor: [], agent: [{ports: [{port: 8000}]}]}
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
-decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSeconds: 0}
+decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSeconds: 0, cpuWindowSeconds: 60}
 prometheusRule: {enabled: true, labels: {release: prometheus}}
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
 dashboard: {enabled: true}

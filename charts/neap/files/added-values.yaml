@@ -1,6 +1,6 @@
 # The defaults of all settings that the first release did not have, for templates/_defaults.tpl. Add each new setting here
 # too, and raise valuesVersion in both files. tests/chart/run compares this file with values.yaml.
-valuesVersion: 8
+valuesVersion: 9
 clusterDomain: cluster.local
 assignedUsers: false
 rbac: {watchSecrets: true, clusterObjectNamespace: ''}
@@ -60,6 +60,7 @@ customMetrics: {enabled: false}
 externalMetrics: {enabled: false}
 polling: {active: 10, alwaysRunning: 15, atZero: 30, metered: 30, fast: auto, commandsPerSecond: 50}
 extraObjects: []
+decision: {cpuWindowSeconds: 15}
 coordinator:
   ports: {nodes: 9700, peers: 9701, http: 9702, webhook: 9443, resourceMetrics: 9444}
   hostNetwork: false

@@ -13,6 +13,7 @@ use neap_connect::{
 
 use crate::context::TriggerContext;
 use crate::name::metric_name;
+use crate::triggers::resource::RESOURCE_WINDOW;
 
 /// One trigger of a `ScaledObject`, with all references resolved.
 #[derive(Clone, Debug)]
@@ -43,6 +44,8 @@ pub struct TriggerConfig {
     pub wants_counters: bool,
     /// What is measured of the HTTPScaledObject or InterceptorRoute in `metadata`. `None` if there is no valid one.
     pub request_metrics: Option<Arc<[RequestMetric]>>,
+    /// Window of a `cpu` trigger that does not set `window`.
+    pub cpu_window: Duration,
     /// Timeout of HTTP requests if the trigger does not set `timeout`.
     pub http_timeout: Duration,
     /// Available trigger types, and the clients that triggers share.
@@ -67,6 +70,7 @@ impl TriggerConfig {
             as_metric_source: false,
             wants_counters: false,
             request_metrics: None,
+            cpu_window: RESOURCE_WINDOW,
             http_timeout: context.network.settings().http_timeout,
             context,
         }

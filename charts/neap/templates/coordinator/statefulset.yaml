@@ -175,6 +175,10 @@ spec:
               value: {{ int .Values.decision.downscaleStabilizationSeconds | quote }}
             - name: NEAP_REVERSAL_HOLD
               value: {{ int .Values.decision.reversalHoldSeconds | quote }}
+            {{- with .Values.decision.cpuWindowSeconds }}
+            - name: NEAP_CPU_WINDOW
+              value: {{ int . | quote }}
+            {{- end }}
             {{- if (.Values.coordinator.tls).secretName }}
             - name: NEAP_TLS_DIR
               value: /var/run/neap-tls

@@ -34,7 +34,7 @@ pub(crate) fn build_memory(config: &TriggerConfig) -> BuildResult {
 
 fn build(resource: ResourceKind, config: &TriggerConfig) -> BuildResult {
     let (mut settings, mut errors) = metadata::read(&[FIELDS], config);
-    let window = window::read(&mut settings, RESOURCE_WINDOW, &mut errors);
+    let window = window::read(&mut settings, config.cpu_window, &mut errors);
     let target = parse_target(config, settings.text("value"), &mut errors);
     let (Some(target), Some(window), true) = (target, window, errors.is_empty()) else {
         return Err(errors);
