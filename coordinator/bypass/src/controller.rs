@@ -167,7 +167,7 @@ impl BypassController {
         }
         let (requests, now) = (self.store.requests(), self.clock.boottime());
         for name in former.keys() {
-            requests.set_requests_at_pods(name, 0, now);
+            requests.set_requests_at_pods(name, 0, 0, now);
         }
     }
 

@@ -261,6 +261,11 @@ impl Bench {
             .in_flight
     }
 
+    fn unread_pods(&self) -> usize {
+        let (route, now) = (web(RouteKind::HttpScaledObject), self.clock.boottime());
+        self.store.requests().read(&route, now).unread_pods
+    }
+
     #[track_caller]
     fn assert_event(&self, part: &str) {
         let note = self.api.last(EVENTS).body["note"].to_string();
@@ -617,4 +622,21 @@ async fn a_throttled_slice_of_a_pod_delays_no_slice_of_a_route() {
     });
     bench.pass(1).await;
     assert_eq!(bench.endpoints(), [INTERCEPTOR, POD]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_without_agents_reports_the_pods_that_requests_reach_directly_as_unread() {
+    for (selector, unread_later) in [(json!({"app": "web"}), 10), (Value::Null, 0)] {
+        let mut bench = Bench::start(true, Vec::new());
+        bench.busy = None;
+        bench.add_pods(2..=10);
+        bench.service("web-bypass", selector);
+        bench.pass(1).await;
+        assert_eq!(bench.unread_pods(), 10);
+        bench.pass(30).await;
+        assert_eq!(bench.unread_pods(), unread_later);
+        bench.busy = Some((0.0, 3));
+        bench.pass(3).await;
+        assert_eq!((bench.in_flight(), bench.unread_pods()), (30, 0));
+    }
 }

@@ -21,7 +21,6 @@ pub(crate) struct RouteState {
     switch: Switch,
     /// Requests that the interceptors had received at the last pass.
     received: u64,
-    in_flight: u64,
     had_selector: bool,
     route_slice: RouteSlice,
     pod_slices: PodSlices,
@@ -97,14 +96,17 @@ impl RouteState {
         }
         let may_be_bypassed =
             bypass.service.is_some() && !ready.is_empty() && self.switch.may_be_bypassed(now);
-        let at_least = if (may_be_bypassed || bypass.has_selector()) && load.missing > 0 {
-            self.in_flight.max(1)
+        let has_unread = (may_be_bypassed || bypass.has_selector()) && load.missing > 0;
+        // One request keeps the last pod.
+        let at_least = u64::from(may_be_bypassed || load.is_active || has_unread);
+        let in_flight = at_least.max(load.in_flight.round() as u64);
+        // Without a target value, the bypass is refused and no agent is asked to count.
+        let unread = if has_unread && target.is_some() {
+            load.missing
         } else {
-            // One request keeps the last pod.
-            u64::from(may_be_bypassed || load.is_active)
+            0
         };
-        self.in_flight = at_least.max(load.in_flight.round() as u64);
-        requests.set_requests_at_pods(&bypass.name, self.in_flight, now);
+        requests.set_requests_at_pods(&bypass.name, in_flight, unread, now);
 
         let target = target.filter(|_| !ready.is_empty() && load.missing == 0 && !has_held)?;
         Some(load.in_flight / (target * ready.len() as f64))

@@ -24,7 +24,9 @@ const MAX_ADOPTED_AGE: Duration = Duration::from_secs(40);
 pub(super) struct AdapterMetric {
     pub(super) query: Arc<MetricQuery>,
     pub(super) read: Read,
-    /// The delay after the last read.
+    /// When the last read ended.
+    pub(super) answered_at: BootTime,
+    /// The delay after it.
     delay: Duration,
     /// The result of the last read, and when it is outdated. As in the HPA, a failure replaces the former values.
     answer: Option<(Result<AdapterValue, String>, BootTime)>,
@@ -42,6 +44,7 @@ impl AdapterMetric {
         Self {
             query,
             read: Read::NotBefore(now),
+            answered_at: now,
             delay: Duration::ZERO,
             answer: None,
         }
@@ -65,9 +68,15 @@ impl AdapterMetric {
         } else {
             (2 * self.delay.max(interval)).min(max_backoff)
         };
-        self.read = Read::NotBefore(now + self.delay);
+        self.answered_at = now;
+        self.read = Read::NotBefore(self.next_answer());
         let value = result.and_then(|items| self.value_of(&items, pods));
         self.answer = Some((value, now + max_age));
+    }
+
+    /// Returns the earliest time of the next answer.
+    pub(super) fn next_answer(&self) -> BootTime {
+        self.answered_at + self.delay
     }
 
     /// Returns the current value, or why there is none. `None` before the first answer.

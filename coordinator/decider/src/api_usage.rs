@@ -157,6 +157,7 @@ impl ApiUsage {
         });
         Some(PodSample {
             milli: neap_engine::sum_containers(values)?.get() as f64,
+            recent_milli: None,
             slope: 0.0,
             at: *at,
             window: usage.window,

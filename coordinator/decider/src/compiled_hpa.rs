@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use neap_cluster::{MetricQuery, MetricSubject, Selector};
@@ -20,10 +19,7 @@ use super::compiled_spec::CompiledSpec;
 use super::invalid_spec::InvalidSpec;
 use super::invalid_triggers;
 use super::replica_schedule::ReplicaSchedule;
-
-/// The CPU usage of an HPA's pods is averaged over this time. An HPA has no field for it. A longer one delays moderate
-/// steps of the load. A shorter one turns peaks into replicas that the controller would not add.
-pub const HPA_CPU_WINDOW: Duration = Duration::from_secs(10);
+use super::trigger_specs::engine_settings;
 
 /// Compiles a spec that the API server has accepted. A metric that cannot be read always fails, as in the controller, so
 /// the others can only scale up.
@@ -53,7 +49,7 @@ pub(super) fn compile_hpa(
             } => Source::Resource(ResourceSource {
                 resource: *resource,
                 container: container.clone(),
-                window: HPA_CPU_WINDOW,
+                window: settings.cpu_window,
             }),
             _ => match adapter_query(metric) {
                 Ok(query) => {
@@ -78,6 +74,7 @@ pub(super) fn compile_hpa(
         });
         spec.triggers.push(trigger);
     }
+    spec.settings = engine_settings(spec.settings, &triggers);
     Ok(CompiledSpec {
         targets: Arc::new(MetricTargets::of(&spec)),
         spec: Arc::new(spec),

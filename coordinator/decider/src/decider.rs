@@ -5,6 +5,8 @@ mod busy_pods_test;
 #[cfg(test)]
 mod compilation_test;
 #[cfg(test)]
+mod engine_inputs_test;
+#[cfg(test)]
 mod evaluation_test;
 #[cfg(test)]
 pub(super) mod isolation_test;

@@ -82,7 +82,7 @@ impl Evaluator {
         target.last_evaluated = Some(now);
         target.refresh_status(&context.parts.cache);
         target.follow_controller();
-        target.resume_cooldown(&term.clock, context.parts.clock.as_ref());
+        target.restore_last_activity(&term.clock, context.parts.clock.as_ref());
 
         let error = match &target.spec {
             SpecState::Pending => None,
@@ -202,6 +202,7 @@ impl Evaluator {
             target.activity.update(servers, &evaluation);
         }
         target.pods_without_agent = readings.pods_without_agent;
+        target.unread_pods = readings.unread_pods.take();
         Some((evaluation, readings))
     }
 
@@ -343,7 +344,6 @@ fn decide_by_readings(
     };
     let circumstances = Circumstances {
         schedule: Some((&compiled.replica_schedule, wall)),
-        has_held_requests: readings.has_held_requests,
         capacity: target.capacity.as_deref(),
         incomplete: &readings.incomplete,
         trigger_errors: compiled.trigger_errors.as_ref(),
@@ -376,6 +376,7 @@ fn evaluate_limits(
     }
     decision.evaluation.write?;
     target.pods_without_agent = 0;
+    target.unread_pods = None;
     Some(decision.evaluation)
 }
 

@@ -1,6 +1,6 @@
 //! cpu and memory as variables of a formula. KEDA cannot offer that, because only the HPA reads them there.
 
-use neap_cluster::{Readiness, Requests};
+use neap_cluster::{PodPhase, Readiness, Requests};
 use neap_engine::{MetricSpec, Sample, TriggerSpec, ValueTarget};
 use neap_signals::pod_sample::measured_containers;
 use neap_triggers::{ResourceKind, ResourceSource, ResourceTarget, Target};
@@ -52,6 +52,14 @@ pub(super) fn average(
         }
     }
     (divisor > 0.0).then(|| MilliValue::from_metric_f64(usage / divisor))
+}
+
+/// Returns the number of running pods without a sample.
+pub(super) fn unread_pods(pods: &[PodView], samples: &[Option<Sample>]) -> usize {
+    let unread = pods.iter().zip(samples).filter(|(view, sample)| {
+        sample.is_none() && view.info.is_active() && view.info.phase == PodPhase::Running
+    });
+    unread.count()
 }
 
 /// Returns the request of the whole pod, or else of the measured containers, in cores or bytes.

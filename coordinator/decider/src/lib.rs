@@ -85,9 +85,9 @@ mod trigger_specs;
 mod usage_reads;
 mod values;
 mod wait_goal;
+mod work_in_progress;
 
 pub use adapter_metric::ADAPTER_INTERVAL;
-pub use compiled_hpa::HPA_CPU_WINDOW;
 pub use compiled_spec::{CompileInput, CompiledSpec, compile};
 pub use context::{DeciderParts, DeciderSettings};
 pub use decider::Decider;

@@ -52,9 +52,17 @@ pub(super) struct QueueTotals {
     arrived: f64,
     /// Requests that have left the queue without being finished, as when a pod restarts.
     dropped: f64,
+    /// [`QueueReading::unread`] of the last reading.
+    unread: Option<usize>,
 }
 
 impl QueueTotals {
+    /// Returns whether a reading can be compared with the last one. The backlog of a pod that can be read again has not
+    /// just arrived.
+    pub(super) fn is_comparable(&self, queue: &QueueReading) -> bool {
+        queue.unread.is_some() && (self.unread.is_none() || self.unread == queue.unread)
+    }
+
     /// Returns the counters of the queue after a reading that was taken at `at`.
     pub(super) fn advance(&mut self, queue: &QueueReading, at: BootTime) -> QueueCounters {
         let seconds = self.at.replace(at).map(|last| at.since(last).as_secs_f64());
@@ -62,6 +70,7 @@ impl QueueTotals {
             queue.completed.min(MAX_COUNT),
             queue.waiting.min(MAX_COUNT).round(),
         );
+        self.unread = queue.unread;
         self.completed += rate * seconds.unwrap_or(0.0);
         // Because of the lag, the sum can fall for a moment.
         let sum = self.completed + waiting + self.dropped;
@@ -87,7 +96,7 @@ mod tests {
             let queue = QueueReading {
                 waiting,
                 completed,
-                is_complete: true,
+                unread: Some(0),
             };
             match totals.advance(&queue, BootTime::from_micros(second * 1_000_000)) {
                 QueueCounters::Shared {

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use neap_cluster::PodPhase;
-use neap_engine::{Sample, ZeroHandling};
+use neap_engine::{RECENT_WINDOW, Sample};
 use neap_signals::NodeView;
 use neap_signals::pod_sample::{self, PodSample};
-use neap_triggers::{BuiltTrigger, NodeLocal, RESOURCE_WINDOW, ResourceKind, Source, Target};
+use neap_triggers::{BuiltTrigger, NodeLocal, Source, Target};
 use neap_units::clock::BootTime;
 use neap_units::{MilliValue, PodUid};
 
@@ -33,6 +33,8 @@ const PREDICTION_MARGIN: Duration = Duration::from_millis(5);
 pub(super) struct PodSamples {
     /// For each pod, its sample or `None`.
     pub(super) per_pod: Vec<Option<Sample>>,
+    /// For each pod, its CPU usage over [`RECENT_WINDOW`]. Empty if no pod has one.
+    pub(super) recent: Vec<Option<MilliValue>>,
     /// Connections per second that arrived at all pods, if the trigger counts them.
     pub(super) arrival_rate: Option<f64>,
     /// Whether no agent measures one of the running pods.
@@ -94,14 +96,10 @@ impl PodSamples {
         self.count == 0
     }
 
-    fn expect_covered_at(&mut self, at: BootTime) {
-        self.next_covered_at = self.next_covered_at.into_iter().chain([at]).min();
-    }
-
     fn push(&mut self, pod: &PodView, state: SampleState, sources: &ReadingSources<'_>) {
         self.current_pods += u32::from(pod.info.is_active());
         if let SampleState::CoveredAt(at) = state {
-            self.expect_covered_at(at);
+            self.next_covered_at = self.next_covered_at.into_iter().chain([at]).min();
         }
         let SampleState::Available(sample) = state else {
             self.per_pod.push(None);
@@ -228,13 +226,12 @@ pub(super) fn collect_pod_samples(
                 state = sample.map_or(state, SampleState::Available);
             }
             let samples = &mut collected.per_trigger[*index];
-            if let SampleState::Available(sample) = &mut state
-                && let Some(end) = warm_up_end(compiled, &triggers[*index].source, pod)
-                && end > sample.at.min(sources.now)
+            if let SampleState::Available(sample) = &state
+                && let Some(milli) = sample.recent_milli
             {
-                // The window then starts before the pod was ready, so the engine counts it as unready.
-                sample.window = sample.window.max(RESOURCE_WINDOW);
-                samples.expect_covered_at(end);
+                samples.recent.resize(pods.len(), None);
+                samples.recent[samples.per_pod.len()] =
+                    Some(MilliValue::from_metric_f64(milli / 1e3));
             }
             samples.lacks_agent |= lacks_agent;
             samples.push(pod, state, sources);
@@ -255,17 +252,14 @@ pub(super) fn collect_pod_samples(
     collected
 }
 
-/// Returns from when the CPU usage of a pod counts for an HPA. The controller ignores a new pod for one window of
-/// metrics-server after it has become ready. Workloads rely on that, so Neap's shorter window must not shorten it.
-fn warm_up_end(compiled: &CompiledSpec, source: &Source, pod: &PodView) -> Option<BootTime> {
-    let is_cpu = matches!(source, Source::Resource(source) if source.resource == ResourceKind::Cpu);
-    let is_hpa = compiled.spec.zero != ZeroHandling::Triggers;
-    let (started, ready) = pod.started_and_ready_at().filter(|_| is_cpu && is_hpa)?;
-    Some((ready + RESOURCE_WINDOW).min(started + compiled.spec.settings.cpu_initialization_period))
-}
-
 fn sample_state(view: &NodeView<'_>, pod: &PodView, source: &Source) -> SampleState {
-    if let Some(sample) = pod_sample::sample(view, &pod.info, source) {
+    let sample = match source {
+        Source::Resource(resource) if resource.window > RECENT_WINDOW => {
+            pod_sample::sample_resource(view, &pod.info, resource, Some(RECENT_WINDOW))
+        }
+        _ => pod_sample::sample(view, &pod.info, source),
+    };
+    if let Some(sample) = sample {
         return SampleState::Available(sample);
     }
     if let Source::Resource(resource) = source

@@ -67,12 +67,6 @@ impl PodView {
         view
     }
 
-    /// Returns when the pod started, and when it became ready. `None` unless it is ready.
-    pub(super) fn started_and_ready_at(&self) -> Option<(BootTime, BootTime)> {
-        let times = self.started_at.zip(self.ready_changed_at);
-        times.filter(|_| self.info.ready == Readiness::True)
-    }
-
     /// Converts the pod's times to decision time.
     pub(super) fn update_timestamps(&mut self, decision_clock: &DecisionClock) {
         #[cfg(test)]

@@ -48,12 +48,18 @@ pub(super) fn on_polled(
     }
     let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
     let defaults = &context.parts.settings.polling;
-    let interval = compiled.regular_interval(defaults, &compiled.triggers[trigger], replicas);
+    let built = &compiled.triggers[trigger];
+    let interval = compiled.regular_interval(defaults, built, replicas);
+    let since_last = former
+        .filter(|former| former.interval == interval)
+        .map(|former| result.at.since(former.at));
+    let until_next = compiled.time_to_next_result(defaults, built, replicas, since_last);
     // A new leader, or a new query: the query or its predecessor has returned data if it activated the target. An HPA
     // also scales on values that do not activate.
     let may_have_had_data = target.state.last_active().is_some() || compiled.is_metrics_only;
     let mut reading = PolledReading {
         at: result.at,
+        next_at: until_next.map(|time| result.at + time),
         outdated_at: result.at + context.parts.poller.max_reading_age(interval),
         interval,
         had_data: former.map_or(may_have_had_data, |former| former.had_data),

@@ -14,6 +14,8 @@ pub(super) struct PolledReading {
     pub(super) result: Result<Reading, String>,
     /// When the poll ended.
     pub(super) at: BootTime,
+    /// When the next result is expected. `None` if the event source reports changes, so that one may come at any time.
+    pub(super) next_at: Option<BootTime>,
     /// When the reading becomes outdated, if no poll ends before.
     pub(super) outdated_at: BootTime,
     /// Polling interval.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use neap_poller::{FastPolling, PollingDefaults};
-use neap_triggers::BuiltTrigger;
+use neap_triggers::{BuiltTrigger, Source};
 
 use super::adapter_metric::ADAPTER_INTERVAL;
 use super::compiled_spec::CompiledSpec;
@@ -22,6 +22,31 @@ impl CompiledSpec {
         let fast = self.fast_polling(defaults, trigger, replicas);
         fast.filter(|_| has_cheap_type(trigger))
             .map_or(regular, |fast| fast.interval)
+    }
+
+    /// Returns the expected time from a result to the next one, or `None` if the event source reports changes.
+    /// `since_last` is the time since the previous result of the same regular interval.
+    pub(super) fn time_to_next_result(
+        &self,
+        defaults: &PollingDefaults,
+        trigger: &BuiltTrigger,
+        replicas: i32,
+        since_last: Option<Duration>,
+    ) -> Option<Duration> {
+        if matches!(&trigger.source, Source::Polled(source) if source.push_source().is_some()) {
+            return None;
+        }
+        let regular = self.regular_interval(defaults, trigger, replicas);
+        Some(
+            match (self.fast_polling(defaults, trigger, replicas), since_last) {
+                // Only the pace of the results shows whether the query is cheap, and within its server's budget.
+                (Some(fast), Some(gap)) if !fast.only_changes => gap.clamp(fast.interval, regular),
+                (Some(fast), _) if has_cheap_type(trigger) => fast.interval,
+                (_, Some(_)) => regular,
+                // The poller shortens the first interval by up to a half, to spread the queries.
+                (_, None) => regular / 2,
+            },
+        )
     }
 
     /// Returns the fast polls that a trigger gets if its query turns out to be cheap.
@@ -218,6 +243,25 @@ mod tests {
             compiled.queues = vec![0];
             assert_eq!(seconds(&compiled), with_goal, "{spec} {annotations}");
         }
+    }
+
+    #[test]
+    fn the_next_result_is_expected_at_the_pace_that_fast_polls_really_have() {
+        let seconds = |trigger_type, queues: &[usize], replicas, gap| {
+            let mut compiled = compiled(trigger_type, json!({}), json!({}));
+            compiled.queues = queues.to_vec();
+            let (defaults, trigger) = (PollingDefaults::default(), &compiled.triggers[0]);
+            let gap = Some(Duration::from_secs(gap));
+            let time = compiled.time_to_next_result(&defaults, trigger, replicas, gap);
+            time.unwrap().as_secs()
+        };
+        assert_eq!(seconds("kafka", &[], 1, 6), 10);
+        assert_eq!(
+            [0, 4, 60].map(|gap| seconds("kafka", &[0], 1, gap)),
+            [1, 4, 10]
+        );
+        assert_eq!(seconds("kafka", &[], 0, 30), 1, "only changes are reported");
+        assert_eq!(seconds("prometheus", &[], 0, 30), 30);
     }
 
     #[test]

@@ -112,9 +112,10 @@ impl Target {
                 let reading = sources.store.scrapes().read(&self.key, index, sources.now);
                 match reading.and_then(|reading| Some((reading.queue?, reading.at))) {
                     Some((queue, at)) => {
+                        let is_comparable = totals.is_comparable(&queue);
                         let counters = totals.advance(&queue, at);
                         let at = sources.decision_clock.at(at);
-                        observe(meter, &counters, queue.is_complete, at);
+                        observe(meter, &counters, is_comparable, at);
                     }
                     None => meter.observe_gap(),
                 }

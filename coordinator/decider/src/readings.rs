@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use neap_cluster::{MAX_WATCH_AGE, ObjectKind};
 use neap_engine::{
-    Failure, FailureCause, MetricSpec, PodReadings, QueueEstimate, Reading, Sample, ValueReading,
+    Failure, FailureCause, MetricSpec, PodReadings, QueueEstimate, Reading, Sample, Timing,
+    ValueReading,
 };
 use neap_poller::count_pods;
 use neap_signals::scrapes::PodMetricReading;
@@ -13,6 +14,7 @@ use neap_units::{MilliValue, PodUid, Timestamp};
 
 use super::adapter_metric::AdapterValue;
 use super::api_usage::{ApiUsage, NOT_READ_YET};
+use super::decision_clock::DecisionClock;
 use super::formula_resources;
 use super::http_requests::{self, RequestFailure};
 use super::partial_count::start_of_interval;
@@ -28,6 +30,7 @@ use super::target::Target;
 /// Maximum time between two readings of an accept queue with a goal.
 const METER_INTERVAL: Duration = Duration::from_secs(1);
 const LOST_DATA: &str = "the query returned data before and returns none now";
+const UNCOUNTED_REQUESTS: &str = "no agent counts the requests that go directly to some pods";
 
 /// The readings of all triggers of a target.
 #[derive(Debug, Default)]
@@ -38,6 +41,8 @@ pub(super) struct CollectedReadings {
     pub(super) incomplete: Vec<(usize, String)>,
     /// The same for readings that are enough for this target, but may be too low for an HPA that reads them.
     doubtful: Vec<(usize, String)>,
+    /// Which pod of a `pod-metric` trigger cannot be read and counts as at the target, and why.
+    pub(super) unread_pods: Option<String>,
     /// When the readings may change although no new signal arrives, for example because a window slides.
     pub(super) recheck_after: Option<Duration>,
     /// The next time at which a `cron` trigger starts or ends.
@@ -59,12 +64,15 @@ pub(super) struct CollectedReadings {
 enum OwnedReading {
     Pods {
         samples: Vec<Option<Sample>>,
+        recent: Vec<Option<MilliValue>>,
         arrival_rate: Option<MilliValue>,
     },
     Value {
         values: [MilliValue; 1],
         active: Option<bool>,
         at: Timestamp,
+        timing: Timing,
+        unread_share: f64,
     },
     Failed {
         cause: FailureCause,
@@ -120,12 +128,15 @@ impl CollectedReadings {
         Failure::source(error, start).into()
     }
 
-    /// Converts the reading of a `pod-metric` trigger. A failure counts once per `interval`.
+    /// Converts the reading of a `pod-metric` trigger. A failure counts once per `interval`. `replicas` is `None` if it
+    /// reads other pods than those of the target.
     fn pod_metric(
         &mut self,
         reading: PodMetricReading,
         trigger: &BuiltTrigger,
+        replicas: Option<i32>,
         interval: Duration,
+        clock: &DecisionClock,
         now: Timestamp,
     ) -> OwnedReading {
         self.recheck_within(Some(reading.recheck_after));
@@ -143,13 +154,25 @@ impl CollectedReadings {
                 };
             }
         };
-        if let Some(reason) = &reading.incomplete {
-            self.mark_next_as_incomplete(reason);
+        match (&reading.incomplete, reading.unread) {
+            (Some(reason), Some(unread)) => {
+                self.doubt_next(Some(reason));
+                // Every new pod is unread for a moment, which is not worth a warning.
+                if unread.failed > 0 {
+                    self.unread_pods.get_or_insert_with(|| reason.clone());
+                }
+            }
+            (Some(reason), None) => self.mark_next_as_incomplete(reason),
+            (None, _) => {}
         }
+        let unread = reading.unread.unwrap_or_default();
+        let pods = replicas.map_or(unread.expected as f64, f64::from);
         OwnedReading::Value {
             values: [MilliValue::from_metric_f64(value)],
             active: Some(trigger.activation.is_exceeded_by(value)),
-            at: now,
+            at: clock.at(reading.scraped_at),
+            timing: Timing::Live,
+            unread_share: unread_share(unread.count, pods),
         }
     }
 
@@ -175,16 +198,26 @@ impl OwnedReading {
         match self {
             Self::Pods {
                 samples,
+                recent,
                 arrival_rate,
             } => Reading::Pods(PodReadings {
                 samples,
+                recent,
                 unknown: &[],
                 arrival_rate: *arrival_rate,
             }),
-            Self::Value { values, active, at } => Reading::Values(ValueReading {
+            Self::Value {
+                values,
+                active,
+                at,
+                timing,
+                unread_share,
+            } => Reading::Values(ValueReading {
                 values,
                 active: *active,
                 at: *at,
+                timing: *timing,
+                unread_share: *unread_share,
             }),
             Self::Failed {
                 cause,
@@ -202,10 +235,17 @@ impl OwnedReading {
 
     fn count(count: u64, active: Option<bool>, at: Timestamp) -> Self {
         let count = i64::try_from(count).unwrap_or(i64::MAX);
+        Self::value(MilliValue::from_units(count), active, at, Timing::Live)
+    }
+
+    /// Returns a value that lacks no pod.
+    fn value(value: MilliValue, active: Option<bool>, at: Timestamp, timing: Timing) -> Self {
         Self::Value {
-            values: [MilliValue::from_units(count)],
+            values: [value],
             active,
             at,
+            timing,
+            unread_share: 0.0,
         }
     }
 }
@@ -289,12 +329,16 @@ pub(super) fn collect_readings(
                 collected.recheck_within((replicas > 0).then_some(RECHECK_INTERVAL));
                 let (unit, samples) =
                     (&trigger.metrics[metric].target, &pod_samples[index].per_pod);
+                let newest = samples.iter().flatten().map(|sample| sample.at).max();
+                let unread = formula_resources::unread_pods(&target.pods, samples);
                 match formula_resources::average(source, unit, &target.pods, samples) {
                     _ if replicas == 0 => OwnedReading::count(0, None, now),
                     Some(value) => OwnedReading::Value {
                         values: [value],
                         active: None,
-                        at: now,
+                        at: newest.unwrap_or(now),
+                        timing: Timing::Live,
+                        unread_share: unread_share(unread, replicas.into()),
                     },
                     None => no_pod_sample(trigger, &pod_samples[index], api_usage, sources),
                 }
@@ -316,6 +360,7 @@ pub(super) fn collect_readings(
                     OwnedReading::Pods {
                         arrival_rate: samples.arrival_rate.map(MilliValue::from_metric_f64),
                         samples: samples.per_pod,
+                        recent: samples.recent,
                     }
                 }
             }
@@ -323,12 +368,18 @@ pub(super) fn collect_readings(
             Source::PodMetric(metric) if metric.selector.is_none() && replicas == 0 => {
                 OwnedReading::count(0, Some(false), now)
             }
-            Source::PodMetric(_) => {
+            Source::PodMetric(metric) => {
+                let (replicas, clock) = (
+                    metric.selector.is_none().then_some(replicas),
+                    sources.decision_clock,
+                );
                 if compiled.queues.contains(&collected.readings.len()) {
                     collected.recheck_within(Some(METER_INTERVAL));
                 }
                 match pod_metrics::read(target, index, sources) {
-                    Some(reading) => collected.pod_metric(reading, trigger, interval, now),
+                    Some(reading) => {
+                        collected.pod_metric(reading, trigger, replicas, interval, clock, now)
+                    }
                     None => Failure::not_read_yet(now).into(),
                 }
             }
@@ -371,11 +422,7 @@ pub(super) fn collect_readings(
                 let reading = cron.read(sources.clock.wall());
                 let next_change = collected.next_cron_change.into_iter();
                 collected.next_cron_change = next_change.chain(reading.next_change).min();
-                OwnedReading::Value {
-                    values: [reading.value],
-                    active: Some(reading.active),
-                    at: now,
-                }
+                OwnedReading::value(reading.value, Some(reading.active), now, Timing::Live)
             }
             Source::Requests(source) => {
                 let reading = sources.store.requests().read(&source.route, sources.now);
@@ -389,11 +436,18 @@ pub(super) fn collect_readings(
                 let to_keep = enough_if_partial(metric_target);
                 let request_metric = &source.metrics[metric];
                 collected.doubt_next(reading.incompleteness.as_ref());
+                collected.doubt_next((reading.unread_pods > 0).then_some(UNCOUNTED_REQUESTS));
                 match http_requests::measure(&reading, request_metric, to_keep, interval, now) {
                     Ok(value) => OwnedReading::Value {
                         values: [value],
                         active: Some(is_active),
                         at: now,
+                        timing: if reading.has_held {
+                            Timing::Urgent
+                        } else {
+                            Timing::Live
+                        },
+                        unread_share: unread_share(reading.unread_pods, replicas.into()),
                     },
                     Err(failure) => failure.into(),
                 }
@@ -416,6 +470,11 @@ pub(super) fn collect_readings(
         collected.readings.push(reading);
     }
     Some(collected)
+}
+
+/// For the target's own pods, `pods` is its replicas. So each unread pod keeps one replica, also during a rollout.
+fn unread_share(unread: usize, pods: f64) -> f64 {
+    (unread as f64 / pods.max(1.0)).min(1.0)
 }
 
 /// Returns why decisions cannot depend on the cached objects of a resource.
@@ -452,16 +511,18 @@ fn no_pod_sample(
 }
 
 fn adapter_reading(target: &Target, trigger: usize, sources: &ReadingSources<'_>) -> OwnedReading {
-    let at = sources.decision_clock.at(sources.now);
-    let metric = target.adapter_metrics.get(&trigger);
-    match metric.and_then(|metric| metric.value(sources.now)) {
-        None => Failure::not_read_yet(at).into(),
-        Some(Err(message)) => Failure::source(message, at).into(),
-        Some(Ok(AdapterValue::Total(value))) => OwnedReading::Value {
-            values: [*value],
-            active: None,
-            at,
-        },
+    let clock = sources.decision_clock;
+    let now = clock.at(sources.now);
+    let Some(metric) = target.adapter_metrics.get(&trigger) else {
+        return Failure::not_read_yet(now).into();
+    };
+    let (at, next) = (clock.at(metric.answered_at), clock.at(metric.next_answer()));
+    match metric.value(sources.now) {
+        None => Failure::not_read_yet(now).into(),
+        Some(Err(message)) => Failure::source(message, now).into(),
+        Some(Ok(AdapterValue::Total(value))) => {
+            OwnedReading::value(*value, None, at, Timing::Polled { next })
+        }
         Some(Ok(AdapterValue::PerPod(values))) => {
             // The window matters only for CPU.
             let sample = |value: &MilliValue| Sample {
@@ -474,6 +535,7 @@ fn adapter_reading(target: &Target, trigger: usize, sources: &ReadingSources<'_>
                 samples: pods
                     .map(|pod| values.get(&pod.info.uid).map(sample))
                     .collect(),
+                recent: Vec::new(),
                 arrival_rate: None,
             }
         }
@@ -492,6 +554,8 @@ fn polled_reading(
         return Failure::source(&message, clock.at(failed_at)).into();
     }
     let at = clock.at(polled.at);
+    let next = polled.next_at.map(|next| clock.at(next));
+    let timing = next.map_or(Timing::Live, |next| Timing::Polled { next });
     let empty = |message: &str, counts_for_fallback| OwnedReading::Failed {
         cause: FailureCause::Empty,
         message: message.to_owned(),
@@ -501,11 +565,7 @@ fn polled_reading(
     match &polled.result {
         Ok(_) if polled.is_missing(sources.now) => empty(LOST_DATA, false),
         Ok(reading) => match reading.values.get(metric) {
-            Some(value) => OwnedReading::Value {
-                values: [*value],
-                active: Some(reading.active),
-                at,
-            },
+            Some(value) => OwnedReading::value(*value, Some(reading.active), at, timing),
             None => empty("the event source returned no value for this metric", true),
         },
         Err(message) => Failure::source(message, at).into(),

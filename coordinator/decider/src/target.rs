@@ -147,6 +147,8 @@ pub(super) struct Target {
     pub(super) adapter_metrics: BTreeMap<usize, AdapterMetric>,
     /// Number of pods at the last evaluation whose node has no connected agent, unless `metrics.k8s.io` replaces it.
     pub(super) pods_without_agent: usize,
+    /// Which pod could not be read at the last evaluation, and why.
+    pub(super) unread_pods: Option<String>,
     /// Values of the triggers at the last evaluation, before they were divided by the replicas.
     pub(super) totals: Arc<[Option<f64>]>,
     /// The writes since the last successful one whose outcome is unknown. The latest is at the end.
@@ -203,6 +205,7 @@ impl Target {
             api_usage: None,
             adapter_metrics: BTreeMap::new(),
             pods_without_agent: 0,
+            unread_pods: None,
             totals: Arc::default(),
             unconfirmed_writes: VecDeque::new(),
             cleanup_in_progress: false,
@@ -408,9 +411,14 @@ impl Target {
         ))
     }
 
-    /// Continues the cooldown of a target that has not been active since Neap scales it: KEDA, or Neap before the object was
-    /// restored, has recorded the last activity in the object's status.
-    pub(super) fn resume_cooldown(&mut self, decision_clock: &DecisionClock, clock: &dyn Clock) {
+    /// Takes the last activity from the object's status if the decision state has none: KEDA has recorded it, or Neap before
+    /// it lost its log. A target that was never active would get no cooldown. The time since then was not observed, so the
+    /// cooldown starts again.
+    pub(super) fn restore_last_activity(
+        &mut self,
+        decision_clock: &DecisionClock,
+        clock: &dyn Clock,
+    ) {
         let status = self.object.status.as_ref();
         let last_active = status.and_then(|status| status.last_active_time.as_ref());
         if let Some(last_active) = last_active
@@ -445,7 +453,13 @@ impl Target {
             capacity: self.capacity.clone(),
             without_agent: self.pods_without_agent,
             without_data: self.metrics_without_data(now),
-            incomplete: self.describe_incomplete(now),
+            incomplete: match (self.describe_incomplete(now), &self.unread_pods) {
+                (Some(reason), _) => Some(format!("{reason}; the target is not scaled down")),
+                (None, Some(reason)) => Some(format!(
+                    "{reason}; unread pods count as at the target value when scaling down"
+                )),
+                (None, None) => None,
+            },
         }
     }
 

@@ -12,6 +12,8 @@ use neap_triggers::{
 };
 use neap_units::MilliValue;
 
+use super::work_in_progress;
+
 /// Returns one trigger for each metric, with the index of its trigger and of its metric.
 pub(super) fn trigger_specs(triggers: &[BuiltTrigger]) -> (Vec<TriggerSpec>, Vec<(usize, usize)>) {
     let mut specs = Vec::with_capacity(triggers.len());
@@ -81,18 +83,11 @@ fn needs_capacity_floor(source: &Source) -> bool {
     }
 }
 
-/// Returns the engine's settings for these triggers. Accept queues need no noise margin, because their
-/// window average is smooth. A margin would only delay scaling up.
+/// Returns the engine's settings for these triggers.
 pub(super) fn engine_settings(settings: Settings, triggers: &[BuiltTrigger]) -> Settings {
-    let has_queue = triggers
-        .iter()
-        .any(|trigger| matches!(trigger.source, Source::NodeLocal(NodeLocal::AcceptQueue(_))));
+    let measured = triggers.iter().filter_map(work_in_progress::of_trigger);
     Settings {
-        noise_margin: if has_queue {
-            0.0
-        } else {
-            settings.noise_margin
-        },
+        work_in_progress: measured.max().unwrap_or_default(),
         ..settings
     }
 }

@@ -54,9 +54,24 @@ impl<'a> NodeView<'a> {
 
     /// Returns the rate of a counter, or the average of a gauge, over the most recent window of this length.
     pub fn window(&self, key: &SeriesKey, length: Duration) -> Option<WindowReading> {
-        let window = self
-            .series(key)?
-            .window(length, self.state.last_batch_at, self.now)?;
+        self.window_of(self.series(key)?, length)
+    }
+
+    /// As [`window`](Self::window), and also the value over the `recent` part of it. The series is looked up once.
+    pub(super) fn window_with_recent(
+        &self,
+        key: &SeriesKey,
+        length: Duration,
+        recent: Option<Duration>,
+    ) -> Option<(WindowReading, Option<f64>)> {
+        let series = self.series(key)?;
+        let whole = self.window_of(series, length)?;
+        let recent = recent.and_then(|length| self.window_of(series, length));
+        Some((whole, recent.map(|reading| reading.value)))
+    }
+
+    fn window_of(&self, series: &Series, length: Duration) -> Option<WindowReading> {
+        let window = series.window(length, self.state.last_batch_at, self.now)?;
         Some(WindowReading {
             value: window.per_second,
             slope: window.slope,

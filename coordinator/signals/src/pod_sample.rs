@@ -15,6 +15,8 @@ use crate::{NodeView, SamplingKind, SeriesKey, Signal, SignalSet, Subscription, 
 pub struct PodSample {
     /// Value in thousandths of the trigger's unit.
     pub milli: f64,
+    /// The same over the last part of the window, if [`sample_resource`] was asked for it.
+    pub recent_milli: Option<f64>,
     /// Change of `milli` per second until the next reading arrives.
     pub slope: f64,
     /// End of the window.
@@ -33,7 +35,7 @@ pub struct PodSample {
 /// sources that do not measure pods.
 pub fn sample(view: &NodeView<'_>, pod: &PodInfo, source: &Source) -> Option<PodSample> {
     match source {
-        Source::Resource(resource) => sample_resource(view, pod, resource),
+        Source::Resource(resource) => sample_resource(view, pod, resource, None),
         Source::NodeLocal(NodeLocal::AcceptQueue(queue)) => sample_accept_queue(view, pod, queue),
         Source::NodeLocal(NodeLocal::Pressure(pressure)) => sample_pressure(view, pod, pressure),
         Source::Polled(_)
@@ -121,11 +123,12 @@ pub fn is_unreported(view: &NodeView<'_>, pod: &PodInfo, source: &ResourceSource
 }
 
 /// Returns the sum over the measured containers. It is `None` if the usage of one of them is unknown, as in
-/// metrics-server.
-fn sample_resource(
+/// metrics-server. CPU usage is also averaged over the `recent` part of the window.
+pub fn sample_resource(
     view: &NodeView<'_>,
     pod: &PodInfo,
     source: &ResourceSource,
+    recent: Option<Duration>,
 ) -> Option<PodSample> {
     let mut sum: Option<PodSample> = None;
     for container in measured_containers(pod, source) {
@@ -133,10 +136,12 @@ fn sample_resource(
         let key = |signal| SeriesKey::container(&pod.cgroup_uid, id, signal);
         let sample = match source.resource {
             ResourceKind::Cpu => {
-                let reading = view.window(&key(Signal::CpuUsage), source.window)?;
+                let (reading, recent) =
+                    view.window_with_recent(&key(Signal::CpuUsage), source.window, recent)?;
                 // From microseconds per second, which are millionths of a core, to thousandths.
                 PodSample {
                     milli: reading.value / 1e3,
+                    recent_milli: recent.map(|value| value / 1e3),
                     slope: reading.slope / 1e3,
                     at: reading.at,
                     window: source.window,
@@ -146,6 +151,7 @@ fn sample_resource(
             }
             ResourceKind::Memory => PodSample {
                 milli: view.last(&key(Signal::MemoryWorkingSet))? as f64 * 1e3,
+                recent_milli: None,
                 slope: 0.0,
                 at: view.last_batch_at(),
                 window: source.window,
@@ -157,6 +163,10 @@ fn sample_resource(
             None => sample,
             Some(sum) => PodSample {
                 milli: sum.milli + sample.milli,
+                recent_milli: sum
+                    .recent_milli
+                    .zip(sample.recent_milli)
+                    .map(|(a, b)| a + b),
                 slope: sum.slope + sample.slope,
                 at: sum.at.min(sample.at),
                 ..sample
@@ -169,7 +179,7 @@ fn sample_resource(
 /// Returns how much of a resource `pod` uses, in cores or bytes. Returns `None` if the usage of a measured container is
 /// unknown.
 pub fn resource_usage(view: &NodeView<'_>, pod: &PodInfo, source: &ResourceSource) -> Option<f64> {
-    sample_resource(view, pod, source).map(|sample| sample.milli / 1e3)
+    sample_resource(view, pod, source, None).map(|sample| sample.milli / 1e3)
 }
 
 fn sample_pressure(view: &NodeView<'_>, pod: &PodInfo, source: &Pressure) -> Option<PodSample> {
@@ -178,6 +188,7 @@ fn sample_pressure(view: &NodeView<'_>, pod: &PodInfo, source: &Pressure) -> Opt
     // From microseconds per second to thousandths of a percent.
     Some(PodSample {
         milli: reading.value / 10.0,
+        recent_milli: None,
         slope: reading.slope / 10.0,
         at: reading.at,
         window: source.window,
@@ -196,6 +207,7 @@ fn sample_accept_queue(
     let backlog = view.window(&backlog_key, source.window)?;
     let sample = |milli: f64, slope: f64, at, arrivals| PodSample {
         milli,
+        recent_milli: None,
         slope,
         at,
         window: source.window,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use neap_signals::SamplingKind;
 use neap_units::NodeName;
+use neap_units::clock::BootClock;
 use serde_json::json;
 
 use crate::test_coordinator::{NODE, TestCoordinator, pod};
@@ -236,6 +237,30 @@ async fn cpu_is_averaged_over_its_window_and_scaled_by_the_formula_of_the_hpa() 
     agent.counter(cpu, 15 * 150_000);
     coordinator.advance(Duration::from_millis(25));
     assert_eq!(coordinator.write(0).await.replicas, 3);
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_step_of_cpu_gets_its_replicas_long_before_the_window_shows_all_of_it() {
+    let coordinator = TestCoordinator::start().await;
+    coordinator.deployment("web", 4);
+    let trigger = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}});
+    coordinator.scaled_object("web", json!({"minReplicaCount": 1, "triggers": [trigger]}));
+    coordinator.signal_requests().await;
+    let mut agent = coordinator.agent();
+    let series = [0, 1, 2, 3].map(|n| agent.cpu(&format!("web-{n}")));
+    let (mut used, mut last) = (0, coordinator.clock.boottime());
+    for millicores in [48; 35].into_iter().chain([96; 4]) {
+        coordinator.advance(Duration::from_secs(1));
+        let now = coordinator.clock.boottime();
+        used += millicores * u64::try_from(now.since(last).as_millis()).unwrap();
+        last = now;
+        for cpu in series {
+            agent.counter(cpu, used);
+        }
+        coordinator.evaluate("web").await;
+    }
+    coordinator.assert_writes(&[8]).await;
     coordinator.stop().await;
 }
 

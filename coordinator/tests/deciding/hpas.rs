@@ -125,8 +125,9 @@ async fn cpu_comes_from_the_agents_without_the_warm_up_of_new_pods() {
         // The average over 15 s would still be below the target.
         run(8, [90, 0]).await;
         coordinator.assert_writes(&[2]).await;
-        coordinator.pod("web", 1);
+        // The next pod is busy until it is ready.
         run(4, [45, 400]).await;
+        coordinator.pod("web", 1);
         run(8, [45, 45]).await;
         let evaluation = format!("{:?}", coordinator.hpa_evaluation());
         assert!(

@@ -95,12 +95,19 @@ impl Web {
         }
     }
 
+    /// The same, and waits for evaluations meanwhile. A cooldown does not run without them.
+    async fn observe_for(&self, seconds: u64) {
+        for passed in (0..seconds).step_by(4) {
+            self.coordinator.evaluate("web").await;
+            self.pass((seconds - passed).min(4));
+        }
+    }
+
     /// Lets the cooldown of the only replica end. Returns the messages to the interceptor, and the ids to confirm.
     async fn drain(&mut self) -> (mpsc::Receiver<Message>, Vec<u64>) {
         let (queue, mut messages) = mpsc::channel(8);
         self.interceptor.send_drains_to(queue);
-        self.coordinator.evaluate("web").await;
-        self.pass(COOLDOWN - 2);
+        self.observe_for(COOLDOWN - 2).await;
         // In one step, so that no time passes after the drain has begun.
         self.coordinator.advance(3 * SECOND);
         let mut ids = Vec::new();
@@ -161,13 +168,12 @@ async fn a_target_goes_to_zero_a_whole_cooldown_after_the_end_of_its_last_reques
     let mut web = Web::start(1, json!({"concurrency": {}})).await;
     web.report(1, 1);
     web.coordinator.evaluate("web").await;
-    web.pass(2 * COOLDOWN);
+    web.observe_for(2 * COOLDOWN).await;
     web.coordinator.evaluate("web").await;
     assert!(web.replicas().is_empty(), "a request is in flight");
 
     web.report(0, 0);
-    web.coordinator.evaluate("web").await;
-    web.pass(COOLDOWN - 3);
+    web.observe_for(COOLDOWN - 3).await;
     web.coordinator.evaluate("web").await;
     assert!(
         web.replicas().is_empty(),
@@ -183,8 +189,7 @@ async fn a_target_does_not_go_to_zero_while_an_interceptor_is_silent() {
     let mut web = Web::start(1, json!({"concurrency": {}})).await;
     web.report(1, 0);
     web.coordinator.evaluate("web").await;
-    web.coordinator.advance(Duration::from_secs(2 * COOLDOWN));
-    web.coordinator.evaluate("web").await;
+    web.coordinator.observe_for("web", 2 * COOLDOWN).await;
     assert!(web.replicas().is_empty(), "missing is not zero");
     let silent = "the interceptor interceptor does not report its requests";
     let status_writer = &web.coordinator.status_writer;
@@ -268,7 +273,7 @@ async fn the_interceptor_route_with_the_name_of_the_route_wakes_and_keeps_its_po
     web.coordinator.advance(SECOND);
     web.report(1, 1);
     assert_eq!(web.coordinator.write(0).await.replicas, 1);
-    web.pass(2 * COOLDOWN);
+    web.observe_for(2 * COOLDOWN).await;
     web.coordinator.evaluate("web").await;
     assert_eq!(web.replicas(), [1]);
     web.coordinator.stop().await;
@@ -282,10 +287,7 @@ async fn a_missing_route_keeps_the_replicas_beside_an_idle_one() {
         .map(|name| json!({"type": "external-push", "metadata": {"httpScaledObject": name}}));
     let spec = json!({"triggers": triggers, "cooldownPeriod": COOLDOWN});
     web.coordinator.apply("web", spec, json!({"generation": 2}));
-    for _ in 0..3 {
-        web.coordinator.evaluate("web").await;
-        web.pass(COOLDOWN);
-    }
+    web.observe_for(3 * COOLDOWN).await;
     web.coordinator.evaluate("web").await;
     assert!(web.replicas().is_empty());
     web.coordinator.stop().await;
@@ -325,4 +327,17 @@ async fn a_drain_ends_when_its_write_was_cancelled_or_lost() {
         assert!(web.replicas().is_empty());
         web.coordinator.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_bypassed_pod_without_an_agent_keeps_a_replica() {
+    let web = Web::start(10, json!({"concurrency": {"targetValue": 5}})).await;
+    let (requests, now) = (
+        web.coordinator.store.requests(),
+        web.coordinator.clock.boottime(),
+    );
+    requests.set_requests_at_pods(&key("web"), 10, 6, now);
+    web.observe_for(330).await;
+    web.coordinator.assert_writes(&[8]).await;
+    web.coordinator.stop().await;
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::Readiness;
 use neap_proto::node::{Scrape, ScrapedSeries, Scrapes};
 use neap_signals::scrapes::ScrapeWriter;
 use neap_units::NodeName;
 use neap_units::clock::BootClock;
 use serde_json::{Value, json};
 
-use crate::test_coordinator::{NODE, NS, TestCoordinator, pod};
+use crate::test_coordinator::{NODE, NS, TestCoordinator, key, pod};
 
 fn spec(min: i32, mut metadata: Value) -> Value {
     metadata["port"] = json!("8080");
@@ -86,8 +87,44 @@ impl Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unread_pod_lets_a_target_grow_but_not_shrink() {
-    let mut test = Test::start(3, ("web", 3), spec(1, json!({})), json!({})).await;
+async fn a_pod_that_hangs_keeps_one_replica_and_its_value_is_not_served() {
+    let mut test = Test::start(6, ("web", 6), spec(1, json!({})), json!({})).await;
+    let store = test.coordinator.store.clone();
+    store.trigger_values().enable();
+    for _ in 0..35 {
+        test.scrape(|pod, _| (pod != 0).then_some(2.0)).await;
+    }
+    // The other five need two.
+    test.coordinator.assert_writes(&[3]).await;
+    let reason = "pod web-0 is unread: no answer within 3 s";
+    let served = store.trigger_values().get(&key("web"), "s0-pod-metric");
+    assert_eq!(served.unwrap_err().to_string(), reason);
+    let status = &test.coordinator.status_writer;
+    let condition = status.condition_containing("web", "DataMissing", reason);
+    test.coordinator.advance_until(condition).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pods_that_hang_and_fail_their_probes_never_count_as_idle() {
+    let mut test = Test::start(6, ("web", 6), spec(1, json!({})), json!({})).await;
+    test.scrape(|_, _| Some(5.0)).await;
+    for n in 0..4 {
+        let mut pod = pod("web", n);
+        (pod.ips, pod.ready) = ([[10, 0, 0, 7].into()].into(), Readiness::False);
+        test.coordinator.cache.apply_pod(Arc::new(pod));
+    }
+    for _ in 0..60 {
+        test.coordinator.advance(Duration::from_secs(2));
+        test.scrape(|pod, _| (pod >= 4).then_some(6.0)).await;
+    }
+    assert_eq!(test.coordinator.scaler.writes(), []);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_maximum_with_an_unread_pod_lets_a_target_grow_but_not_shrink() {
+    let mut spec = spec(1, json!({}));
+    spec["triggers"][0]["metadata"]["query"] = json!("max(waiting)");
+    let mut test = Test::start(3, ("web", 3), spec, json!({})).await;
     for _ in 0..20 {
         test.scrape(|pod, _| (pod != 1).then_some(1.0)).await;
     }
@@ -105,7 +142,7 @@ async fn an_unread_pod_lets_a_target_grow_but_not_shrink() {
         (&json!("web-0"), &json!(1.0))
     );
 
-    test.scrape(|pod, _| (pod != 1).then_some(12.0)).await;
+    test.scrape(|pod, _| (pod != 1).then_some(24.0)).await;
     assert_eq!(test.coordinator.write(0).await.replicas, 5);
     for _ in 0..40 {
         test.scrape(|_, _| Some(1.0)).await;
@@ -125,15 +162,14 @@ async fn the_metric_of_a_gateway_wakes_a_target_from_zero() {
     for _ in 0..60 {
         test.scrape(|pod, _| (pod == 0).then_some(0.0)).await;
     }
-    assert_eq!(test.replicas(), 3, "missing is not zero");
+    // The unread gateway keeps half of the replicas at each sync.
+    test.coordinator.assert_writes(&[3, 2, 1]).await;
     for _ in 0..60 {
         test.scrape(|_, _| Some(0.0)).await;
     }
     assert_eq!(test.replicas(), 0);
 
-    test.coordinator
-        .cache
-        .remove_scaled_object(&crate::test_coordinator::key("web"));
+    test.coordinator.cache.remove_scaled_object(&key("web"));
     let withdrawn = async {
         while !test.agent.directives().is_empty() {
             tokio::time::sleep(Duration::from_millis(5)).await;

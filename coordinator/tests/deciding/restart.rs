@@ -53,10 +53,7 @@ async fn a_stabilisation_window_continues_after_a_restart() {
     let coordinator = start_stabilising(5).await;
     assert_eq!(coordinator.scaler.writes().last().unwrap().replicas, 5);
     let writes = coordinator.scaler.writes().len();
-    for _ in 0..10 {
-        coordinator.advance(Duration::from_secs(10));
-        coordinator.evaluate("web").await;
-    }
+    coordinator.observe_for("web", 100).await;
     assert_eq!(coordinator.scaler.writes().len(), writes);
     let (replicas, version) = coordinator.scaler.get("web");
     let disk = coordinator.stop().await;
@@ -69,17 +66,14 @@ async fn a_stabilisation_window_continues_after_a_restart() {
         coordinator.pod("web", n);
     }
     coordinator.scaled_object("web", spec());
-    // 160 s of the window have elapsed.
-    for _ in 0..12 {
-        coordinator.advance(Duration::from_secs(10));
-        coordinator.evaluate("web").await;
-        assert_eq!(
-            coordinator.scaler.writes(),
-            [],
-            "without the history, the target would be scaled down"
-        );
-    }
-    coordinator.advance(Duration::from_secs(40));
+    // 100 s of the window have elapsed. The outage does not count.
+    coordinator.observe_for("web", 190).await;
+    assert_eq!(
+        coordinator.scaler.writes(),
+        [],
+        "without the history, the target would be scaled down"
+    );
+    coordinator.observe_for("web", 50).await;
     assert_eq!(
         coordinator.write(0).await.replicas,
         1,
@@ -117,10 +111,9 @@ async fn a_cooldown_starts_at_the_last_activity() {
     coordinator.evaluate("web").await;
     let since = coordinator.clock.wall().duration_since(last_active);
     let left = Duration::from_secs(100) - since.unsigned_abs();
-    coordinator.advance(left - Duration::from_secs(2));
-    coordinator.evaluate("web").await;
+    coordinator.observe_for("web", left.as_secs() - 2).await;
     assert_eq!(coordinator.scaler.writes(), [], "the cooldown continues");
-    coordinator.advance(Duration::from_secs(3));
+    coordinator.advance(Duration::from_secs(4));
     assert_eq!(coordinator.write(0).await.replicas, 0);
     coordinator.stop().await;
 }
@@ -133,10 +126,7 @@ async fn changing_the_wall_clock_has_no_effect() {
     coordinator
         .clock
         .set_wall(set_to + Duration::from_secs(3_600));
-    for _ in 0..5 {
-        coordinator.advance(Duration::from_secs(10));
-        coordinator.evaluate("web").await;
-    }
+    coordinator.observe_for("web", 50).await;
     assert_eq!(
         coordinator.scaler.writes().len(),
         writes,
@@ -145,7 +135,7 @@ async fn changing_the_wall_clock_has_no_effect() {
     coordinator
         .clock
         .set_wall(set_to - Duration::from_secs(3_600));
-    coordinator.advance(Duration::from_secs(255));
+    coordinator.observe_for("web", 270).await;
     assert_eq!(coordinator.write(writes).await.replicas, 1);
     coordinator.stop().await;
 }
@@ -166,8 +156,7 @@ async fn a_target_that_was_scaled_from_zero_without_a_commit_counts_as_active() 
     coordinator.deployment("web", 1);
     coordinator.scaled_object("web", spec_with_cooldown());
     coordinator.evaluate("web").await;
-    coordinator.advance(Duration::from_secs(90));
-    coordinator.evaluate("web").await;
+    coordinator.observe_for("web", 90).await;
     assert_eq!(
         coordinator.scaler.writes(),
         [],
@@ -207,8 +196,7 @@ async fn objects_listed_before_the_decision_time_is_known_have_the_right_age() {
         [],
         "the initial cooldown of a new object"
     );
-    coordinator.advance(Duration::from_secs(470));
-    coordinator.evaluate("web").await;
+    coordinator.observe_for("web", 470).await;
     assert_eq!(coordinator.scaler.writes(), []);
     coordinator.advance(Duration::from_secs(15));
     assert_eq!(coordinator.write(0).await.replicas, 0);

@@ -66,8 +66,7 @@ async fn files_on_the_nodes_scale_a_target_from_zero_and_back() {
     }
 
     // Neither missing samples nor the restart of an agent reduce the number of files.
-    coordinator.advance(Duration::from_secs(100));
-    coordinator.evaluate("worker").await;
+    coordinator.observe_for("worker", 100).await;
     let mut two = coordinator.agent_on("n2");
     two.spool_roots(&["/var/spool"]);
     coordinator.evaluate("worker").await;

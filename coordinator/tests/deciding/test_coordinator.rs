@@ -257,6 +257,16 @@ impl TestCoordinator {
         self.clock.advance(span);
     }
 
+    /// Lets time pass while `name` is evaluated at its syncs. One large step of the clock would be an outage, in which
+    /// windows and cooldowns do not run out.
+    pub(crate) async fn observe_for(&self, name: &str, seconds: u64) {
+        let end = self.clock.boottime() + Duration::from_secs(seconds);
+        while self.clock.boottime() < end {
+            self.advance(end.since(self.clock.boottime()).min(Duration::from_secs(3)));
+            self.evaluate(name).await;
+        }
+    }
+
     /// Advances the clock in small steps until `future` completes. For results that depend on coalescing
     /// or on the interval of status writes, and not on an exact time.
     pub(crate) async fn advance_until<T>(&self, future: impl Future<Output = T>) -> T {

@@ -71,7 +71,7 @@ async fn a_cron_trigger_scales_from_zero_and_back() {
         )
         .await;
     assert_eq!(reason, "ScalerCooldown");
-    coordinator.advance(Duration::from_secs(62));
+    coordinator.observe_for("report", 62).await;
     assert_eq!(coordinator.write(1).await.replicas, 0);
     coordinator
         .advance_until(
@@ -113,7 +113,7 @@ async fn the_pods_of_another_workload_are_counted() {
         2,
         "during the cooldown: {writes:?}"
     );
-    coordinator.advance(Duration::from_secs(30));
+    coordinator.observe_for("consumer", 30).await;
     assert_eq!(coordinator.write(writes.len()).await.replicas, 0);
     coordinator.stop().await;
 }

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use neap_api::Selector;
 use neap_promql::Query;
 
+use crate::POD_METRIC_PRESETS;
+
 /// A query over the metrics that pods expose, which the agents read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodMetric {
@@ -26,6 +28,14 @@ pub struct PodMetric {
 impl PodMetric {
     /// Maximum number of values that one query keeps of one pod: its series times the seconds of its window.
     pub const MAX_VALUES: u32 = 60_000;
+
+    /// Returns whether the value of some pods shows what these pods need, whatever the others have. That holds for sums
+    /// and means, and for presets, which take a maximum over pods only if all of them report the same total.
+    #[must_use]
+    pub fn tolerates_unread_pods(&self) -> bool {
+        let mut presets = POD_METRIC_PRESETS.iter();
+        self.query.is_sum_or_mean() || presets.any(|preset| preset.query == self.query.text())
+    }
 
     /// Returns all queries, that of the trigger's value first.
     pub fn queries(&self) -> impl Iterator<Item = &Query> {

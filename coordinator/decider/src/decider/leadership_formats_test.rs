@@ -14,7 +14,7 @@ use neap_consensus::{
 use neap_engine::DecisionState;
 use neap_fakes::Replicas;
 use neap_reporting::StatusReporter;
-use neap_units::clock::{BootClock, SystemClock};
+use neap_units::clock::{BootClock, BootTime, SystemClock};
 use neap_units::{ObjectKey, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -123,12 +123,17 @@ fn lead_idle_target(test: &mut TestDecider, replicas: i32) {
     test.observe_replicas(replicas);
 }
 
-/// Lets this time pass, and returns the replicas that would be written then.
-fn write_after(test: &mut TestDecider, seconds: u64) -> Option<i32> {
-    test.clock.advance(Duration::from_secs(seconds));
-    let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
-    let write = test.decider.evaluate_target(&key(), &term, now);
-    write.map(|write| write.to)
+/// Evaluates the target every 5 s until this second of the test. Returns the replicas of the first write.
+fn write_until(test: &mut TestDecider, second: i64) -> Option<i32> {
+    loop {
+        let (term, now) = (test.decider.context.term.unwrap(), test.clock.boottime());
+        let write = test.decider.evaluate_target(&key(), &term, now);
+        let left = BootTime::from_micros(second * 1_000_000).since(now);
+        if write.is_some() || left.is_zero() {
+            return write.map(|write| write.to);
+        }
+        test.clock.advance(left.min(Duration::from_secs(5)));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -149,12 +154,15 @@ async fn the_window_and_the_cooldown_of_neap_up_continue_after_an_upgrade() {
             ..LogOpenTime::now(&test.clock)
         };
         lead_idle_target(&mut test, 4);
-        assert_eq!(write_after(&mut test, 0), None);
-        assert_eq!(write_after(&mut test, 240), None);
-        assert_eq!(write_after(&mut test, 60), Some(1), "{release}: window");
+        assert_eq!(write_until(&mut test, 240), None);
+        assert_eq!(write_until(&mut test, 300), Some(1), "{release}: window");
         test.observe_replicas(1);
-        assert_eq!(write_after(&mut test, 840), None);
-        assert_eq!(write_after(&mut test, 60), Some(0), "{release}: cooldown");
+        assert_eq!(write_until(&mut test, 1_140), None);
+        assert_eq!(
+            write_until(&mut test, 1_200),
+            Some(0),
+            "{release}: cooldown"
+        );
     }
 }
 
@@ -221,7 +229,6 @@ async fn a_state_that_cannot_be_read_is_reported_and_starts_window_and_cooldown_
     assert_eq!(event.severity, EventSeverity::Warning);
     assert_eq!(event.reason, "DecisionStateLost");
     assert!(event.note.contains("1 trailing bytes"), "{event:?}");
-    assert_eq!(write_after(&mut test, 0), None);
-    assert_eq!(write_after(&mut test, 899), None);
-    assert_eq!(write_after(&mut test, 2), Some(1));
+    assert_eq!(write_until(&mut test, 899), None);
+    assert_eq!(write_until(&mut test, 901), Some(1));
 }

@@ -247,7 +247,7 @@ impl TestDecider {
         });
     }
 
-    fn deliver_reading(&mut self) {
+    pub(super) fn deliver_reading(&mut self) {
         self.deliver(Ok(Reading {
             values: vec![MilliValue::from_units(1_000)],
             active: true,
@@ -320,7 +320,7 @@ async fn writes_of_other_leaders_are_not_resets() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_cooldown_that_keda_has_started_goes_on() {
+async fn a_cooldown_that_only_the_status_shows_starts_again() {
     let mut test = TestDecider::start().await;
     test.clock.advance(Duration::from_secs(3600));
     test.set_leader(1, 1);
@@ -339,6 +339,12 @@ async fn the_cooldown_that_keda_has_started_goes_on() {
     let last_active = test.target().state.last_active().unwrap();
     let age = term.clock.at(now).since(last_active);
     assert_eq!(age, Duration::from_secs(600));
+    let ends_after = (1..200).map(|step| step * 5).find(|_| {
+        test.clock.advance(Duration::from_secs(5));
+        let now = test.clock.boottime();
+        test.decider.evaluate_target(&key(), &term, now).is_some()
+    });
+    assert!(matches!(ends_after, Some(885..=905)), "{ends_after:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

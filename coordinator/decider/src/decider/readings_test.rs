@@ -84,6 +84,33 @@ impl Queue {
         }
     }
 
+    /// Receives the same value every second, and returns like [`run`](Self::run).
+    fn stay_at(&mut self, messages: i64, seconds: u64) -> Option<(i64, i32)> {
+        (0..seconds).find_map(|_| {
+            self.receive(Some(messages));
+            self.run(1)
+        })
+    }
+
+    /// Commits the target's record, and starts a new term after this time without a leader.
+    fn fail_over(&mut self, seconds: u64) {
+        let entry = Command {
+            at: Timestamp::from_millis(self.0.clock.boottime().as_micros() / 1_000),
+            wall_micros: 0,
+            changes: vec![(key(), self.0.target().record())],
+        };
+        let position = LogPosition {
+            term: 1,
+            node: NodeId(1),
+            index: 1,
+        };
+        let mut log = self.0.decider.context.parts.table.state_machine();
+        log.apply(position, &entry.encode()).unwrap();
+        self.0.set_leader(2, 2);
+        self.0.clock.advance(Duration::from_secs(seconds));
+        self.0.set_leader(1, 3);
+    }
+
     fn served(&mut self) -> Option<MilliValue> {
         let values = self.0.parts().store.trigger_values();
         values.get(&key(), "s0-prometheus").ok()
@@ -103,8 +130,9 @@ async fn an_outdated_zero_does_not_outlast_the_cooldown() {
     // The queue fills again, but the event source no longer answers.
     queue.receive(Some(0));
     assert_eq!(queue.run(3_600), None);
-    queue.receive(Some(0));
-    assert_eq!(queue.run(0), Some((3_610, 0)), "a new reading counts");
+    // The zero counted for 60 s. New readings have to cover the rest.
+    let change = queue.stay_at(0, 300);
+    assert!(matches!(change, Some((3_825..=3_865, _))), "{change:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,7 +155,10 @@ async fn a_query_that_stops_returning_data_does_not_scale_down_for_one_window() 
         assert_eq!(queue.run(30), None);
     }
     assert_eq!(queue.metrics_without_data(), [""; 0]);
-    assert_eq!(queue.run(0), Some((330, 0)));
+    // The cooldown has not run meanwhile.
+    queue.receive(None);
+    let change = queue.run(40);
+    assert!(matches!(change, Some((345..=360, 0))), "{change:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -140,20 +171,7 @@ async fn a_new_leader_knows_whether_a_query_returned_data() {
     let mut queue = Queue::start(json!({"cooldownPeriod": 0})).await;
     queue.receive(Some(3));
     assert_eq!(queue.run(1), None);
-    let entry = Command {
-        at: Timestamp::from_millis(1_000),
-        wall_micros: 0,
-        changes: vec![(key(), queue.0.target().record())],
-    };
-    let position = LogPosition {
-        term: 1,
-        node: NodeId(1),
-        index: 1,
-    };
-    let mut log = queue.0.decider.context.parts.table.state_machine();
-    log.apply(position, &entry.encode()).unwrap();
-    queue.0.set_leader(2, 2);
-    queue.0.set_leader(1, 3);
+    queue.fail_over(0);
     queue.receive(None);
     assert_eq!(queue.run(299), None);
 }
@@ -183,8 +201,8 @@ async fn an_incomplete_reading_does_not_scale_down_or_deactivate() {
             queue.0.target().describe_incomplete(now).unwrap(),
             "the result of s0-prometheus is incomplete: a shard is down"
         );
-        queue.receive(Some(1));
-        assert_eq!(queue.run(0).map(|(_, to)| to), Some(1), "{spec}");
+        assert_eq!(queue.stay_at(1, 280), None, "the window starts now: {spec}");
+        assert_eq!(queue.stay_at(1, 40).map(|(_, to)| to), Some(1), "{spec}");
     }
 }
 
@@ -265,4 +283,36 @@ async fn the_values_of_an_outdated_object_are_not_served() {
     assert_eq!(queue.served(), Some(MilliValue::from_units(3)));
     queue.run(105);
     assert_eq!(queue.served(), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_uses_up_neither_a_window_nor_a_cooldown() {
+    for min in [1, 0] {
+        let mut queue = Queue::start(json!({"minReplicaCount": min, "pollingInterval": 1})).await;
+        assert_eq!(queue.stay_at(3, 31), None);
+        assert_eq!(queue.stay_at(0, 100), None);
+        queue.fail_over(1_000);
+        // 200 of the 300 s are left. A window starts and ends at a sync, which can add 30 s.
+        assert_eq!(queue.stay_at(0, 195), None, "{min}");
+        assert!(queue.stay_at(0, 35).is_some(), "{min}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_takes_back_a_head_start_that_the_count_does_not_follow() {
+    let mut queue = Queue::start(json!({"pollingInterval": 1})).await;
+    assert_eq!(queue.stay_at(3, 33), None);
+    queue.receive(Some(5));
+    let (term, now) = (
+        queue.0.decider.context.term.unwrap(),
+        queue.0.clock.boottime(),
+    );
+    let write = queue.0.decider.evaluate_target(&key(), &term, now).unwrap();
+    assert_eq!(write.to, 5);
+    queue.0.decider.apply_states(&[write]);
+    queue.0.observe_replicas(5);
+
+    queue.fail_over(1);
+    let taken_back = queue.stay_at(3, 60).map(|(_, to)| to);
+    assert_eq!(taken_back, Some(3), "a window would keep them for 300 s");
 }

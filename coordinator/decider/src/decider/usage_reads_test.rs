@@ -8,7 +8,7 @@ use neap_cluster::partial::PodConverter;
 use neap_cluster::{
     ContainerUsage, MetricItem, MetricQuery, PodUsage, Selector, UsageError, UsageReader,
 };
-use neap_engine::{MetricValue, TriggerOutcome};
+use neap_engine::{MetricValue, Reading, TriggerOutcome};
 use neap_signals::{NodeTime, SeriesKey, Signal, StreamWriter};
 use neap_units::clock::{BootClock, Clock, ManualClock};
 use neap_units::{BootId, ContainerId, MilliValue, NodeName, ObjectKey, PodUid};
@@ -263,6 +263,11 @@ async fn agents_measure_their_pods_and_the_api_the_others() {
         cluster.value(),
         Ok(MetricValue::Utilization((40 + 160) / 2))
     );
+    let readings = cluster.test.readings(&key());
+    let Reading::Pods(pods) = readings.for_engine()[0] else {
+        panic!("{readings:?}")
+    };
+    assert_eq!(pods.recent, [Some(MilliValue::new(40)), None]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

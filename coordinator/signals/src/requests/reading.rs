@@ -11,6 +11,8 @@ pub struct RequestReading {
     pub in_flight: u64,
     /// Whether some of them wait for a pod.
     pub has_held: bool,
+    /// Number of pods that may get requests past the interceptors, and whose connections no agent counts.
+    pub unread_pods: usize,
     /// Received requests per second, if a target scales by them.
     pub rate: Option<f64>,
     /// When the latest request to the route's Service was in flight. `None` if there was none since this replica first led.

@@ -98,6 +98,8 @@ pub(super) struct ScaledRoute {
     arrivals: Option<Arrivals>,
     /// Requests in flight as the pods' connections show them. They include those that bypass the interceptors.
     at_pods: u64,
+    /// Number of pods that `at_pods` lacks.
+    unread_pods: usize,
 }
 
 impl RequestStore {
@@ -162,6 +164,7 @@ impl RequestStore {
         };
         if let Some(route) = state.routes.get_mut(name) {
             reading.in_flight = reading.in_flight.max(route.at_pods);
+            reading.unread_pods = route.unread_pods;
             reading.last_request = if reading.in_flight > 0 {
                 Some(now)
             } else {
@@ -181,12 +184,19 @@ impl RequestStore {
     }
 
     /// Sets how many requests the pods of a route have in flight, including those that bypass the interceptors.
-    pub fn set_requests_at_pods(&self, route: &ObjectKey, in_flight: u64, now: BootTime) {
+    /// The number lacks those of `unread_pods`.
+    pub fn set_requests_at_pods(
+        &self,
+        route: &ObjectKey,
+        in_flight: u64,
+        unread_pods: usize,
+        now: BootTime,
+    ) {
         let mut state = self.state.lock();
-        let scaled = state.routes.get_mut(route);
-        if scaled
-            .is_some_and(|scaled| std::mem::replace(&mut scaled.at_pods, in_flight) != in_flight)
+        if let Some(scaled) = state.routes.get_mut(route)
+            && (scaled.at_pods, scaled.unread_pods) != (in_flight, unread_pods)
         {
+            (scaled.at_pods, scaled.unread_pods) = (in_flight, unread_pods);
             self.record_requests(&mut state, route, 0, now);
         }
     }

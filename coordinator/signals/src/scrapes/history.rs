@@ -41,6 +41,11 @@ impl History {
         self.bytes
     }
 
+    /// Returns the local time of the last scrape.
+    pub(super) fn scraped_at(&self) -> Option<BootTime> {
+        self.last.map(|(at, _)| at)
+    }
+
     pub(super) fn interval(&self) -> Duration {
         self.last.map_or(DEFAULT_INTERVAL, |(_, interval)| interval)
     }

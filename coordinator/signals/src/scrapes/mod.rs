@@ -14,7 +14,7 @@ mod store;
 mod writer;
 
 pub use node::guest_key;
-pub use reading::{GuestReading, PodMetricReading, PodValue, QueueReading, Unreadable};
+pub use reading::{GuestReading, PodMetricReading, PodValue, QueueReading, UnreadPods, Unreadable};
 pub use store::{ScrapeStore, ScrapeSubscription};
 pub use writer::ScrapeWriter;
 

@@ -63,8 +63,8 @@ pub(super) struct Slot {
     /// The namespace whose share the history counts against. Empty for scrapes that were never requested.
     pub(super) namespace: Arc<str>,
     pub(super) history: History,
-    /// Time of the last successful scrape. It outlasts the history.
-    pub(super) read_at: Option<BootTime>,
+    /// Whether a scrape has ever succeeded.
+    pub(super) was_read: bool,
     /// Why the last scrape failed.
     pub(super) problem: Option<Arc<str>>,
     unrequested_since: Option<BootTime>,

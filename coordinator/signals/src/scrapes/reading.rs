@@ -16,16 +16,31 @@ pub(super) const STEPS_PER_POD: u64 = 50;
 pub struct PodMetricReading {
     /// Finite and not negative.
     pub value: Result<f64, Unreadable>,
-    /// Why the value may be too low. It can then scale a target up, but not down.
+    /// Why the value may be too low. Without `unread`, it can then scale a target up, but not down.
     pub incomplete: Option<String>,
+    /// The pods that the value lacks, if it holds for the others.
+    pub unread: Option<UnreadPods>,
     /// Whether a pod's first scrapes are about to arrive.
     pub is_pending: bool,
     /// The queue, if the trigger describes one and both of its queries have a value.
     pub queue: Option<QueueReading>,
+    /// Time of the newest scrape.
+    pub scraped_at: BootTime,
     /// When the reading was computed. That of a costly query is reused for a moment.
     pub at: BootTime,
     /// When it may differ although no scrape has brought new values.
     pub recheck_after: Duration,
+}
+
+/// The pods that may have work which a value does not show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct UnreadPods {
+    /// Their number. It includes the pods whose scrapes do not cover the window yet.
+    pub count: usize,
+    /// Those of them whose scrapes fail.
+    pub failed: usize,
+    /// All pods that may have work, read or not.
+    pub expected: usize,
 }
 
 /// The results of [`QueueQueries`](neap_triggers::QueueQueries).
@@ -35,8 +50,36 @@ pub struct QueueReading {
     pub waiting: f64,
     /// Requests that are finished per second.
     pub completed: f64,
-    /// Whether all ready pods were read.
-    pub is_complete: bool,
+    /// The number of pods that it lacks, and that count as at the target. `None` if it may lack more.
+    pub unread: Option<usize>,
+}
+
+impl QueueReading {
+    /// `unread` are the pods that the trigger's own value lacks.
+    pub(super) fn new(
+        waiting: Total,
+        completed: Total,
+        unread: Option<UnreadPods>,
+    ) -> Option<Self> {
+        let lacks_only_failed = |unread: &UnreadPods| {
+            unread.count == unread.failed
+                && [waiting.unread, completed.unread] == [Some(*unread); 2]
+                && completed.read_share_of_ready > 0.0
+        };
+        let (unread, read_share) = match unread.filter(lacks_only_failed) {
+            Some(unread) => (Some(unread.count), completed.read_share_of_ready),
+            None if waiting.incomplete.is_none() && completed.incomplete.is_none() => {
+                (Some(0), 1.0)
+            }
+            None => (None, 1.0),
+        };
+        Some(Self {
+            waiting: waiting.value.ok()?,
+            // The rate of a pod is learnt by dividing by all ready pods, so unread ones must not make them seem slow.
+            completed: completed.value.ok()? / read_share,
+            unread,
+        })
+    }
 }
 
 /// Why a query has no value.
@@ -73,7 +116,7 @@ pub struct PodValue {
 pub struct GuestReading {
     /// Finite, or why there is none.
     pub value: Result<f64, String>,
-    /// Whether a sum is too low without this pod: it is ready, or was read until a moment ago.
+    /// Whether a sum is too low without this pod: it has been ready, or has been read.
     pub is_expected: bool,
 }
 
@@ -81,11 +124,15 @@ pub struct GuestReading {
 pub(super) struct PodInput<'a> {
     pub(super) pod: &'a PodInfo,
     pub(super) history: Result<History, Unreadable>,
-    /// Whether the result lacks something without it: it is ready, or was read until a moment ago.
+    /// Whether the result lacks something without it: it has been ready, or has been read.
     pub(super) is_expected: bool,
 }
 
 impl PodInput<'_> {
+    fn is_ready(&self) -> bool {
+        self.pod.ready == Readiness::True
+    }
+
     /// Returns the history if `query` can use it.
     fn usable(&self, query: &Query, now: BootTime) -> Result<&History, Unreadable> {
         let history = self.history.as_ref().map_err(Clone::clone)?;
@@ -156,6 +203,11 @@ const NOT_COVERED: &str = "its scrapes do not cover the window yet";
 pub(super) struct Total {
     pub(super) value: Result<f64, Unreadable>,
     pub(super) incomplete: Option<String>,
+    /// `None` if all pods were read, or none is ready.
+    pub(super) unread: Option<UnreadPods>,
+    /// Share of the ready pods that were read.
+    read_share_of_ready: f64,
+    pub(super) scraped_at: Option<BootTime>,
     pub(super) is_pending: bool,
 }
 
@@ -164,6 +216,9 @@ impl Total {
         Self {
             value: Err(Unreadable::new(message, true)),
             incomplete: None,
+            unread: None,
+            read_share_of_ready: 0.0,
+            scraped_at: None,
             is_pending: false,
         }
     }
@@ -182,14 +237,15 @@ pub(super) fn total(
         return Total::failed(NO_STEPS);
     }
     let pods = &*pods;
-    let (mut read, mut unread, mut uncovered) = (Vec::new(), Vec::new(), None);
+    let (mut read, mut unread, mut uncovered) = (Vec::new(), Vec::new(), Vec::new());
+    let mut scraped_at = None;
     for input in pods {
         match input.usable(query, now) {
             Ok(history) => {
                 if input.is_expected && !history.covers(query) {
-                    let name = &*input.pod.name;
-                    uncovered = Some(uncovered.map_or(name, |first: &str| first.min(name)));
+                    uncovered.push(&*input.pod.name);
                 }
+                scraped_at = scraped_at.max(history.scraped_at());
                 read.push((input, input.scrapes(history)));
             }
             Err(error) => unread.push((input, error)),
@@ -230,11 +286,26 @@ pub(super) fn total(
         )),
         (None, None) => Err(Unreadable::new("no running pod is selected", false)),
     };
-    let uncovered = uncovered.map(|pod| format!("pod {pod}: {NOT_COVERED}"));
-    let has_ready = pods.iter().any(|input| input.pod.ready == Readiness::True);
-    let none_ready = (!has_ready).then(|| "no pod is ready".to_owned());
+    let failed = unread
+        .iter()
+        .filter(|(input, error)| input.is_expected && error.is_failure);
+    let lacking = UnreadPods {
+        count: missed + uncovered.len(),
+        failed: failed.count(),
+        expected: pods.iter().filter(|input| input.is_expected).count(),
+    };
+    let uncovered = uncovered
+        .iter()
+        .min()
+        .map(|pod| format!("pod {pod}: {NOT_COVERED}"));
+    let ready = pods.iter().filter(|input| input.is_ready()).count();
+    let unread_ready = unread.iter().filter(|(input, _)| input.is_ready()).count();
+    let none_ready = (ready == 0).then(|| "no pod is ready".to_owned());
     Total {
         value,
+        unread: (lacking.count > 0 && ready > 0).then_some(lacking),
+        read_share_of_ready: (ready - unread_ready) as f64 / ready.max(1) as f64,
+        scraped_at,
         incomplete: first
             .filter(|_| missed > 0)
             .map(describe)

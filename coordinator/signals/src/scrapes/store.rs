@@ -27,8 +27,6 @@ const IDLE_RECHECK: Duration = Duration::from_secs(5);
 /// Time for which a reading is reused, for each step that it took. So the cost of a trigger does not grow with the
 /// number of nodes that report changes.
 const REUSE_PER_STEP: Duration = Duration::from_micros(1);
-/// For this time after its last scrape, an unready pod makes the result incomplete: an overloaded one fails its probes too.
-const MISSED_FOR: Duration = Duration::from_secs(120);
 /// Time in which an agent connects again, or to a new leader.
 const CONNECTING_TIME: Duration = Duration::from_secs(5);
 
@@ -166,6 +164,7 @@ impl ScrapeStore {
         });
         let mut totals = totals.into_iter();
         let own = totals.next()?;
+        let unread = own.unread.filter(|_| metric.tolerates_unread_pods());
         let queue = totals.next().zip(totals.next());
         let is_steady = own.value.is_ok()
             && own.incomplete.is_none()
@@ -176,13 +175,10 @@ impl ScrapeStore {
             value: own.value,
             incomplete: own.incomplete,
             is_pending: own.is_pending,
-            queue: queue.and_then(|(waiting, completed)| {
-                Some(QueueReading {
-                    is_complete: waiting.incomplete.is_none() && completed.incomplete.is_none(),
-                    waiting: waiting.value.ok()?,
-                    completed: completed.value.ok()?,
-                })
-            }),
+            unread,
+            queue: queue
+                .and_then(|(waiting, completed)| QueueReading::new(waiting, completed, unread)),
+            scraped_at: own.scraped_at.map_or(now, |at| at.min(now)),
             at: now,
             recheck_after: if is_steady {
                 IDLE_RECHECK
@@ -374,14 +370,12 @@ impl State {
                 Ok(_) => Unreadable::new(NOT_READ_YET, false),
             }),
         };
-        // A new leader does not know when a failing pod was last read.
-        let assumed = self.leader_since.filter(|_| has_been_ready(pod));
-        let read_at = slot.and_then(|slot| slot.read_at).max(assumed);
-        let was_read = read_at.is_some_and(|at| now.since(at) <= MISSED_FOR);
+        // An overloaded pod fails its probes too. Only one that is still starting is known to have no work.
+        let has_started = has_been_ready(pod) || slot.is_some_and(|slot| slot.was_read);
         PodInput {
             pod,
             history,
-            is_expected: pod.ready == Readiness::True || was_read,
+            is_expected: pod.ready == Readiness::True || has_started,
         }
     }
 

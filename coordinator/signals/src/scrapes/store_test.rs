@@ -5,7 +5,7 @@ use neap_cluster::testing::{PodBuilder, pod};
 use neap_cluster::{Container, ContainerRole, PodInfo, Readiness};
 use neap_promql::Query;
 use neap_proto::node::{Scrape, ScrapeDirective, ScrapedSeries, Scrapes};
-use neap_triggers::{PodMetric, PodPort};
+use neap_triggers::{PodMetric, PodPort, QueueQueries, pod_metric_preset};
 use neap_units::clock::BootTime;
 use neap_units::{NodeName, ObjectKey};
 
@@ -213,8 +213,9 @@ fn pods_that_are_not_ready_count_if_they_can_be_read() {
         test.answer(&[1.0]);
     }
     test.assert_incomplete(1.0, "pod b is unread");
+    test.second += 3_600;
     test.answer(&[1.0]);
-    test.assert_complete(1.0);
+    test.assert_incomplete(1.0, "pod b is unread");
 }
 
 #[test]
@@ -275,9 +276,60 @@ fn a_new_leader_misses_a_pod_that_has_been_ready() {
     );
     test.answer(&[1.0]);
     test.assert_incomplete(1.0, "pod b is unread");
-    test.second += 120;
+    test.second += 3_600;
     test.answer(&[1.0]);
-    test.assert_complete(1.0);
+    test.assert_incomplete(1.0, "pod b is unread");
+    assert_eq!(test.read().unread.unwrap().count, 1);
+}
+
+#[test]
+fn only_a_sum_or_a_mean_holds_for_the_pods_that_were_read() {
+    for (query, holds) in [
+        ("sum(busy)", true),
+        ("2 * avg(busy) or vector(0)", true),
+        ("sum(max by (pod) (busy)) / count(busy)", true),
+        (pod_metric_preset("sidekiq").unwrap().query, true),
+        ("max(busy)", false),
+        ("sum(busy) + sum(min by (queue) (busy))", false),
+        ("histogram_quantile(0.9, sum by (le) (busy))", false),
+    ] {
+        let mut test = Test::with(query, &["a", "b", "c"]);
+        test.answer(&[1.0, 2.0]);
+        let unread = UnreadPods {
+            count: 1,
+            failed: 0,
+            expected: 3,
+        };
+        assert_eq!(test.read().unread, holds.then_some(unread), "{query}");
+    }
+}
+
+#[test]
+fn a_reading_has_the_time_of_its_newest_scrape() {
+    let mut test = Test::with("sum(waiting)", &["a", "b"]);
+    test.answer(&[1.0, 2.0]);
+    test.answer(&[1.0]);
+    let scraped_at = test.now();
+    test.second += 1;
+    assert_eq!(test.read().scraped_at, scraped_at);
+}
+
+#[test]
+fn a_pod_that_hangs_does_not_make_the_others_seem_slow() {
+    let mut test = Test::new();
+    let mut metric = metric("sum(jobs)");
+    let (waiting, completed) = (metric.query.clone(), metric.query.clone());
+    metric.queue = Some(QueueQueries { waiting, completed });
+    test.subscribe("ns", metric, servers(&["a", "b"]));
+    let mut queue_after = |values: &[f64]| {
+        test.second += 10;
+        test.answer(values);
+        let queue = test.read().queue.unwrap();
+        (queue.waiting, queue.completed, queue.unread)
+    };
+    assert_eq!(queue_after(&[4.0]), (4.0, 4.0, None));
+    assert_eq!(queue_after(&[4.0, 4.0]), (8.0, 8.0, Some(0)));
+    assert_eq!(queue_after(&[4.0]), (4.0, 8.0, Some(1)));
 }
 
 #[test]
@@ -314,6 +366,7 @@ fn a_counter_that_returns_after_a_gap_has_not_grown_from_zero() {
     test.second += 10;
     test.answer(&[1e7]);
     test.assert_incomplete(0.0, "do not cover the window");
+    assert_eq!(test.read().unread.unwrap().count, 1);
 }
 
 #[test]

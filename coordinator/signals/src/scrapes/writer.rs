@@ -150,7 +150,7 @@ fn append(
         slot.clear(shares);
         return Err(NO_MEMORY.to_owned());
     }
-    slot.read_at = Some(at);
+    slot.was_read = true;
     Ok(has_changed)
 }
 

@@ -14,7 +14,11 @@ use std::time::Duration;
 
 use bench::Bench;
 use neap_consensus::HandOverError;
+use neap_engine::Evaluation;
 use serde_json::{Value, json};
+
+/// Longer steps of the clock would be outages, in which windows do not run out.
+const SYNC_PERIOD: Duration = Duration::from_secs(15);
 
 fn spec() -> Value {
     json!({
@@ -43,8 +47,8 @@ async fn the_next_leader_continues_the_stabilization_window() {
     scale_to_five(&bench).await;
     // Without load one replica is recommended. The stabilization window keeps five for 300 s.
     (1..5).for_each(|n| bench.remove_pod("producer", n));
-    for _ in 0..20 {
-        bench.advance(Duration::from_secs(10));
+    for _ in 0..13 {
+        bench.advance(SYNC_PERIOD);
         bench.evaluate_again("web").await;
     }
     let writes = bench.scaler.writes().len();
@@ -53,8 +57,8 @@ async fn the_next_leader_continues_the_stabilization_window() {
     let next = bench.leader().await;
     assert_ne!(next, former);
     // The remaining 100 s of the window apply under the next leader.
-    for _ in 0..8 {
-        bench.advance(Duration::from_secs(10));
+    for _ in 0..5 {
+        bench.advance(SYNC_PERIOD);
         bench.evaluate_again("web").await;
         assert_eq!(bench.scaler.writes().len(), writes, "inside the window");
     }
@@ -68,6 +72,31 @@ async fn the_next_leader_continues_the_stabilization_window() {
         .await
         .expect("the window ends");
     assert_eq!(bench.scaler.writes()[writes].replicas, 1);
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_next_leader_knows_how_many_replicas_are_a_head_start() {
+    let mut bench = Bench::start().await;
+    scale_to_five(&bench).await;
+    bench.advance(SYNC_PERIOD);
+    bench.evaluate_again("web").await;
+    bench.advance(Duration::from_secs(2));
+    bench.pod("producer", 5);
+    assert_eq!(bench.scaler.write(1).await.replicas, 6);
+    // The load is gone before the next sync.
+    bench.remove_pod("producer", 5);
+    bench.kill(bench.leader().await).await;
+    bench.advance(SYNC_PERIOD);
+    bench.evaluate_again("web").await;
+    let shown = bench
+        .get(bench.leader().await, "/api/v1/targets/ns/web")
+        .await
+        .unwrap();
+    let evaluation: Evaluation =
+        serde_json::from_value(shown["latest"]["evaluation"].clone()).unwrap();
+    let count = evaluation.explanation.hpa_count.unwrap();
+    assert_eq!((count.replicas, evaluation.desired), (5, 6));
     bench.stop().await;
 }
 
