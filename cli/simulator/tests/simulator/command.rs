@@ -38,6 +38,25 @@ pub(crate) fn rabbitmq(threshold: u32) -> Value {
     scaled_object("rabbitmq", metadata)
 }
 
+/// Returns a trigger for 7 HTTP requests in flight per pod, and the object of its route.
+pub(crate) fn http_route() -> (Value, Value) {
+    let metadata = json!({"scalerAddress": "scaler:9090", "httpScaledObject": "worker"});
+    let route = json!({
+        "apiVersion": "http.keda.sh/v1alpha1",
+        "kind": "HTTPScaledObject",
+        "metadata": {"name": "worker", "namespace": "shop"},
+        "spec": {
+            "hosts": ["example.com"],
+            "scaleTargetRef": {"name": "worker", "service": "worker", "port": 80},
+            "scalingMetric": {"concurrency": {"targetValue": 7}},
+        },
+    });
+    (
+        json!({"type": "external-push", "metadata": metadata}),
+        route,
+    )
+}
+
 /// Returns the output of the command with the words of `line`, or its error.
 pub(crate) fn run(object: &Value, line: &str) -> Result<String, String> {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
