@@ -63,7 +63,7 @@ pub enum Verdict {
         without_agent: usize,
         /// Names of the metrics whose query returned data before and returns none now.
         without_data: Vec<String>,
-        /// Which trigger has an incomplete result, and why.
+        /// Which trigger has an incomplete result, why, and what follows from it.
         incomplete: Option<String>,
     },
 }
@@ -170,10 +170,7 @@ pub(super) fn status(
             set_own_condition(&mut conditions, AGENTS_MISSING, (*without_agent > 0).then(|| {
                 ("NoAgentOnNode", format!("{without_agent} pods run on nodes without a reporting agent; their metrics count as missing"))
             }));
-            let incomplete = incomplete.as_ref().map(|text| {
-                let message = format!("{text}; the target is not scaled down");
-                ("IncompleteResult", message)
-            });
+            let incomplete = incomplete.clone().map(|text| ("IncompleteResult", text));
             let empty = (!without_data.is_empty()).then(|| {
                 ("EmptyResult", format!("the query of {} returned data before and returns none now; the target is not scaled down for one stabilization window", without_data.join(", ")))
             });

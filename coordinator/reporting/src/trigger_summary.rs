@@ -20,6 +20,8 @@ pub(super) fn summarize_triggers(
     let mut summaries: Vec<TriggerSummary> = triggers
         .map(|(index, trigger)| {
             let target = targets.triggers.get(index).copied();
+            // An input of a formula may have none.
+            let target = target.filter(|target| number(*target) != "0");
             summarize_trigger(trigger, target, why.current)
         })
         .collect();

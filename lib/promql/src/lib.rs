@@ -190,6 +190,11 @@ impl Query {
         self.0.root.is_single()
     }
 
+    /// Returns whether the query is made of sums and means over pods. A single pod can decide a maximum or a quantile.
+    pub fn is_sum_or_mean(&self) -> bool {
+        self.0.root.is_sum_or_mean()
+    }
+
     /// Returns whether the matchers on `pod` and `namespace` of any selector accept this pod.
     pub fn selects_pod(&self, name: &str, namespace: &str) -> bool {
         self.0.root.selects_pod(name, namespace)

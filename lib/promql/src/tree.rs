@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use neap_exposition::CompiledMatcher;
 
+use crate::POD_LABEL;
 use crate::histogram::BOUND_LABEL;
 use crate::operator::Operator;
 use crate::range::RangeFunction;
@@ -69,6 +70,29 @@ impl Node {
     /// Returns whether the result has at most one series. That is so if it can have no label.
     pub(crate) fn is_single(&self) -> bool {
         self.has_no_label_but(None)
+    }
+
+    /// Returns whether the series of different pods are only added up, counted or averaged.
+    pub(crate) fn is_sum_or_mean(&self) -> bool {
+        match self {
+            Self::Constant(_) | Self::Instant(_) | Self::Range(..) => true,
+            Self::Aggregate {
+                statistic,
+                by,
+                operand,
+            } => {
+                let adds = matches!(
+                    statistic,
+                    Statistic::Sum | Statistic::Avg | Statistic::Count
+                );
+                (adds || by.iter().any(|label| label == POD_LABEL)) && operand.is_sum_or_mean()
+            }
+            Self::Map(_, operand) => operand.is_sum_or_mean(),
+            Self::Binary(_, left, right) | Self::Or(left, right) => {
+                left.is_sum_or_mean() && right.is_sum_or_mean()
+            }
+            Self::HistogramQuantile(..) => false,
+        }
     }
 
     fn has_no_label_but(&self, allowed: Option<&str>) -> bool {
