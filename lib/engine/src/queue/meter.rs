@@ -197,7 +197,8 @@ impl QueueMeter {
         let learnt = &mut self.learnt;
         let (mut level, mut interval) =
             self.flow.advance(counters, at, &known, &mut learnt.ceiling);
-        if let Some(interval) = &interval {
+        // An incomplete count that stays at its limit is no standstill.
+        if let Some(interval) = interval.as_ref().filter(|_| !self.has_gap) {
             self.progress.add(
                 interval,
                 &level,

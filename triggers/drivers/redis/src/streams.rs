@@ -226,13 +226,16 @@ impl Stream {
             } else {
                 None
             };
-            // Pending entries are no backlog: their number follows that of the workers.
+            // The number of pending entries follows that of the workers, so it may only scale up.
             (state.counters, state.incomplete) = match unread {
                 Some(unread) => (
                     Some(unread.counters),
                     unread.is_partial.then_some(COUNT_IS_PARTIAL),
                 ),
-                None => (Some(QueueCounters::Depth(0)), Some(BACKLOG_IS_UNKNOWN)),
+                None => (
+                    Some(QueueCounters::Depth(count.unsigned_abs())),
+                    Some(BACKLOG_IS_UNKNOWN),
+                ),
             };
         }
         Ok(state)
