@@ -2,6 +2,7 @@
 //!
 //! It reads the engine's data types, and must call none of its code: a fault there would then be on both sides. Of KEDA,
 //! it has activation, the cooldown, a static fallback and the pauses of one direction. It has no formulas or idle counts.
+//! As in Neap, a fallback has no tolerance and always activates, and a sum over pods is treated as a `Pods` metric.
 
 use std::time::Duration;
 

@@ -33,6 +33,8 @@ pub(crate) struct EvaluationBuilder<'a> {
     pub(crate) composite_metric: Option<MilliValue>,
     /// Value of the HPA's condition ScaledToZero after a successful write.
     pub(crate) scaled_to_zero: Option<bool>,
+    /// Whether this evaluation is a sync.
+    pub(crate) is_syncing: bool,
     /// Up to these replicas, no policy limits scaling up.
     pub(crate) unlimited_up_to: i32,
     pub(crate) unread_share: f64,
@@ -82,6 +84,7 @@ impl<'a> EvaluationBuilder<'a> {
             error: None,
             composite_metric: None,
             scaled_to_zero: None,
+            is_syncing: false,
             unlimited_up_to: 0,
             unread_share: 0.0,
             hpa_count: None,
@@ -231,6 +234,7 @@ impl<'a> EvaluationBuilder<'a> {
                 decided,
             });
         }
+        self.record_lead();
         note_limits(&mut self.queues, &self.steps, desired);
         let explanation = Explanation {
             at: self.now,
@@ -256,6 +260,18 @@ impl<'a> EvaluationBuilder<'a> {
             current_metrics: self.current_metrics,
             error: self.error,
             composite_metric: self.composite_metric,
+        }
+    }
+
+    fn record_lead(&mut self) {
+        let pacing = &mut self.state.pacing;
+        if let (Some(counts), Some(behavior)) = (pacing.counts, &self.spec.behavior)
+            && !self.spec.pause.is_full()
+        {
+            let horizon = self.now - behavior.scale_up.longest_period();
+            pacing
+                .leads
+                .record(counts.replicas - counts.hpa, self.now, horizon);
         }
     }
 

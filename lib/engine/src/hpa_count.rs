@@ -141,6 +141,7 @@ fn sync(builder: &mut EvaluationBuilder<'_>, demands: &[Demand], recommendation:
         *history = History::default();
         normalize::record_initial(builder, counts.hpa);
     }
+    builder.is_syncing = true;
     let decided = normalize::normalize(builder, counts, recommendation);
     normalize::record(builder, recommendation);
     head_start::settle(builder, demands, decided, previous + unobserved);

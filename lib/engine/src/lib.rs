@@ -33,6 +33,7 @@ mod hpa_count;
 pub mod hpa_spec;
 pub mod hpa_validation;
 pub mod jobs;
+mod leads;
 mod learnt_entry;
 mod messages;
 mod metric_targets;

@@ -3,6 +3,7 @@
 mod composite;
 mod demand;
 mod outcome;
+mod per_pod;
 mod trigger;
 mod value;
 

@@ -42,14 +42,14 @@ pub(crate) fn record(builder: &mut EvaluationBuilder<'_>, recommendation: i32) {
     );
 }
 
-/// Returns how far the HPA's count may move towards a recommendation. The policies count the changes of the replicas.
+/// Returns how far the HPA's count, or between syncs a head start, may move towards a recommendation.
 pub(crate) fn normalize(
     builder: &mut EvaluationBuilder<'_>,
     counts: Counts,
     recommendation: i32,
 ) -> i32 {
     let Some(behavior) = effective_behavior(builder.spec) else {
-        return without_behavior(builder, counts.replicas, recommendation);
+        return without_behavior(builder, counts, recommendation);
     };
     let windows = Windows::new(&behavior, &builder.spec.settings);
     let history = &builder.state.history;
@@ -116,7 +116,11 @@ pub(crate) fn limit_by_policies(
         Direction::Up => &behavior.scale_up,
         Direction::Down => &behavior.scale_down,
     };
-    let allowed = rate_limits::limit(direction, rules, counts.replicas, events, now);
+    let allowed = if direction == Direction::Up && builder.is_syncing {
+        rate_limits::limit_of_hpa(rules, counts, &builder.state, now)
+    } else {
+        rate_limits::limit(direction, rules, counts.replicas, events, now)
+    };
     let allowed = match direction {
         Direction::Up if rules.select_policy == SelectPolicy::Disabled => allowed,
         Direction::Up => allowed.max(builder.unlimited_up_to),
@@ -173,7 +177,16 @@ pub(crate) fn limit_by_policies(
 
 /// Applies the rules for targets without `behavior`: the highest recommendation of the window, at most
 /// twice the replicas of one sync period ago (but at least 4), within min and max.
-fn without_behavior(builder: &mut EvaluationBuilder<'_>, current: i32, recommendation: i32) -> i32 {
+fn without_behavior(
+    builder: &mut EvaluationBuilder<'_>,
+    counts: Counts,
+    recommendation: i32,
+) -> i32 {
+    let current = if builder.is_syncing {
+        counts.hpa
+    } else {
+        counts.replicas
+    };
     let (sync_period, now, spec) = (builder.sync_period(), builder.now, builder.spec);
     let stabilized = stabilization::without_behavior(
         &builder.state.history,
@@ -191,7 +204,9 @@ fn without_behavior(builder: &mut EvaluationBuilder<'_>, current: i32, recommend
         .iter()
         .filter(|event| event.at > now - sync_period);
     let added: i64 = recent.map(|event| i64::from(event.delta)).sum();
-    let before = (i64::from(current) - added).max(0);
+    let before = (i64::from(counts.replicas) - added)
+        .min(current.into())
+        .max(0);
     // The limit never requires a scale-down, however much was added in this sync period.
     let double = i32::try_from(before.saturating_mul(2).max(4))
         .unwrap_or(i32::MAX)

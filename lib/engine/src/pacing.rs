@@ -7,6 +7,7 @@ use neap_units::{MilliValue, Timestamp};
 use crate::cooldown::CooldownWatch;
 use crate::head_start::HeadStart;
 use crate::hpa_count::Counts;
+use crate::leads::Leads;
 use crate::metrics::RatioBase;
 use crate::state::Rate;
 
@@ -14,17 +15,18 @@ use crate::state::Rate;
 pub(crate) const KEY: &str = "#pacing";
 
 /// What Neap has to remember because it evaluates a target more often than the HPA.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pacing {
     /// `None` before the first evaluation by this release.
     pub(crate) counts: Option<Counts>,
     pub(crate) head_start: HeadStart,
+    pub(crate) leads: Leads,
     pub(crate) ratio_base: Option<RatioBase>,
     pub(crate) cooldown: Option<CooldownWatch>,
 }
 
 impl Pacing {
-    /// Returns a number and a time for each slot: -1 and the earliest time if there is none. Slots may only be appended.
+    /// Returns a number and a time for each slot: -1 and the earliest time if there is none. The leads come last.
     pub(crate) fn slots(&self, last_sync: Option<Timestamp>) -> Vec<Rate> {
         let (counts, head, base) = (self.counts, self.head_start, self.ratio_base);
         let extension = |watch: CooldownWatch| i64::try_from(watch.extension.as_millis()).ok();
@@ -48,16 +50,25 @@ impl Pacing {
             per_pod: MilliValue::new(number.unwrap_or(-1)),
             at: at.unwrap_or(Timestamp::MIN),
         };
-        slots.map(slot).into()
+        let leads = self
+            .leads
+            .0
+            .iter()
+            .map(|&(lead, at)| (Some(lead.into()), Some(at)));
+        slots.into_iter().chain(leads).map(slot).collect()
     }
 
     /// Reads [`Self::slots`]. `None` if they are too few, or belong to another sync than the last: an earlier release has
     /// then decided in the meantime.
     pub(crate) fn from_slots(slots: &[Rate], last_sync: Option<Timestamp>) -> Option<Self> {
-        let [replicas, hpa, decided, noise, peak, fall, base, cooldown] = slots.first_chunk()?;
+        let ([replicas, hpa, decided, noise, peak, fall, base, cooldown], leads) =
+            slots.split_first_chunk()?;
         let time = |slot: &Rate| Some(slot.at).filter(|at| *at != Timestamp::MIN);
         let number = |slot: &Rate| Some(slot.per_pod.get()).filter(|number| *number >= 0);
         let count = |slot| i32::try_from(number(slot)?).ok();
+        let leads = leads
+            .iter()
+            .filter_map(|slot| Some((count(slot)?, slot.at)));
         (time(replicas) == last_sync).then(|| Self {
             counts: count(replicas)
                 .zip(count(hpa))
@@ -75,6 +86,7 @@ impl Pacing {
                 peak: peak.per_pod,
                 fall: fall.per_pod,
             },
+            leads: Leads(leads.collect()),
             ratio_base: number(base).map(|pods| RatioBase { pods, at: base.at }),
             cooldown: number(cooldown).map(|millis| CooldownWatch {
                 at: cooldown.at,

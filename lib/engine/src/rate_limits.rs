@@ -6,7 +6,8 @@ use neap_units::Timestamp;
 
 use crate::behavior::{PolicyKind, ScalingPolicy, ScalingRules, SelectPolicy};
 use crate::explanation::Direction;
-use crate::state::ScaleEvent;
+use crate::hpa_count::Counts;
+use crate::state::{DecisionState, ScaleEvent};
 
 /// Maximum number of events per direction: one per second of the longest possible period. Beyond it, the
 /// two oldest events are merged and keep the later time, which can only make the limit stricter.
@@ -56,10 +57,35 @@ pub(crate) fn limit(
     events: Events<'_>,
     now: Timestamp,
 ) -> i32 {
-    let limits = rules.policies.iter().map(|policy| {
-        let start = events.replicas_at_start(policy.period, current, now);
-        policy_limit(direction, policy, start)
-    });
+    limit_from(direction, rules, current, |period| {
+        events.replicas_at_start(period, current, now)
+    })
+}
+
+/// Returns the highest count that the policies allow the HPA, which has had no head starts.
+pub(crate) fn limit_of_hpa(
+    rules: &ScalingRules,
+    counts: Counts,
+    state: &DecisionState,
+    now: Timestamp,
+) -> i32 {
+    limit_from(Direction::Up, rules, counts.hpa, |period| {
+        let replicas = state
+            .events()
+            .replicas_at_start(period, counts.replicas, now);
+        replicas - i64::from(state.pacing.leads.at(now - period))
+    })
+}
+
+fn limit_from(
+    direction: Direction,
+    rules: &ScalingRules,
+    current: i32,
+    count_at_start: impl Fn(Duration) -> i64,
+) -> i32 {
+    let policies = rules.policies.iter();
+    let limits =
+        policies.map(|policy| policy_limit(direction, policy, count_at_start(policy.period)));
     // Max selects the largest change, which for scaling down is the lowest count.
     let limit = match (rules.select_policy, direction) {
         (SelectPolicy::Disabled, _) => None,

@@ -2,15 +2,15 @@
 
 use neap_units::MilliValue;
 
+use super::per_pod::compute_pods;
 use super::value::{self, Average};
-use super::{Demand, Load, Replicas, tolerances};
+use super::{Demand, Load, Replicas};
 use crate::capacity;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{MetricValue, NextCause};
 use crate::messages::{self, MetricError};
-use crate::observation::{Failure, PodReadings, Reading, Sample, Timing, ValueReading};
-use crate::pods::{StartPeriods, ready_pods};
-use crate::replica_calculator::{self as calculator, Calculation, PodMetrics, PodTarget};
+use crate::observation::{Failure, PodReadings, Reading, Timing, ValueReading};
+use crate::replica_calculator::{self as calculator, Calculation, PodTarget};
 use crate::spec::{CapacityFloor, MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget};
 use crate::trigger_input::{TriggerInput, WRONG_READING, reading};
 
@@ -253,61 +253,6 @@ fn compute_value(
         target,
         raised_by_floor: None,
     })
-}
-
-fn compute_pods(
-    builder: &EvaluationBuilder<'_>,
-    trigger: &TriggerSpec,
-    target: PodTarget<'_>,
-    readings: PodReadings<'_>,
-    current: i32,
-) -> Result<(Calculation, Load), MetricError> {
-    let metrics = PodMetrics {
-        pods: builder.observation.pods,
-        samples: readings.samples,
-        unknown: readings.unknown,
-    };
-    let settings = &builder.spec.settings;
-    let periods = StartPeriods {
-        cpu_initialization: settings.cpu_initialization_period,
-        initial_readiness_delay: settings.initial_readiness_delay,
-    };
-    let tolerances = tolerances(builder.spec);
-    let calculate = |metrics: PodMetrics<'_>| {
-        calculator::pod_replicas(current, target, metrics, tolerances, periods, builder.now)
-    };
-    let calculation =
-        calculate(metrics).map_err(|error| messages::calculation_error(trigger, &error))?;
-
-    let pods = calculation.pods.unwrap_or_default();
-    let (read, missing) = (f64::from(pods.ready), f64::from(pods.missing));
-    let mut load = Load::of(calculation.ratio * read);
-    load.most += match target {
-        PodTarget::Utilization { percent, .. } => missing * (100.0 / f64::from(percent)).max(1.0),
-        PodTarget::Average { .. } => missing,
-    };
-    if pods.unready > 0 {
-        // A pod that has just become ready takes load from the others, but its own sample does not count yet.
-        let serving = ready_pods(metrics.pods).unwrap_or(0) as f64;
-        load.most += (serving - read).clamp(0.0, pods.unready.into()) * calculation.ratio;
-    }
-    if !readings.recent.is_empty() {
-        let samples = &recent_samples(&readings);
-        let recent = calculate(PodMetrics { samples, ..metrics });
-        load.latest = recent.map_or(load.least, |recent| recent.ratio * read);
-    }
-    Ok((calculation, load))
-}
-
-/// Returns the samples with their recent values. They keep their windows, so the same pods count.
-fn recent_samples(readings: &PodReadings<'_>) -> Vec<Option<Sample>> {
-    let mut samples = readings.samples.to_vec();
-    for (sample, recent) in samples.iter_mut().zip(readings.recent) {
-        if let (Some(sample), Some(recent)) = (sample, recent) {
-            sample.value = *recent;
-        }
-    }
-    samples
 }
 
 fn pod_readings<'a>(

@@ -362,7 +362,7 @@ fn scale(target: usize, deployment: &Deployment) -> Value {
 fn scaled_object(target: usize) -> Value {
     let (name, (min, max)) = (name(target), bounds(target));
     let mut behavior = json!({
-        "scaleUp": {"policies": [{"type": "Pods", "value": 100, "periodSeconds": 1}]},
+        "scaleUp": {"tolerance": "0", "policies": [{"type": "Pods", "value": 100, "periodSeconds": 1}]},
     });
     if target >= GROWING {
         behavior["scaleDown"] = json!({"stabilizationWindowSeconds": 0});
