@@ -181,8 +181,12 @@ async fn the_former_spec_of_an_edited_object_does_not_scale_down() {
     test.apply_spec("uid", &spec);
     test.process_task().await;
     assert_eq!(evaluate(&mut test), None);
+    for _ in 0..3 {
+        test.clock.advance(Duration::from_secs(15));
+        assert_eq!(evaluate(&mut test), None);
+    }
     secrets.set_reachable(true);
-    retry_after(&mut test, Duration::from_secs(45)).await;
+    retry_after(&mut test, Duration::ZERO).await;
     // Without a creation time, the initial cooldown ends just after each compilation.
     test.clock.advance(Duration::from_secs(1));
     assert_eq!(evaluate(&mut test), Some(1));
