@@ -235,7 +235,7 @@ async fn check_counters(trigger: &Trigger) {
         orders.iter().all(|one| all.contains(one)),
         "the ids are stable"
     );
-    assert_eq!(counting.value().await, 7.0);
+    counting.reads(json!({}), 7.0).await;
     assert_eq!(trigger.poll().await.unwrap().counters, None);
     let stuck = counting.with(json!({"excludePersistentLag": true}));
     assert_eq!([stuck.value().await, stuck.value().await], [7.0, 7.0]);
