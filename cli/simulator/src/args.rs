@@ -1,6 +1,5 @@
 //! The arguments of `neap simulate`.
 
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use super::pace::{Delivery, HpaTiming, Pace};
 use super::workload::PodModel;
 use crate::duration;
 use crate::load::{CsvOptions, LoadSource};
+use crate::option_values::parse_window;
 use crate::queue::{QueueModel, ServiceModel, Signal};
 
 const EXAMPLES: &str = "\
@@ -211,30 +211,6 @@ impl PaceArg {
             Self::Every(interval) => Pace::Every(interval),
         }
     }
-}
-
-/// Splits `KEY=VALUE,...`.
-pub(crate) fn pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    let parts = text
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty());
-    parts.map(|part| part.split_once('=').unwrap_or((part, "")))
-}
-
-pub(crate) fn duration_in(
-    text: &str,
-    allowed: RangeInclusive<Duration>,
-) -> Result<Duration, String> {
-    let time = duration::parse(text).ok();
-    time.filter(|time| allowed.contains(time)).ok_or_else(|| {
-        let [least, most] = [*allowed.start(), *allowed.end()].map(duration::format);
-        format!("{text:?} is not allowed: it must be a duration from {least} to {most}")
-    })
-}
-
-pub(crate) fn parse_window(text: &str) -> Result<Duration, String> {
-    duration_in(text, Duration::from_millis(200)..=Duration::from_secs(600))
 }
 
 fn parse_reads(text: &str) -> Result<(String, Signal), String> {

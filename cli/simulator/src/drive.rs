@@ -194,7 +194,20 @@ impl<'a> Simulator<'a> {
                     scenario.start,
                 ),
                 queue,
-                service: Service::new(scenario),
+                service: environment.service.map(|requests| {
+                    let signals = scenario.inputs.iter().filter_map(|input| match input {
+                        Input::Requests(_, signal) => Some(*signal),
+                        _ => None,
+                    });
+                    Service::new(
+                        requests,
+                        signals,
+                        &scenario.pods,
+                        scenario.replicas,
+                        scenario.start..scenario.end,
+                        scenario.warm_up,
+                    )
+                }),
             },
             reference_hpa: environment
                 .uses_reference_hpa

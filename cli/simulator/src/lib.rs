@@ -23,6 +23,7 @@ mod inputs;
 pub mod load;
 mod need;
 mod object;
+mod option_values;
 mod pace;
 mod parallel;
 mod period;

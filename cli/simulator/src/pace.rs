@@ -87,7 +87,7 @@ impl FromStr for HpaTiming {
             scrape: Duration::from_secs(15),
             age: SYNC_PERIOD / 2,
         };
-        for (key, value) in crate::args::pairs(text) {
+        for (key, value) in crate::option_values::pairs(text) {
             let (field, least, most) = match key {
                 "phase" => (&mut timing.phase, 0, 15),
                 "scrape" => (&mut timing.scrape, 10, 600),
@@ -99,7 +99,7 @@ impl FromStr for HpaTiming {
                 }
             };
             let allowed = Duration::from_secs(least)..=Duration::from_secs(most);
-            *field = crate::args::duration_in(value, allowed)
+            *field = crate::option_values::duration_in(value, allowed)
                 .map_err(|fault| format!("{key}: {fault}"))?;
         }
         if timing.age >= timing.scrape {

@@ -13,7 +13,9 @@ use neap_connect::{
 
 use crate::context::TriggerContext;
 use crate::name::metric_name;
-use crate::triggers::resource::RESOURCE_WINDOW;
+
+/// Default window of CPU usage. metrics-server is usually installed with this resolution.
+pub const RESOURCE_WINDOW: Duration = Duration::from_secs(15);
 
 /// One trigger of a `ScaledObject`, with all references resolved.
 #[derive(Clone, Debug)]

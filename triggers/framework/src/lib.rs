@@ -50,7 +50,7 @@ pub use built::{
 };
 pub use cloud_identity::AWS_KEY_VARIABLES;
 pub use cluster_objects::{ClusterObjects, DataKey};
-pub use config::{AuthParams, ScalableObject, TriggerConfig};
+pub use config::{AuthParams, RESOURCE_WINDOW, ScalableObject, TriggerConfig};
 pub use context::TriggerContext;
 pub use cron::{CronTrigger, TimedReading};
 pub use error::ConfigError;
@@ -64,7 +64,6 @@ pub use registry::{KEDA_TYPES, build, fields};
 pub use triggers::pod_metric::{
     POD_METRIC_PRESETS, Preset, is_usual_path as is_usual_metrics_path, pod_metric_preset,
 };
-pub use triggers::resource::RESOURCE_WINDOW;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/internals/writing-a-trigger.md")]

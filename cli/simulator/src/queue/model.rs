@@ -51,7 +51,7 @@ impl FromStr for QueueModel {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut model = Self::default();
-        for (key, value) in crate::args::pairs(text) {
+        for (key, value) in crate::option_values::pairs(text) {
             let invalid =
                 |allowed: &str| format!("{key}: {value:?} is not allowed: it must be {allowed}");
             let time = || duration::parse(value).map_err(|fault| format!("{key}: {fault}"));

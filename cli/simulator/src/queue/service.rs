@@ -1,5 +1,6 @@
 //! Requests during a simulation. Those for which no ready pod has room wait in one shared queue.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
@@ -12,9 +13,9 @@ use super::shared::Shared;
 use super::ticks::Ticks;
 use super::waits::Waits;
 use crate::average::MovingAverage;
-use crate::drive::Scenario;
-use crate::inputs::Input;
+use crate::load::Series;
 use crate::pace::CONCURRENCY_INTERVAL;
+use crate::workload::PodModel;
 
 /// A request is late if it waits longer for a pod.
 const LATE_AFTER: Duration = Duration::from_secs(1);
@@ -51,52 +52,44 @@ pub(crate) struct Service<'a> {
 }
 
 impl<'a> Service<'a> {
-    /// Returns `None` if the scenario has no requests.
-    pub(crate) fn new(scenario: &Scenario<'a>) -> Option<Self> {
-        let (rates, model) = scenario.environment.service?;
+    /// Starts with `replicas` ready pods. `signals` are those that triggers read.
+    pub(crate) fn new(
+        (rates, model): (&'a Series, ServiceModel),
+        signals: impl Iterator<Item = Signal>,
+        pods: &PodModel,
+        replicas: i32,
+        period: Range<Timestamp>,
+        warm_up: Duration,
+    ) -> Self {
         let (ticks, start) = (
             Ticks::at_most(CONCURRENCY_INTERVAL, model.time),
-            scenario.start,
+            period.start,
         );
         let randomness = QueueModel {
             spacing: model.spacing,
             seed: model.seed,
             ..QueueModel::default()
         };
-        let averages = scenario.inputs.iter().filter_map(|input| match input {
-            Input::Requests(_, signal) => {
-                Some((*signal, MovingAverage::for_window(signal.window()?)))
-            }
-            _ => None,
-        });
-        let cores = scenario.pods.cpu_limit.or(scenario.pods.requests.cpu);
+        let averages = signals
+            .filter_map(|signal| Some((signal, MovingAverage::for_window(signal.window()?))));
+        let cores = pods.cpu_limit.or(pods.requests.cpu);
         let mut service = Self {
             model,
             pod_rate: f64::from(model.concurrency) / model.time.as_secs_f64(),
             cores: cores.map_or(1.0, MilliValue::as_f64),
-            has_cpu_limit: scenario.pods.cpu_limit.is_some(),
+            has_cpu_limit: pods.cpu_limit.is_some(),
             start,
             ticks,
             tick: 0,
             arrivals: Arrivals::new(rates, &randomness, ticks, start),
             queue: Shared::new(ticks),
-            waits: Waits::new(
-                ticks,
-                scenario.end.since(start),
-                scenario.warm_up,
-                Some(LATE_AFTER),
-            ),
+            waits: Waits::new(ticks, period.end.since(start), warm_up, Some(LATE_AFTER)),
             averages: averages.collect(),
         };
         // The windows begin as if the first rate had always applied.
         let rate = service.arrivals.rate().as_f64();
-        service.record(
-            start,
-            rate,
-            rate * model.time.as_secs_f64(),
-            scenario.replicas,
-        );
-        Some(service)
+        service.record(start, rate, rate * model.time.as_secs_f64(), replicas);
+        service
     }
 
     /// Lets requests arrive and `ready` pods work until `now`.

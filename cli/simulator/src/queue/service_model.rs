@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::model::Spacing;
-use crate::args::{duration_in, pairs, parse_window};
+use crate::option_values::{duration_in, pairs, parse_window};
 
 const MAX_CONCURRENCY: u32 = 10_000;
 

@@ -1,7 +1,5 @@
 //! The `cpu` and `memory` triggers, which correspond to the HPA's `Resource` and `ContainerResource` metrics.
 
-use std::time::Duration;
-
 use neap_connect::FieldError;
 use neap_units::Quantity;
 
@@ -20,9 +18,6 @@ const FIELDS: &[Field] = &[
     Field::text("containerName"),
     WINDOW,
 ];
-
-/// Default window. metrics-server is usually installed with this resolution.
-pub const RESOURCE_WINDOW: Duration = Duration::from_secs(15);
 
 pub(crate) fn build_cpu(config: &TriggerConfig) -> BuildResult {
     build(ResourceKind::Cpu, config)
@@ -109,6 +104,8 @@ fn parse_target(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use neap_units::MilliValue;
 
     use super::*;
