@@ -34,7 +34,7 @@ pub(crate) struct UpArgs {
     )]
     pub(super) http: SocketAddr,
 
-    /// Minimum time between two changes of a target in opposite directions; 15 in a cluster
+    /// Minimum time between two changes of a target in opposite directions, and up to 15 between syncs; 15 in a cluster
     #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u32).range(0..=3600))]
     pub(super) reversal_hold: u32,
 }

@@ -5,15 +5,7 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 use crate::evaluation_builder::EvaluationBuilder;
-
-/// How much of the time since the last activity has been observed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CooldownWatch {
-    /// When the triggers were last seen to be inactive.
-    pub(crate) at: Timestamp,
-    /// The time without a leader or without readings.
-    pub(crate) extension: Duration,
-}
+use crate::pacing::CooldownWatch;
 
 /// Records that all triggers have been read and are inactive. Returns the end of the cooldown.
 pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timestamp {

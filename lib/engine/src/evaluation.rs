@@ -238,6 +238,16 @@ impl Evaluation {
         if let Some(state) = self.state_without_write.take() {
             self.state = *state;
         }
+        self.with_stored_hpa_count()
+    }
+
+    /// What overrules a scale-down holds the HPA's count too.
+    fn with_stored_hpa_count(mut self) -> Self {
+        if let (Some(shown), Some(stored)) =
+            (&mut self.explanation.hpa_count, self.state.pacing.counts)
+        {
+            shown.replicas = stored.hpa;
+        }
         self
     }
 
@@ -303,7 +313,7 @@ impl Evaluation {
         self.desired = fewest;
         self.write = Some(fewest);
         self.hpa_desired = self.hpa_desired.map(|_| fewest);
-        self
+        self.with_stored_hpa_count()
     }
 
     /// Returns this evaluation with the state from `before` it, whether its write succeeds or not. Only the original

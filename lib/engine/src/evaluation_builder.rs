@@ -12,8 +12,8 @@ use crate::evaluation::{
 use crate::explanation::{
     Direction, Explanation, HpaCount, NextCause, NextChange, Step, TriggerExplanation, direction_of,
 };
-use crate::hpa_count::Counts;
 use crate::observation::Observation;
+use crate::pacing::Counts;
 use crate::queue_explanation::{QueueExplanation, note_limits};
 use crate::rate_limits;
 use crate::spec::ScalingSpec;
@@ -33,7 +33,7 @@ pub(crate) struct EvaluationBuilder<'a> {
     pub(crate) composite_metric: Option<MilliValue>,
     /// Value of the HPA's condition ScaledToZero after a successful write.
     pub(crate) scaled_to_zero: Option<bool>,
-    /// Whether this evaluation is a sync.
+    /// Whether the rules are being applied for a sync, and not for a head start.
     pub(crate) is_syncing: bool,
     /// Up to these replicas, no policy limits scaling up.
     pub(crate) unlimited_up_to: i32,

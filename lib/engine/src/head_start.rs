@@ -30,35 +30,16 @@ const COLLECTING_TIME: Duration = Duration::from_secs(2);
 /// An addition of this share of the replicas is not small.
 const LARGE_ADDITION: f64 = 0.5;
 
-/// What head starts depend on besides the readings. Loads are in pods.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct HeadStart {
-    /// When the replicas last went ahead of the HPA's count.
-    pub(crate) since: Option<Timestamp>,
-    /// When the load last needed the pods that are ahead.
-    pub(crate) needed_at: Option<Timestamp>,
-    /// When the budget is full again.
-    pub(crate) repaid_at: Option<Timestamp>,
-    /// Since when the latest load has been high enough for a head start.
-    pub(crate) high_since: Option<Timestamp>,
-    /// Moving average of `fall`. A load that is steady or only rises has none.
-    pub(crate) noise: MilliValue,
-    /// Highest load since the last sync.
-    pub(crate) peak: MilliValue,
-    /// Largest fall from a peak since the last sync.
-    pub(crate) fall: MilliValue,
-}
-
 fn loads(demands: &[Demand]) -> impl Iterator<Item = Load> {
     demands.iter().filter_map(Demand::load)
 }
 
-fn latest_load(demands: &[Demand]) -> f64 {
+pub(crate) fn latest_load(demands: &[Demand]) -> f64 {
     loads(demands).map(|load| load.latest).fold(0.0, f64::max)
 }
 
 /// Returns the highest load that is within the tolerance of `replicas`.
-fn tolerated(builder: &EvaluationBuilder<'_>, replicas: i32) -> f64 {
+pub(crate) fn tolerated(builder: &EvaluationBuilder<'_>, replicas: i32) -> f64 {
     f64::from(replicas) * (1.0 + tolerances(builder.spec).up)
 }
 

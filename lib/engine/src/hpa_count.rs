@@ -5,38 +5,12 @@
 
 use std::time::Duration;
 
-use crate::cooldown::CooldownWatch;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::HpaCount;
 use crate::history::History;
 use crate::metrics::{Demand, tolerances};
-use crate::{head_start, normalize, reversal};
-
-/// The replicas, and how many of them the HPA would have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Counts {
-    /// Others than these are the work of another client.
-    pub(crate) replicas: i32,
-    /// At most `replicas`.
-    pub(crate) hpa: i32,
-    /// The result of the last sync. It differs from `hpa` until it has been written. `None` if a sync is due at once.
-    pub(crate) decided: Option<i32>,
-}
-
-impl Counts {
-    /// Returns the counts after something other than the HPA's rule has set the replicas.
-    pub(crate) const fn at(replicas: i32) -> Self {
-        Self {
-            replicas,
-            hpa: replicas,
-            decided: None,
-        }
-    }
-
-    pub(crate) const fn is_ahead(self) -> bool {
-        self.replicas > self.hpa
-    }
-}
+use crate::pacing::{CooldownWatch, Counts};
+use crate::{head_start, normalize, reversal, trend};
 
 /// Brings the stored counts in line with the observed replicas.
 pub(crate) fn resume(builder: &mut EvaluationBuilder<'_>) {
@@ -44,7 +18,6 @@ pub(crate) fn resume(builder: &mut EvaluationBuilder<'_>) {
     let state = &mut builder.state;
     if state.pacing.counts.is_none() && state.last_sync.is_some() {
         // Earlier releases do not evaluate a steady target, so its state cannot tell which time was unobserved.
-        state.noise_detector = None;
         state.last_sync = Some(now);
         state.pacing.cooldown = Some(CooldownWatch {
             at: now,
@@ -71,6 +44,8 @@ pub(crate) fn follow(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) ->
     let exact = demands.iter().filter_map(Demand::exact).fold(0, i32::max);
     let exact = exact.min(spec.max_replicas);
     let is_measured = demands.iter().any(|demand| demand.exact().is_none());
+    let is_paced = is_measured && !spec.settings.sync_interval().is_zero();
+    let first_limit = builder.steps.len();
     head_start::observe(builder, demands);
 
     let (mut early, mut restraint) = (0, None);
@@ -89,6 +64,17 @@ pub(crate) fn follow(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) ->
         }
         _ => sync(builder, demands, recommendation),
     };
+    let load = head_start::latest_load(demands);
+    trend::update(builder, load, recommendation);
+    if builder.is_syncing && is_paced && load > head_start::tolerated(builder, decided) {
+        // The count lags behind the load, by its window or its policies. A head start is a part of the same write.
+        builder.is_syncing = false;
+        (early, restraint) = head_start::wanted(builder, demands);
+        if early > decided {
+            builder.steps.truncate(first_limit);
+            early = early.min(normalize::normalize(builder, before, early));
+        }
+    }
 
     let mut desired = decided
         .max(early)
@@ -110,7 +96,7 @@ pub(crate) fn follow(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) ->
         head_start::begin(builder);
     }
     builder.set_hpa_count(hpa, decided);
-    if is_measured && !spec.settings.sync_interval().is_zero() {
+    if is_paced {
         builder.hpa_count = Some(HpaCount {
             replicas: hpa,
             next_sync: builder.next_sync(),

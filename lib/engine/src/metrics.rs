@@ -22,7 +22,6 @@ pub(crate) use demand::{Demand, Load, whole_pods};
 pub(crate) use outcome::{not_computed, single_value};
 use outcome::{outcome_with_proposal, outcome_without_proposal};
 use trigger::compute;
-pub(crate) use value::RatioBase;
 
 /// The current replicas of a target.
 #[derive(Clone, Copy, Debug)]

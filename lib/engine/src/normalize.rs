@@ -6,7 +6,7 @@ use crate::behavior::{Behavior, SelectPolicy};
 use crate::evaluation::{ConditionStatus, ConditionType};
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{Bound, Direction, NextCause, Step, direction_of};
-use crate::hpa_count::Counts;
+use crate::pacing::Counts;
 use crate::pause::effective_behavior;
 use crate::rate_limits;
 use crate::stabilization::{self, Stabilized, Windows};

@@ -4,11 +4,7 @@ use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
 
-use crate::cooldown::CooldownWatch;
-use crate::head_start::HeadStart;
-use crate::hpa_count::Counts;
 use crate::leads::Leads;
-use crate::metrics::RatioBase;
 use crate::state::Rate;
 
 /// Its key among the encoded rates. Earlier releases drop or ignore the entry, so it needs no new version of the state.
@@ -23,6 +19,68 @@ pub(crate) struct Pacing {
     pub(crate) leads: Leads,
     pub(crate) ratio_base: Option<RatioBase>,
     pub(crate) cooldown: Option<CooldownWatch>,
+}
+
+/// The replicas, and how many of them the HPA would have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Counts {
+    /// Others than these are the work of another client.
+    pub(crate) replicas: i32,
+    /// At most `replicas`.
+    pub(crate) hpa: i32,
+    /// The result of the last sync. It differs from `hpa` until it has been written. `None` if a sync is due at once.
+    pub(crate) decided: Option<i32>,
+}
+
+impl Counts {
+    /// Returns the counts after something other than the HPA's rule has set the replicas.
+    pub(crate) const fn at(replicas: i32) -> Self {
+        Self {
+            replicas,
+            hpa: replicas,
+            decided: None,
+        }
+    }
+
+    pub(crate) const fn is_ahead(self) -> bool {
+        self.replicas > self.hpa
+    }
+}
+
+/// What head starts depend on besides the readings. Loads are in pods.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HeadStart {
+    /// When the replicas last went ahead of the HPA's count.
+    pub(crate) since: Option<Timestamp>,
+    /// When the load last needed the pods that are ahead.
+    pub(crate) needed_at: Option<Timestamp>,
+    /// When the budget is full again.
+    pub(crate) repaid_at: Option<Timestamp>,
+    /// Since when the latest load has been high enough for a head start.
+    pub(crate) high_since: Option<Timestamp>,
+    /// Moving average of `fall`. A load that is steady or only rises has none.
+    pub(crate) noise: MilliValue,
+    /// Highest load since the last sync.
+    pub(crate) peak: MilliValue,
+    /// Largest fall from a peak since the last sync.
+    pub(crate) fall: MilliValue,
+}
+
+/// The pods that the ratio of a `Value` metric multiplies during one sync period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RatioBase {
+    pub(crate) pods: i64,
+    /// When they were counted.
+    pub(crate) at: Timestamp,
+}
+
+/// How much of the time since the last activity has been observed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CooldownWatch {
+    /// When the triggers were last seen to be inactive.
+    pub(crate) at: Timestamp,
+    /// The time without a leader or without readings.
+    pub(crate) extension: Duration,
 }
 
 impl Pacing {

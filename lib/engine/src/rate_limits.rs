@@ -6,7 +6,7 @@ use neap_units::Timestamp;
 
 use crate::behavior::{PolicyKind, ScalingPolicy, ScalingRules, SelectPolicy};
 use crate::explanation::Direction;
-use crate::hpa_count::Counts;
+use crate::pacing::Counts;
 use crate::state::{DecisionState, ScaleEvent};
 
 /// Maximum number of events per direction: one per second of the longest possible period. Beyond it, the

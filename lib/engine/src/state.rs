@@ -10,8 +10,8 @@ use crate::explanation::Direction;
 use crate::history::{History, MAX_RECOMMENDATIONS, Recommendation};
 use crate::pacing::{self, Pacing};
 use crate::rate_limits::{Events, MAX_EVENTS};
-use crate::retired_state::NoiseDetector;
 use crate::spec::MAX_TRIGGERS;
+use crate::trend::Trend;
 
 /// Version of the format that [`DecisionState::encode`] writes. All releases have written this one. A new one needs a
 /// new format of the Raft log: see `docs/internals/formats.md`.
@@ -31,9 +31,9 @@ pub struct DecisionState {
     pub(crate) up_events: Vec<ScaleEvent>,
     /// Scale-downs within the periods of the scaling policies.
     pub(crate) down_events: Vec<ScaleEvent>,
-    /// Only in the state of an earlier release.
+    /// `None` before the first sync.
     #[serde(rename = "signal")]
-    pub(crate) noise_detector: Option<Box<NoiseDetector>>,
+    pub(crate) trend: Option<Trend>,
     /// Time of the last evaluation that an HPA would have made as well.
     #[serde(rename = "last_look")]
     pub(crate) last_sync: Option<Timestamp>,

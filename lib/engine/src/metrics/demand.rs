@@ -2,8 +2,8 @@
 
 use neap_units::Timestamp;
 
-use crate::hpa_count::Counts;
 use crate::observation::Timing;
+use crate::pacing::Counts;
 use crate::replica_calculator::Tolerances;
 
 /// The number of pods with which a metric would be at its target.

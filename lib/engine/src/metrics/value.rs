@@ -2,26 +2,19 @@
 
 use std::time::Duration;
 
-use neap_units::{MilliValue, Timestamp};
+use neap_units::MilliValue;
 
 use super::demand::{Demand, Load, whole_pods};
 use super::{Replicas, tolerances};
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::observation::{Timing, ValueReading};
+use crate::pacing::RatioBase;
 use crate::pods::{ready_pods, ready_pods_at};
 use crate::replica_calculator::{self as calculator, Calculation, CalculationError, Tolerances};
 use crate::spec::ValueTarget;
 
 /// Polls at a fixed interval differ from it by up to this much.
 const JITTER: Duration = Duration::from_secs(1);
-
-/// The pods that the ratio of a `Value` metric multiplies during one sync period.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RatioBase {
-    pub(crate) pods: i64,
-    /// When they were counted.
-    pub(crate) at: Timestamp,
-}
 
 /// Computes an `AverageValue` target from `status.replicas`, the value and the target.
 pub(super) type Average = fn(i32, MilliValue, MilliValue, Tolerances) -> Calculation;
