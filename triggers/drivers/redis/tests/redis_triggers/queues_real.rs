@@ -222,7 +222,7 @@ async fn workers_that_delete_entries_have_totals_at_any_backlog() {
 
 #[tokio::test]
 #[ignore = "needs redis-server: tests/run unit"]
-async fn pending_entries_do_not_stand_in_for_an_unknown_backlog() {
+async fn with_an_unknown_backlog_pending_entries_are_an_incomplete_reading() {
     let server = Server::start().await;
     server.repeat(1..=3_000, "XADD s # a b").await;
     server
@@ -231,7 +231,7 @@ async fn pending_entries_do_not_stand_in_for_an_unknown_backlog() {
     let fields = "stream=s consumerGroup=g username=few";
     let [with_goal, without_goal] =
         [true, false].map(|has_goal| server.trigger("redis-streams", fields, has_goal));
-    for (permission, at_least) in [("xpending", 0), ("xinfo", 0), ("xrange", 1_000)] {
+    for (permission, at_least) in [("xpending", 3), ("xinfo", 3), ("xrange", 1_000)] {
         server
             .run(&format!("ACL SETUSER few on >s3cret ~* +{permission}"))
             .await;
