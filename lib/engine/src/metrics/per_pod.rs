@@ -56,7 +56,11 @@ pub(super) fn compute_pods(
     if builder.counts().is_ahead() && read > 0.0 {
         // The HPA's own pods would have had that load. At most the target is assumed, in case it is spread unevenly.
         let per_pod = (load.latest.min(load.least) / read).min(1.0);
-        load.least += uncounted_head_start(builder, target, &readings) * per_pod;
+        let assumed = load.least + uncounted_head_start(builder, target, &readings) * per_pod;
+        // Long connections may keep all load on the old pods. So only a load that was really seen asks for further pods.
+        let seen = builder.state.pacing.head_start.peak.as_f64();
+        let limit = seen.max(builder.counts().replicas.into());
+        load.least = load.least.max(assumed.min(limit));
         load.most = load.most.max(load.least);
     }
     Ok((calculation, load))

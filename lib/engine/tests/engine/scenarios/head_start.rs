@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use neap_engine::{
-    Behavior, DecisionState, FirstStep, MetricSpec, PodReadings, PolicyKind, Reading, Restraint,
-    ScalingPolicy, Timing, ValueReading, ValueTarget, WorkInProgress,
+    Behavior, DecisionState, FirstStep, MetricSpec, Observation, PodReadings, PolicyKind, Reading,
+    Restraint, ScalingPolicy, Timing, ValueReading, ValueTarget, WorkInProgress, evaluate,
 };
 use neap_units::MilliValue;
 
-use crate::support::{Target, at, cpu, external, failed, samples, spec, units};
+use crate::support::{Target, at, cpu, external, failed, pods, samples, spec, units};
 
 /// Returns a target that needs one replica per unit of load. It has had 10 until second 20, and syncs at 30, 45 and so on.
 fn ten() -> Target {
@@ -163,6 +163,33 @@ fn the_recent_cpu_usage_sizes_the_step() {
         },
     );
     assert_eq!(writes, [None, None, None, Some(18)]);
+}
+
+#[test]
+fn a_load_that_stays_on_the_old_pod_is_not_counted_twice() {
+    let mut target = Target::new(spec(vec![cpu(50)]), 1);
+    let mut pods = pods(2);
+    pods[1].ready.as_mut().unwrap().since = Some(at(2));
+    for (second, usage, replicas) in [(0, 500, 1), (1, 900, 2), (15, 900, 2)] {
+        let readings = PodReadings {
+            samples: &samples(1, usage, at(second)),
+            unknown: &[],
+            arrival_rate: None,
+            recent: &[],
+        };
+        let observation = Observation {
+            spec_replicas: target.replicas,
+            status_replicas: target.replicas,
+            ready_replicas: None,
+            pods: &[&pods[0], &pods[1]][..target.replicas as usize],
+            selector_error: None,
+            readings: &[Reading::Pods(readings)],
+            queues: &[],
+        };
+        let evaluation = evaluate(&target.spec, &target.state, &observation, at(second));
+        assert_eq!(evaluation.desired, replicas, "second {second}");
+        (target.state, target.replicas) = (evaluation.state, replicas);
+    }
 }
 
 #[test]
