@@ -16,7 +16,9 @@ const MIN_SLOWDOWN: f64 = 1.4;
 const STEPS: [f64; 5] = [1.15, 1.15, 1.3, 2.0, 4.0];
 /// After this number of steps without a backlog, the slowdown is over.
 const MAX_STEPS: usize = 12;
-/// Each attempt risks a backlog. So the pause before it is this share of the time that the slowdown has lasted.
+/// For this time, a slowdown is expected to pass, and attempts follow each other without a pause.
+const PASSING_TIME: Duration = Duration::from_secs(3600);
+/// Each attempt risks a backlog. So the pause before it is this share of the further time that the slowdown has lasted.
 const PAUSE_SHARE: f64 = 0.15;
 const MAX_PAUSE: Duration = Duration::from_secs(6 * 3600);
 
@@ -57,6 +59,7 @@ impl Recovery {
         };
         let pause = now
             .since(slowdown.since)
+            .saturating_sub(PASSING_TIME)
             .mul_f64(PAUSE_SHARE)
             .min(MAX_PAUSE);
         let (next, is_over) = match shown {

@@ -141,6 +141,25 @@ fn a_slowdown_is_forgotten_within_ten_minutes_even_after_a_failover() {
 }
 
 #[test]
+fn a_slowdown_of_most_of_an_hour_is_forgotten_as_soon() {
+    for start in STARTS {
+        let mut model = Model::steady(Kind::Shared, start, 20.0);
+        (model.counts_in_flight, model.seconds_per_message) = (false, 0.8);
+        model.run(2_700, 20.0);
+        // The slowdown ends at different moments between two attempts.
+        for _ in 0..6 {
+            model.run(100, 20.0);
+            let mut recovered = model.clone();
+            recovered.seconds_per_message = 0.2;
+            recovered.run(599, 20.0);
+            recovered.forget_results();
+            recovered.run(1, 20.0);
+            recovered.assert_at_most(10);
+        }
+    }
+}
+
+#[test]
 fn a_depth_with_a_loose_goal_sheds_its_surplus_within_ten_minutes() {
     let mut model = with_loose_goal(Kind::Depth, 5);
     model.run(300, 40.0);
