@@ -58,6 +58,11 @@ impl Unread {
             if !has_more {
                 return Ok(unread((found, false)));
             }
+            // Redis hides the lag after a deletion, but often keeps counting the entries read.
+            if let Some((added, read)) = info.entries_added.zip(group.entries_read()) {
+                let count = added.saturating_sub(read).min(info.length).max(found);
+                return Ok(unread((count, false)));
+            }
             let delivered = count_range(client, stream, FIRST_ID, position, MAX_COUNTED).await?;
             if let (delivered, false) = delivered {
                 let count = info.length.saturating_sub(delivered).max(found);
