@@ -9,14 +9,16 @@ mod findings;
 mod metrics;
 mod missing_fields;
 mod object_budget;
+mod old_faults;
 mod review;
 mod routes;
 mod server;
+mod target_values;
 mod warnings;
 
 pub use ca_bundle::publish_ca_bundle;
 pub use metrics::AdmissionMetrics;
 pub use missing_fields::missing_fields;
 pub use object_budget::ObjectBudget;
-pub use review::{Reviewer, scaled_object_refusals};
+pub use review::{Reviewer, engine_refusals};
 pub use server::serve;

@@ -3,58 +3,62 @@
 use neap_api::ScaleTrigger;
 use neap_triggers::lint::{self, Warning};
 
+use crate::target_values::{target_fields, written};
+
 /// Returns a warning for each required field that `triggers` lack. `has_formula` says that they are inputs of a formula.
+///
+/// They are no refusals, because KEDA's recorded admissions include triggers without any metadata.
 #[must_use]
 pub fn missing_fields(triggers: &[ScaleTrigger], has_formula: bool) -> Vec<Warning> {
     let mut warnings = lint::missing_fields(triggers);
     for (index, trigger) in triggers.iter().enumerate() {
-        let fields = required_targets(trigger, has_formula);
+        let fields = target_fields(trigger);
         if let Some(first) = fields.first()
-            && !fields.iter().any(|field| has(trigger, field))
+            && fields.iter().all(|field| written(trigger, field).is_none())
         {
-            warnings.push(Warning {
+            let warning = Warning {
                 code: "missing-field",
                 field: format!("spec.triggers[{index}].metadata.{first}"),
-                message: format!("{} does not work without a target value", trigger.type_),
-                remedy: format!("set {}", fields.join(" or ")),
-            });
+                message: format!(
+                    "it is missing, and {} does not work without a target value",
+                    trigger.type_
+                ),
+                remedy: format!("set {} to a value above 0", fields.join(" or ")),
+            };
+            match warnings
+                .iter()
+                .position(|known| known.field == warning.field)
+            {
+                Some(position) => warnings[position] = warning,
+                None if requires_target(trigger, has_formula) => warnings.push(warning),
+                None => {}
+            }
         }
     }
     warnings
 }
 
-/// Returns the fields for a target value of which `trigger` needs one. It leaves out those that are always required,
+/// Whether `trigger` needs one of its [`target_fields`]. It leaves out the types that always require the same field,
 /// because [`lint::missing_fields`] knows them.
-fn required_targets(trigger: &ScaleTrigger, has_formula: bool) -> &'static [&'static str] {
+fn requires_target(trigger: &ScaleTrigger, has_formula: bool) -> bool {
     match trigger.type_.as_str() {
-        "elasticsearch" | "opensearch" if trigger.authentication_ref().is_none() => {
-            &["targetValue"]
-        }
-        "rabbitmq" if has(trigger, "mode") => &["value"],
-        "solace-direct-messaging" => &[
-            "aggregatedClientTxByteRateTarget",
-            "aggregatedClientAverageTxByteRateTarget",
-            "aggregatedClientTxMsgRateTarget",
-            "aggregatedClientAverageTxMsgRateTarget",
-        ],
-        "solace-event-queue" => &[
-            "messageCountTarget",
-            "messageSpoolUsageTarget",
-            "messageReceiveRateTarget",
-        ],
-        _ if has_formula => &[],
-        "arangodb" | "couchdb" => &["queryValue"],
-        "aws-dynamodb" | "azure-app-insights" | "metrics-api" => &["targetValue"],
-        "datadog" => &["targetValue", "queryValue"],
-        "influxdb" => &["thresholdValue"],
-        "kubernetes-workload" => &["value"],
-        "openstack-metric" | "pod-metric" | "predictkube" => &["threshold"],
-        "postgresql" => &["targetQueryValue"],
-        _ => &[],
+        "elasticsearch"
+        | "opensearch"
+        | "rabbitmq"
+        | "solace-direct-messaging"
+        | "solace-event-queue" => true,
+        "arangodb"
+        | "aws-dynamodb"
+        | "azure-app-insights"
+        | "couchdb"
+        | "datadog"
+        | "influxdb"
+        | "kubernetes-workload"
+        | "metrics-api"
+        | "openstack-metric"
+        | "pod-metric"
+        | "postgresql"
+        | "predictkube" => !has_formula,
+        _ => false,
     }
-}
-
-fn has(trigger: &ScaleTrigger, field: &str) -> bool {
-    let value = trigger.metadata.get(field);
-    value.is_some_and(|value| !value.trim().is_empty())
 }

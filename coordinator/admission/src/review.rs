@@ -29,7 +29,9 @@ use crate::AdmissionMetrics;
 use crate::findings::Findings;
 use crate::missing_fields::missing_fields;
 use crate::object_budget::{Limit, ObjectBudget};
+use crate::old_faults::excuse;
 use crate::routes;
+use crate::target_values;
 use crate::warnings::{missing_authentications, within_limits};
 
 /// Maximum number of violations in one answer.
@@ -71,41 +73,65 @@ impl Request {
         K: Resource + HasSpec<Spec: PartialEq> + Serialize + DeserializeOwned,
     {
         let mut object: K = serde_json::from_str(self.object.get()).ok()?;
-        let old = self
-            .old_object
-            .as_ref()
-            .and_then(|old| serde_json::from_str(old.get()).ok());
-        if old.is_some_and(|old| validate::only_removes_finalizers(&old, &object)) {
-            return None;
-        }
         object.meta_mut().managed_fields = None;
-        refusals.extend(validate::size(&object));
+        let too_large = validate::size(&object);
+        if let Some(old) = self.stored::<K>() {
+            let stays_too_large = too_large.is_some()
+                && old.spec() == object.spec()
+                && validate::size(&old).is_some();
+            if stays_too_large || validate::only_removes_finalizers(&old, &object) {
+                return None;
+            }
+        }
+        refusals.extend(too_large);
         refusals.is_empty().then_some(object)
+    }
+
+    /// Returns the object that an update replaces.
+    fn stored<K: Resource + DeserializeOwned>(&self) -> Option<K> {
+        let mut old: K = serde_json::from_str(self.old_object.as_ref()?.get()).ok()?;
+        old.meta_mut().managed_fields = None;
+        Some(old)
+    }
+
+    /// Leaves out a stored object that is too large, because the size limits the time that the rules take.
+    fn stored_to_check<K: Resource + Serialize + DeserializeOwned>(&self) -> Option<K> {
+        self.stored::<K>()
+            .filter(|old| validate::size(old).is_none())
+    }
+
+    /// Returns the violations of `rules` that the request adds. Those of the stored object become `warnings`.
+    fn new_violations<K: Resource + Serialize + DeserializeOwned>(
+        &self,
+        object: &K,
+        warnings: &mut Vec<String>,
+        rules: impl Fn(&K) -> Vec<Refusal>,
+    ) -> Vec<Refusal> {
+        let mut refusals = rules(object);
+        if !refusals.is_empty()
+            && let Some(old) = self.stored_to_check::<K>()
+        {
+            excuse(&mut refusals, rules(&old), warnings);
+        }
+        refusals
     }
 }
 
-/// Returns the violations of KEDA's rules or, if there are none, what the engine would refuse.
+/// Returns what the engine would refuse. It repeats some violations of KEDA's rules in other words, so apply those first.
 #[must_use]
-pub fn scaled_object_refusals(
-    object: &ScaledObject,
-    surroundings: &Surroundings,
-    request: validate::Request,
-) -> Vec<Refusal> {
-    let mut refusals = validate::scaled_object(object, surroundings, request);
-    if refusals.is_empty() {
-        let errors = CompiledSpec::engine_errors(object).into_iter();
-        refusals.extend(errors.map(|error| {
-            let message = "Neap cannot scale this object";
-            Refusal::new(
-                Reason::Unlabelled,
-                message,
-                error.field,
-                error.value,
-                error.allowed,
-            )
-        }));
-    }
-    refusals
+pub fn engine_refusals(object: &ScaledObject) -> Vec<Refusal> {
+    let errors = CompiledSpec::engine_errors(object).into_iter();
+    let refusals = errors.map(|error| {
+        let message = "Neap cannot scale this object";
+        Refusal::new(
+            Reason::Unlabelled,
+            message,
+            error.field,
+            error.value,
+            error.allowed,
+        )
+    });
+    refusals.chain(target_values::refusals(object)).collect()
 }
 
 /// Applies the rules.
@@ -189,7 +215,7 @@ impl Reviewer {
                 Some(object) => {
                     let (found, violations) = tokio::join!(
                         self.warn_of_scaled_object(&object),
-                        self.check_scaled_object(&object, request)
+                        self.check_scaled_object(&object, request, &mut warnings)
                     );
                     warnings.extend(found);
                     violations
@@ -200,20 +226,36 @@ impl Reviewer {
                 .object_to_check::<ScaledJob>(&mut refusals)
                 .map(|object| {
                     warnings.extend(self.warn_of_scaled_job(&object));
-                    validate::scaled_job(&object)
+                    request.new_violations(&object, &mut warnings, validate::scaled_job)
                 }),
             "TriggerAuthentication" => request
                 .object_to_check::<TriggerAuthentication>(&mut refusals)
-                .map(|object| self.check_authentication(&object, &object.spec)),
+                .map(|object| {
+                    request.new_violations(&object, &mut warnings, |object| {
+                        self.check_authentication(object, &object.spec)
+                    })
+                }),
             "ClusterTriggerAuthentication" => request
                 .object_to_check::<ClusterTriggerAuthentication>(&mut refusals)
-                .map(|object| self.check_authentication(&object, &object.spec)),
+                .map(|object| {
+                    request.new_violations(&object, &mut warnings, |object| {
+                        self.check_authentication(object, &object.spec)
+                    })
+                }),
             "CloudEventSource" => request
                 .object_to_check::<CloudEventSource>(&mut refusals)
-                .map(|object| validate::cloud_event_source(&object.spec)),
+                .map(|object| {
+                    request.new_violations(&object, &mut warnings, |object| {
+                        validate::cloud_event_source(&object.spec)
+                    })
+                }),
             "ClusterCloudEventSource" => request
                 .object_to_check::<ClusterCloudEventSource>(&mut refusals)
-                .map(|object| validate::cloud_event_source(&object.spec.0)),
+                .map(|object| {
+                    request.new_violations(&object, &mut warnings, |object| {
+                        validate::cloud_event_source(&object.spec.0)
+                    })
+                }),
             _ => None,
         };
         refusals.extend(violations.unwrap_or_default());
@@ -276,8 +318,31 @@ impl Reviewer {
         &self,
         object: &ScaledObject,
         request: &Request,
+        warnings: &mut Vec<String>,
     ) -> Option<Vec<Refusal>> {
         let namespace = object.namespace().filter(|name| is_object_name(name))?;
+        let mut refusals = self.violations(&namespace, object, request).await;
+        if !refusals.is_empty()
+            && let Some(old) = request.stored_to_check::<ScaledObject>().map(Box::new)
+        {
+            let known = self.violations(&namespace, &old, request).await;
+            excuse(&mut refusals, known, warnings);
+        }
+        if refusals.is_empty() {
+            refusals = request.new_violations(object, warnings, engine_refusals);
+        }
+        self.metrics
+            .record(&namespace, request.old_object.is_some(), refusals.first());
+        Some(refusals)
+    }
+
+    /// Applies all rules but those of the engine.
+    async fn violations(
+        &self,
+        namespace: &str,
+        object: &ScaledObject,
+        request: &Request,
+    ) -> Vec<Refusal> {
         let mut surroundings = self.cache.surroundings(object);
         if !request.dry_run
             && object
@@ -286,17 +351,17 @@ impl Reviewer {
                 .iter()
                 .any(|trigger| trigger.is_cpu_or_memory())
         {
-            self.read_workload(&namespace, object, &mut surroundings)
+            self.read_workload(namespace, object, &mut surroundings)
                 .await;
         }
-        let mut refusals = scaled_object_refusals(
+        let mut refusals = validate::scaled_object(
             object,
             &surroundings,
             validate::Request {
                 dry_run: request.dry_run,
             },
         );
-        refusals.extend(self.check_kind(&namespace, object).await);
+        refusals.extend(self.check_kind(namespace, object).await);
         let periods = Extensions::read(object, &mut Vec::new()).replica_schedule;
         refusals.extend(
             periods
@@ -304,9 +369,7 @@ impl Reviewer {
                 .enumerate()
                 .filter_map(|(index, period)| times_of(period, index).err()),
         );
-        self.metrics
-            .record(&namespace, request.old_object.is_some(), refusals.first());
-        Some(refusals)
+        refusals
     }
 
     /// Refuses a kind of target that the cluster does not have. It is not checked if the request fails.
@@ -628,6 +691,115 @@ mod tests {
             assert_eq!(answer(limit + 1, "shop", "web-1", true).await, warned);
             assert_eq!(answer(limit + 1, "shop", "web-1", false).await, warned);
         }
+    }
+
+    /// Returns an object with a `prometheus` trigger for each threshold.
+    fn with_thresholds(name: &str, thresholds: &[&str]) -> Value {
+        let triggers = thresholds.iter().map(|threshold| {
+            let metadata = json!({"serverAddress": "http://metrics.shop", "query": "sum(up)", "threshold": threshold});
+            json!({"type": "prometheus", "metadata": metadata})
+        });
+        let mut object = scaled_object(name, "prometheus");
+        object["spec"]["triggers"] = triggers.collect();
+        object
+    }
+
+    #[tokio::test]
+    async fn an_unusable_target_is_refused_and_a_missing_one_gets_a_warning() {
+        let field = "spec.triggers[1].metadata.threshold";
+        for value in ["0", "-5", "0.0001", "many"] {
+            let response = review(&with_thresholds("first", &["5", value]), None).await;
+            let expected = format!("{field} = {value}; allowed: a number of at least 0.001");
+            let message = response["status"]["message"].to_string();
+            assert!(message.contains(&expected), "{response}");
+        }
+        let response = review(&with_thresholds("first", &["5", ""]), None).await;
+        assert_eq!(response["allowed"], true, "{response}");
+        let expected = format!(
+            "{field}: it is missing, and prometheus does not work without a target value; set threshold to a value above 0"
+        );
+        assert!(
+            response["warnings"].to_string().contains(&expected),
+            "{response}"
+        );
+    }
+
+    #[test]
+    fn only_the_target_that_a_trigger_uses_is_checked() {
+        let group = |lag: &str, pending: &str| json!({"consumerGroup": "mail", "lagCount": lag, "pendingEntriesCount": pending});
+        let solace = json!({"messageCountTarget": "0", "messageSpoolUsageTarget": "20"});
+        for (trigger, metadata, count) in [
+            ("rabbitmq", json!({"queueLength": "0"}), 0),
+            ("redis-streams", group("0", ""), 0),
+            ("redis-streams", group("5", "0"), 0),
+            ("redis-streams", group("0", "0"), 1),
+            ("solace-event-queue", solace, 0),
+            ("memory", json!({"value": "0.5Gi"}), 0),
+            ("memory", json!({"value": "0Gi"}), 1),
+        ] {
+            let mut object = scaled_object("first", trigger);
+            object["spec"]["triggers"][0]["metadata"] = metadata;
+            let refusals = engine_refusals(&serde_json::from_value(object.clone()).unwrap());
+            assert_eq!(refusals.len(), count, "{object}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_invalid_object_can_be_paused_and_relabelled() {
+        let mut with_goal = with_thresholds("first", &["5"; 17]);
+        with_goal["metadata"]["annotations"] = json!({"neap.dev/max-wait": "10s"});
+        let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});
+        for (old, fault) in [
+            (with_thresholds("first", &["0"]), "threshold = 0"),
+            (with_goal, "at most 16 triggers"),
+            (scaled_object("second", "cron"), "is already managed"),
+            (
+                json!({"kind": "ScaledJob", "metadata": {}, "spec": job}),
+                "no triggers defined",
+            ),
+        ] {
+            let mut object = old.clone();
+            object["metadata"]["annotations"]["autoscaling.keda.sh/paused"] = json!("true");
+            object["metadata"]["labels"] = json!({"team": "shop"});
+            assert_eq!(review(&object, None).await["allowed"], false, "{fault}");
+            let response = review(&object, Some(&old)).await;
+            assert_eq!(response["allowed"], true, "{response}");
+            assert!(
+                response["warnings"].to_string().contains(fault),
+                "{response}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_update_is_refused_only_for_the_faults_that_it_adds() {
+        // The object `second` also violates a rule of KEDA, which must not hide a new fault.
+        for name in ["first", "second"] {
+            let old = with_thresholds(name, &["5", "0"]);
+            for (thresholds, is_allowed) in [
+                (["7", "0"], true),
+                (["0", "5"], true),
+                (["0", "0"], false),
+                (["5", "-1"], false),
+            ] {
+                let response = review(&with_thresholds(name, &thresholds), Some(&old)).await;
+                assert_eq!(
+                    response["allowed"], is_allowed,
+                    "{thresholds:?}: {response}"
+                );
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn an_object_that_was_too_large_can_be_relabelled() {
+        let small = scaled_object("first", "cron");
+        let mut large = small.clone();
+        large["spec"]["triggers"][0]["metadata"]["start"] = json!("0".repeat(1 << 20));
+        let mut object = large.clone();
+        object["metadata"]["labels"] = json!({"team": "shop"});
+        assert_eq!(review(&object, Some(&large)).await["allowed"], true);
+        assert_eq!(review(&object, Some(&small)).await["allowed"], false);
     }
 
     #[tokio::test]

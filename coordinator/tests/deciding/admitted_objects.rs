@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use neap_admission::{missing_fields, scaled_object_refusals};
+use neap_admission::{engine_refusals, missing_fields};
 use neap_api::ScaledObject;
-use neap_api::validate::{Refusal, Request, Surroundings};
+use neap_api::validate::{self, Refusal, Request, Surroundings};
 use neap_decider::{CompileInput, CompiledSpec, InvalidSpec, References, compile};
 use neap_engine::{
     DecisionState, MetricSpec, MetricValue, Observation, Pod, PodPhase, PodReadings, Reading,
@@ -76,7 +76,12 @@ fn manifest(config: &TriggerConfig, has_formula: bool) -> Value {
 }
 
 fn refusals(object: &ScaledObject) -> Vec<Refusal> {
-    scaled_object_refusals(object, &Surroundings::default(), Request::default())
+    let of_keda = validate::scaled_object(object, &Surroundings::default(), Request::default());
+    if of_keda.is_empty() {
+        engine_refusals(object)
+    } else {
+        of_keda
+    }
 }
 
 /// Compiles `object` with the credentials of `example`. An invalid trigger is an error.
@@ -177,6 +182,8 @@ fn every_type_scales_alone_and_in_a_formula_unless_the_webhook_objects() {
         for (has_formula, target) in [
             (false, Some("37")),
             (false, None),
+            (false, Some("0")),
+            (false, Some("-1")),
             (true, Some("37")),
             (true, None),
             (true, Some("0")),
@@ -185,14 +192,18 @@ fn every_type_scales_alone_and_in_a_formula_unless_the_webhook_objects() {
             config.as_metric_source = has_formula;
             let object = serde_json::from_value(manifest(&config, has_formula)).unwrap();
             let is_admitted = refusals(&object).is_empty();
+            let can_work = if has_formula {
+                !PER_POD.contains(&name)
+            } else {
+                fields.is_empty() || !matches!(target, Some("0" | "-1"))
+            };
             assert_eq!(
-                is_admitted,
-                !(has_formula && PER_POD.contains(&name)),
-                "{name}"
+                is_admitted, can_work,
+                "{name}, formula {has_formula}, target {target:?}"
             );
             let is_complete = missing_fields(&object.spec.triggers, has_formula).is_empty();
-            // The webhook does not parse the metadata, so the type decides whether it allows 0.
-            let is_valid = target != Some("0") || build(&config).is_ok();
+            // As in KEDA, the type decides whether the input of a formula may have 0.
+            let is_valid = !has_formula || target != Some("0") || build(&config).is_ok();
             let expected = (is_admitted && is_complete && is_valid).then_some(&3);
             let replicas =
                 compile_with(&object, &example).map(|spec| replicas_at_triple_load(&spec));
