@@ -21,7 +21,7 @@ use neap_simulator::{
 use neap_units::MilliValue;
 
 const GOALS: [u64; 2] = [15, 60];
-const START_TIMES: [u64; 2] = [5, 30];
+const START_TIMES: [u64; 3] = [5, 30, 180];
 /// The time per message is chosen so that each trace keeps so many pods busy on average.
 const MEAN_NEED: i32 = 10;
 const MAX_REPLICAS: i32 = 300;

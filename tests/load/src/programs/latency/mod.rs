@@ -11,7 +11,14 @@ use neap_load::{figure, percentile};
 #[tokio::main]
 pub(crate) async fn main() -> Result<()> {
     let bed = Bed::connect().await?;
-    let queue = queue::measure(&bed).await?;
+    let mut queue = queue::measure(&bed).await?;
+    let (changes, median) = (queue.len(), percentile(&queue, 0.5).context("no changes")?);
+    // A sync applies the tolerance to the HPA's count, so it may write before the clock starts.
+    queue.retain(|millis| *millis >= 0.0);
+    let early = changes - queue.len();
+    println!(
+        "left out: {early} writes before the crossing; with them, the median is {median:.0} ms"
+    );
     for (name, share) in [
         ("latency_p50", 0.5),
         ("latency_p99", 0.99),

@@ -144,6 +144,7 @@ async fn step_through(bed: &Bed, index: usize) -> Result<Vec<f64>> {
             .with_context(|| format!("no PATCH to {wanted}"))?;
         latencies.push(write.at.duration_since(exceeded_at).as_secs_f64() * 1000.0);
     }
+    println!("{name}: {latencies:.0?} ms");
     Ok(latencies)
 }
 
