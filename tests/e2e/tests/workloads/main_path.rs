@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use jiff::{Timestamp, ToSpan, Zoned};
+use jiff::{SignedDuration, Timestamp, ToSpan, Zoned};
 use neap_e2e::{
     Bed, COORDINATOR_PODS, NEAP, REFUSING_SOURCE, Workload, ready_if, scaled_object, service, until,
 };
@@ -63,7 +63,12 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
         replicas: 1,
         cpu_request: Some("10m"),
     };
-    bed.apply(&ns, &app.object()).await?;
+    // A goal removes a spare pod under the load. The server ends at SIGTERM, so its queue has to drain before that.
+    let mut deployment = app.object();
+    let pod = &mut deployment["spec"]["template"]["spec"];
+    pod["containers"][0]["lifecycle"] = json!({"preStop": {"sleep": {"seconds": 20}}});
+    pod["terminationGracePeriodSeconds"] = json!(25);
+    bed.apply(&ns, &deployment).await?;
     bed.apply(&ns, &service("prefork")).await?;
     bed.await_ready("Deployment", &ns, "prefork", MINUTE)
         .await?;
@@ -483,6 +488,18 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
     Ok(())
 }
 
+/// Returns the time of a target's last sync. On a busy machine, a test may notice it seconds later.
+async fn last_sync(bed: &Bed, ns: &str, name: &str) -> Result<Timestamp> {
+    let explained = bed.explain(ns, name).await?;
+    let latest = &explained["latest"];
+    let decided_at: Timestamp = latest["at"].as_str().context("no decision")?.parse()?;
+    // These two are milliseconds on the decision clock.
+    let why = &latest["evaluation"]["why"];
+    let now = why["at"].as_i64().context("no time")?;
+    let next = why["hpa_count"]["next_sync"].as_i64().context("no sync")?;
+    Ok(decided_at + SignedDuration::from_millis(next - now) - SYNC_PERIOD)
+}
+
 /// A stabilisation window continues where it was when the coordinator is killed and restarted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a bed to itself: tests/run main-path"]
@@ -518,6 +535,7 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
     bed.await_ready("Deployment", ns, "batch", MINUTE).await?;
     // The window runs from this sync. The pods are gone before the next.
     bed.await_sync(ns, "app", 4).await?;
+    let synced_at = last_sync(&bed, ns, "app").await?;
     let lowered_at = Timestamp::now();
     bed.apply(ns, &batch(1)).await?;
     until("deletion of the pods", SYNC_PERIOD, || async {
@@ -525,7 +543,7 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
     })
     .await?;
     // Late in the window, so that one which started again would end much later.
-    let kill_at = lowered_at + Duration::from_secs(window * 2 / 3);
+    let kill_at = synced_at + Duration::from_secs(window * 2 / 3);
     tokio::time::sleep(
         Duration::try_from(kill_at.duration_since(Timestamp::now())).unwrap_or_default(),
     )
@@ -558,10 +576,10 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
         .into_iter()
         .next()
         .context("no write")?;
-    let elapsed = seconds(lowered_at, write.at);
+    let elapsed = seconds(synced_at, write.at);
     print_result(&format!(
-        "kill: scaled down {elapsed:.1} s after the value fell, window {window} s, killed at {:.1} s",
-        seconds(lowered_at, killed)
+        "kill: scaled down {elapsed:.1} s after the last sync with the load, window {window} s, killed at {:.1} s",
+        seconds(synced_at, killed)
     ));
     ensure!(
         elapsed >= window as f64 - 1.0,

@@ -22,7 +22,7 @@ const PERIOD_MILLIS: u64 = 15_000;
 /// Mean time between the steps of two pairs, so that few pods start at once.
 const SPACING: Duration = Duration::from_secs(5);
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a bed: tests/run hpa"]
 async fn zz_an_adopted_hpa_ends_with_the_same_replicas_as_a_plain_one() -> Result<()> {
     let mut pairs = try_join_all((0..PAIRS).map(start_pair)).await?;
