@@ -52,7 +52,8 @@ fn unread_pods_count_as_at_the_target() {
         case.set_down_window(30);
         if trigger == Gauge {
             case.set("minReplicaCount", 0);
-            case.set("cooldownPeriod", 30);
+            // It ends before the window. Later only unread pods are left, and the whole trigger fails.
+            case.set("cooldownPeriod", 5);
         }
         let unread = case.random.i32(2..=case.replicas / 3);
         case.fail(Fault::UnreadPods(unread as usize), 20..case.length);
