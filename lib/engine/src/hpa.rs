@@ -66,9 +66,10 @@ pub(crate) fn decide(
     if before.is_ahead() && (before.hpa..current).contains(&desired) {
         reason = FALSE_START.to_owned();
     } else if desired > current.max(recommendation)
-        && desired > builder.hpa_count.map_or(desired, |count| count.replicas)
+        && (before.is_ahead()
+            || desired > builder.hpa_count.map_or(desired, |count| count.replicas))
     {
-        // Only the last seconds show the whole load.
+        // Only the last seconds show the whole load, or it exceeds only the tolerance of the HPA's count.
         reason = format!("{} above target", proposal.metric);
     }
     if current == 0 && min != 0 && desired < min {
