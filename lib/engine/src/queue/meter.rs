@@ -14,7 +14,7 @@ use super::repeats::{Poll, Repeats};
 use super::rises::Rises;
 use super::starts::Starts;
 
-/// Assumed until a start has been timed.
+/// Assumed until a start has been timed, or has taken longer.
 const DEFAULT_START_TIME: Duration = Duration::from_secs(15);
 /// Readings that follow the last one sooner are left out. Their difference would be mostly noise.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
@@ -311,7 +311,9 @@ impl QueueMeter {
     }
 
     fn start_time(&self) -> Duration {
-        self.learnt.start_time.unwrap_or(DEFAULT_START_TIME)
+        // The window for the default would remove slow pods before they are ready, and no start would be timed.
+        let at_least = DEFAULT_START_TIME.max(self.starts.longest_wait());
+        self.learnt.start_time.unwrap_or(at_least)
     }
 
     fn is_flowing(&self, now: Timestamp) -> Option<bool> {

@@ -42,6 +42,8 @@ pub(super) struct Starts {
     starting: VecDeque<Starting>,
     /// Seconds that the last starts took.
     durations: VecDeque<f64>,
+    /// The longest time for which a pod has been seen starting, whether or not it became ready.
+    longest_wait: Duration,
     /// The last changes of the number of ready pods.
     changes: VecDeque<(Timestamp, u32)>,
 }
@@ -70,6 +72,9 @@ impl Starts {
         let has_timed = self.finish(ready.saturating_sub(before), now);
         let has_grown = std::mem::replace(&mut self.replicas, replicas) < replicas && !is_first;
         self.set_starting(replicas.saturating_sub(ready), has_grown, now);
+        if let Some(oldest) = self.starting.iter().find(|group| group.is_timed) {
+            self.longest_wait = self.longest_wait.max(now.since(oldest.since));
+        }
         let seconds = has_timed.then(|| median(self.durations.iter().copied()));
         seconds.flatten().map(Duration::from_secs_f64)
     }
@@ -115,6 +120,10 @@ impl Starts {
                 is_timed,
             }),
         }
+    }
+
+    pub(super) fn longest_wait(&self) -> Duration {
+        self.longest_wait
     }
 
     pub(super) fn ready(&self) -> u32 {

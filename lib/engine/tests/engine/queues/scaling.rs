@@ -119,6 +119,15 @@ fn starting_pods_count_as_capacity_to_come() {
 }
 
 #[test]
+fn the_first_start_counts_while_it_lasts() {
+    let mut model = with_stated_time(Model::new(Kind::Shared, 1));
+    model.start_seconds = 180.0;
+    model.run(100, 10.0);
+    let start = model.last.unwrap().explanation.queues[0].start_time;
+    assert!((95..=100).contains(&start.as_secs()), "{start:?}");
+}
+
+#[test]
 fn long_jobs_get_about_a_pod_each_and_keep_it() {
     let mut model = Model::new(Kind::Shared, 1);
     model.seconds_per_message = 600.0;
