@@ -26,7 +26,7 @@ async fn the_hpa_of_a_user_is_explained_adopted_and_handed_back() -> Result<()> 
     ensure!(differences.contains("1 -> 2"), "{differences}");
 
     app.adopt().await?;
-    app.scales(37, 4, Writer::Neap).await?;
+    app.scales(35, 4, Writer::Neap).await?;
     sleep(ONE_SYNC).await;
     app.ensure_writes(|write| Writer::Neap.sent(write))?;
 
@@ -42,7 +42,7 @@ async fn the_hpa_of_a_user_is_explained_adopted_and_handed_back() -> Result<()> 
     app.neap("handback").await?;
     app.forget_writes();
     app.edit_hpa(json!({"spec": {"maxReplicas": 3}})).await?;
-    app.scales(37, 3, Writer::Controller).await?;
+    app.scales(35, 3, Writer::Controller).await?;
     let annotations = kubectl(&format!(
         "get {file} -o 'jsonpath={{.metadata.annotations}}'"
     ))
