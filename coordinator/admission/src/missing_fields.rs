@@ -7,7 +7,7 @@ use crate::target_values::{target_fields, written};
 
 /// Returns a warning for each required field that `triggers` lack. `has_formula` says that they are inputs of a formula.
 ///
-/// They are no refusals, because KEDA's recorded admissions include triggers without any metadata.
+/// These are only warnings, because KEDA's recorded admissions include triggers without any metadata.
 #[must_use]
 pub fn missing_fields(triggers: &[ScaleTrigger], has_formula: bool) -> Vec<Warning> {
     let mut warnings = lint::missing_fields(triggers);

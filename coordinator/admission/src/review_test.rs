@@ -1,0 +1,360 @@
+//! Tests of the answers to admission requests.
+
+use neap_fakes::ApiServer;
+use neap_kube::{KubeReader, Watched};
+use neap_units::clock::SystemClock;
+
+use super::*;
+
+fn scaled_object(name: &str, trigger: &str) -> Value {
+    json!({
+        "kind": "ScaledObject",
+        "metadata": {"namespace": "shop", "name": name},
+        "spec": {"scaleTargetRef": {"name": "web"}, "minReplicaCount": 1, "triggers": [{"type": trigger, "metadata": {}}]},
+    })
+}
+
+/// Reviews an object in a namespace where the ScaledObject `first` scales a Deployment without requests.
+async fn review(object: &Value, old: Option<&Value>) -> Value {
+    review_after(|_| {}, object, old).await
+}
+
+async fn review_after(
+    prepare: impl FnOnce(&mut Reviewer),
+    object: &Value,
+    old: Option<&Value>,
+) -> Value {
+    let (server, client) = ApiServer::new();
+    let container = json!({"name": "app", "readinessProbe": {"initialDelaySeconds": 20}});
+    let deployment = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
+    server.get("/apis/apps/v1/namespaces/shop/deployments/web", deployment);
+    server.get(
+        "/api/v1/namespaces/shop/limitranges",
+        json!({"metadata": {}, "items": []}),
+    );
+    let resource = |name| json!({"name": name, "singularName": "", "kind": "Deployment", "namespaced": true, "verbs": []});
+    let resources = ["deployments", "deployments/scale"].map(resource);
+    server.get(
+        "/apis/apps/v1",
+        json!({"groupVersion": "apps/v1", "resources": resources}),
+    );
+    let mut reviewer = Reviewer {
+        discovery: Discovery::new(client.clone(), Arc::new(SystemClock)),
+        api: KubeStatusWriter::new(client.clone(), Arc::new(SystemClock), "neap-0"),
+        cache: Arc::new(ClusterCache::new()),
+        scaled_jobs: watch::channel(ScaledJobs::new()).1,
+        budget: ObjectBudget::DEFAULT,
+        config: Arc::new(KubeReader::new(client)),
+        metrics: Arc::default(),
+    };
+    reviewer
+        .cache
+        .apply_scaled_object(serde_json::from_value(scaled_object("first", "cron")).unwrap());
+    reviewer
+        .cache
+        .set_keda_presence(neap_cluster::KedaPresence::Absent);
+    prepare(&mut reviewer);
+    let mut review = json!({"request": {"uid": "7", "kind": {"kind": object["kind"]}, "object": object, "oldObject": old}});
+    for field in ["namespace", "name"] {
+        review["request"][field] = object["metadata"][field].as_str().unwrap_or("").into();
+    }
+    reviewer
+        .review(serde_json::from_str(&review.to_string()).unwrap())
+        .await["response"]
+        .take()
+}
+
+#[tokio::test]
+async fn refusals_have_the_messages_of_keda() {
+    let identity = json!({"podIdentity": {"provider": "azure-workload", "identityId": ""}});
+    let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});
+    let scheduled = |timezone, min| {
+        let periods = json!([{"start": "0 8 * * *", "end": "0 9 * * *", "timezone": timezone, "minReplicaCount": min}]);
+        let mut object = scaled_object("first", "cron");
+        object["metadata"]["annotations"][neap_api::keys::REPLICA_SCHEDULE] =
+            periods.to_string().into();
+        object
+    };
+    let targeting = |field: &str, value| {
+        let mut object = scaled_object("first", "cron");
+        object["spec"]["scaleTargetRef"][field] = json!(value);
+        object
+    };
+    for (object, expected) in [
+        (
+            targeting("kind", "Deploymnet"),
+            "kind = Deploymnet; allowed: Deployment",
+        ),
+        (
+            targeting("apiVersion", "apps/v1/deployments"),
+            "apiVersion = apps/v1/deployments",
+        ),
+        (
+            json!({"kind": "InterceptorRoute", "metadata": {"namespace": "shop", "name": "web"},
+                "spec": {"target": {"service": "web", "port": 80800}, "scalingMetric": {"concurrency": {}}}}),
+            "spec.target.port: 80800 is not allowed: it must be 1 to 65535",
+        ),
+        (scheduled("Mars/Olympus", 1), "timezone"),
+        (scheduled("UTC", 101), "allowed: 0 to 100"),
+        (
+            scaled_object("second", "cron"),
+            "is already managed by the ScaledObject 'first'",
+        ),
+        (
+            scaled_object("first", "cpu"),
+            "the container app doesn't have the cpu request defined",
+        ),
+        (
+            json!({"kind": "ScaledJob", "metadata": {}, "spec": job}),
+            "no triggers defined",
+        ),
+        (
+            json!({"kind": "ClusterTriggerAuthentication", "metadata": {}, "spec": identity}),
+            "identityId",
+        ),
+        (
+            json!({"kind": "TriggerAuthentication", "metadata": {}, "spec": {"later": "a"}}),
+            "does not know the field (spec.later",
+        ),
+        (
+            json!({"kind": "CloudEventSource", "metadata": {}, "spec": {"destination": {},
+                "eventSubscription": {"includedEventTypes": [], "excludedEventTypes": []}}}),
+            "included types and excluded types at the same time",
+        ),
+    ] {
+        let response = review(&object, None).await;
+        assert_eq!(response["allowed"], false, "{object}");
+        assert!(
+            response["status"]["message"].to_string().contains(expected),
+            "{response}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_setting_without_effect_is_admitted_with_a_warning() {
+    let mut object = scaled_object("first", "cron");
+    object["spec"]["cooldownPeriod"] = json!(5);
+    let response = review(&object, None).await;
+    assert_eq!(
+        (&response["uid"], &response["allowed"]),
+        (&json!("7"), &json!(true))
+    );
+    assert!(
+        response["warnings"][0]
+            .to_string()
+            .contains("CooldownPeriod"),
+        "{response}"
+    );
+}
+
+#[tokio::test]
+async fn the_warnings_of_lint_are_returned_and_refuse_nothing() {
+    let mut object = scaled_object("first", "redis");
+    object["metadata"]["annotations"] = json!({"neap.dev/max-wait": "10s"});
+    object["spec"]["minReplicaCount"] = json!(0);
+    object["spec"]["jobTargetRef"] = json!({"template": {}});
+    object["spec"]["triggers"][0]["metadata"] = json!({"listname": "jobs"});
+    for (kind, of_goal) in [
+        ("ScaledObject", "its probes begin after 20s"),
+        ("ScaledJob", "no effect on a ScaledJob"),
+    ] {
+        object["kind"] = json!(kind);
+        let response = review(&object, None).await;
+        assert_eq!(response["allowed"], true, "{response}");
+        let expected = [of_goal, "did you mean listName?", "does not work without"];
+        let warnings = response["warnings"].as_array().unwrap();
+        assert_eq!(warnings.len(), expected.len(), "{response}");
+        for (warning, text) in warnings.iter().zip(expected) {
+            assert!(warning.to_string().contains(text), "{response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_authentication_is_missing_once_those_of_its_namespace_are_known() {
+    use neap_cluster::ObjectKind::TriggerAuthentications;
+
+    let mut object = scaled_object("first", "external");
+    object["spec"]["triggers"][0]["authenticationRef"] = json!({"name": "login"});
+    for (is_synced, namespace, count) in [(false, "bank", 0), (true, "bank", 1), (true, "shop", 0)]
+    {
+        let login = json!({"metadata": {"namespace": namespace, "name": "login"}, "spec": {}});
+        let prepare = |reviewer: &mut Reviewer| {
+            let cache = &reviewer.cache;
+            cache.apply_authentication(serde_json::from_value(login).unwrap());
+            if is_synced {
+                cache.mark_synced(TriggerAuthentications);
+            }
+        };
+        let response = review_after(prepare, &object, None).await;
+        assert_eq!(
+            response["warnings"].as_array().unwrap().len(),
+            count,
+            "{response}"
+        );
+    }
+}
+
+/// Lets the namespace `shop` have `count` ScaledObjects and as many ScaledJobs, among them `web-1`.
+fn fill(reviewer: &mut Reviewer, count: usize) {
+    let key = |number| ObjectKey::new("shop", format!("web-{number}"));
+    for number in 1..count {
+        reviewer.cache.apply_decode_error(&key(number), "a typo");
+    }
+    let (object, error) = (ScaledJob::default(), None);
+    let job = Arc::new(Watched { object, error });
+    let jobs = (0..count).map(|number| (key(number), job.clone()));
+    reviewer.scaled_jobs = watch::channel(jobs.collect()).1;
+}
+
+#[tokio::test]
+async fn only_one_more_object_is_refused_beyond_the_default_budgets() {
+    let triggers = json!([{"type": "external", "metadata": {}}]);
+    let spec = json!({"scaleTargetRef": {"name": "other"}, "jobTargetRef": {"template": {}}, "triggers": triggers});
+    for (kind, limit, value) in [
+        ("ScaledObject", 5_000, "scaledObjects"),
+        ("ScaledJob", 2_000, "scaledJobs"),
+    ] {
+        let answer = async |count, namespace: &str, name: &str, is_update: bool| {
+            let object = json!({"kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec});
+            let old = is_update.then_some(&object);
+            let answer = review_after(|reviewer| fill(reviewer, count), &object, old).await;
+            json!([answer["status"]["message"], answer["warnings"]])
+        };
+        let budget =
+            format!("the namespace's budget of {limit} {kind}s (chart value budgets.{value})");
+        let admitted = json!([null, []]);
+        let refused = json!([
+            format!("another {kind} is not allowed: it exceeds {budget}"),
+            []
+        ]);
+        let warning = format!(
+            "the {kind}s exceed {budget}: they keep working, but there is no room for more"
+        );
+        let warned = json!([null, [warning]]);
+        assert_eq!(answer(limit - 1, "shop", "new", false).await, admitted);
+        assert_eq!(answer(limit, "shop", "new", false).await, refused);
+        assert_eq!(answer(limit, "bank", "new", false).await, admitted);
+        assert_eq!(answer(limit, "shop", "web-1", true).await, admitted);
+        assert_eq!(answer(limit + 1, "shop", "web-1", true).await, warned);
+        assert_eq!(answer(limit + 1, "shop", "web-1", false).await, warned);
+    }
+}
+
+/// Returns an object with a `prometheus` trigger for each threshold.
+fn with_thresholds(name: &str, thresholds: &[&str]) -> Value {
+    let triggers = thresholds.iter().map(|threshold| {
+        let metadata = json!({"serverAddress": "http://metrics.shop", "query": "sum(up)", "threshold": threshold});
+        json!({"type": "prometheus", "metadata": metadata})
+    });
+    let mut object = scaled_object(name, "prometheus");
+    object["spec"]["triggers"] = triggers.collect();
+    object
+}
+
+#[tokio::test]
+async fn an_unusable_target_is_refused_and_a_missing_one_gets_a_warning() {
+    let field = "spec.triggers[1].metadata.threshold";
+    for value in ["0", "-5", "0.0001", "many"] {
+        let response = review(&with_thresholds("first", &["5", value]), None).await;
+        let expected = format!("{field} = {value}; allowed: a number of at least 0.001");
+        let message = response["status"]["message"].to_string();
+        assert!(message.contains(&expected), "{response}");
+    }
+    let response = review(&with_thresholds("first", &["5", ""]), None).await;
+    assert_eq!(response["allowed"], true, "{response}");
+    let expected = format!(
+        "{field}: it is missing, and prometheus does not work without a target value; set threshold to a value above 0"
+    );
+    assert!(
+        response["warnings"].to_string().contains(&expected),
+        "{response}"
+    );
+}
+
+#[test]
+fn only_the_target_that_a_trigger_uses_is_checked() {
+    let group = |lag: &str, pending: &str| json!({"consumerGroup": "mail", "lagCount": lag, "pendingEntriesCount": pending});
+    let solace = json!({"messageCountTarget": "0", "messageSpoolUsageTarget": "20"});
+    for (trigger, metadata, count) in [
+        ("rabbitmq", json!({"queueLength": "0"}), 0),
+        ("redis-streams", group("0", ""), 0),
+        ("redis-streams", group("5", "0"), 0),
+        ("redis-streams", group("0", "0"), 1),
+        ("solace-event-queue", solace, 0),
+        ("memory", json!({"value": "0.5Gi"}), 0),
+        ("memory", json!({"value": "0Gi"}), 1),
+    ] {
+        let mut object = scaled_object("first", trigger);
+        object["spec"]["triggers"][0]["metadata"] = metadata;
+        let refusals = engine_refusals(&serde_json::from_value(object.clone()).unwrap());
+        assert_eq!(refusals.len(), count, "{object}");
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_object_can_be_paused_and_relabelled() {
+    let mut with_goal = with_thresholds("first", &["5"; 17]);
+    with_goal["metadata"]["annotations"] = json!({"neap.dev/max-wait": "10s"});
+    let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});
+    for (old, fault) in [
+        (with_thresholds("first", &["0"]), "threshold = 0"),
+        (with_goal, "at most 16 triggers"),
+        (scaled_object("second", "cron"), "is already managed"),
+        (
+            json!({"kind": "ScaledJob", "metadata": {}, "spec": job}),
+            "no triggers defined",
+        ),
+    ] {
+        let mut object = old.clone();
+        object["metadata"]["annotations"]["autoscaling.keda.sh/paused"] = json!("true");
+        object["metadata"]["labels"] = json!({"team": "shop"});
+        assert_eq!(review(&object, None).await["allowed"], false, "{fault}");
+        let response = review(&object, Some(&old)).await;
+        assert_eq!(response["allowed"], true, "{response}");
+        assert!(
+            response["warnings"].to_string().contains(fault),
+            "{response}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_update_is_refused_only_for_the_faults_that_it_adds() {
+    // The object `second` also violates a rule of KEDA, which must not hide a new fault.
+    for name in ["first", "second"] {
+        let old = with_thresholds(name, &["5", "0"]);
+        for (thresholds, is_allowed) in [
+            (["7", "0"], true),
+            (["0", "5"], true),
+            (["0", "0"], false),
+            (["5", "-1"], false),
+        ] {
+            let response = review(&with_thresholds(name, &thresholds), Some(&old)).await;
+            assert_eq!(
+                response["allowed"], is_allowed,
+                "{thresholds:?}: {response}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_object_that_was_too_large_can_be_relabelled() {
+    let small = scaled_object("first", "cron");
+    let mut large = small.clone();
+    large["spec"]["triggers"][0]["metadata"]["start"] = json!("0".repeat(1 << 20));
+    let mut object = large.clone();
+    object["metadata"]["labels"] = json!({"team": "shop"});
+    assert_eq!(review(&object, Some(&large)).await["allowed"], true);
+    assert_eq!(review(&object, Some(&small)).await["allowed"], false);
+}
+
+#[tokio::test]
+async fn an_invalid_object_can_lose_its_finalizer() {
+    let object = scaled_object("second", "cron");
+    let mut old = object.clone();
+    old["metadata"]["finalizers"] = json!(["finalizer.keda.sh"]);
+    assert_eq!(review(&object, Some(&old)).await["allowed"], true);
+}
