@@ -69,7 +69,8 @@ pub(crate) fn decide(
         && (before.is_ahead()
             || desired > builder.hpa_count.map_or(desired, |count| count.replicas))
     {
-        // Only the last seconds show the whole load, or it exceeds only the tolerance of the HPA's count.
+        // The recommendation does not explain this step. It comes from the load of the last seconds, or from a sync
+        // that compares the load with the HPA's lower count.
         reason = format!("{} above target", proposal.metric);
     }
     if current == 0 && min != 0 && desired < min {

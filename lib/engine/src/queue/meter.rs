@@ -311,7 +311,7 @@ impl QueueMeter {
     }
 
     fn start_time(&self) -> Duration {
-        // The window for the default would remove slow pods before they are ready, and no start would be timed.
+        // The scale-down window follows the start time. With the default, slow pods could be removed before they are ready.
         let at_least = DEFAULT_START_TIME.max(self.starts.longest_wait());
         self.learnt.start_time.unwrap_or(at_least)
     }

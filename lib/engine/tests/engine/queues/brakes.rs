@@ -141,7 +141,7 @@ fn a_slowdown_is_forgotten_within_ten_minutes_even_after_a_failover() {
 }
 
 #[test]
-fn a_slowdown_of_most_of_an_hour_is_forgotten_as_soon() {
+fn a_slowdown_of_most_of_an_hour_is_forgotten_within_ten_minutes() {
     for start in STARTS {
         let mut model = Model::steady(Kind::Shared, start, 20.0);
         (model.counts_in_flight, model.seconds_per_message) = (false, 0.8);
