@@ -81,11 +81,14 @@ impl Learnt {
                 })
             }),
             is_stalled: appended.get(1).and_then(number) == Some(1),
+            first_start: appended
+                .get(2)
+                .and_then(|slot| number(slot).map(|_| slot.at)),
         }
     }
 
     /// Returns what is stored: one number for each slot, and -1 for what is unknown. Slots may only be appended.
-    fn slots(&self) -> [Rate; 9] {
+    fn slots(&self) -> [Rate; 10] {
         let slot = |number: Option<u64>, at: Option<Timestamp>| Rate {
             per_pod: MilliValue::new(number.and_then(|n| i64::try_from(n).ok()).unwrap_or(-1)),
             at: at.unwrap_or_default(),
@@ -108,6 +111,7 @@ impl Learnt {
                 self.slowdown.map(|s| s.since),
             ),
             slot(Some(self.is_stalled.into()), None),
+            slot(self.first_start.map(|_| 1), self.first_start),
         ]
     }
 }

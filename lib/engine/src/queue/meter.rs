@@ -122,7 +122,7 @@ impl QueueMeter {
         Self {
             goal,
             learnt,
-            starts: Starts::new(learnt.start_time),
+            starts: Starts::new(&learnt),
             cpu_share: None,
             repeats: Repeats::default(),
             flow: Flow::default(),
@@ -145,6 +145,8 @@ impl QueueMeter {
         let (replicas, ready) = (count(workers.replicas), count(workers.ready));
         let start_time = self.starts.observe(replicas, ready, now);
         self.learnt.start_time = start_time.or(self.learnt.start_time);
+        let is_unknown = self.learnt.start_time.is_none();
+        self.learnt.first_start = self.starts.oldest_request().filter(|_| is_unknown);
         self.cpu_share = workers.cpu_share;
         let Some(revision) = workers.revision else {
             return;
@@ -187,7 +189,7 @@ impl QueueMeter {
         let pod_rate = self.pod_rate().map(|(rate, _)| rate);
         let known = Known {
             starts: &self.starts,
-            start_time: self.start_time(),
+            start_time: self.start_time(at),
             mean_seconds: mean_seconds(self.goal.max_wait, pod_rate),
             pod_rate,
             arrival_rate: self.arrivals.as_ref().map(Arrivals::mean),
@@ -242,7 +244,7 @@ impl QueueMeter {
         // The estimate from a depth rises with each backlog that shows the arrivals again.
         if self.has_counters && self.unbroken_seconds >= SETTLING_SECONDS {
             let rate = arrivals.mean();
-            self.rises.add(rate, self.start_time(), at);
+            self.rises.add(rate, self.start_time(at), at);
         }
         let pods = Pods {
             range: self.starts.range(since),
@@ -264,7 +266,7 @@ impl QueueMeter {
     /// Returns what is known at `now`, for the trigger with this index.
     #[must_use]
     pub fn estimate(&self, trigger: usize, now: Timestamp) -> QueueEstimate {
-        let start_time = self.start_time();
+        let start_time = self.start_time(now);
         let arrivals = self.arrivals.as_ref();
         let Learnt {
             ceiling,
@@ -310,9 +312,10 @@ impl QueueMeter {
         }
     }
 
-    fn start_time(&self) -> Duration {
+    fn start_time(&self, now: Timestamp) -> Duration {
         // The scale-down window follows the start time. With the default, slow pods could be removed before they are ready.
-        let at_least = DEFAULT_START_TIME.max(self.starts.longest_wait());
+        let so_far = now.since(self.learnt.first_start.unwrap_or(now));
+        let at_least = DEFAULT_START_TIME.max(so_far);
         self.learnt.start_time.unwrap_or(at_least)
     }
 

@@ -26,6 +26,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(6 * 3600);
 pub(super) struct Recovery {
     /// Steps since the last measurement.
     steps: usize,
+    /// The highest rate that was measured since the pods last slowed down.
+    settled_rate: f64,
 }
 
 impl Recovery {
@@ -43,6 +45,14 @@ impl Recovery {
                 former_rate: rate.highest(),
                 since: now,
             });
+        }
+        self.settled_rate = self.settled_rate.max(rate.per_second);
+        if rate.per_second * MIN_SLOWDOWN <= self.settled_rate {
+            self.settled_rate = rate.per_second;
+            // A further slowdown may pass soon, however long the first one has lasted.
+            if let Some(slowdown) = &mut learnt.slowdown {
+                slowdown.since = now;
+            }
         }
     }
 

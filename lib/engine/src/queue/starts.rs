@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use neap_units::Timestamp;
 
+use super::learnt::Learnt;
 use super::median;
 
 /// A ready pod may not work at full speed for this time. Many workers have no readiness probe.
@@ -21,7 +22,7 @@ const MAX_ENTRIES: usize = 64;
 struct Starting {
     pods: u32,
     since: Timestamp,
-    /// False if they were starting before the first observation, or have been ready before.
+    /// False if the time of their request is unknown, or if they have been ready before.
     is_timed: bool,
 }
 
@@ -42,17 +43,22 @@ pub(super) struct Starts {
     starting: VecDeque<Starting>,
     /// Seconds that the last starts took.
     durations: VecDeque<f64>,
-    /// The longest time for which a pod has been seen starting, whether or not it became ready.
-    longest_wait: Duration,
+    /// When an earlier leader requested the pods that are starting at the first observation.
+    inherited: Option<Timestamp>,
     /// The last changes of the number of ready pods.
     changes: VecDeque<(Timestamp, u32)>,
 }
 
 impl Starts {
-    /// Continues with the start time that an earlier leader has learnt.
-    pub(super) fn new(start_time: Option<Duration>) -> Self {
+    /// Continues with what an earlier leader has learnt.
+    pub(super) fn new(learnt: &Learnt) -> Self {
         Self {
-            durations: start_time.iter().map(Duration::as_secs_f64).collect(),
+            durations: learnt
+                .start_time
+                .iter()
+                .map(Duration::as_secs_f64)
+                .collect(),
+            inherited: learnt.first_start,
             ..Self::default()
         }
     }
@@ -72,8 +78,11 @@ impl Starts {
         let has_timed = self.finish(ready.saturating_sub(before), now);
         let has_grown = std::mem::replace(&mut self.replicas, replicas) < replicas && !is_first;
         self.set_starting(replicas.saturating_sub(ready), has_grown, now);
-        if let Some(oldest) = self.starting.iter().find(|group| group.is_timed) {
-            self.longest_wait = self.longest_wait.max(now.since(oldest.since));
+        if let Some(since) = self.inherited.take()
+            && now.since(since) <= MAX_START_TIME
+            && let Some(group) = self.starting.front_mut()
+        {
+            (group.since, group.is_timed) = (since, true);
         }
         let seconds = has_timed.then(|| median(self.durations.iter().copied()));
         seconds.flatten().map(Duration::from_secs_f64)
@@ -122,8 +131,10 @@ impl Starts {
         }
     }
 
-    pub(super) fn longest_wait(&self) -> Duration {
-        self.longest_wait
+    /// Returns when the oldest pod was requested whose start is being timed.
+    pub(super) fn oldest_request(&self) -> Option<Timestamp> {
+        let oldest = self.starting.iter().find(|group| group.is_timed);
+        oldest.map(|group| group.since)
     }
 
     pub(super) fn ready(&self) -> u32 {

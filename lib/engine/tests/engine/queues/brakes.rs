@@ -160,6 +160,20 @@ fn a_slowdown_of_most_of_an_hour_is_forgotten_within_ten_minutes() {
 }
 
 #[test]
+fn a_short_slowdown_is_forgotten_during_one_that_lasts() {
+    let mut model = Model::steady(Kind::Shared, 15, 20.0);
+    (model.counts_in_flight, model.seconds_per_message) = (false, 0.35);
+    model.run(6 * 3_600, 20.0);
+    model.seconds_per_message = 1.4;
+    model.run(300, 20.0);
+    model.seconds_per_message = 0.35;
+    model.run(599, 20.0);
+    model.forget_results();
+    model.run(1, 20.0);
+    model.assert_at_most(15);
+}
+
+#[test]
 fn a_depth_with_a_loose_goal_sheds_its_surplus_within_ten_minutes() {
     let mut model = with_loose_goal(Kind::Depth, 5);
     model.run(300, 40.0);

@@ -128,6 +128,30 @@ fn the_first_start_counts_while_it_lasts() {
 }
 
 #[test]
+fn a_failover_during_the_first_start_does_not_order_its_pods_again() {
+    let mut model = with_stated_time(Model::new(Kind::Shared, 1));
+    model.start_seconds = 180.0;
+    model.run(150, 20.0);
+    let before = model.last.as_ref().unwrap().desired;
+    model.fail_over();
+    model.forget_results();
+    model.run(25, 20.0);
+    model.assert_at_most(before + 2);
+}
+
+#[test]
+fn a_pod_that_is_removed_before_it_is_ready_leaves_no_start_time() {
+    let mut model = with_stated_time(Model::new(Kind::Shared, 1));
+    model.scale(4, 0.0);
+    model.start_seconds = 10_000.0;
+    model.run(300, 19.0);
+    assert!(model.last.as_ref().unwrap().desired > 4);
+    model.run(500, 10.0);
+    let start = model.last.unwrap().explanation.queues[0].start_time;
+    assert_eq!(start.as_secs(), 15);
+}
+
+#[test]
 fn long_jobs_get_about_a_pod_each_and_keep_it() {
     let mut model = Model::new(Kind::Shared, 1);
     model.seconds_per_message = 600.0;
