@@ -58,11 +58,6 @@ impl Unread {
             if !has_more {
                 return Ok(unread((found, false)));
             }
-            // Redis hides the lag after a deletion, but often keeps counting the entries read.
-            if let Some((added, read)) = info.entries_added.zip(group.entries_read()) {
-                let count = added.saturating_sub(read).min(info.length).max(found);
-                return Ok(unread((count, false)));
-            }
             let delivered = count_range(client, stream, FIRST_ID, position, MAX_COUNTED).await?;
             if let (delivered, false) = delivered {
                 let count = info.length.saturating_sub(delivered).max(found);
@@ -120,6 +115,12 @@ async fn count_range(
     Ok((count, count == limit))
 }
 
+/// Returns whether no entry was added after `id`. If Redis does not tell, that is assumed.
+async fn is_last(client: &mut RedisClient, stream: &str, id: &str) -> bool {
+    let info = StreamInfo::read(client, stream).await.ok().flatten();
+    info.is_none_or(|info| info.last_id == id)
+}
+
 fn id_of(entry: &Reply) -> Option<&str> {
     match entry {
         Reply::List(parts) => match parts.first()? {
@@ -135,7 +136,7 @@ fn id_of(entry: &Reply) -> Option<&str> {
 pub(crate) struct Trimmed(AtomicU64);
 
 impl Trimmed {
-    /// Returns `lag` without them. Their number shows whenever the group is near the end of the stream.
+    /// Returns `lag` without them. Their number shows whenever the group is at the end of the stream.
     pub(crate) async fn subtract_from(
         &self,
         lag: u64,
@@ -146,7 +147,12 @@ impl Trimmed {
         let (found, _) =
             count_range(client, stream, last_delivered_id, "+", lag.min(PROBE)).await?;
         if found < PROBE {
-            self.0.store(lag - found, Ordering::Relaxed);
+            // Valkey corrects the lag at the next read. So a surplus is lasting only if the group has read the last entry.
+            if lag - found <= self.0.load(Ordering::Relaxed)
+                || (found == 0 && is_last(client, stream, last_delivered_id).await)
+            {
+                self.0.store(lag - found, Ordering::Relaxed);
+            }
             return Ok(found);
         }
         // Redis has corrected the lag, or the group is another one.

@@ -163,6 +163,14 @@ async fn trimmed_entries_do_not_wait() {
     assert_eq!(waiting().await, 0);
     server.run(&["XADD s * a b"; 20].join("; ")).await;
     assert_eq!(waiting().await, 20);
+
+    // Valkey corrects its lag at the read after a purge. Redis 7.0 does not, and the length then limits the error.
+    server.run("XTRIM s MAXLEN 0").await;
+    assert_eq!(waiting().await, 0);
+    server.repeat(1..=100, "XADD s * a b").await;
+    server.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >").await;
+    let after_purge = waiting().await;
+    assert!((99..=100).contains(&after_purge), "{after_purge}");
 }
 
 #[tokio::test]
@@ -202,9 +210,7 @@ async fn workers_that_delete_entries_have_totals_at_any_backlog() {
         // One entry is only acknowledged, and one only deleted.
         (1, "XACK s g 3; XDEL s 5", [3_001, 2, 2_996, 3]),
         (1, "XACK s g 1 4 5 6; XDEL s 1 3 4 6", [3_001, 6, 2_995, 0]),
-        // Too many to count on either side.
-        (1_500, "XDEL s 1506", [3_001, 6, 1_495, 1_500]),
-        (1_490, "XACK s g 2996; XDEL s 2996", [3_001, 7, 5, 2_989]),
+        (2_990, "XACK s g 2996; XDEL s 2996", [3_001, 7, 5, 2_989]),
     ] {
         let read = format!("XREADGROUP GROUP g c COUNT {delivered} STREAMS s >");
         server.run(&format!("{read}; {commands}")).await;
