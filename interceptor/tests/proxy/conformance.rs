@@ -79,8 +79,9 @@ async fn h2spec_passes() {
     let folder = tempfile::tempdir().unwrap();
     write_certificate(&folder.path().join("tls"), "web");
     let proxy = serve_tls(folder.path(), &pod).await;
+    // An early answer would race with the invalid frames that h2spec sends after the headers.
     let report = run(tool("h2spec")
-        .args(["--tls", "--insecure"])
+        .args(["--tls", "--insecure", "--path=/after-body"])
         .arg(format!("--host={}", proxy.ip()))
         .arg(format!("--port={}", proxy.port())))
     .await;

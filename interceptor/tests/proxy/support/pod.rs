@@ -25,6 +25,7 @@ use super::address::free_address;
 ///
 /// `/head` returns the request's head, `/echo` its body, `/wait` answers when the test opens the gate, and
 /// `/websocket` switches to an echo protocol. `/ready` has status 503 until the gate is open.
+/// `/after-body` answers once the request has ended.
 pub(crate) struct Pod {
     pub(crate) address: SocketAddr,
     pub(crate) state: Arc<State>,
@@ -112,6 +113,10 @@ async fn answer(
     let text = |text: String| Full::from(text).map_err(|never| match never {}).boxed();
     let response = match request.uri().path() {
         "/echo" => Response::new(request.into_body().boxed()),
+        "/after-body" => {
+            let _ = request.into_body().collect().await;
+            Response::new(text("the body has ended".into()))
+        }
         "/wait" => {
             state.gate.acquire().await.unwrap().forget();
             Response::new(text("done".into()))
