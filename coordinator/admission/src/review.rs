@@ -217,6 +217,7 @@ impl Reviewer {
                         self.warn_of_scaled_object(&object),
                         self.check_scaled_object(&object, request, &mut warnings)
                     );
+                    warnings.extend(target_values::warnings(&object));
                     warnings.extend(found);
                     violations
                 }

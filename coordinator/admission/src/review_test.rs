@@ -255,14 +255,14 @@ fn with_thresholds(name: &str, thresholds: &[&str]) -> Value {
 
 #[tokio::test]
 async fn an_unusable_target_is_refused_and_a_missing_one_gets_a_warning() {
-    let field = "spec.triggers[1].metadata.threshold";
+    let field = "spec.triggers[0].metadata.threshold";
     for value in ["0", "-5", "0.0001", "many"] {
-        let response = review(&with_thresholds("first", &["5", value]), None).await;
+        let response = review(&with_thresholds("first", &[value]), None).await;
         let expected = format!("{field} = {value}; allowed: a number of at least 0.001");
         let message = response["status"]["message"].to_string();
         assert!(message.contains(&expected), "{response}");
     }
-    let response = review(&with_thresholds("first", &["5", ""]), None).await;
+    let response = review(&with_thresholds("first", &[""]), None).await;
     assert_eq!(response["allowed"], true, "{response}");
     let expected = format!(
         "{field}: it is missing, and prometheus does not work without a target value; set threshold to a value above 0"
@@ -273,12 +273,25 @@ async fn an_unusable_target_is_refused_and_a_missing_one_gets_a_warning() {
     );
 }
 
+#[tokio::test]
+async fn an_unusable_target_is_a_warning_beside_a_good_trigger_or_in_a_pause() {
+    let mut paused = with_thresholds("first", &["many"]);
+    paused["metadata"]["annotations"] = json!({"autoscaling.keda.sh/paused-replicas": "2"});
+    for object in [with_thresholds("first", &["5", "many"]), paused] {
+        let response = review(&object, None).await;
+        assert_eq!(response["allowed"], true, "{response}");
+        let warnings = response["warnings"].to_string();
+        assert!(warnings.contains("threshold = many"), "{response}");
+    }
+}
+
 #[test]
 fn only_the_target_that_a_trigger_uses_is_checked() {
     let group = |lag: &str, pending: &str| json!({"consumerGroup": "mail", "lagCount": lag, "pendingEntriesCount": pending});
     let solace = json!({"messageCountTarget": "0", "messageSpoolUsageTarget": "20"});
     for (trigger, metadata, count) in [
         ("rabbitmq", json!({"queueLength": "0"}), 0),
+        ("rabbitmq", json!({"mode": "Unknown", "value": "0"}), 0),
         ("redis-streams", group("0", ""), 0),
         ("redis-streams", group("5", "0"), 0),
         ("redis-streams", group("0", "0"), 1),
@@ -299,7 +312,6 @@ async fn an_invalid_object_can_be_paused_and_relabelled() {
     with_goal["metadata"]["annotations"] = json!({"neap.dev/max-wait": "10s"});
     let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});
     for (old, fault) in [
-        (with_thresholds("first", &["0"]), "threshold = 0"),
         (with_goal, "at most 16 triggers"),
         (scaled_object("second", "cron"), "is already managed"),
         (
@@ -324,12 +336,12 @@ async fn an_invalid_object_can_be_paused_and_relabelled() {
 async fn an_update_is_refused_only_for_the_faults_that_it_adds() {
     // The object `second` also violates a rule of KEDA, which must not hide a new fault.
     for name in ["first", "second"] {
-        let old = with_thresholds(name, &["5", "0"]);
+        let old = with_thresholds(name, &["-5", "0"]);
         for (thresholds, is_allowed) in [
             (["7", "0"], true),
-            (["0", "5"], true),
+            (["0", "-5"], true),
             (["0", "0"], false),
-            (["5", "-1"], false),
+            (["-5", "-1"], false),
         ] {
             let response = review(&with_thresholds(name, &thresholds), Some(&old)).await;
             assert_eq!(

@@ -1,20 +1,41 @@
 //! The target values in the metadata of triggers. The webhook reads no Secrets, so it cannot build the triggers.
 
 use neap_api::validate::{Reason, Refusal};
-use neap_api::{Extensions, ScaleTrigger, ScaledObject};
+use neap_api::{Extensions, Pause, ScaleTrigger, ScaledObject};
+use neap_decider::is_formula_input;
 use neap_units::MilliValue;
 
-/// Refuses each trigger whose written target value can never work.
+/// Refuses the unusable target values of an object that can do nothing else.
 ///
 /// KEDA admits such an object, but never scales it: the API server refuses its HPA, and without one it polls nothing.
 pub(crate) fn refusals(object: &ScaledObject) -> Vec<Refusal> {
-    let has_formula = object.spec.scaling_modifiers().is_some();
-    let resources_in_formula = Extensions::read(object, &mut Vec::new()).resources_in_formula;
+    let faults = faults(object);
+    if works_in_part(object, &faults) {
+        return Vec::new();
+    }
+    faults
+}
+
+/// Returns the unusable target values that [`refusals`] lets pass.
+pub(crate) fn warnings(object: &ScaledObject) -> Vec<String> {
+    let faults = faults(object);
+    if !works_in_part(object, &faults) {
+        return Vec::new();
+    }
+    faults.iter().map(ToString::to_string).collect()
+}
+
+/// Another trigger can still scale up, and a pause needs no trigger at all.
+fn works_in_part(object: &ScaledObject, faults: &[Refusal]) -> bool {
+    faults.len() < object.spec.triggers.len() || !matches!(object.pause(), Pause::None)
+}
+
+/// Returns a fault for each trigger whose written target value can never work.
+fn faults(object: &ScaledObject) -> Vec<Refusal> {
+    let extensions = Extensions::read(object, &mut Vec::new());
     let mut refusals = Vec::new();
     for (index, trigger) in object.spec.triggers.iter().enumerate() {
-        let is_variable =
-            resources_in_formula && trigger.is_cpu_or_memory() && trigger.name().is_some();
-        if has_formula && (is_variable || !trigger.is_pod_local()) {
+        if is_formula_input(object, &extensions, trigger) {
             continue;
         }
         let targets: Vec<(&str, &str)> = target_fields(trigger)
@@ -111,7 +132,7 @@ pub(crate) fn target_fields(trigger: &ScaleTrigger) -> &'static [&'static str] {
         "openstack-swift" => &["objectCount"],
         "pulsar" => &["msgBacklogThreshold"],
         // Without a mode, 0 stands for the default.
-        "rabbitmq" if written(trigger, "mode").is_some() => &["value"],
+        "rabbitmq" if written(trigger, "mode").is_some_and(|mode| mode != "Unknown") => &["value"],
         "redis" | "redis-cluster" | "redis-sentinel" => &["listLength"],
         "redis-cluster-streams" | "redis-sentinel-streams" | "redis-streams" => {
             match (

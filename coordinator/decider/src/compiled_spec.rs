@@ -135,7 +135,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     let mut errors: Vec<_> = refusals.iter().map(ToString::to_string).collect();
     // Validation has reported their errors.
     let extensions = neap_api::Extensions::read(object, &mut Vec::new());
-    let triggers = build_triggers(input);
+    let triggers = build_triggers(input, &extensions);
     let behavior = behavior::convert(object).unwrap_or_else(|error| {
         errors.push(error);
         None
@@ -349,13 +349,20 @@ fn min_replicas(object: &ScaledObject) -> i32 {
     }
 }
 
-fn build_triggers(input: &CompileInput<'_>) -> Vec<BuiltTrigger> {
-    let build = |index, resolved| {
+fn build_triggers(
+    input: &CompileInput<'_>,
+    extensions: &neap_api::Extensions,
+) -> Vec<BuiltTrigger> {
+    let build = |index, trigger, resolved| {
         if let Some(error) = input.references.errors.get(&index) {
             return Err(error.clone());
         }
-        neap_triggers::build(&trigger_config(input, index, resolved))
-            .map_err(|error| error.to_string())
+        let built = neap_triggers::build(&trigger_config(input, index, resolved))
+            .map_err(|error| error.to_string())?;
+        if !formula_resources::is_formula_input(input.object, extensions, trigger) {
+            invalid_triggers::check_targets(&built)?;
+        }
+        Ok(built)
     };
     let triggers = input
         .object
@@ -364,7 +371,7 @@ fn build_triggers(input: &CompileInput<'_>) -> Vec<BuiltTrigger> {
         .iter()
         .zip(&input.references.triggers);
     let built = triggers.enumerate().map(|(index, (trigger, resolved))| {
-        build(index, resolved).unwrap_or_else(|mut error| {
+        build(index, trigger, resolved).unwrap_or_else(|mut error| {
             error.extend(input.references.hints.get(&index).map(String::as_str));
             invalid_triggers::stand_in(trigger, index, &error)
         })

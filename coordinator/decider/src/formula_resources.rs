@@ -1,5 +1,6 @@
 //! cpu and memory as variables of a formula. KEDA cannot offer that, because only the HPA reads them there.
 
+use neap_api::{Extensions, ScaleTrigger, ScaledObject};
 use neap_cluster::{PodPhase, Readiness, Requests};
 use neap_engine::{MetricSpec, Sample, TriggerSpec, ValueTarget};
 use neap_signals::pod_sample::measured_containers;
@@ -7,6 +8,18 @@ use neap_triggers::{ResourceKind, ResourceSource, ResourceTarget, Target};
 use neap_units::MilliValue;
 
 use super::pods::PodView;
+
+/// Whether `trigger` is an input of the object's formula, whose target value then replaces its own.
+#[must_use]
+pub fn is_formula_input(
+    object: &ScaledObject,
+    extensions: &Extensions,
+    trigger: &ScaleTrigger,
+) -> bool {
+    let is_variable =
+        extensions.resources_in_formula && trigger.is_cpu_or_memory() && trigger.name().is_some();
+    object.spec.scaling_modifiers().is_some() && (is_variable || !trigger.is_pod_local())
+}
 
 /// Turns the cpu and memory triggers that have a name into triggers with one value for the whole target.
 pub(super) fn make_variables(triggers: &mut [TriggerSpec]) {

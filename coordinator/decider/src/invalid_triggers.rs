@@ -5,11 +5,30 @@ use std::sync::Arc;
 use neap_api::ScaleTrigger;
 use neap_api::validate::Refusal;
 use neap_cluster::PodInfo;
-use neap_triggers::{Activation, BuiltTrigger, ExternalKind, MetricSpec, Source, Target};
+use neap_triggers::{
+    Activation, BuiltTrigger, ExternalKind, MetricSpec, ResourceTarget, Source, Target,
+};
 use neap_units::MilliValue;
 
 use super::invalid_spec::InvalidSpec;
 use super::trigger_specs::check_pods;
+
+/// Refuses a target value of 0 or less. Many types build with one, as in KEDA, but the engine would refuse the whole object.
+pub(super) fn check_targets(trigger: &BuiltTrigger) -> Result<(), String> {
+    let mut values = trigger.metrics.iter().map(|metric| match metric.target {
+        Target::External { value, .. } | Target::Pods { average: value } => value,
+        Target::Resource { target, .. } => match target {
+            ResourceTarget::Utilization(percent) => MilliValue::from_units(percent.into()),
+            ResourceTarget::AverageValue(value) => value,
+        },
+    });
+    match values.find(|value| *value <= MilliValue::ZERO) {
+        Some(value) => Err(format!(
+            "the target value {value} is not allowed: it must be more than 0"
+        )),
+        None => Ok(()),
+    }
+}
 
 /// Returns what stands in for the trigger at `index`.
 pub(super) fn stand_in(trigger: &ScaleTrigger, index: usize, error: &str) -> BuiltTrigger {

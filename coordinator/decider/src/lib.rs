@@ -94,6 +94,7 @@ pub use decider::Decider;
 pub use decision::{Circumstances, Decision, decide};
 pub use decision_clock::{CommittedTime, DecisionClock, LogOpenTime};
 pub use decision_table::{Command, DecisionStateMachine, DecisionTable, FORMAT, TargetRecord};
+pub use formula_resources::is_formula_input;
 pub use invalid_spec::InvalidSpec;
 pub use references::References;
 pub use replica_schedule::ReplicaSchedule;

@@ -89,12 +89,21 @@ fn compile_with(
     object: &ScaledObject,
     example: &TriggerConfig,
 ) -> Result<CompiledSpec, InvalidSpec> {
+    let mut compiled = compile_leniently(object, example)?;
+    compiled.trigger_errors.take().map_or(Ok(compiled), Err)
+}
+
+/// Like [`compile_with`], but one valid trigger is enough, as in the coordinator.
+fn compile_leniently(
+    object: &ScaledObject,
+    example: &TriggerConfig,
+) -> Result<CompiledSpec, InvalidSpec> {
     let resolved = Resolved {
         params: example.auth_params.clone(),
         identity: example.pod_identity.clone(),
         ..Resolved::default()
     };
-    let mut compiled = compile(&CompileInput {
+    compile(&CompileInput {
         object,
         target: None,
         pods: &[],
@@ -106,8 +115,7 @@ fn compile_with(
         context: &example.context,
         created_at: Timestamp::default(),
         settings: Settings::default(),
-    })?;
-    compiled.trigger_errors.take().map_or(Ok(compiled), Err)
+    })
 }
 
 /// Returns the replicas for a single pod, if each value is three times its target.
@@ -216,6 +224,26 @@ fn every_type_scales_alone_and_in_a_formula_unless_the_webhook_objects() {
     }
     assert!(faults.is_empty(), "{faults:#?}");
     assert_eq!(without_field, WITHOUT_TARGET_FIELD);
+}
+
+#[test]
+fn a_target_of_zero_does_not_stop_another_trigger() {
+    let context = trigger_context();
+    for name in context.trigger_types() {
+        let example = example(&context, name);
+        let config = with_targets(&example, &target_fields(&example), Some("0"));
+        let mut manifest = manifest(&config, false);
+        let good = json!({"type": "kubernetes-workload", "metadata": {"podSelector": "a=b", "value": "5"}});
+        manifest["spec"]["triggers"]
+            .as_array_mut()
+            .unwrap()
+            .push(good);
+        let object = serde_json::from_value(manifest).unwrap();
+        assert!(refusals(&object).is_empty(), "{name}");
+        let compiled = compile_leniently(&object, &example);
+        let replicas = compiled.map(|spec| replicas_at_triple_load(&spec));
+        assert!(matches!(replicas, Ok(3)), "{name}: {replicas:?}");
+    }
 }
 
 #[test]
