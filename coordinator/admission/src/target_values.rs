@@ -5,7 +5,7 @@ use neap_api::{Extensions, Pause, ScaleTrigger, ScaledObject};
 use neap_decider::is_formula_input;
 use neap_units::MilliValue;
 
-/// Refuses the unusable target values of an object that can do nothing else.
+/// Refuses an object if no trigger has a usable target value, unless it is paused.
 ///
 /// KEDA admits such an object, but never scales it: the API server refuses its HPA, and without one it polls nothing.
 pub(crate) fn refusals(object: &ScaledObject) -> Vec<Refusal> {

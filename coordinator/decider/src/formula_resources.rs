@@ -9,7 +9,7 @@ use neap_units::MilliValue;
 
 use super::pods::PodView;
 
-/// Whether `trigger` is an input of the object's formula, whose target value then replaces its own.
+/// Whether `trigger` is an input of the object's formula. If so, the trigger's own target value is ignored.
 #[must_use]
 pub fn is_formula_input(
     object: &ScaledObject,

@@ -56,7 +56,7 @@ pub(crate) struct Slowdown {
 pub(crate) struct Learnt {
     pub(crate) pod_rate: Option<PodRate>,
     pub(crate) start_time: Option<Duration>,
-    /// While there is no start time: when the oldest pod was requested that is still starting.
+    /// When the oldest of the starting pods was requested. Only set while `start_time` is unknown.
     pub(crate) first_start: Option<Timestamp>,
     /// The revision of the pods from which the rest was learnt.
     pub(crate) revision: Option<u32>,

@@ -131,7 +131,7 @@ impl Starts {
         }
     }
 
-    /// Returns when the oldest pod was requested whose start is being timed.
+    /// Returns when the oldest timed start began.
     pub(super) fn oldest_request(&self) -> Option<Timestamp> {
         let oldest = self.starting.iter().find(|group| group.is_timed);
         oldest.map(|group| group.since)

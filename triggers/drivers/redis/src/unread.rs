@@ -115,7 +115,7 @@ async fn count_range(
     Ok((count, count == limit))
 }
 
-/// Returns whether no entry was added after `id`. If Redis does not tell, that is assumed.
+/// Returns whether `id` is the last ID that was added to the stream. Assumes so if `XINFO STREAM` fails.
 async fn is_last(client: &mut RedisClient, stream: &str, id: &str) -> bool {
     let info = StreamInfo::read(client, stream).await.ok().flatten();
     info.is_none_or(|info| info.last_id == id)
@@ -147,7 +147,7 @@ impl Trimmed {
         let (found, _) =
             count_range(client, stream, last_delivered_id, "+", lag.min(PROBE)).await?;
         if found < PROBE {
-            // Valkey corrects the lag at the next read. So a surplus is lasting only if the group has read the last entry.
+            // Valkey corrects the lag at the next read. So raise the stored count only once the group has read the last entry.
             if lag - found <= self.0.load(Ordering::Relaxed)
                 || (found == 0 && is_last(client, stream, last_delivered_id).await)
             {
