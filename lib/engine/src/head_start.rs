@@ -34,6 +34,12 @@ fn loads(demands: &[Demand]) -> impl Iterator<Item = Load> {
     demands.iter().filter_map(Demand::load)
 }
 
+/// Rounds a load for the state. [`MilliValue::from_metric_f64`] goes through text, which is too slow for each evaluation.
+fn to_stored(load: f64) -> MilliValue {
+    let load = if load.is_finite() { load } else { 0.0 };
+    MilliValue::new((load * 1000.0).round() as i64)
+}
+
 pub(crate) fn latest_load(demands: &[Demand]) -> f64 {
     loads(demands).map(|load| load.latest).fold(0.0, f64::max)
 }
@@ -56,7 +62,7 @@ pub(crate) fn observe(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) {
     let is_high = load > threshold(builder);
     let state = &mut builder.state.pacing.head_start;
     state.high_since = is_high.then(|| state.high_since.unwrap_or(builder.now));
-    let load = MilliValue::from_metric_f64(load);
+    let load = to_stored(load);
     state.peak = state.peak.max(load);
     state.fall = state
         .fall
@@ -145,8 +151,8 @@ pub(crate) fn settle(
     // Without a limit, one large backlog that drains would count as noise for long.
     let fall = state.fall.as_f64().min(2.0 * f64::from(counts.replicas));
     let noise = state.noise.as_f64() * (1.0 - NOISE_WEIGHT) + fall * NOISE_WEIGHT;
-    state.noise = MilliValue::from_metric_f64(noise);
-    state.peak = MilliValue::from_metric_f64(latest_load(demands));
+    state.noise = to_stored(noise);
+    state.peak = to_stored(latest_load(demands));
     state.fall = MilliValue::ZERO;
 
     let followed = hpa.max(counts.hpa).max(1);

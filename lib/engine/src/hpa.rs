@@ -115,9 +115,9 @@ pub(crate) fn combined_proposal(
     }
     match combine(builder, inputs, replicas) {
         Ok(proposal) => {
-            let metric = &proposal.metric;
-            let message =
-                format!("the HPA was able to successfully calculate a replica count from {metric}");
+            // Unlike format!, this allocates only once.
+            let start = "the HPA was able to successfully calculate a replica count from ";
+            let message = [start, &proposal.metric].concat();
             builder.set_condition(
                 ConditionType::ScalingActive,
                 ConditionStatus::True,
