@@ -285,6 +285,16 @@ async fn an_unusable_target_is_a_warning_beside_a_good_trigger_or_in_a_pause() {
     }
 }
 
+#[tokio::test]
+async fn a_pause_ends_only_with_a_usable_target() {
+    let mut paused = with_thresholds("first", &["0"]);
+    paused["metadata"]["annotations"] = json!({"autoscaling.keda.sh/paused": "true"});
+    for (threshold, is_allowed) in [("0", false), ("5", true)] {
+        let response = review(&with_thresholds("first", &[threshold]), Some(&paused)).await;
+        assert_eq!(response["allowed"], is_allowed, "{response}");
+    }
+}
+
 #[test]
 fn only_the_target_that_a_trigger_uses_is_checked() {
     let group = |lag: &str, pending: &str| json!({"consumerGroup": "mail", "lagCount": lag, "pendingEntriesCount": pending});
