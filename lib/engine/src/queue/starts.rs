@@ -45,6 +45,8 @@ pub(super) struct Starts {
     durations: VecDeque<f64>,
     /// When an earlier leader requested the pods that are starting at the first observation.
     inherited: Option<Timestamp>,
+    /// Whether only the first observation has shown these pods. It may come from a watch that has been failing for minutes.
+    is_unconfirmed: bool,
     /// The last changes of the number of ready pods.
     changes: VecDeque<(Timestamp, u32)>,
 }
@@ -76,6 +78,7 @@ impl Starts {
             push_bounded(&mut self.changes, (since, ready), MAX_ENTRIES);
         }
         let has_timed = self.finish(ready.saturating_sub(before), now);
+        self.is_unconfirmed = is_first;
         let has_grown = std::mem::replace(&mut self.replicas, replicas) < replicas && !is_first;
         self.set_starting(replicas.saturating_sub(ready), has_grown, now);
         if let Some(since) = self.inherited.take()
@@ -97,7 +100,7 @@ impl Starts {
             let finished = pods.min(group.pods);
             pods -= finished;
             group.pods -= finished;
-            if group.is_timed {
+            if group.is_timed && !self.is_unconfirmed {
                 let seconds = now.since(group.since).as_secs_f64();
                 push_bounded(&mut self.durations, seconds, MAX_STARTS);
                 has_timed = true;
@@ -178,4 +181,25 @@ pub(super) fn push_bounded<T>(list: &mut VecDeque<T>, value: T, max: usize) {
         list.pop_front();
     }
     list.push_back(value);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_inherited_start_is_timed_only_if_it_was_seen_to_last() {
+        let at = |seconds| Timestamp::default() + Duration::from_secs(seconds);
+        let mut starts = Starts {
+            inherited: Some(at(0)),
+            ..Starts::default()
+        };
+        starts.observe(2, 1, at(598));
+        assert_eq!(starts.clone().observe(2, 2, at(600)), None);
+        starts.observe(2, 1, at(599));
+        assert_eq!(
+            starts.observe(2, 2, at(600)),
+            Some(Duration::from_secs(600))
+        );
+    }
 }
