@@ -373,7 +373,9 @@ fn build_triggers(
     let built = triggers.enumerate().map(|(index, (trigger, resolved))| {
         build(index, trigger, resolved).unwrap_or_else(|mut error| {
             error.extend(input.references.hints.get(&index).map(String::as_str));
-            invalid_triggers::stand_in(trigger, index, &error)
+            let is_beside_formula = input.object.spec.scaling_modifiers().is_some()
+                && !formula_resources::is_formula_input(input.object, extensions, trigger);
+            invalid_triggers::stand_in(trigger, index, &error, is_beside_formula)
         })
     });
     built.collect()

@@ -31,7 +31,22 @@ pub(super) fn check_targets(trigger: &BuiltTrigger) -> Result<(), String> {
 }
 
 /// Returns what stands in for the trigger at `index`.
-pub(super) fn stand_in(trigger: &ScaleTrigger, index: usize, error: &str) -> BuiltTrigger {
+pub(super) fn stand_in(
+    trigger: &ScaleTrigger,
+    index: usize,
+    error: &str,
+    is_beside_formula: bool,
+) -> BuiltTrigger {
+    let value = MilliValue::from_units(1);
+    // The failure of any external metric would replace the formula, by an error or by the fallback.
+    let target = if is_beside_formula {
+        Target::Pods { average: value }
+    } else {
+        Target::External {
+            kind: ExternalKind::AverageValue,
+            value,
+        }
+    };
     let error = InvalidSpec::from_error(format!("spec.triggers[{index}]: {error}"));
     BuiltTrigger {
         trigger_type: "invalid",
@@ -39,10 +54,7 @@ pub(super) fn stand_in(trigger: &ScaleTrigger, index: usize, error: &str) -> Bui
         index: u32::try_from(index).unwrap_or(u32::MAX),
         metrics: vec![MetricSpec {
             name: format!("s{index}-invalid"),
-            target: Target::External {
-                kind: ExternalKind::AverageValue,
-                value: MilliValue::from_units(1),
-            },
+            target,
         }],
         activation: Activation::Reported,
         source: Source::Invalid(error.to_string().into()),

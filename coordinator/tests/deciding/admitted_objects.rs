@@ -7,8 +7,8 @@ use neap_api::ScaledObject;
 use neap_api::validate::{self, Refusal, Request, Surroundings};
 use neap_decider::{CompileInput, CompiledSpec, InvalidSpec, References, compile};
 use neap_engine::{
-    DecisionState, MetricSpec, MetricValue, Observation, Pod, PodPhase, PodReadings, Reading,
-    Ready, ReadyStatus, Requests, Sample, Settings, ValueReading, evaluate,
+    DecisionState, Failure, MetricSpec, MetricValue, Observation, Pod, PodPhase, PodReadings,
+    Reading, Ready, ReadyStatus, Requests, Sample, Settings, ValueReading, evaluate,
 };
 use neap_poller::Resolved;
 use neap_service::trigger_context;
@@ -152,6 +152,7 @@ fn replicas_at_triple_load(compiled: &CompiledSpec) -> i32 {
     }));
     let triggers = compiled.spec.triggers.iter().zip(&loads);
     let readings = triggers.map(|(trigger, (values, samples))| match trigger.metric {
+        _ if trigger.kind == "invalid" => Reading::Failed(Failure::not_read_yet(now)),
         MetricSpec::External { .. } => Reading::Values(ValueReading::new(values, now)),
         _ => Reading::Pods(PodReadings {
             samples,
@@ -244,6 +245,21 @@ fn a_target_of_zero_does_not_stop_another_trigger() {
         let replicas = compiled.map(|spec| replicas_at_triple_load(&spec));
         assert!(matches!(replicas, Ok(3)), "{name}: {replicas:?}");
     }
+}
+
+#[test]
+fn an_invalid_cpu_trigger_does_not_stop_a_formula() {
+    let example = example(&trigger_context(), "kubernetes-workload");
+    let mut manifest = manifest(&example, true);
+    let cpu = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "0"}});
+    manifest["spec"]["triggers"]
+        .as_array_mut()
+        .unwrap()
+        .push(cpu);
+    let object = serde_json::from_value(manifest).unwrap();
+    let compiled = compile_leniently(&object, &example).unwrap();
+    assert_eq!(compiled.spec.triggers[1].kind, "invalid");
+    assert_eq!(replicas_at_triple_load(&compiled), 3);
 }
 
 #[test]
