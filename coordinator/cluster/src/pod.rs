@@ -109,6 +109,8 @@ pub struct Container {
     pub recorded_requests: Option<Requests>,
     /// The resources whose resize restarts the container.
     pub restarts: ResizeRestarts,
+    /// Whether its spec suggests a runtime that sizes its heap at its start, such as a JVM.
+    pub has_fixed_heap: bool,
     /// Declared TCP ports.
     pub tcp_ports: Arc<[u16]>,
     /// Those with a name, which Services may refer to.

@@ -137,6 +137,7 @@ pub(crate) fn pod(context: &ResizerContext, pod: &PodInfo, now: Timestamp) -> ru
                 cpu: container.restarts.cpu,
                 memory: container.restarts.memory,
             },
+            has_fixed_heap: container.has_fixed_heap,
             usage: context.recommender.usage(pod, name),
             oom_killed_ago: kill.map(|kill| age(time_of(kill, pod.resized_at(), now), now)),
             request_at_kill: None,

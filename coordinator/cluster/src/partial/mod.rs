@@ -2,6 +2,7 @@
 //!
 //! Ignoring the other fields is much cheaper than decoding complete objects.
 
+mod heap;
 mod hpa;
 mod managed_fields;
 mod node;

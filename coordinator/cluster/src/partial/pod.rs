@@ -187,6 +187,9 @@ impl PodConverter {
                 cpu: restarts("cpu"),
                 memory: restarts("memory"),
             },
+            has_fixed_heap: container.heap_in_env
+                || container.heap_in_command
+                || container.heap_in_args,
             tcp_ports: tcp_ports.clone().map(|(_, number)| number).collect(),
             named_tcp_ports: tcp_ports
                 .filter_map(|(name, number)| Some((self.strings.intern(name?), number)))

@@ -9,6 +9,7 @@ use kube_core::NamespaceResourceScope;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
+use super::heap;
 use super::objects::{PartialMeta, impl_resource, or_default};
 use super::probe::PartialProbe;
 
@@ -81,6 +82,12 @@ pub(super) struct PartialContainer {
     pub(super) resources: PartialResources,
     #[serde(deserialize_with = "or_default")]
     pub(super) resize_policy: Vec<ContainerResizePolicy>,
+    #[serde(rename = "env", deserialize_with = "heap::in_variables")]
+    pub(super) heap_in_env: bool,
+    #[serde(rename = "command", deserialize_with = "heap::in_arguments")]
+    pub(super) heap_in_command: bool,
+    #[serde(rename = "args", deserialize_with = "heap::in_arguments")]
+    pub(super) heap_in_args: bool,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -234,3 +234,25 @@ fn a_later_resize_by_another_manager_is_foreign() {
         assert_eq!(info.resize_record().unwrap(), RECORD);
     }
 }
+
+#[test]
+fn variables_and_arguments_show_a_fixed_heap() {
+    let from = |resource: &str| json!([{"name": "MAX", "valueFrom": {"resourceFieldRef": {"resource": resource}}}]);
+    for (field, value, expected) in [
+        ("env", json!([{"name": "JAVA_TOOL_OPTIONS"}]), true),
+        ("env", json!([{"name": "GOMEMLIMIT"}]), true),
+        ("env", json!([{"name": "A", "value": "-ea -Xmx1g"}]), true),
+        ("env", from("limits.memory"), true),
+        ("command", json!(["/opt/bin/java", "Main"]), true),
+        ("args", json!(["-c", "exec java -jar app.jar"]), true),
+        ("env", from("limits.cpu"), false),
+        ("env", json!([{"name": "NODE_NAME", "value": null}]), false),
+        ("args", json!(["--cookie-jar", "node"]), false),
+        ("command", Value::Null, false),
+    ] {
+        let mut pod = pod();
+        pod["spec"]["containers"][0][field] = value.clone();
+        let found = convert(&pod).spec.containers[0].has_fixed_heap;
+        assert_eq!(found, expected, "{field}: {value}");
+    }
+}

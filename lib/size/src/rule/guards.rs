@@ -329,6 +329,9 @@ impl Move<'_> {
             },
             "its limit would be too low for the workload's highest peak",
         )?;
+        if let Some(message) = self.request.reliance_on_limit() {
+            return Err(Verdict::new(Reason::MemoryLimit, message));
+        }
         forbid(
             !pod.ready,
             Reason::NotSettled,

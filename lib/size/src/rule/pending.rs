@@ -88,6 +88,7 @@ fn lowers_a_limit_in_use(request: &Request<'_>) -> bool {
     } = request;
     let limit = container.spec.memory.limit;
     let may_be_needed = container.usage.memory.is_none()
+        || request.reliance_on_limit().is_some()
         || siblings.recently_killed
         || is_near(siblings.peak.memory, limit);
     lowers_a_memory_limit(request) && may_be_needed

@@ -129,8 +129,8 @@ fn verdict_at_rest(workload: &Workload) -> Verdict {
 
 fn vpa_would_recreate(mode: Mode, pod: &Pod, reason: Reason) -> bool {
     use Reason::{
-        Deferred, Infeasible, NotRunning, QosClass, QuotaExceeded, Refused, ResizeUnsupported,
-        RestartRequired, Stuck,
+        Deferred, Infeasible, MemoryLimit, NotRunning, QosClass, QuotaExceeded, Refused,
+        ResizeUnsupported, RestartRequired, Stuck,
     };
     match (mode, reason) {
         (
@@ -138,7 +138,7 @@ fn vpa_would_recreate(mode: Mode, pod: &Pod, reason: Reason) -> bool {
             Infeasible | Stuck | QuotaExceeded | ResizeUnsupported | Refused | QosClass
             | NotRunning,
         )
-        | (Mode::Recreate, Deferred | RestartRequired) => true,
+        | (Mode::Recreate, Deferred | RestartRequired | MemoryLimit) => true,
         (Mode::InPlaceOrRecreate, Deferred) => pod
             .pending
             .as_ref()

@@ -22,7 +22,7 @@ pub struct Policy {
     pub others: ContainerPolicy,
 }
 
-/// `updateMode`. The last three differ only in where the VPA would evict.
+/// `updateMode`. Only the last two let a memory limit fall.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Mode {
     /// No pod is resized.

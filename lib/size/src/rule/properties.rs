@@ -56,6 +56,7 @@ impl Dice {
             actual: None,
             original: PerResource::from_fn(|of| spec[of].request),
             restarts: PerResource::from_fn(|_| self.rarely()),
+            has_fixed_heap: self.rarely(),
             usage: PerResource::from_fn(|of| (!self.rarely()).then(|| self.amount(of) / 2)),
             oom_killed_ago: (self.below(15) == 0).then_some(MINUTE),
             request_at_kill: None,
@@ -82,6 +83,9 @@ impl Dice {
             },
         };
         workload.recommended = names.map(recommend).into();
+        if !self.rarely() {
+            workload.policy.mode = Mode::InPlace;
+        }
         workload.policy.others.requests_only = self.rarely();
         workload.policy.others.min_allowed = self.rare_amounts();
         workload.policy.others.max_allowed = self.rare_amounts();
@@ -153,6 +157,9 @@ fn assert_harmless(workload: &Workload, resize: &Resize, index: usize, resource:
     if new.limit < old.limit {
         assert_eq!((pod.qos, pod.age), (Qos::Guaranteed, DAY));
         assert!(new.limit >= recommended.peak[resource]);
+        if resource == Resource::Memory {
+            assert!(workload.policy.mode == Mode::InPlace && !container.has_fixed_heap);
+        }
     }
 }
 

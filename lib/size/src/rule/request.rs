@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::context::{Context, Siblings};
-use super::{Container, Horizontal, Pod, Qos, Size, Threshold};
+use super::{Container, Horizontal, Mode, Pod, Qos, Size, Threshold};
 use crate::{Requirements, Resource};
 
 const MIB: u64 = 1 << 20;
@@ -88,6 +88,7 @@ impl<'a> Request<'a> {
     pub(super) fn restored(&self) -> Option<u64> {
         let original = self.original()?;
         let needs_its_limit = self.horizontal().next().is_some()
+            || self.reliance_on_limit().is_some()
             || !self.pod.ready
             || is_near(self.container.usage[self.resource], self.limit);
         let needed = if self.pod.qos == Qos::Guaranteed && needs_its_limit {
@@ -99,6 +100,23 @@ impl<'a> Request<'a> {
             thresholds.max()?.min(original)
         };
         (self.siblings.policy.controls(self.resource) && self.amount < needed).then_some(needed)
+    }
+
+    /// Returns why this is a memory limit that must not fall, and what the owner can do.
+    ///
+    /// A JVM keeps the heap ceiling that it started with. Under a lower limit, it is killed where it would have collected
+    /// garbage. Its spec need not show it, so the mode has to ask for changes of running containers.
+    pub(super) fn reliance_on_limit(&self) -> Option<&'static str> {
+        match self.context.workload.policy.mode {
+            _ if self.resource != Resource::Memory => None,
+            _ if self.container.has_fixed_heap => Some(
+                "its limit would fall, but its env, command or args suggest a heap that is sized at the start; lower the limit and the heap in its template",
+            ),
+            Mode::InPlace | Mode::InPlaceOrRecreate => None,
+            Mode::Off | Mode::Initial | Mode::Recreate => Some(
+                "its limit would fall under a running process, which can kill a JVM; change its template with neap size --patch, or allow it with updateMode InPlaceOrRecreate",
+            ),
+        }
     }
 
     pub(super) fn original(&self) -> Option<u64> {

@@ -59,6 +59,7 @@ pub(super) fn workload(pods: usize, cpu_target: u64, memory_target_mib: u64) -> 
 
 fn guaranteed(pods: usize, cpu_target: u64, memory_target_mib: u64) -> Workload {
     let mut workload = workload(pods, cpu_target, memory_target_mib);
+    workload.policy.mode = Mode::InPlaceOrRecreate;
     for pod in &mut workload.pods {
         pod.qos = Qos::Guaranteed;
         let Size { cpu, memory } = &mut pod.containers[0].spec;
@@ -366,7 +367,8 @@ fn a_stuck_limit_is_taken_back_when_the_container_may_need_it() {
     expect(web, "InProgress");
     web.pods[0].pending.as_mut().unwrap().age = 5 * MINUTE;
     expect(web, "Stuck");
-    let changes: [Change; 5] = [
+    let changes: [Change; 6] = [
+        |web| web.policy.mode = Mode::Recreate,
         |web| web.pods[0].pending.as_mut().unwrap().progress = Progress::Error,
         |web| app(web).usage.memory = Some(190 * MIB),
         |web| app(web).usage.memory = None,
@@ -673,4 +675,46 @@ fn a_refused_take_back_is_named_and_does_not_block_the_answer_to_a_kill() {
     web.recommended[0].resources.memory = around(2000 * MIB);
     app(web).oom_killed_ago = Some(MINUTE);
     assert_eq!(apply(web).resizes[0].cause, Cause::OomKill);
+}
+
+#[test]
+fn a_memory_limit_falls_only_in_a_mode_that_says_in_place_and_never_under_a_fixed_heap() {
+    for (mode, has_fixed_heap, advice) in [
+        (Mode::Recreate, false, "updateMode InPlaceOrRecreate"),
+        (Mode::Initial, false, "neap size --patch"),
+        (Mode::InPlaceOrRecreate, true, "the heap in its template"),
+        (Mode::InPlace, true, "the heap in its template"),
+    ] {
+        // An earlier mode or release has lowered it.
+        let web = &mut guaranteed(1, 1000, 200);
+        expect(web, "memory 1000Mi -> 200Mi (limit 1000Mi -> 200Mi)");
+        (web.policy.mode, app(web).has_fixed_heap) = (mode, has_fixed_heap);
+        expect(web, "memory 200Mi -> 1000Mi (limit 200Mi -> 1000Mi)");
+
+        (web.pods[0].age, web.pods[0].resized_ago) = (MINUTE, None);
+        let plan = expect(web, "MemoryLimit");
+        assert!(plan.verdict.message.contains(advice), "{plan:?}");
+        assert_eq!(plan.recreation_skipped.is_some(), mode == Mode::Recreate);
+    }
+}
+
+#[test]
+fn a_memory_limit_that_stays_holds_back_neither_cpu_nor_a_burstable_request() {
+    let web = &mut guaranteed(1, 200, 200);
+    web.policy.mode = Mode::Recreate;
+    expect(web, LOWERED);
+    expect(web, "MemoryLimit");
+    let web = &mut workload(1, 1000, 200);
+    app(web).has_fixed_heap = true;
+    expect(web, "memory 1000Mi -> 200Mi");
+}
+
+#[test]
+fn a_raised_memory_limit_stays_because_the_container_may_have_restarted_with_it() {
+    let web = &mut workload(1, 1000, 2000);
+    expect(web, "memory 1000Mi -> 2000Mi (limit 2000Mi -> 4000Mi)");
+    web.recommended[0].resources.memory = around(1000 * MIB);
+    expect(web, "MemoryLimit");
+    web.policy.mode = Mode::InPlace;
+    expect(web, "memory 2000Mi -> 1000Mi (limit 4000Mi -> 2000Mi)");
 }

@@ -100,6 +100,8 @@ pub enum Reason {
     QosClass,
     /// The container would restart.
     RestartRequired,
+    /// The running process may rely on its memory limit.
+    MemoryLimit,
     /// A LimitRange forbids it.
     LimitRange,
     /// There is too little history, or no current reading.

@@ -244,6 +244,8 @@ pub struct Container {
     pub original: PerResource<Option<u64>>,
     /// Whether its `resizePolicy` is `RestartContainer`.
     pub restarts: PerResource<bool>,
+    /// Whether its spec suggests a runtime that sizes its heap at its start, such as a JVM.
+    pub has_fixed_heap: bool,
     /// The current CPU usage, and the recent peak of memory. `None` without a current reading.
     pub usage: PerResource<Option<u64>>,
     /// The time since its last OOM kill.

@@ -107,3 +107,21 @@ async fn a_size_above_that_of_the_node_is_infeasible_and_not_repeated() -> Resul
     ensure!(attempts()? == before, "{:#?}", app.writes()?);
     app.finish().await
 }
+
+#[tokio::test]
+#[ignore = "needs a bed: tests/run size"]
+async fn a_container_with_the_options_of_a_jvm_keeps_its_memory_limit() -> Result<()> {
+    let mut object = deployment(
+        "wait",
+        json!({"limits": {"cpu": "100m", "memory": "100Mi"}}),
+    );
+    pod_spec(&mut object)["containers"][0]["env"] =
+        json!([{"name": "JAVA_TOOL_OPTIONS", "value": "-XX:MaxRAMPercentage=75"}]);
+    let app = App::start("heap", &object).await?;
+    let mut spec = policy(json!({"controlledResources": ["memory"]}));
+    spec["updatePolicy"] = json!({"updateMode": "InPlace"});
+    app.set_vpa(spec).await?;
+    app.await_verdict("MemoryLimit", "heap").await?;
+    app.ensure_writes("resize", 0)?;
+    app.finish().await
+}

@@ -44,8 +44,15 @@ async fn an_oversized_pod_shrinks_while_it_serves_and_another_gets_the_room() ->
         }
     };
     let shrinking = async {
-        app.set_vpa(policy(json!({"minAllowed": {"cpu": "200m"}})))
+        let mut spec = policy(json!({"minAllowed": {"cpu": "200m"}}));
+        app.set_vpa(spec.clone()).await?;
+        let kept = app.await_container(|one| one.millicores == 200).await?;
+        app.await_verdict("MemoryLimit", "InPlaceOrRecreate")
             .await?;
+        ensure!(kept.memory_limit == before.memory_limit, "{kept:?}");
+
+        spec["updatePolicy"] = json!({"updateMode": "InPlaceOrRecreate"});
+        app.set_vpa(spec).await?;
         let after = app
             .await_container(|one| one.bytes == 32 * MIB && one.millicores == 200)
             .await?;
