@@ -39,7 +39,7 @@ impl From<Timestamp> for UnixSecond {
     }
 }
 
-/// What only a pod has that is being resized, or was OOM-killed.
+/// What only a pod has that is being resized, was OOM-killed, or is evicted after a resize.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodSizing {
     /// See [`PodInfo::pending_resize`].
@@ -48,6 +48,8 @@ pub struct PodSizing {
     pub actual: Box<[ActualSize]>,
     /// See [`PodInfo::oom_kills`].
     pub oom_kills: Box<[OomKill]>,
+    /// See [`PodInfo::is_evicted_after_resize`].
+    pub is_evicted: bool,
 }
 
 /// A resize that the kubelet has not finished.
@@ -118,6 +120,11 @@ impl PodInfo {
     /// Returns the last OOM kill of each app container and sidecar, for as long as its status shows it.
     pub fn oom_kills(&self) -> &[OomKill] {
         self.sizing.as_ref().map_or(&[], |sizing| &sizing.oom_kills)
+    }
+
+    /// Returns whether Neap has resized the pod, and the Eviction API is removing it.
+    pub fn is_evicted_after_resize(&self) -> bool {
+        self.sizing.as_ref().is_some_and(|sizing| sizing.is_evicted)
     }
 
     /// Returns what the scheduler reserves for a container: during a feasible resize, the larger of both sizes.

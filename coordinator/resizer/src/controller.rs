@@ -10,10 +10,11 @@ use neap_consensus::Consensus;
 use neap_recommender::WorkloadKey;
 use neap_size::answers::VpaVerdict;
 use neap_tasks::isolate_future;
-use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
+use neap_units::{NodeName, ObjectKey};
 
 use crate::ResizerContext;
+use crate::evictions::drained_node;
 use crate::real_vpa::Presence;
 use crate::reconcile::{Memory, Outcome, reconcile};
 use crate::schedule::{Lane, Schedule, cost};
@@ -71,6 +72,7 @@ pub(crate) async fn lead(context: &ResizerContext, term: &mut Term) {
         context,
         schedule: Schedule::new(),
         published: HashMap::new(),
+        drained: HashMap::new(),
         presence: None,
     };
     let mut pod_events = context.cache.pod_events();
@@ -87,7 +89,10 @@ pub(crate) async fn lead(context: &ResizerContext, term: &mut Term) {
             controller.schedule.wake(&key, Lane::Changes);
         }
         while let Some((key, lane)) = controller.schedule.start(now) {
-            let memory = term.memories.remove(&key).unwrap_or_default();
+            let mut memory = term.memories.remove(&key).unwrap_or_default();
+            if let Some(node) = controller.drained.remove(&key) {
+                memory.evictions.note(node);
+            }
             running.push(async move {
                 (
                     reconcile_isolated(context, &key, memory, since).await,
@@ -147,6 +152,8 @@ struct Controller<'a> {
     schedule: Schedule,
     /// The reason of each object's last verdict, and its workloads at that time.
     published: HashMap<ObjectKey, (String, Vec<WorkloadKey>)>,
+    /// The last [`drained_node`] of each object that waits for its turn. The evicted pod may be gone by then.
+    drained: HashMap<ObjectKey, NodeName>,
     presence: Option<Presence>,
 }
 
@@ -161,6 +168,9 @@ impl Controller<'_> {
                 .governor(&WorkloadKey::of(pod))
             && !vpa.is_off()
         {
+            if let Some(node) = drained_node(pod) {
+                self.drained.insert(vpa.key.clone(), node);
+            }
             self.schedule.wake(&vpa.key, Lane::Pods);
         }
     }

@@ -1,10 +1,11 @@
 //! Serves VerticalPodAutoscalers: writes their status, and resizes their pods in place.
 //!
 //! Every replica watches. The leader reconciles each object: it describes the pods to [`neap_size::rule`], sends
-//! the resizes that the rule plans, and reports its verdict. Nothing is stored: a new leader goes on from the pods.
+//! the resizes that the rule plans, and reports its verdict. A new leader goes on from the pods and the status.
 
 mod context;
 mod controller;
+mod evictions;
 mod fields;
 mod limit_ranges;
 mod metrics;

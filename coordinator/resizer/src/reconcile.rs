@@ -10,6 +10,7 @@ use neap_size::rule::{self, Reason, Recommended, Verdict};
 use neap_units::clock::BootTime;
 use serde_json::json;
 
+use crate::evictions::Evictions;
 use crate::resizes::Resizes;
 use crate::status::{
     APPLIED, Change, Condition, ContainerStatus, FIELDS_IGNORED, NO_PODS, PROVIDED,
@@ -33,6 +34,7 @@ pub(crate) struct Memory {
     target: Target,
     resizes: Resizes,
     surges: Surges,
+    pub(crate) evictions: Evictions,
     first_seen: Option<BootTime>,
     status_written: Option<BootTime>,
     status_fails: bool,
@@ -60,6 +62,7 @@ pub(crate) async fn reconcile(
         *memory = Memory {
             spec,
             surges: former.surges,
+            evictions: former.evictions,
             resizes: former.resizes.keep_only_kills(),
             ..Memory::default()
         };
@@ -73,16 +76,19 @@ pub(crate) async fn reconcile(
             generation: vpa.generation,
             ..Status::default()
         },
-        warning: None,
+        was_evicted: false,
+        warnings: Vec::new(),
         outcome: Outcome::default(),
     };
     if let Some((reason, message)) = work.other_owner() {
         work.conclude(reason, &message, None);
         return work.outcome;
     }
+    work.check_evictions().await;
     if let Err((reason, message)) = work.serve().await {
         work.conclude(reason, &message, None);
-        work.warning = Some(work.add(UNSUPPORTED, true, reason, &message));
+        let condition = work.add(UNSUPPORTED, true, reason, &message);
+        work.warnings.push(condition);
     }
     if work.outcome.verdict.is_some() {
         work.complete_status();
@@ -100,8 +106,9 @@ struct Reconciliation<'a> {
     memory: &'a mut Memory,
     leads_since: BootTime,
     status: Status,
-    /// The condition that deserves an Event when it is new.
-    warning: Option<Condition>,
+    was_evicted: bool,
+    /// The conditions that deserve an Event when they are new.
+    warnings: Vec<Condition>,
     outcome: Outcome,
 }
 
@@ -141,6 +148,16 @@ impl Reconciliation<'_> {
             return Some(("OtherVpa", message.to_owned()));
         }
         None
+    }
+
+    /// Comes before all that can fail, because a status without the condition would forget the eviction.
+    async fn check_evictions(&mut self) {
+        let evictions = &mut self.memory.evictions;
+        if let Some(condition) = evictions.check(&self.context.api, self.vpa).await {
+            self.was_evicted = true;
+            self.status.conditions.push(condition.clone());
+            self.warnings.push(condition);
+        }
     }
 
     async fn serve(&mut self) -> Result<(), Obstacle> {
@@ -186,7 +203,9 @@ impl Reconciliation<'_> {
             None => self.apply(pods, recommended).await,
         };
         let condition = self.conclude(&verdict.reason.to_string(), &verdict.message, verdict.wait);
-        self.warning = (verdict.reason < Reason::InProgress).then_some(condition);
+        if verdict.reason < Reason::InProgress {
+            self.warnings.push(condition);
+        }
         Ok(())
     }
 
@@ -244,6 +263,7 @@ impl Reconciliation<'_> {
                 .collect(),
             surge,
             outdated: rule_input::is_outdated(context, namespace, &scaling),
+            was_evicted: self.was_evicted,
             recommended,
             pods: pods
                 .iter()
@@ -354,11 +374,8 @@ impl Reconciliation<'_> {
         match context.api.patch(&vpa.status_path(), patch).await {
             Ok(_) => {
                 context.metrics.count_status_write("Accepted");
-                if let Some(warning) = self
-                    .warning
-                    .take()
-                    .filter(|warning| !vpa.status.has(warning))
-                {
+                self.warnings.retain(|warning| !vpa.status.has(warning));
+                for warning in std::mem::take(&mut self.warnings) {
                     context
                         .record_event(
                             vpa,

@@ -13,6 +13,7 @@ pub(crate) const APPLIED: &str = "RecommendationApplied";
 pub(crate) const NO_PODS: &str = "NoPodsMatched";
 pub(crate) const UNSUPPORTED: &str = "ConfigUnsupported";
 pub(crate) const RECREATION_SKIPPED: &str = "RecreationSkipped";
+pub(crate) const SHRINKING_STOPPED: &str = "ShrinkingStopped";
 pub(crate) const FIELDS_IGNORED: &str = "FieldsIgnored";
 
 pub(crate) const MAX_CONTAINERS: usize = 64;

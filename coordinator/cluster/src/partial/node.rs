@@ -7,7 +7,7 @@ use super::pod_shape::amounts;
 use crate::{Labels, NodeInfo, PROTECTED_LABEL, PROTECTION_ANNOTATIONS};
 
 /// Taints of a node that a node autoscaler removes.
-const REMOVED_BY_AUTOSCALER: [&str; 2] =
+pub const REMOVED_BY_AUTOSCALER: [&str; 2] =
     ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
 /// Taints of a node whose machine stops.
 const SHUTTING_DOWN: [&str; 4] = [

@@ -77,8 +77,17 @@ pub(super) fn sizing(pod: &PartialPod, spec: &PodSpec) -> Option<Box<PodSizing>>
         pending: pending_resize(pod, spec, &actual),
         actual: actual.into(),
         oom_kills: oom_kills.into(),
+        is_evicted: last_resize(pod, true).is_some() && is_evicted(pod),
     };
     (sizing != PodSizing::default()).then(|| Box::new(sizing))
+}
+
+fn is_evicted(pod: &PartialPod) -> bool {
+    pod.status.conditions.iter().any(|condition| {
+        condition.type_ == "DisruptionTarget"
+            && condition.status == "True"
+            && condition.reason.as_deref() == Some("EvictionByEvictionAPI")
+    })
 }
 
 fn actual_size(container: &Container, status: &PartialContainerStatus) -> Option<ActualSize> {

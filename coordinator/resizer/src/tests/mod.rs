@@ -1,5 +1,7 @@
-//! The real watches, recommender and rule, on a fake API server. There are no agents, so pods can only grow.
+//! The real watches, recommender and rule, on a fake API server. Without a fake agent, pods can only grow.
 
+mod consolidation;
+mod evictions;
 mod real_vpa;
 mod resizes;
 mod status;
@@ -42,6 +44,7 @@ struct Test {
     server: ApiServer,
     context: Arc<ResizerContext>,
     clock: ManualClock,
+    store: Arc<SignalStore>,
     has_lease: Arc<AtomicBool>,
     object: Value,
     memory: Memory,
@@ -79,6 +82,7 @@ async fn eventually(holds: impl Fn() -> bool) {
 
 async fn recommender(
     cache: &Arc<ClusterCache>,
+    store: &Arc<SignalStore>,
     clock: &Arc<dyn Clock>,
     resizes: bool,
 ) -> (Arc<Recommender>, (Replicas, TempDir)) {
@@ -96,7 +100,7 @@ async fn recommender(
         leader_view: leader_view_channel(&consensus).subscribe(),
         consensus,
         cache: cache.clone(),
-        store: SignalStore::new(SignalLimits::default()),
+        store: store.clone(),
         has_voted: Arc::default(),
         clock: clock.clone(),
         access: HttpAccess::new(None),
@@ -144,7 +148,8 @@ impl Test {
         let manual = ManualClock::new(BootTime::default() + MINUTE * 60, NOW.parse().unwrap());
         let clock: Arc<dyn Clock> = Arc::new(manual.clone());
         let cache = Arc::new(ClusterCache::new());
-        let (recommender, kept) = Box::pin(recommender(&cache, &clock, resizes)).await;
+        let store = SignalStore::new(SignalLimits::default());
+        let (recommender, kept) = Box::pin(recommender(&cache, &store, &clock, resizes)).await;
         let has_lease = Arc::new(AtomicBool::new(true));
         let lease = has_lease.clone();
         let context = Arc::new(ResizerContext {
@@ -177,6 +182,7 @@ impl Test {
             server,
             context,
             clock: manual,
+            store,
             has_lease,
             object: vpa("web"),
             memory: Memory::default(),

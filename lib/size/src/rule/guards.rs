@@ -64,6 +64,7 @@ pub(super) fn check(request: &Request<'_>, to: u64, before: &[Size]) -> Check {
         if it.limit < request.limit {
             it.leaves_a_safe_limit()?;
         }
+        it.misleads_no_node_autoscaler()?;
         it.takes_its_turn()?;
     }
     Ok(())
@@ -361,6 +362,23 @@ impl Move<'_> {
             context.revision_age(pod),
             context.settings.min_history,
             "its limit would fall, and no pod of its revision has run for size.minHistory",
+        )
+    }
+
+    /// A node autoscaler removes a node if its pods fit elsewhere, but their replacements have the size of the template.
+    fn misleads_no_node_autoscaler(&self) -> Check {
+        let Request { context, pod, .. } = self.request;
+        let mut originals = pod.containers.iter().map(|one| one.original);
+        let has_record = originals.any(|one| one.cpu.or(one.memory).is_some());
+        let template = if has_record {
+            self.request.original().unwrap_or(0)
+        } else {
+            u64::MAX
+        };
+        forbid(
+            context.workload.was_evicted && self.shrinks_below(template),
+            Reason::NodeAutoscaler,
+            "a node autoscaler may evict pods again and again if they are smaller than their template; change the template with neap size --patch",
         )
     }
 

@@ -89,6 +89,7 @@ impl Dice {
         workload.policy.others.requests_only = self.rarely();
         workload.policy.others.min_allowed = self.rare_amounts();
         workload.policy.others.max_allowed = self.rare_amounts();
+        workload.was_evicted = self.rarely();
         workload.outdated = self.rarely();
         workload.surge = self.rarely().then_some((Surge::ScaleOut, MINUTE));
         workload.limit_ranges.push(LimitRange {
@@ -147,6 +148,7 @@ fn assert_harmless(workload: &Workload, resize: &Resize, index: usize, resource:
     }
     if new.request < old.request || new.limit < old.limit {
         assert_eq!(resize.cause, Cause::Shrink);
+        assert!(!workload.was_evicted);
         assert!(
             !workload.outdated && recommended.history >= DAY && container.usage[resource].is_some()
         );

@@ -718,3 +718,20 @@ fn a_raised_memory_limit_stays_because_the_container_may_have_restarted_with_it(
     web.policy.mode = Mode::InPlace;
     expect(web, "memory 2000Mi -> 1000Mi (limit 4000Mi -> 2000Mi)");
 }
+
+#[test]
+fn after_an_eviction_a_request_grows_but_shrinks_only_to_its_template() {
+    let web = &mut workload(1, 2000, 1000);
+    web.was_evicted = true;
+    expect(web, "cpu 1 -> 2 (limit 2 -> 4)");
+    web.recommended[0].resources.cpu = around(200);
+    expect(web, "cpu 2 -> 1 (limit 4 -> 2)");
+    expect(web, "NodeAutoscaler");
+
+    let unrecorded = &mut web.clone();
+    app(unrecorded).original = PerResource::default();
+    expect(unrecorded, "NodeAutoscaler");
+    // The template requests only memory.
+    app(web).original.cpu = None;
+    expect(web, SHRUNK);
+}

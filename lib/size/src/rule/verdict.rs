@@ -102,6 +102,8 @@ pub enum Reason {
     RestartRequired,
     /// The running process may rely on its memory limit.
     MemoryLimit,
+    /// A node autoscaler would take the pod for smaller than its replacement.
+    NodeAutoscaler,
     /// A LimitRange forbids it.
     LimitRange,
     /// There is too little history, or no current reading.

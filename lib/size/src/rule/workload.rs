@@ -44,6 +44,8 @@ pub struct Workload {
     pub surge: Option<(Surge, Duration)>,
     /// Whether a watch is outdated, so that any of this may have changed.
     pub outdated: bool,
+    /// Whether a node autoscaler has evicted one of its pods that was smaller than its template.
+    pub was_evicted: bool,
     /// One for each container name that has data.
     pub recommended: Vec<Recommended>,
     /// The pods that have started and are not terminating, also those that crash-loop.
