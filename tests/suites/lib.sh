@@ -77,6 +77,7 @@ is_missing() {
       ;;
     postgresql) is_missing initdb >/dev/null && is_missing pg_ctlcluster >/dev/null && echo "needs PostgreSQL" ;;
     python3-prometheus-client) ! /usr/bin/python3 -c 'import prometheus_client' 2>/dev/null && echo "needs Debian's $1" ;;
+    python3-yaml) ! /usr/bin/python3 -c 'import yaml' 2>/dev/null && echo "needs Debian's $1" ;;
     NEAP_*) [ -z "${!1:-}" ] && echo "needs $1; see tests/README.md" ;;
     *) ! PATH=$PATH:/usr/sbin command -v "$1" >/dev/null && echo "needs $1" ;;
   esac

@@ -52,13 +52,15 @@ groups:
           severity: warning
         annotations:
           summary: A Neap coordinator may have outdated objects
-          description: '{{ $labels.instance }} has not been able to read {{ $labels.resource }} for {{ $value | humanizeDuration }}. While it leads, targets that depend on them are not scaled down.'
+          description: '{{ or $labels.pod $labels.instance }} has not been able to read {{ $labels.resource }} for {{ $value | humanizeDuration }}. While it leads, targets that depend on them are not scaled down.'
           runbook: docs/runbook.md#neapwatchstale
       - alert: NeapAtMax
+        # The PodMonitor gives these series the job of kube-state-metrics, so only the instance shows that they are Neap's.
         expr: >-
+          max by (namespace, horizontalpodautoscaler) (
           kube_horizontalpodautoscaler_status_desired_replicas
-          >= kube_horizontalpodautoscaler_spec_max_replicas
-          and on (job, instance) neap_leader == 1
+          >= (kube_horizontalpodautoscaler_spec_max_replicas > kube_horizontalpodautoscaler_spec_min_replicas)
+          and on (instance) neap_leader == 1)
         for: 15m
         labels:
           severity: warning
@@ -99,7 +101,7 @@ groups:
           severity: warning
         annotations:
           summary: The API server throttles scale writes
-          description: 'The API server answered {{ $value | humanize }} scale writes of {{ $labels.instance }} with 429 in the last 5 minutes. They are delayed.'
+          description: 'The API server answered {{ $value | humanize }} scale writes of {{ or $labels.pod $labels.instance }} with 429 in the last 5 minutes. They are delayed.'
           runbook: docs/runbook.md#neapapithrottled
       - alert: NeapCertificateExpires
         expr: neap_certificate_not_after_timestamp_seconds - time() < 7 * 86400
@@ -108,7 +110,7 @@ groups:
           severity: critical
         annotations:
           summary: A Neap certificate expires within seven days
-          description: 'The certificate of the {{ $labels.of }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and was not renewed.'
+          description: 'The certificate of the {{ $labels.of }} on {{ or $labels.pod $labels.instance }} expires in {{ $value | humanizeDuration }} and was not renewed.'
           runbook: docs/runbook.md#neapcertificateexpires
       - alert: NeapDeletionBlocked
         expr: neap_scaled_objects_deleting > 0 and neap_leader == 1

@@ -1,4 +1,4 @@
-//! Checks with a real Prometheus that each alert of the chart fires for its cause, and resolves afterwards.
+//! Checks with a real Prometheus that alerts fire for real faults. `tests/chart/monitoring` has a case for every alert.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -44,7 +44,7 @@ impl Prometheus {
         std::fs::write(folder.path().join("alerts.yaml"), without_for.join("\n"))?;
         let config = folder.path().join("prometheus.json");
         // JSON is YAML.
-        std::fs::write(&config, prometheus_config(token).to_string())?;
+        std::fs::write(&config, prometheus_config(token)?.to_string())?;
         let process = Command::new("prometheus")
             .arg(format!("--config.file={}", config.display()))
             .arg(format!(
@@ -77,12 +77,15 @@ impl Prometheus {
     async fn scrape_coordinators(&self, bed: &Bed) -> Result<()> {
         until("Prometheus to scrape every coordinator", MINUTE, || async {
             let pods = bed.pods(NEAP, COORDINATOR_PODS).await?;
-            let addresses: Vec<String> = pods
+            let (addresses, groups): (Vec<String>, Vec<Value>) = pods
                 .iter()
-                .filter_map(|pod| pod.status.as_ref()?.pod_ip.as_ref())
-                .map(|ip| format!("{ip}:9702"))
-                .collect();
-            let list = json!([{"targets": addresses}]);
+                .filter_map(|pod| {
+                    let address = format!("{}:9702", pod.status.as_ref()?.pod_ip.as_ref()?);
+                    let group = json!({"targets": [address], "labels": {"pod": pod.name_any()}});
+                    Some((address, group))
+                })
+                .unzip();
+            let list = Value::from(groups);
             std::fs::write(self.folder.path().join(COORDINATORS_FILE), list.to_string())?;
             let targets = self.get("/api/v1/targets?state=active").await?;
             let targets = targets["data"]["activeTargets"].as_array().cloned();
@@ -148,16 +151,18 @@ impl Drop for Prometheus {
     }
 }
 
-fn prometheus_config(token: &str) -> Value {
-    json!({
+/// The suite derives the labels and relabelings from the chart's PodMonitor.
+fn prometheus_config(token: &str) -> Result<Value> {
+    let scrape = std::env::var("NEAP_SCRAPE_CONFIG")
+        .context("NEAP_SCRAPE_CONFIG is not set: run tests/run failover --alerts")?;
+    let mut scrape: Value = serde_json::from_str(&scrape)?;
+    scrape["authorization"] = json!({"credentials": token});
+    scrape["file_sd_configs"] = json!([{"files": [COORDINATORS_FILE]}]);
+    Ok(json!({
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
         "rule_files": ["alerts.yaml"],
-        "scrape_configs": [{
-            "job_name": "neap",
-            "authorization": {"credentials": token},
-            "file_sd_configs": [{"files": [COORDINATORS_FILE]}],
-        }],
-    })
+        "scrape_configs": [scrape],
+    }))
 }
 
 /// Suspends two of three members.

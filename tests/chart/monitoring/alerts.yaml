@@ -1,0 +1,214 @@
+# Each alert fires for its cause, and none fires in a healthy cluster.
+#
+#   exported   the series of each pod, before Prometheus adds labels: a constant, or one value per minute as in promtool
+#   firing     all alerts that fire in that minute. With "of", an alert also has the labels that Prometheus gives that pod
+- name: nothing fires while all is well
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_raft_is_leader: 1
+      neap_raft_members: 3
+      neap_raft_voters: 3
+      neap_raft_voters_heard: 3
+      # Two nodes were removed, but the leader still remembers them.
+      neap_nodes: 7
+      neap_nodes_fresh: 5
+      neap_nodes_silent: 0
+      neap_pods_without_agent: 0
+      neap_targets_without_signal: 0
+      neap_watch_age_seconds{resource="pods"}: 70
+      neap_targets_contested: 0
+      neap_scaled_objects_deleting: 0x24 1 0x40
+      neap_targets_scale_down_held: 0
+      neap_targets_paused: 0
+      neap_scale_writes_total{result="throttled"}: 4
+      neap_certificate_not_after_timestamp_seconds{of="coordinator"}: 2592000
+      kube_horizontalpodautoscaler_status_desired_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 9
+      kube_horizontalpodautoscaler_spec_min_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 1
+      kube_horizontalpodautoscaler_spec_max_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 10
+      neap_adopted_hpa{namespace="shop", hpa="web"}: 1
+    neap-coordinator-1:
+      neap_leader: 0
+      neap_raft_is_leader: 0
+      neap_raft_members: 3
+      neap_raft_voters: 3
+      neap_raft_voters_heard: 2
+      # It still has these from its time as the leader.
+      neap_targets_contested: 1
+      neap_nodes_silent: 5
+      neap_targets_without_signal: 1
+      neap_adoption_refused{namespace="shop", hpa="web"}: 1
+      neap_adopted_hpa_failing{namespace="shop", hpa="web"}: 1
+  firing: {25: [], 65: []}
+
+- name: one replica alone is a quorum
+  exported:
+    neap-coordinator-0: {neap_leader: 1, neap_raft_members: 1, neap_raft_voters: 1, neap_raft_voters_heard: 1}
+  firing: {20: []}
+
+- name: each fires for its cause
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_nodes_silent: 1
+      neap_targets_without_signal: 2
+      neap_targets_contested: 1
+      neap_scaled_objects_deleting: 3
+      neap_targets_scale_down_held: 12
+      neap_scale_writes_total{result="throttled"}: 0+4x20
+      neap_certificate_not_after_timestamp_seconds{of="authority"}: 500000
+    neap-coordinator-1:
+      neap_watch_age_seconds{resource="pods"}: 0+60x20
+  firing:
+    20:
+      - &agents_missing
+        alert: NeapAgentsMissing
+        of: neap-coordinator-0
+        labels: {severity: warning}
+        says: 1 nodes or pods of scaled targets have no reporting agent. These pods are not measured.
+      - alert: NeapSignalsStale
+        of: neap-coordinator-0
+        labels: {severity: warning}
+        says: 2 targets have a trigger without a value. They are not scaled down.
+      - alert: NeapWatchStale
+        of: neap-coordinator-1
+        labels: {severity: warning, resource: pods}
+        says: neap-coordinator-1 has not been able to read pods for 20m 0s. While it leads, targets that depend on them are not scaled down.
+      - alert: NeapTargetContested
+        of: neap-coordinator-0
+        labels: {severity: warning}
+        says: Another client keeps changing the replicas of 1 targets. Neap writes them at most once in 15 s.
+      - alert: NeapScaleDownHeld
+        of: neap-coordinator-0
+        labels: {severity: warning}
+        says: Most targets of a metrics server became inactive at the same time. Neap keeps the replicas of 12 targets for at most an hour.
+      - alert: NeapApiThrottled
+        of: neap-coordinator-0
+        labels: {severity: warning, result: throttled}
+        says: The API server answered 20 scale writes of neap-coordinator-0 with 429 in the last 5 minutes. They are delayed.
+      - alert: NeapCertificateExpires
+        of: neap-coordinator-0
+        labels: {severity: critical, of: authority}
+        says: The certificate of the authority on neap-coordinator-0 expires in 5d 18h 33m 20s and was not renewed.
+      - alert: NeapDeletionBlocked
+        of: neap-coordinator-0
+        labels: {severity: critical}
+        says: 3 ScaledObjects are being deleted. If their CustomResourceDefinition is being deleted, all of them will be lost.
+
+- name: a node never had an agent
+  exported:
+    neap-coordinator-0: {neap_leader: 1, neap_nodes_silent: 0, neap_pods_without_agent: 1}
+  firing: {3: [*agents_missing]}
+
+- name: a target stays at its maximum while the leader changes
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1x9 0x10
+      <<: &at_maximum
+        kube_horizontalpodautoscaler_status_desired_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 10
+        kube_horizontalpodautoscaler_spec_min_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 1
+        kube_horizontalpodautoscaler_spec_max_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 10
+    neap-coordinator-1: {neap_leader: 0x9 1x10, <<: *at_maximum}
+  firing:
+    14: []
+    16:
+      - alert: NeapAtMax
+        labels: {severity: warning, namespace: shop, horizontalpodautoscaler: keda-hpa-web}
+        says: shop/keda-hpa-web has needed its maximum of 10 replicas for 15 minutes.
+
+- name: a target of fixed size, the series of a follower and a real HPA do not count as at the maximum
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      kube_horizontalpodautoscaler_status_desired_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-one"}: 1
+      kube_horizontalpodautoscaler_spec_min_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-one"}: 1
+      kube_horizontalpodautoscaler_spec_max_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-one"}: 1
+    neap-coordinator-1: {neap_leader: 0, <<: *at_maximum}
+    kube-state-metrics: *at_maximum
+  firing: {16: []}
+
+- name: scaling is paused
+  exported:
+    neap-coordinator-0: {neap_leader: 1, neap_targets_paused: 3}
+  firing:
+    55: []
+    65:
+      - alert: NeapPaused
+        of: neap-coordinator-0
+        labels: {severity: warning}
+        says: 3 targets keep their replicas until somebody runs neap resume.
+
+- name: a lost majority, with a leader that does not know it yet
+  exported:
+    neap-coordinator-0: {neap_leader: 0, neap_raft_is_leader: 1, neap_raft_voters: 3, neap_raft_voters_heard: 1}
+  firing:
+    2:
+      - &no_leader
+        alert: NeapNoLeader
+        labels: {severity: critical}
+        says: No coordinator is the leader. Workloads are not scaled and keep their replicas.
+      - &no_quorum
+        alert: NeapNoQuorum
+        labels: {severity: critical}
+        says: No coordinator is in contact with a majority of the voters. Workloads are not scaled until a majority is back.
+
+- name: of five replicas the leader alone is not scraped
+  exported:
+    neap-coordinator-1: {neap_leader: 0, neap_raft_is_leader: 0, neap_raft_voters: 5, neap_raft_voters_heard: 2}
+  firing: {2: [*no_leader]}
+
+- name: of five replicas a leader has kept one
+  exported:
+    neap-coordinator-0: {neap_leader: 0, neap_raft_is_leader: 1, neap_raft_voters: 5, neap_raft_voters_heard: 2}
+    neap-coordinator-1: {neap_leader: 0, neap_raft_is_leader: 0, neap_raft_voters: 5, neap_raft_voters_heard: 2}
+  firing: {2: [*no_leader, *no_quorum]}
+
+- name: of three replicas the one that is left follows nobody
+  exported:
+    neap-coordinator-1: {neap_leader: 0, neap_raft_is_leader: 0, neap_raft_voters: 3, neap_raft_voters_heard: 1}
+  firing: {2: [*no_leader, *no_quorum]}
+
+- name: no coordinator at all
+  exported:
+    neap-interceptor-a: {neap_interceptor_connected: 0}
+  firing: {5: [*no_leader]}
+
+- name: adopted HPAs that are refused or fail are named
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_adopted_hpa{namespace="shop", hpa="web"}: 1
+      neap_adoption_refused{namespace="shop", hpa="web"}: 1
+      neap_adopted_hpa{namespace="shop", hpa="cart"}: 1
+      neap_adopted_hpa_failing{namespace="shop", hpa="cart"}: 1
+      neap_adoption_refused{namespace="shop", hpa="annotated"}: 1
+    neap-coordinator-1:
+      neap_adopted_hpa{namespace="shop", hpa="web"}: 1
+  firing:
+    3:
+      - &web_not_scaled
+        alert: NeapAdoptedHpaNotScaled
+        labels: {severity: critical, namespace: shop, hpa: web}
+        says: The HPA controller is disabled for shop/web, and Neap has no leader or refuses it. "neap handback hpa/web -n shop" enables the controller.
+    6:
+      - *web_not_scaled
+      - alert: NeapAdoptedHpaFailing
+        labels: {severity: warning, namespace: shop, hpa: cart}
+        says: shop/cart is not scaled down, and may not be scaled up.
+      - alert: NeapAdoptionRefused
+        labels: {severity: warning, namespace: shop, hpa: annotated}
+        says: Neap does not scale shop/annotated, and the HPA controller may be disabled in one direction.
+
+- name: adopted HPAs are named for as long as every coordinator is dead
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1x10 stale _x120 1x10 0x10
+      # The first is handed back during the outage, and the second before it.
+      neap_adopted_hpa{namespace="shop", hpa="web"}: 1x10 stale
+      neap_adopted_hpa{namespace="shop", hpa="cart"}: 1x9 stale
+  firing:
+    12: [*no_leader]
+    14: [*no_leader, *web_not_scaled]
+    130: [*no_leader, *web_not_scaled]
+    133: []
+    150: [*no_leader]
