@@ -157,3 +157,78 @@ groups:
           summary: The adoption of an HPA is incomplete
           description: 'Neap does not scale {{ $labels.namespace }}/{{ $labels.hpa }}, and the HPA controller may be disabled in one direction.'
           runbook: docs/runbook.md#neapadoptionrefused
+      - alert: NeapCoordinatorLost
+        # A pod that never joined, or that a recovery left out, is not a member. An even number of voters shows that too,
+        # because the chart allows only odd ones. Two such pods show only in kube-state-metrics.
+        expr: >-
+          max by (namespace) (
+          (neap_raft_voters_heard < neap_raft_members
+          or (neap_raft_voters_heard and neap_raft_voters % 2 == 0)
+          or neap_raft_voters_heard < on (namespace) group_left
+          max by (namespace) (kube_statefulset_replicas{statefulset="neap-coordinator"}))
+          and neap_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A Neap coordinator is missing
+          description: 'Scaling goes on with only {{ $value }} of the coordinators. Another loss may interrupt it.'
+          runbook: docs/runbook.md#neapcoordinatorlost
+      - alert: NeapNoInterceptor
+        # Coordinators export routes only if interceptors are enabled.
+        expr: sum(neap_http_routes and on (job, instance) neap_leader == 1) unless on () neap_interceptor_connected
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: No Neap interceptor is running
+          description: 'Prometheus reaches no interceptor. Requests of {{ $value }} HTTP routes may fail.'
+          runbook: docs/runbook.md#neapnointerceptor
+      - alert: NeapInterceptorDisconnected
+        expr: neap_interceptor_connected == 0 and on () neap_leader == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A Neap interceptor cannot reach the leader
+          description: 'Requests that arrive at {{ or $labels.pod $labels.instance }} neither wake nor scale their workloads.'
+          runbook: docs/runbook.md#neapinterceptordisconnected
+      - alert: NeapInterceptorFull
+        # The join leaves out KEDA's HTTP add-on, whose metrics have the same names.
+        expr: >-
+          sum by (namespace, route_namespace, route_name) (
+          increase(interceptor_cold_start_rejections_total[5m]) and on (job, instance) neap_interceptor_connected) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Too many requests wait for a workload
+          description: 'Interceptors keep turning away requests for {{ $labels.route_namespace }}/{{ $labels.route_name }}, because too many wait for a pod.'
+          runbook: docs/runbook.md#neapinterceptorfull
+      - record: task:neap_panics_total:all
+        expr: neap_panics_total or neap_agent_panics_total or neap_interceptor_panics_total
+      - alert: NeapPanicked
+        # These counters first appear at 1, which increase() does not see.
+        expr: >-
+          last_over_time(task:neap_panics_total:all[15m])
+          unless last_over_time(task:neap_panics_total:all[15m]) == last_over_time(task:neap_panics_total:all[1h] offset 15m)
+        labels:
+          severity: warning
+        annotations:
+          summary: Neap has hit a bug
+          description: 'The task "{{ $labels.task }}" of {{ or $labels.pod $labels.instance }} has panicked in the last 15 minutes.'
+          runbook: docs/runbook.md#neappanicked
+      - alert: NeapCrashed
+        # A process that dies takes its counters along, so this needs kube-state-metrics.
+        expr: >-
+          max by (namespace, pod, reason) (
+          kube_pod_container_status_last_terminated_reason{pod=~"neap-.+", reason=~"Error|OOMKilled"} == 1
+          and on (namespace, pod, container)
+          increase(kube_pod_container_status_restarts_total{container=~"coordinator|agent|interceptor"}[15m]) > 0)
+          and on (namespace) last_over_time(neap_leader[1h])
+        labels:
+          severity: warning
+        annotations:
+          summary: A Neap container has crashed
+          description: '{{ $labels.pod }} has restarted in the last 15 minutes, with the reason {{ $labels.reason }}.'
+          runbook: docs/runbook.md#neapcrashed

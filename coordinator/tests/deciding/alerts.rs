@@ -13,7 +13,18 @@ use serde_json::json;
 use crate::hpa_cluster::{BOTH, adopted, external, hpa};
 use crate::test_coordinator::{TestCoordinator, target_id};
 
-/// Returns the names of the metrics in a file of alerting rules.
+/// Prefixes of the metrics that come from other programs, or only with interceptors or after a panic.
+/// `tests/chart/monitoring` compares those of Neap with the reference of metrics.
+const NOT_EXPORTED_HERE: &[&str] = &[
+    "kube_pod_",
+    "kube_statefulset_",
+    "neap_agent_panics_",
+    "neap_http_routes",
+    "neap_interceptor_",
+    "neap_panics_",
+];
+
+/// Returns the names of the coordinator's metrics in a file of alerting rules.
 fn metric_names(rules: &str) -> BTreeSet<String> {
     let text: Vec<&str> = rules
         .lines()
@@ -23,6 +34,7 @@ fn metric_names(rules: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_lowercase() && c != '_');
     words
         .filter(|word| word.starts_with("neap_") || word.starts_with("kube_"))
+        .filter(|word| !NOT_EXPORTED_HERE.iter().any(|one| word.starts_with(one)))
         .map(str::to_owned)
         .collect()
 }

@@ -212,3 +212,118 @@
     130: [*no_leader, *web_not_scaled]
     133: []
     150: [*no_leader]
+
+- name: a coordinator is silent, briefly and then for long, while the leader changes
+  exported:
+    neap-coordinator-0: {neap_leader: 1x8 0x10, neap_raft_members: 3, neap_raft_voters: 3, neap_raft_voters_heard: 2x3 3 2x14}
+    neap-coordinator-1: {neap_leader: 0x8 1x10, neap_raft_members: 3, neap_raft_voters: 3, neap_raft_voters_heard: 2x11 3}
+  firing:
+    3: []
+    10:
+      - &coordinator_lost
+        alert: NeapCoordinatorLost
+        labels: {severity: warning, namespace: neap}
+        says: Scaling goes on with only 2 of the coordinators. Another loss may interrupt it.
+    12: []
+
+- name: the third coordinator is not a member
+  exported:
+    neap-coordinator-0: {neap_leader: 1, neap_raft_members: 2, neap_raft_voters: 2, neap_raft_voters_heard: 2}
+  firing: {6: [*coordinator_lost]}
+
+- name: two coordinators of five are not members
+  exported:
+    neap-coordinator-0: {neap_leader: 1, neap_raft_members: 3, neap_raft_voters: 3, neap_raft_voters_heard: 3}
+    kube-state-metrics:
+      kube_statefulset_replicas{namespace="neap", statefulset="neap-coordinator"}: 3x6 5x6
+  firing:
+    6: []
+    13:
+      - <<: *coordinator_lost
+        says: Scaling goes on with only 3 of the coordinators. Another loss may interrupt it.
+
+- name: one interceptor loses the leader, and then both end
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_http_routes{namespace="shop", state="valid"}: 4
+    neap-coordinator-1:
+      neap_leader: 0
+      neap_http_routes{namespace="shop", state="valid"}: 4
+    neap-interceptor-a: {neap_interceptor_connected: 1x9 stale}
+    neap-interceptor-b: {neap_interceptor_connected: 1x4 0x4 stale}
+  firing:
+    6: []
+    8:
+      - alert: NeapInterceptorDisconnected
+        of: neap-interceptor-b
+        labels: {severity: critical}
+        says: Requests that arrive at neap-interceptor-b neither wake nor scale their workloads.
+    13:
+      - alert: NeapNoInterceptor
+        labels: {severity: critical}
+        says: Prometheus reaches no interceptor. Requests of 4 HTTP routes may fail.
+
+- name: one route overflows for long, and another during one cold start
+  exported:
+    neap-coordinator-0: {neap_leader: 1}
+    neap-interceptor-a:
+      neap_interceptor_connected: 1
+      interceptor_cold_start_rejections_total{route_namespace="shop", route_name="web"}: 0+9x12
+      interceptor_cold_start_rejections_total{route_namespace="shop", route_name="cart"}: 0x9 500x2
+  firing:
+    12:
+      - alert: NeapInterceptorFull
+        labels: {severity: warning, namespace: neap, route_namespace: shop, route_name: web}
+        says: Interceptors keep turning away requests for shop/web, because too many wait for a pod.
+
+- name: a panic counts if it is the first, if it repeats, and if its process ends, but not again after failed scrapes
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_panics_total{task="metrics"}: _x5 1x34 2x10
+    neap-agent-a:
+      neap_agent_panics_total{task="scrape"}: _x5 1 stale
+    neap-interceptor-a:
+      neap_interceptor_panics_total{task="connection"}: _x5 1x19 stale _x9 1x20
+  firing:
+    4: []
+    5: &panics
+      - &coordinator_panicked
+        alert: NeapPanicked
+        of: neap-coordinator-0
+        labels: {severity: warning, task: metrics}
+        says: The task "metrics" of neap-coordinator-0 has panicked in the last 15 minutes.
+      - alert: NeapPanicked
+        of: neap-agent-a
+        labels: {severity: warning, task: scrape}
+        says: The task "scrape" of neap-agent-a has panicked in the last 15 minutes.
+      - alert: NeapPanicked
+        of: neap-interceptor-a
+        labels: {severity: warning, task: connection}
+        says: The task "connection" of neap-interceptor-a has panicked in the last 15 minutes.
+    19: *panics
+    21: []
+    45: [*coordinator_panicked]
+
+- name: a crash counts, but not the reboot of a node, or a tenant's pod of the same name
+  exported:
+    neap-coordinator-0: {neap_leader: 1}
+    kube-state-metrics:
+      kube_pod_container_status_restarts_total{namespace="neap", pod="neap-coordinator-1", container="coordinator"}: 0x4 1x20
+      kube_pod_container_status_last_terminated_reason{namespace="neap", pod="neap-coordinator-1", container="coordinator", reason="OOMKilled"}: _x5 1x20
+      kube_pod_container_status_restarts_total{namespace="neap", pod="neap-interceptor-a", container="interceptor"}: 0x4 1x20
+      kube_pod_container_status_last_terminated_reason{namespace="neap", pod="neap-interceptor-a", container="interceptor", reason="Error"}: _x5 1x20
+      kube_pod_container_status_restarts_total{namespace="neap", pod="neap-agent-a", container="agent"}: 0x4 1x20
+      kube_pod_container_status_last_terminated_reason{namespace="neap", pod="neap-agent-a", container="agent", reason="Unknown"}: _x5 1x20
+      kube_pod_container_status_restarts_total{namespace="shop", pod="neap-agent-a", container="agent"}: 0x4 1x20
+      kube_pod_container_status_last_terminated_reason{namespace="shop", pod="neap-agent-a", container="agent", reason="Error"}: _x5 1x20
+  firing:
+    6:
+      - alert: NeapCrashed
+        labels: {severity: warning, namespace: neap, pod: neap-coordinator-1, reason: OOMKilled}
+        says: neap-coordinator-1 has restarted in the last 15 minutes, with the reason OOMKilled.
+      - alert: NeapCrashed
+        labels: {severity: warning, namespace: neap, pod: neap-interceptor-a, reason: Error}
+        says: neap-interceptor-a has restarted in the last 15 minutes, with the reason Error.
+    21: []

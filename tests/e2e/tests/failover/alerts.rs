@@ -165,6 +165,16 @@ fn prometheus_config(token: &str) -> Result<Value> {
     }))
 }
 
+/// Suspends one of three members.
+async fn check_lost_coordinator_alert(bed: &Bed, prometheus: &Prometheus) -> Result<()> {
+    let all = bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
+    bed.signal(&all[2].pod, COORDINATOR, "STOP")?;
+    let fired = prometheus.await_firing("NeapCoordinatorLost").await;
+    let _ = bed.signal(&all[2].pod, COORDINATOR, "CONT");
+    fired?;
+    prometheus.await_resolved("NeapCoordinatorLost").await
+}
+
 /// Suspends two of three members.
 async fn check_majority_alerts(bed: &Bed, prometheus: &Prometheus) -> Result<()> {
     let all = bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
@@ -355,6 +365,7 @@ async fn zz_each_alert_fires_for_its_cause() -> Result<()> {
         ready_if(prometheus.firing().await?, Vec::is_empty)
     })
     .await?;
+    check_lost_coordinator_alert(&bed, &prometheus).await?;
     check_majority_alerts(&bed, &prometheus).await?;
     check_agent_alert(&bed, &prometheus).await?;
     check_signal_alert(&bed, &prometheus).await?;
