@@ -65,7 +65,10 @@ jobs:
         env:
           COSIGN_PRIVATE_KEY: ${{ secrets.COSIGN_PRIVATE_KEY }}
           COSIGN_PASSWORD: ${{ secrets.COSIGN_PASSWORD }}
-        run: charts/release --version "$GITHUB_REF_NAME" ${REGISTRY:+--registry "$REGISTRY"} ${COSIGN_PRIVATE_KEY:+--key env://COSIGN_PRIVATE_KEY}
+        run: >-
+          charts/release --version "$GITHUB_REF_NAME"
+          --runbook "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/runbook.md"
+          ${REGISTRY:+--registry "$REGISTRY"} ${COSIGN_PRIVATE_KEY:+--key env://COSIGN_PRIVATE_KEY}
       - name: Attach the files
         env:
           GH_TOKEN: ${{ github.token }}

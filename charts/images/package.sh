@@ -64,6 +64,7 @@ package_chart() {
   local values=$work/neap/values.yaml place=${registry:-${cluster:+localhost}} program image rendered
   cp -r "$checkout/charts/neap" "$work/neap"
   [[ -z $place ]] || sed -i "/^image:/,/^\$/ s|^  registry:.*|  registry: \"$place\"|" "$values"
+  [[ -z $runbook ]] || sed -i "s|^  runbookUrl:.*|  runbookUrl: \"$runbook\"|" "$values"
   for program in "${IMAGES[@]}"; do
     [[ -z $registry ]] || sed -i "/^    repository: $program\$/,/digest:/ s|digest:.*|digest: ${digests[$program]}|" "$values"
   done

@@ -173,10 +173,13 @@ prometheusRule:
   enabled: false
   # Labels by which the operator selects rules.
   labels: {}
+  # URL at which a browser shows docs/runbook.md, such as in your copy of the repository. Each alert then links to its
+  # section in the annotation runbook_url. "charts/release --runbook URL" sets it in the packaged chart.
+  runbookUrl: ""
 
 podMonitor:
   # Whether to create PodMonitors for the coordinators, agents and interceptors. Requires the Prometheus operator. The
-  # alerts of prometheusRule use the metrics of the coordinators.
+  # alerts of prometheusRule use their metrics.
   enabled: false
   # Labels by which the operator selects monitors.
   labels: {}

@@ -27,7 +27,7 @@ networkPolicy:
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
 decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSeconds: 0, cpuWindowSeconds: 60}
-prometheusRule: {enabled: true, labels: {release: prometheus}}
+prometheusRule: {enabled: true, labels: {release: prometheus}, runbookUrl: "https://example.com/runbook.html"}
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
 dashboard: {enabled: true}
 hpas: {observe: false}

@@ -37,6 +37,7 @@ networkPolicy:
     agent:
     - to:
       - namespaceSelector: {}
+prometheusRule: {runbookUrl: ''}
 dashboard:
   enabled: false
   labels: {grafana_dashboard: '1'}

@@ -18,6 +18,9 @@ spec:
   {{- range $group := $alerts.groups }}
   {{- $rules := list }}
   {{- range .rules }}
+  {{- if and .alert $.Values.prometheusRule.runbookUrl }}
+  {{- $_ := set .annotations "runbook_url" (printf "%s#%s" $.Values.prometheusRule.runbookUrl (lower .alert)) }}
+  {{- end }}
   {{- if or $.Values.agent.enabled (ne (get . "alert") "NeapAgentsMissing") }}
   {{- $rules = append $rules . }}
   {{- end }}
