@@ -522,6 +522,8 @@ interceptor:
   nodeSelector:
     kubernetes.io/os: linux
   tolerations: []
+  # Replace the default, which spreads the pods over nodes. values-production.yaml spreads them over zones too.
+  topologySpreadConstraints: []
   # Includes the time in which requests in flight are finished.
   terminationGracePeriodSeconds: 45
   podLabels: {}

@@ -89,6 +89,7 @@ interceptor:
   tls: {secretNames: [default-tls, shop.example.com]}
   upstreamCaBundle: {configMapName: corporate, key: trust-bundle.pem}
   accessLog: true
+  topologySpreadConstraints: [{maxSkew: 1, topologyKey: rack, whenUnsatisfiable: ScheduleAnyway}]
   ports: {admin: 7090, metrics: 7223}
   podSecurityContext: {fsGroup: 1}
   securityContext: {runAsGroup: 1}

@@ -113,6 +113,7 @@ interceptor:
   priorityClassName: ''
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: []
+  topologySpreadConstraints: []
   terminationGracePeriodSeconds: 45
   podLabels: {}
   podAnnotations: {}

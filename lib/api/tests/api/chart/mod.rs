@@ -1,6 +1,7 @@
 //! Tests of the objects that the chart renders: valid fields, permissions of the pods, and the effect of settings.
 
 mod platforms;
+mod production;
 
 use std::collections::BTreeSet;
 

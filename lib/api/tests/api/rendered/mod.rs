@@ -22,12 +22,20 @@ pub(crate) fn helm() -> PathBuf {
 
 /// Returns the objects that the chart renders with these settings.
 pub(crate) fn render(helm: &Path, settings: &[&str]) -> Vec<Value> {
+    render_with_files(helm, &[], settings)
+}
+
+/// The same with files of values, whose paths begin at the root of the repository.
+pub(crate) fn render_with_files(helm: &Path, files: &[&str], settings: &[&str]) -> Vec<Value> {
     let mut command = Command::new(helm);
     command
         .args(["template", "neap"])
         .arg(root().join("charts/neap"))
         .args(["--namespace", "neap-system", "--kube-version", KUBE_VERSION])
         .args(["--set", "image.registry=registry.example.com"]);
+    for file in files {
+        command.arg("--values").arg(root().join(file));
+    }
     for setting in settings {
         command.args(["--set", setting]);
     }

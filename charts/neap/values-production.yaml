@@ -1,0 +1,56 @@
+# Values for production; docs/operate/production.md explains how to use them. They need three nodes with the label
+# topology.kubernetes.io/zone, a default StorageClass and the Prometheus operator.
+#
+# The memory of the coordinators depends on the cluster, so it comes from "neap doctor -o values".
+
+coordinator:
+  podAntiAffinity: required
+  # An upgrade alone cannot turn this on; see docs/operate/upgrade.md.
+  persistence:
+    enabled: true
+  resources:
+    requests:
+      # On a busy node, late heartbeats would cause elections.
+      cpu: 200m
+  # A volume usually keeps its pod in the first zone for good, so a preference is not enough.
+  topologySpreadConstraints:
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: 1
+      whenUnsatisfiable: DoNotSchedule
+      nodeTaintsPolicy: Honor
+      labelSelector:
+        matchLabels:
+          app.kubernetes.io/name: neap-coordinator
+
+# These apply once you set interceptor.enabled.
+interceptor:
+  replicas: 3
+  resources:
+    requests:
+      cpu: 200m
+      memory: 128Mi
+  topologySpreadConstraints:
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: 1
+      whenUnsatisfiable: DoNotSchedule
+      # The nodes of a failed zone are tainted. Its pods may then start in the other zones.
+      nodeTaintsPolicy: Honor
+      # Counts only pods of the same revision, or a rollout could leave a zone empty.
+      matchLabelKeys: [pod-template-hash]
+      labelSelector:
+        matchLabels:
+          app.kubernetes.io/name: neap-interceptor
+    - topologyKey: kubernetes.io/hostname
+      maxSkew: 1
+      whenUnsatisfiable: ScheduleAnyway
+      matchLabelKeys: [pod-template-hash]
+      labelSelector:
+        matchLabels:
+          app.kubernetes.io/name: neap-interceptor
+
+podMonitor:
+  enabled: true
+prometheusRule:
+  enabled: true
+dashboard:
+  enabled: true
