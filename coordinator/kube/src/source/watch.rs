@@ -11,8 +11,11 @@
 //! no bookmarks, so until the first one the end of an empty watch counts too. But an API server whose cache has stalled also ends
 //! its watches. So such ends do not count after a streamed list has timed out, and never for a watch with a [`Heartbeat`].
 //!
+//! After an outage the objects are listed again, because etcd may have been restored. The API server does not refuse a watch from
+//! a version that it has yet to reach. It silently omits all changes up to that version.
+//!
 //! A watch with a heartbeat is much shorter, and its end at the due time is the heartbeat. If it goes silent, or its response does
-//! not begin, it is resumed without a list.
+//! not begin, it is resumed without a list. Twice in a row counts as an outage.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -119,6 +122,8 @@ struct Watcher<'a, K, H> {
     streams_lists: bool,
     /// Whether the end of a watch without events and bookmarks shows that the objects are current.
     trusts_empty_watches: bool,
+    /// Number of watches that have gone silent since the last list, or since a response last began.
+    silences: u32,
     failing_since: Option<BootTime>,
     backoff: Duration,
     last_error: String,
@@ -145,6 +150,7 @@ pub(crate) async fn run_watch<K, H>(
         deadline: clock.boottime(),
         streams_lists: true,
         trusts_empty_watches: false,
+        silences: 0,
         failing_since: None,
         backoff: MIN_BACKOFF,
         last_error: String::new(),
@@ -174,6 +180,7 @@ where
                 Err(WatchError::Silent) if self.clock.boottime() < self.deadline => {
                     let resource = self.watch.age.resource();
                     tracing::warn!(resource, "a watch has gone silent; resuming it");
+                    self.silences += 1;
                 }
                 Err(error) => self.on_failure(&error).await,
             }
@@ -184,6 +191,7 @@ where
     async fn list(&mut self) -> Result<(), WatchError> {
         let started = self.clock.boottime();
         self.extend_deadline();
+        self.silences = 0;
         self.handler.list_started();
         self.trusts_empty_watches = self.watch.age.heartbeat().is_none();
         let mut listed = HashSet::new();
@@ -299,6 +307,11 @@ where
             ..WatchParams::default()
         };
         let mut events = self.start_watch(params, version, self.silent_at()).await?;
+        // Only now, because a list would wait much longer for a server that does not answer.
+        if std::mem::take(&mut self.silences) > 1 {
+            self.version = None;
+            return Ok(());
+        }
         self.on_recovery();
         let mut is_silent = true;
         while let Some(event) = self.next_event(&mut events, self.silent_at()).await? {
@@ -319,7 +332,7 @@ where
                 }
                 WatchEvent::Error(status) => return Err(refusal(status)),
             };
-            self.confirm_objects();
+            self.confirm_watch();
             is_silent = false;
         }
         let now = self.clock.boottime();
@@ -328,7 +341,7 @@ where
         }
         self.watch.age.record_heartbeat(started + duration, now);
         if is_silent && self.trusts_empty_watches {
-            self.confirm_objects();
+            self.confirm_watch();
         }
         // An API server sends a bookmark only if its cache has advanced. For a kind without changes, that can take as long
         // as etcd's interval of progress notifications. So the objects are listed again before they are too old.
@@ -423,8 +436,13 @@ where
     fn confirm_objects(&mut self) {
         self.extend_deadline();
         self.watch.age.reset(self.clock.boottime());
-        self.backoff = MIN_BACKOFF;
         self.last_error.clear();
+    }
+
+    /// A list does not end the backoff. Otherwise watches that always fail would cause one list after another.
+    fn confirm_watch(&mut self) {
+        self.confirm_objects();
+        self.backoff = MIN_BACKOFF;
     }
 
     fn on_recovery(&mut self) {
@@ -437,8 +455,7 @@ where
     /// Reports a failure, and waits before the next attempt.
     async fn on_failure(&mut self, error: &WatchError) {
         let resource = self.watch.age.resource();
-        if status_code(error) == Some(410) {
-            // The API server no longer has the changes since this version.
+        if needs_list(error) {
             self.version = None;
         }
         if self.watch.is_optional && (is_forbidden(error) || is_unwatchable(error)) {
@@ -491,6 +508,17 @@ fn random_fraction() -> f64 {
     use std::hash::{BuildHasher, RandomState};
     let random = RandomState::new().hash_one(0_u8);
     f64::from(u32::try_from(random >> 32).unwrap_or_default()) / f64::from(u32::MAX)
+}
+
+/// Returns whether a watch could miss changes if it were resumed after `error`.
+fn needs_list(error: &WatchError) -> bool {
+    match error {
+        // With 410, the API server no longer has the changes.
+        WatchError::Request(kube::Error::Api(status)) => matches!(status.code, 410 | 500..),
+        // One connection has ended. In an outage, the next attempt fails too.
+        WatchError::Request(kube::Error::ReadEvents(_)) | WatchError::Ended => false,
+        WatchError::Request(_) | WatchError::Silent => true,
+    }
 }
 
 /// Returns whether the API server does not allow this list or watch.

@@ -336,6 +336,49 @@ async fn a_watch_with_a_heartbeat_is_resumed_if_its_response_does_not_begin() {
     assert!(fixture.observed.lock().unwrap().failures.is_empty());
 }
 
+#[tokio::test]
+async fn the_objects_are_listed_again_after_an_outage_but_not_after_throttling() {
+    for (code, expected) in [(503, "restored"), (429, "a")] {
+        let (api, client) = ApiServer::new();
+        api.handle(Method::GET, PATH, move |sent| {
+            if sent.query.contains("sendInitialEvents=true") {
+                return (500, vec![], status(500, "No", "no"));
+            }
+            if sent.query.contains("watch=true") {
+                return (code, vec![], status(code, "No", "no"));
+            }
+            let list = json!({"metadata": {"resourceVersion": "900"}, "items": [config_map("a")]});
+            (200, vec![], list)
+        });
+        let fixture = Fixture::start(api, client);
+        let has_failed = |now: &Fixture| !now.observed.lock().unwrap().failures.is_empty();
+        fixture.advance_until(Duration::ZERO, has_failed).await;
+
+        // Its version is lower.
+        fixture.api.watch(PATH, vec![config_map("restored")]);
+        fixture.clock.advance(MIN_BACKOFF);
+        let is_watching = |now: &Fixture| {
+            now.api.count(PATH) > 3 && !now.api.last(PATH).query.contains("sendInitialEvents=true")
+        };
+        fixture.advance_until(Duration::ZERO, is_watching).await;
+        assert!(fixture.has(&[expected]), "{code}");
+    }
+}
+
+#[tokio::test]
+async fn the_objects_are_listed_again_after_an_outage_without_errors() {
+    let heartbeat = Heartbeat::of_watches(1);
+    let fixture = start_with_empty_watches(500, Some(heartbeat), 1);
+    fixture.api.asked(PATH, 3).await;
+    fixture.clock.advance(heartbeat.timeout());
+    fixture.api.asked(PATH, 4).await;
+    fixture.api.watch(PATH, vec![config_map("restored")]);
+    fixture.clock.advance(heartbeat.timeout());
+    fixture
+        .advance_until(Duration::ZERO, |now| now.has(&["restored"]))
+        .await;
+}
+
 /// Returns objects that are nested `depth` times.
 fn nested(depth: usize) -> Value {
     (0..depth).fold(json!({}), |inner, _| json!({ "f:a": inner }))
