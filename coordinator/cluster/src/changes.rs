@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 pub struct ChangeSet(u8);
 
 impl ChangeSet {
-    /// The ScaledObject was created, or changed in anything but its status.
+    /// The ScaledObject was created or restored, or changed in anything but its status.
     pub const SPEC: Self = Self(1);
     /// The ScaledObject was deleted.
     pub const DELETED: Self = Self(1 << 1);

@@ -57,7 +57,9 @@ mod workload;
 /// Field manager of all writes but resizes.
 pub const FIELD_MANAGER: &str = "neap";
 
-pub use cache::{CachedAuthentication, ChangedRoutes, ClusterCache, ObjectCounts, WatchAccess};
+pub use cache::{
+    CachedAuthentication, ChangedRoutes, ClusterCache, Moment, ObjectCounts, WatchAccess,
+};
 pub use capacity::{
     AutoscalerReader, AutoscalerStatus, BufferId, BufferKind, BufferState, BufferWriter,
     CapacityBounds, CapacityObjects, DeletionCostWriter, DeletionCosts, NodeProtector, Nodes,

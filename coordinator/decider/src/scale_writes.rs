@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kube_core::ResourceExt;
 use neap_cluster::{
-    EventRecord, EventSeverity, Scale, ScaleError, StatusError, UpdatedScale, is_older_version,
+    ClusterCache, EventRecord, EventSeverity, ScaleError, StatusError, UpdatedScale,
 };
 use neap_engine::{Evaluation, EventKind};
 use neap_signals::requests::Drain;
@@ -16,11 +16,13 @@ use super::busy_pods::{self, Removal};
 use super::commit::Committer;
 use super::context::{Context, LeaderTerm};
 use super::scale_client::{ScaleClient, ScaleWrite};
-use super::target::{ScaleView, Target, UnconfirmedWrite};
+use super::target::{Target, UnconfirmedWrite};
 use super::tasks::{FinishedWrite, TaskResult};
 
 /// The name under which panics of a write are counted.
 pub(super) const TASK: &str = "scale write";
+/// So many failed writes in a row are no coincidence, even if they are conflicts.
+const PERSISTENT_FAILURES: u32 = 5;
 
 /// A scale write that an evaluation asks for.
 pub(super) struct PlannedWrite {
@@ -185,12 +187,9 @@ fn on_write_succeeded(
     target.unconfirmed_writes.clear();
     target.throttle.on_success(write.sent_at + write.duration);
     target.conflicts.on_write_succeeded(written.replicas);
-    // The watch may already have reported a newer version.
-    if let Some(scale) = &mut target.scale
-        && !is_older_version(&written.resource_version, &scale.resource_version)
-    {
+    let (sent_version, cache) = (&write.sent.resource_version, &context.parts.cache);
+    if let Some(scale) = target.accept_answer(sent_version, &written.resource_version, cache) {
         scale.replicas = written.replicas;
-        scale.resource_version = written.resource_version.as_str().into();
     }
     for event in &write.evaluation.events {
         context
@@ -225,14 +224,14 @@ fn on_write_failed(
         let end = now + write.sent.max_time();
         target.throttle.delay_scale_down(end);
     }
-    if let Some(scale) = write.scale_after {
-        update_scale_after_failure(target, scale, now);
+    update_scale_after_failure(target, &write, &context.parts.cache, now);
+    let is_withdrawn = matches!(error, ScaleError::Cancelled | ScaleError::NotSent);
+    if !is_withdrawn {
+        count_failure(target, error, context);
     }
+    let keeps_failing = target.throttle.failed_in_a_row >= PERSISTENT_FAILURES;
     // Nothing is wrong, and the next evaluation follows at once.
-    let is_outdated = matches!(
-        error,
-        ScaleError::Conflict | ScaleError::Cancelled | ScaleError::NotSent
-    );
+    let is_outdated = is_withdrawn || (*error == ScaleError::Conflict && !keeps_failing);
     let retry_at = match error {
         // The costs were required, and their error has been reported.
         ScaleError::NotSent if let Some(Err(error)) = &write.costs_result => {
@@ -279,6 +278,27 @@ fn on_write_failed(
     context.schedule.schedule_by(&write.key, retry_at);
 }
 
+/// Counts a failed write. If writes keep failing, that is a metric, and an event at every fifth attempt.
+fn count_failure(target: &mut Target, error: &ScaleError, context: &Context) {
+    target.throttle.failed_in_a_row += 1;
+    let count = target.throttle.failed_in_a_row;
+    if count >= PERSISTENT_FAILURES {
+        context.parts.metrics.scale_writes_failing.inc();
+    }
+    if count.is_multiple_of(PERSISTENT_FAILURES) {
+        context.parts.status_reporter.record_event(EventRecord {
+            regarding: target.key.clone(),
+            uid: target.object.uid().unwrap_or_default(),
+            severity: EventSeverity::Warning,
+            reason: "ScaleWritesFailing".to_owned(),
+            note: format!(
+                "writes of the replicas of {} keep failing: {error}",
+                target.reference
+            ),
+        });
+    }
+}
+
 /// Publishes an event, once per conflict, if another client keeps resetting the replicas. Schedules an
 /// evaluation, which updates the status.
 pub(super) fn report_contested_target(target: &mut Target, now: BootTime, context: &mut Context) {
@@ -303,20 +323,22 @@ pub(super) fn report_contested_target(target: &mut Target, now: BootTime, contex
 }
 
 /// Updates the scale with what was read after a failed write.
-fn update_scale_after_failure(target: &mut Target, observed: Scale, now: BootTime) {
-    let Some(scale) = &mut target.scale else {
+fn update_scale_after_failure(
+    target: &mut Target,
+    write: &FinishedWrite,
+    cache: &ClusterCache,
+    now: BootTime,
+) {
+    let Some(observed) = &write.scale_after else {
         return;
     };
-    // The watch may already have reported a newer version.
-    if is_older_version(&observed.resource_version, &scale.resource_version) {
+    let sent_version = &write.sent.resource_version;
+    let Some(scale) = target.accept_answer(sent_version, &observed.resource_version, cache) else {
         return;
-    }
+    };
     let has_changed = scale.replicas != observed.replicas;
-    *scale = ScaleView {
-        replicas: observed.replicas,
-        status_replicas: observed.status_replicas,
-        resource_version: observed.resource_version.as_str().into(),
-    };
+    scale.replicas = observed.replicas;
+    scale.status_replicas = observed.status_replicas;
     if has_changed {
         target.on_replicas_changed(now);
     }

@@ -292,26 +292,49 @@ impl Target {
     }
 
     /// Updates the scale from the cache. Returns whether the replicas changed since the latest known
-    /// scale.
-    pub(super) fn update_scale(&mut self, workload: Arc<TargetInfo>) -> bool {
+    /// scale. `may_lag` is [`ClusterCache::may_lag_behind_answer`].
+    pub(super) fn update_scale(&mut self, workload: Arc<TargetInfo>, may_lag: bool) -> bool {
         let observed = ScaleView {
             replicas: workload.replicas,
             status_replicas: workload.status_replicas,
             resource_version: workload.resource_version.clone(),
         };
-        self.workload = Some(workload);
+        let former = self.workload.replace(workload);
+        let is_repeated =
+            former.is_some_and(|former| former.resource_version == observed.resource_version);
         let Some(known) = &mut self.scale else {
             self.scale = Some(observed);
             return false;
         };
         // The answer to a write can arrive before the watch reports it.
-        if is_older_version(&observed.resource_version, &known.resource_version) {
+        let is_older = is_older_version(&observed.resource_version, &known.resource_version);
+        if may_lag && (is_older || is_repeated) {
             known.status_replicas = observed.status_replicas;
             return false;
         }
         let has_changed = known.replicas != observed.replicas;
         *known = observed;
         has_changed
+    }
+
+    /// Takes the `version` of an answer to a write, or to the read after it, and returns the scale for the caller to
+    /// complete. Returns `None` if the watch has reported a newer one since the write was sent with `sent_version`.
+    pub(super) fn accept_answer(
+        &mut self,
+        sent_version: &str,
+        version: &str,
+        cache: &ClusterCache,
+    ) -> Option<&mut ScaleView> {
+        let scale = self.scale.as_mut()?;
+        // What was known before the request is never newer, although its version is higher after a restore of etcd.
+        if *scale.resource_version != *sent_version
+            && is_older_version(version, &scale.resource_version)
+        {
+            return None;
+        }
+        cache.record_scale_answer(&self.reference);
+        scale.resource_version = version.into();
+        Some(scale)
     }
 
     /// Updates the object's status, whose changes the cache does not report.

@@ -351,6 +351,8 @@ fn refresh_workload(target: &mut Target, committer: &Committer, context: &mut Co
     if !target.owner.is_neap() {
         target.restore_in_progress = None;
     }
+    // Checked before the workload is read, so that this is at least as new.
+    let may_lag = context.parts.cache.may_lag_behind_answer(&target.reference);
     match context.parts.cache.target(&target.reference) {
         TargetState::Pending => false,
         TargetState::Found(workload) => {
@@ -361,7 +363,7 @@ fn refresh_workload(target: &mut Target, committer: &Committer, context: &mut Co
                     || known.template_error != workload.template_error
             });
             let is_first = target.scale.is_none();
-            let replicas_changed = target.update_scale(workload);
+            let replicas_changed = target.update_scale(workload, may_lag);
             // A follower observes the writes of the leader.
             if replicas_changed && leads {
                 target.on_replicas_changed(now);

@@ -21,6 +21,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 pub(super) struct TargetThrottle {
     /// HTTP requests waited for a pod at the last evaluation.
     pub(super) has_held_requests: bool,
+    /// Number of failures and conflicts since the last success, without the writes that Neap has withdrawn.
+    pub(super) failed_in_a_row: u32,
     /// The id of the write in flight.
     in_flight: Option<u64>,
     /// Cancels the write in flight when it is dropped.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use neap_cluster::ScaleError;
+use neap_cluster::{ScaleError, TargetState};
 use serde_json::json;
 
+use crate::objects::{facts, target_id};
 use crate::ownership::hpa;
 use crate::test_coordinator::TestCoordinator;
 
@@ -362,5 +363,59 @@ async fn constant_load_causes_no_writes() {
         written <= 6,
         "{written} status writes in 5 minutes: at most one a minute, for lastActiveTime"
     );
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_a_restore_has_undone_is_repeated_after_the_next_list() {
+    for is_watched in [true, false] {
+        let coordinator = coordinator_at_one_replica().await;
+        if !is_watched {
+            coordinator.scaler.on_write(Box::new(|_, _, _| {}));
+        }
+        coordinator.pod("producer", 1);
+        coordinator.write(0).await;
+        coordinator.evaluate("web").await;
+
+        coordinator.scaler.set("web", 1, 1);
+        let listed = TargetState::Found(facts("web", 1, 1).into());
+        let cache = &coordinator.cache;
+        cache.apply_read_target(&target_id("web"), listed, cache.moment());
+        coordinator.advance(Duration::from_secs(15));
+        let write = coordinator.write(1).await;
+        assert_eq!((write.replicas, write.version.as_str()), (2, "1"));
+        coordinator.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_read_after_a_conflict_wins_over_a_higher_version() {
+    let coordinator = coordinator_at_one_replica().await;
+    coordinator.scaler.set("web", 1, 90);
+    coordinator.report_scale("web");
+    // etcd was restored, and nothing has been listed yet.
+    coordinator.scaler.set("web", 2, 7);
+    (1..3).for_each(|n| coordinator.pod("producer", n));
+    let write = coordinator.write(0).await;
+    assert_eq!((write.replicas, write.version.as_str()), (3, "7"));
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conflicts_that_do_not_end_are_reported() {
+    let coordinator = coordinator_at_one_replica().await;
+    // Each conflict is two refusals: of the version, then of the replicas.
+    coordinator.scaler.fail(vec![ScaleError::Conflict; 10]);
+    coordinator.pod("producer", 1);
+    let event = coordinator.status_writer.event("ScaleWritesFailing");
+    let note = coordinator.advance_until(event).await.note;
+    assert!(
+        note.ends_with("keep failing: the object changed since it was read"),
+        "{note}"
+    );
+    coordinator.advance(Duration::from_secs(1));
+    assert_eq!(coordinator.write(0).await.replicas, 2);
+    let metrics = coordinator.metrics_text();
+    assert!(metrics.contains("neap_scale_writes_failing_total 1\n"));
     coordinator.stop().await;
 }

@@ -455,3 +455,33 @@ fn a_list_of_one_namespace_does_not_remove_pods_of_another() {
     );
     assert_eq!(cache.object_counts().pods, 1);
 }
+
+#[test]
+fn a_read_replaces_only_what_was_known_before_its_request() {
+    let cache = ClusterCache::new();
+    cache.apply_scaled_object(scaled_object("web", "web", json!({})));
+    let id = TargetId::from(&deployment("web"));
+    let found = |replicas, version| TargetState::Found(Arc::new(target_info(replicas, version)));
+    let early = cache.moment();
+    cache.apply_target(&id, found(20, "90"));
+    cache.record_scale_answer(&deployment("web"));
+
+    cache.apply_read_target(&id, found(5, "7"), early);
+    assert_eq!(cache.target(&deployment("web")), found(20, "90"));
+    assert!(cache.may_lag_behind_answer(&deployment("web")));
+
+    cache.apply_read_target(&id, found(5, "7"), cache.moment());
+    assert_eq!(cache.target(&deployment("web")), found(5, "7"));
+    assert!(!cache.may_lag_behind_answer(&deployment("web")));
+}
+
+#[test]
+fn a_scaled_object_whose_version_falls_has_changed() {
+    let cache = ClusterCache::new();
+    let mut changes = cache.subscribe();
+    for (version, count) in [("8", 1), ("9", 0), ("7", 1)] {
+        let metadata = json!({"resourceVersion": version});
+        cache.apply_scaled_object(scaled_object("web", "web", metadata));
+        assert_eq!(changes.drain().len(), count, "{version}");
+    }
+}

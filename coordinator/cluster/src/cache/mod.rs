@@ -14,6 +14,7 @@ mod adoptions;
 mod authentications;
 mod capacity_bounds;
 mod hpas;
+mod moment;
 mod owners;
 mod pod_index;
 mod pod_set;
@@ -36,6 +37,7 @@ use tokio::sync::{broadcast, watch};
 
 pub use self::access::WatchAccess;
 pub use self::authentications::CachedAuthentication;
+pub use self::moment::Moment;
 use self::pod_index::PodIndex;
 use self::pods::SelectorId;
 pub use self::routes::ChangedRoutes;
@@ -114,6 +116,7 @@ struct State {
     /// Watched namespaces with kinds that the API server does not allow to list, and its messages.
     unreadable: BTreeMap<Arc<str>, BTreeMap<ObjectKind, Arc<str>>>,
     changes: ChangeSender,
+    last_moment: Moment,
     /// The parts of the keys and targets of ScaledObjects.
     names: Interner<str>,
 }
@@ -123,6 +126,9 @@ struct CachedTarget {
     /// ScaledObjects and plain HPAs with this target. Never empty.
     scaled_objects: SortedSet<ObjectKey>,
     state: TargetState,
+    updated_at: Moment,
+    /// When the decider last got the scale directly from the API server, unless a list or a read has followed.
+    answered_at: Option<Moment>,
 }
 
 impl Default for ClusterCache {

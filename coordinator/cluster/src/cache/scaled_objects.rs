@@ -9,7 +9,7 @@ use neap_units::{ObjectKey, TargetRef};
 
 use super::owners::claim_of;
 use super::{ClusterCache, State};
-use crate::{ChangeSet, ScaledObjectEntry, TargetId};
+use crate::{ChangeSet, ScaledObjectEntry, TargetId, is_older_version};
 
 /// Maximum length of a name in Kubernetes.
 const MAX_NAME_BYTES: usize = 253;
@@ -93,6 +93,7 @@ impl ClusterCache {
         let has_changed = previous.is_none_or(|previous| {
             previous.decode_error.is_some()
                 || differs_beyond_status(&previous.object, &entry.object)
+                || was_restored(&previous.object, &entry.object)
         });
         if was_replaced {
             let change = ChangeSet::DELETED | ChangeSet::SPEC;
@@ -209,6 +210,12 @@ impl State {
             }
         }
     }
+}
+
+/// After a restore of etcd, the status has to be written again, and the referenced Secrets may be older ones too.
+fn was_restored(known: &ScaledObject, new: &ScaledObject) -> bool {
+    let [known, new] = [known, new].map(|object| object.metadata.resource_version.as_deref());
+    is_older_version(new.unwrap_or_default(), known.unwrap_or_default())
 }
 
 fn differs_beyond_status(a: &ScaledObject, b: &ScaledObject) -> bool {

@@ -8,7 +8,7 @@ use neap_units::{ObjectKey, TargetRef};
 use tokio::sync::watch;
 
 use super::pods::SelectorId;
-use super::{CachedTarget, ClusterCache, State};
+use super::{CachedTarget, ClusterCache, Moment, State};
 use crate::sorted_set::SortedSet;
 use crate::{
     ChangeSet, ScaledObjectEntry, TargetId, TargetInfo, TargetProblem, TargetState,
@@ -62,41 +62,37 @@ impl ClusterCache {
 
     /// Sets the state of a target. Ignored if no ScaledObject refers to the target, or if the cached state is newer.
     pub fn apply_target(&self, id: &TargetId, new: TargetState) {
+        self.state.lock().set_target(id, new, None);
+    }
+
+    /// Like [`apply_target`](Self::apply_target), for the result of a list or a read. It replaces all that was known at
+    /// `requested_at`, even with a lower resource version.
+    pub fn apply_read_target(&self, id: &TargetId, new: TargetState, requested_at: Moment) {
         let mut state = self.state.lock();
-        let Some(target) = state.targets.get_mut(id) else {
-            return;
-        };
-        let is_unchanged = match (&target.state, &new) {
-            (TargetState::Found(known), TargetState::Found(new)) => {
-                let is_outdated = known.uid == new.uid
-                    && is_older_version(&new.resource_version, &known.resource_version);
-                if is_outdated {
-                    return;
-                }
-                known.equals_except_version(new)
-            }
-            (known, new) => known == new,
-        };
-        let selector = match &new {
-            TargetState::Found(target) => target.selector.clone().ok().flatten(),
-            TargetState::Pending | TargetState::Unavailable(_) => None,
-        };
-        target.state = new;
-        if is_unchanged {
-            return;
+        state.set_target(id, new, Some(requested_at));
+        if let Some(target) = state.targets.get_mut(id)
+            && target.answered_at.is_some_and(|at| at < requested_at)
+        {
+            target.answered_at = None;
+            // A restore may have undone a write that the watch never reported. The cached state is the same then.
+            state.notify_target(id, ChangeSet::TARGET);
         }
-        let selector_id = SelectorId::Target(id.clone());
-        match selector {
-            Some(selector) => {
-                let namespace = id.namespace.clone();
-                let pods_changed = state.pods.set_selector(selector_id, namespace, selector);
-                if pods_changed {
-                    state.notify_target(id, ChangeSet::PODS);
-                }
-            }
-            None => state.pods.remove_selector(&selector_id),
+    }
+
+    /// Records that the API server has just answered with the scale of `target`, which the cache may not have yet.
+    pub fn record_scale_answer(&self, target: &TargetRef) {
+        let mut state = self.state.lock();
+        let now = state.next_moment();
+        if let Some(target) = state.targets.get_mut(&target.into()) {
+            target.answered_at = Some(now);
         }
-        state.notify_target(id, ChangeSet::TARGET);
+    }
+
+    /// Returns whether `target` has not been listed or read since [`record_scale_answer`](Self::record_scale_answer).
+    pub fn may_lag_behind_answer(&self, target: &TargetRef) -> bool {
+        let state = self.state.lock();
+        let target = state.targets.get(&target.into());
+        target.is_some_and(|target| target.answered_at.is_some())
     }
 
     /// Records that a target exists. See [`apply_target`](Self::apply_target).
@@ -111,6 +107,46 @@ impl ClusterCache {
 }
 
 impl State {
+    fn set_target(&mut self, id: &TargetId, new: TargetState, requested_at: Option<Moment>) {
+        let now = self.next_moment();
+        let Some(target) = self.targets.get_mut(id) else {
+            return;
+        };
+        let is_fresh = requested_at.is_some_and(|at| at > target.updated_at);
+        let is_unchanged = match (&target.state, &new) {
+            (TargetState::Found(known), TargetState::Found(new)) => {
+                let is_outdated = known.uid == new.uid
+                    && is_older_version(&new.resource_version, &known.resource_version);
+                if is_outdated && !is_fresh {
+                    return;
+                }
+                known.equals_except_version(new)
+            }
+            (known, new) => known == new,
+        };
+        let selector = match &new {
+            TargetState::Found(target) => target.selector.clone().ok().flatten(),
+            TargetState::Pending | TargetState::Unavailable(_) => None,
+        };
+        target.state = new;
+        target.updated_at = now;
+        if is_unchanged {
+            return;
+        }
+        let selector_id = SelectorId::Target(id.clone());
+        match selector {
+            Some(selector) => {
+                let namespace = id.namespace.clone();
+                let pods_changed = self.pods.set_selector(selector_id, namespace, selector);
+                if pods_changed {
+                    self.notify_target(id, ChangeSet::PODS);
+                }
+            }
+            None => self.pods.remove_selector(&selector_id),
+        }
+        self.notify_target(id, ChangeSet::TARGET);
+    }
+
     fn referrer(&self, id: &TargetId) -> Option<&ScaledObjectEntry> {
         let keys = self.targets.get(id)?.scaled_objects.iter();
         keys
@@ -131,6 +167,8 @@ impl State {
             .or_insert_with(|| CachedTarget {
                 scaled_objects: SortedSet::default(),
                 state: TargetState::Pending,
+                updated_at: Moment::default(),
+                answered_at: None,
             });
         target.scaled_objects.insert(key.clone());
     }

@@ -69,6 +69,8 @@ pub struct Metrics {
     commit_seconds: Histogram,
     scale_writes: Family<ResultLabel, Counter>,
     scale_write_seconds: Histogram,
+    /// `neap_scale_writes_failing`.
+    pub scale_writes_failing: Counter,
     /// `neap_scale_writes_late`.
     pub scale_writes_late: Counter,
     polls: Family<ResultLabel, Counter>,
@@ -190,6 +192,12 @@ impl Metrics {
             "neap_scale_write_seconds",
             "Duration of one write to the scale subresource",
             scale_write_seconds.clone(),
+        );
+        let scale_writes_failing = Counter::default();
+        registry.register(
+            "neap_scale_writes_failing",
+            "Number of failed scale writes, including conflicts, from the fifth in a row of one target",
+            scale_writes_failing.clone(),
         );
         let scale_writes_late = Counter::default();
         registry.register(
@@ -321,6 +329,7 @@ impl Metrics {
             commit_seconds,
             scale_writes,
             scale_write_seconds,
+            scale_writes_failing,
             scale_writes_late,
             polls,
             poll_seconds,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::DynamicObject;
 use neap_cluster::partial::{ManagedFields, PartialWorkload, last_writer, workload_info};
-use neap_cluster::{ClusterCache, TargetInfo, TargetState};
+use neap_cluster::{ClusterCache, Moment, TargetId, TargetInfo, TargetState};
 use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 
@@ -22,6 +22,8 @@ pub(super) struct TargetWatch {
     pub(super) resource: Arc<TargetResource>,
     /// The watched namespace; `None` means all.
     pub(super) namespace: Option<Arc<str>>,
+    /// When the list in progress was requested.
+    pub(super) listing_since: Option<Moment>,
 }
 
 impl TargetWatch {
@@ -29,6 +31,16 @@ impl TargetWatch {
     fn convert<T>(&self, object: &ObjectName, convert: impl FnOnce() -> T) -> Option<T> {
         let refuse = |panic| refuse_target(&self.cache, &self.resource, object, &panic);
         isolate("cache", convert).map_err(refuse).ok()
+    }
+
+    fn apply(&self, ids: &[TargetId], info: TargetInfo) {
+        let state = TargetState::Found(Arc::new(info));
+        for id in ids {
+            match self.listing_since {
+                Some(since) => self.cache.apply_read_target(id, state.clone(), since),
+                None => self.cache.apply_target(id, state.clone()),
+            }
+        }
     }
 
     /// Records that an object does not exist.
@@ -40,7 +52,12 @@ impl TargetWatch {
         }
     }
 
-    fn list_completed(&self, listed: &HashSet<ObjectName>) {
+    fn list_started(&mut self) {
+        self.listing_since = Some(self.cache.moment());
+    }
+
+    fn list_completed(&mut self, listed: &HashSet<ObjectName>) {
+        self.listing_since = None;
         let missing: Vec<_> = self
             .resource
             .targets
@@ -94,6 +111,10 @@ impl WatchHandler for WorkloadHandler {
     type Object = PartialWorkload;
     type Key = ObjectName;
 
+    fn list_started(&mut self) {
+        self.0.list_started();
+    }
+
     fn apply(&mut self, workload: PartialWorkload) -> Option<ObjectName> {
         let object = object_name(&workload.metadata.meta)?;
         let resource = &self.0.resource;
@@ -108,11 +129,7 @@ impl WatchHandler for WorkloadHandler {
         };
         let mut info = info?;
         info.last_writer = resource.update_last_writer(&object, info.last_writer);
-        let info = Arc::new(info);
-        for id in &ids {
-            let state = TargetState::Found(info.clone());
-            self.0.cache.apply_target(id, state);
-        }
+        self.0.apply(&ids, info);
         Some(object)
     }
 
@@ -155,6 +172,10 @@ impl WatchHandler for CustomResourceHandler {
     type Object = DynamicObject;
     type Key = ObjectName;
 
+    fn list_started(&mut self) {
+        self.watch.list_started();
+    }
+
     fn apply(&mut self, custom: DynamicObject) -> Option<ObjectName> {
         let object = object_name(&custom.metadata)?;
         let resource = &self.watch.resource;
@@ -188,19 +209,20 @@ impl WatchHandler for CustomResourceHandler {
         // While the scale is being read, the cached one may be older than this event. It must not get the current
         // resourceVersion: the cache would then refuse the result of the read as outdated.
         let is_current = is_unchanged && !resource.is_read_pending(&object);
+        let version = custom.metadata.resource_version.unwrap_or_default();
+        // After a restore of etcd, the same generation may stand for another spec.
+        let may_be_restored = |info: &TargetInfo| {
+            self.watch.listing_since.is_some() && *info.resource_version != *version
+        };
         match self.watch.cache.target(&resource.target_ref(id)) {
-            TargetState::Found(info) if is_current => {
+            TargetState::Found(info) if is_current && !may_be_restored(&info) => {
                 // The next write of the scale needs the current resourceVersion.
-                let resource_version = custom.metadata.resource_version.as_deref();
-                let info = Arc::new(TargetInfo {
-                    resource_version: resource_version.unwrap_or_default().into(),
+                let info = TargetInfo {
+                    resource_version: version.as_str().into(),
                     last_writer,
                     ..info.as_ref().clone()
-                });
-                for id in &ids {
-                    let state = TargetState::Found(info.clone());
-                    self.watch.cache.apply_target(id, state);
-                }
+                };
+                self.watch.apply(&ids, info);
             }
             _ => resource.request_read([object.clone()]),
         }
@@ -233,8 +255,8 @@ impl WatchHandler for CustomResourceHandler {
 mod tests {
     use std::collections::BTreeMap;
 
+    use neap_cluster::ScaleResource;
     use neap_cluster::partial::scale_info;
-    use neap_cluster::{ScaleResource, TargetId};
     use neap_units::TargetRef;
     use serde_json::json;
 
@@ -283,6 +305,7 @@ mod tests {
                 cache: self.cache.clone(),
                 resource: self.resource.clone(),
                 namespace: None,
+                listing_since: None,
             }
         }
 
@@ -360,5 +383,22 @@ mod tests {
             Some(web()),
             "the scale is read again"
         );
+    }
+
+    #[test]
+    fn a_list_may_lower_the_version_but_an_event_may_not() {
+        let fixture = Fixture::new();
+        fixture.add_target();
+        let workload = |version: &str| -> PartialWorkload {
+            let object = json!({"metadata": {"name": "web", "namespace": "shop", "uid": "u-2", "resourceVersion": version}});
+            serde_json::from_value(object).unwrap()
+        };
+        let mut handler = WorkloadHandler(fixture.watch());
+        handler.apply(workload("90"));
+        handler.apply(workload("7"));
+        assert_eq!(&*fixture.cached_version(), "90");
+        handler.list_started();
+        handler.apply(workload("7"));
+        assert_eq!(&*fixture.cached_version(), "7");
     }
 }

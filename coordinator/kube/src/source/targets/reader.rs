@@ -68,10 +68,12 @@ impl TargetWatches {
         let ids = resource.target_ids(&object);
         // There is no id if the last ScaledObject that referred to the object was deleted meanwhile.
         if let Some(id) = ids.first() {
+            let requested_at = self.cache.moment();
             match isolate_future("read of a target", self.read_state(resource, &object, id)).await {
                 Ok(Some(state)) => {
                     for id in &ids {
-                        self.cache.apply_target(id, state.clone());
+                        self.cache
+                            .apply_read_target(id, state.clone(), requested_at);
                     }
                 }
                 Ok(None) => {}

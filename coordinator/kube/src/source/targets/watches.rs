@@ -245,6 +245,7 @@ impl TargetWatches {
             cache: self.cache.clone(),
             resource,
             namespace,
+            listing_since: None,
         };
         if target_watch.resource.is_workload() {
             let watch = self.watch_of(&target_watch);
