@@ -122,7 +122,8 @@ impl LeaderLabeler {
         if let Some(transition) = self.write_lease(id).await? {
             self.unrecorded_transition = Some(transition);
         }
-        if is_new {
+        // A restore of etcd brings back the label of a former leader together with its Lease.
+        if is_new || self.unrecorded_transition.is_some() {
             let selector = ListParams::default().labels(&format!("{ROLE_LABEL}=leader"));
             for pod in self.pods.list_metadata(&selector).await? {
                 let name = pod.name_any();

@@ -93,6 +93,19 @@ async fn a_new_leader_removes_the_label_of_the_former_and_names_it_in_the_event(
 }
 
 #[tokio::test]
+async fn the_label_moves_again_after_a_restore() {
+    let (server, mut labeler) = labeler(
+        Some(lease("neap-coordinator-0", leader_id(1, 3))),
+        &["neap-coordinator-0"],
+    );
+    labeler.publish(leader_id(2, 7), false).await.unwrap();
+    for (pod, role) in [(0, Value::Null), (1, json!("leader"))] {
+        let patch = server.last(&format!("{PODS}/neap-coordinator-{pod}")).body;
+        assert_eq!(patch, json!({"metadata": {"labels": {ROLE_LABEL: role}}}));
+    }
+}
+
+#[tokio::test]
 async fn a_renewal_is_one_write_without_an_event() {
     let (server, mut labeler) = labeler(
         Some(lease("neap-coordinator-1", leader_id(2, 7))),

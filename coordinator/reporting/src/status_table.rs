@@ -20,7 +20,7 @@ use crate::status_inputs::StatusInputs;
 
 /// Minimum interval between two writes of the status of one target.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
-/// Minimum interval between two writes that change nothing but `lastActiveTime`.
+/// Minimum interval between two writes that change nothing but `lastActiveTime`, or that repeat a status.
 const ACTIVITY_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(2);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -45,6 +45,11 @@ struct TargetStatus {
     uid: Option<String>,
     /// Status on the API server, as far as this replica knows.
     current: StatusJson,
+    /// `metadata.resourceVersion` in the last report.
+    version: Option<String>,
+    /// The status at that version, if it is not `current` and no write has followed. Either the watch lags, or a restore
+    /// or another client has changed it.
+    observed: Option<StatusJson>,
     /// Status that the last report calls for. It is written if it differs from the current one.
     wanted: StatusJson,
     /// What `wanted` was computed from.
@@ -66,6 +71,8 @@ pub(super) struct StatusWrite {
     uid: Option<String>,
     /// The complete status after the write.
     status: StatusJson,
+    /// The observed status that the write corrects.
+    corrects: Option<StatusJson>,
     /// JSON merge patch from the current status.
     pub(super) patch: Value,
 }
@@ -109,6 +116,7 @@ impl StatusTable {
             // The object was deleted and created again.
             self.remove(key);
         }
+        self.observe(report);
         let target = self
             .targets
             .entry(key.clone())
@@ -154,13 +162,29 @@ impl StatusTable {
         events
     }
 
-    /// Queues the wanted status of a target if it differs from the current one.
+    /// Takes note of the status in a new version of a known object. Each version counts once, because an older definition
+    /// may drop fields however often they are written.
+    fn observe(&mut self, report: &Report) {
+        let version = &report.object.metadata.resource_version;
+        let target = self.targets.get_mut(&report.key);
+        let Some(target) = target.filter(|target| target.version != *version) else {
+            return;
+        };
+        target.version.clone_from(version);
+        target.observed = Some(StatusJson::of_object(report));
+        if !target.write_in_flight {
+            self.requeue(&report.key);
+        }
+    }
+
+    /// Queues the wanted status of a target if it differs from the current or the observed one.
     fn requeue(&mut self, key: &ObjectKey) {
         let Some(target) = self.targets.get_mut(key) else {
             return;
         };
         self.queue.remove(&(target.write_not_before, key.clone()));
-        if target.wanted != target.current {
+        target.observed.take_if(|status| *status == target.current);
+        if target.wanted != target.current || target.observed.is_some() {
             target.write_not_before = target.next_write();
             self.queue.insert((target.write_not_before, key.clone()));
         }
@@ -186,8 +210,7 @@ impl StatusTable {
             let Some(target) = self.targets.get_mut(&key) else {
                 continue;
             };
-            let patch = || diff(&target.current.parse(), &target.wanted.parse());
-            let patch = isolate("status", patch).unwrap_or_else(|panic| {
+            let patch = isolate("status", || target.patch()).unwrap_or_else(|panic| {
                 tracing::error!(target = %key, %panic, "cannot write the status until it changes");
                 None
             });
@@ -197,6 +220,7 @@ impl StatusTable {
                     key,
                     uid: target.uid.clone(),
                     status: target.wanted.clone(),
+                    corrects: target.observed.take(),
                     patch,
                 });
             }
@@ -229,6 +253,7 @@ impl StatusTable {
             Err(error) => {
                 let delay = FIRST_RETRY_DELAY * 2u32.saturating_pow(target.failures.min(8));
                 target.failures += 1;
+                target.observed = target.observed.take().or(write.corrects);
                 target.retry_at = Some(now + delay.min(MAX_RETRY_DELAY));
                 tracing::warn!(target = %write.key, %error, "cannot write the status of a ScaledObject; retrying");
             }
@@ -290,11 +315,13 @@ fn has_failed(trigger: &TriggerExplanation) -> bool {
 
 impl TargetStatus {
     fn new(report: &Report) -> Self {
-        let current = StatusJson::new(&report.object.status.clone().unwrap_or_default());
+        let current = StatusJson::of_object(report);
         Self {
             uid: report.object.uid(),
             wanted: current.clone(),
             current,
+            version: report.object.resource_version(),
+            observed: None,
             inputs: None,
             write_not_before: None,
             last_write: None,
@@ -303,6 +330,18 @@ impl TargetStatus {
             failures: 0,
             counts: StatusCounts::default(),
         }
+    }
+
+    /// Returns a merge patch with the fields in which the wanted status differs from the observed or the current one.
+    fn patch(&self) -> Option<Value> {
+        let wanted: Value = self.wanted.parse();
+        let mut fields = serde_json::Map::new();
+        for known in self.observed.iter().chain([&self.current]) {
+            if let Some(Value::Object(changed)) = diff(&known.parse(), &wanted) {
+                fields.extend(changed);
+            }
+        }
+        (!fields.is_empty()).then_some(Value::Object(fields))
     }
 
     /// Returns the earliest time of the next write; `None` if it may be written at once.
@@ -326,6 +365,10 @@ impl StatusJson {
     fn new(status: &ScaledObjectStatus) -> Self {
         // Cannot fail: the status is plain data with string keys.
         Self(serde_json::to_string(status).unwrap_or_default().into())
+    }
+
+    fn of_object(report: &Report) -> Self {
+        Self::new(&report.object.status.clone().unwrap_or_default())
     }
 
     /// Returns the status as a [`ScaledObjectStatus`] or a [`Value`].
@@ -441,5 +484,35 @@ pub(crate) mod tests {
         table.finish(write, Err(StatusError::NotFound), now);
         let write = take_write(&mut table, now);
         assert_eq!(write.uid.as_deref(), Some("new"));
+    }
+
+    #[test]
+    fn a_status_that_was_lost_is_written_again_once() {
+        let at_version = |version: &str, status: Option<ScaledObjectStatus>| {
+            let mut report = report("u", "a");
+            let object = Arc::make_mut(&mut report.object);
+            object.metadata.resource_version = Some(version.to_owned());
+            object.status = status;
+            report
+        };
+        let mut table = StatusTable::default();
+        let start = BootTime::from_micros(0);
+        table.update(&at_version("7", None), &SystemClock);
+        let write = take_write(&mut table, start);
+        let (status, patch) = (write.status.parse(), write.patch.clone());
+        table.finish(write, Ok(()), start);
+        table.update(&at_version("8", Some(status)), &SystemClock);
+        assert!(!table.has_queued());
+
+        table.update(&at_version("7", None), &SystemClock);
+        let mut now = start;
+        for result in [Err(StatusError::Refused("no".into())), Ok(())] {
+            now = table.take_due(now, 1).1.unwrap();
+            let write = take_write(&mut table, now);
+            assert_eq!(write.patch, patch);
+            table.finish(write, result, now);
+        }
+        table.update(&at_version("7", None), &SystemClock);
+        assert!(!table.has_queued());
     }
 }

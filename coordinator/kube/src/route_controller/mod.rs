@@ -115,7 +115,11 @@ impl RouteController {
         let owners = &HostOwners::new(&routes);
         let exists = |id: &RouteId| self.cache.route(id).is_some();
         self.written.lock().retain(|id, _| exists(id));
-        self.written_status.lock().retain(|id, _| exists(id));
+        // A restore of etcd can bring a version back, without the status that was written to it.
+        self.written_status.lock().retain(|id, (version, _)| {
+            let entry = self.cache.route(id);
+            entry.is_some_and(|entry| entry.object.metadata().resource_version == *version)
+        });
         routes.retain(|(id, _)| self.is_known(&id.object.namespace));
         let remaining = &Mutex::new(Remaining::default());
         let writes = &Mutex::new(HashMap::<Arc<str>, usize>::new());

@@ -333,3 +333,18 @@ async fn each_route_costs_two_requests_however_many_there_are() {
         assert_eq!(api.all(&Method::PATCH).len(), 2 * routes);
     }
 }
+
+#[tokio::test]
+async fn a_status_that_a_restore_has_undone_is_written_again() {
+    let (api, cache, controller) = controller();
+    let at = |version: &str| http_scaled_object(json!({}), json!({"resourceVersion": version}));
+    cache.apply_http_scaled_object(at("7"));
+    pass(&controller).await;
+    let mut written = at("8");
+    written.status = serde_json::from_value(api.last(STATUS).body["status"].clone()).unwrap();
+    for (object, writes) in [(written, 1), (at("7"), 2)] {
+        cache.apply_http_scaled_object(object);
+        pass(&controller).await;
+        assert_eq!(api.count(STATUS), writes);
+    }
+}
