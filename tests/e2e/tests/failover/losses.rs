@@ -49,7 +49,7 @@ async fn await_no_leader(bed: &Bed, name: &str) -> Result<Coordinator> {
 }
 
 /// Returns how often the containers of a pod were restarted.
-fn restarts(pod: &Pod) -> i32 {
+pub(crate) fn restarts(pod: &Pod) -> i32 {
     let status = pod.status.as_ref();
     let containers = status.and_then(|status| status.container_statuses.as_ref());
     let restarts = containers

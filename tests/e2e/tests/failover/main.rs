@@ -3,6 +3,7 @@
 //! tests one after the other.
 
 mod alerts;
+mod backup;
 mod certificates;
 mod clocks;
 mod disks;
@@ -13,6 +14,7 @@ mod late;
 mod leaders;
 mod losses;
 mod release;
+mod restores;
 mod rolls;
 mod targets;
 mod tenants;

@@ -44,7 +44,7 @@ fn helm(verb: &str, arguments: &[&str]) -> Result<()> {
 }
 
 /// Returns the command in an environment variable.
-fn bed_command(variable: &str) -> Result<Command> {
+pub(crate) fn bed_command(variable: &str) -> Result<Command> {
     let line = std::env::var(variable).unwrap_or_default();
     let mut words = line.split_whitespace();
     let program = words.next();
