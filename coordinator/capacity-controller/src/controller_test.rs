@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use neap_cluster::{BufferId, BufferKind, BufferState, ScaleUpEvent, StatusError};
+use neap_api::condition;
+use neap_cluster::{
+    AutoscalerStatus, BufferId, BufferKind, BufferState, ScaleUpEvent, StatusError,
+};
 use neap_units::{NodeName, ObjectKey};
 use serde_json::json;
 
@@ -73,6 +76,26 @@ async fn capacity_buffers_are_used_only_while_a_probe_succeeds() {
     assert_eq!(
         test.run(32).await,
         ["all CapacityBuffer deleted", "all PlaceholderPods 2"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lasting_refusal_of_the_probe_is_shown() {
+    let mut test = Fixture::new(json!({"minBuffer": 2}));
+    test.state().serves_capacity_buffers = true;
+    test.state().buffer_state = Some(BufferState::Refused("pods is forbidden".into()));
+    test.run(59).await;
+    assert_eq!(test.reason("Ready"), "DetectingBackend");
+    assert_eq!(
+        test.run(5).await,
+        ["neap CapacityBuffer deleted", "all PlaceholderPods 2"]
+    );
+    let status = test.status();
+    let support = condition::find(&status.conditions, "CapacityBufferSupported").unwrap();
+    assert_eq!(support.reason, "ProbeRefused");
+    assert_eq!(
+        support.message,
+        "the node autoscaler refuses a CapacityBuffer: pods is forbidden"
     );
 }
 
@@ -226,6 +249,33 @@ async fn replicas_are_limited_while_no_node_is_coming() {
     test.set_pod("web-2", "b");
     test.run(1).await;
     assert_eq!(test.bounds(), (None, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_autoscaler_that_has_deleted_its_status_is_down_for_an_hour() {
+    let mut test = Fixture::new(json!({}));
+    // The status exists only while this coordinator follows, and no pod waits.
+    test.state().follows = true;
+    test.state().autoscaler_status = Some(Ok(AutoscalerStatus {
+        updated: Some(jiff::Timestamp::UNIX_EPOCH),
+        is_scaling_up: false,
+        backoff: Some("workers".into()),
+    }));
+    test.run(1).await;
+    test.state().follows = false;
+    test.set_pod("web-1", "");
+    let unreadable = Some(Err(StatusError::Refused("forbidden".into())));
+    for (status, seconds, reason) in [
+        (None, 170, "NoShortage"),
+        (None, 30, "AutoscalerDown"),
+        (unreadable, 30, "NoShortage"),
+        (None, 3300, "AutoscalerDown"),
+        (None, 100, "NoNodeAdded"),
+    ] {
+        test.state().autoscaler_status = status;
+        test.run(seconds).await;
+        assert_eq!(test.reason("CapacityShort"), reason, "{seconds} s later");
+    }
 }
 
 #[tokio::test(start_paused = true)]

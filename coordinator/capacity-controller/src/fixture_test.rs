@@ -26,6 +26,7 @@ pub(super) struct State {
     pub(super) serves_capacity_buffers: bool,
     pub(super) protected: BTreeSet<NodeName>,
     pub(super) pod_event: Option<ScaleUpEvent>,
+    pub(super) autoscaler_status: Option<Result<AutoscalerStatus, StatusError>>,
     pub(super) refusal: Option<StatusError>,
     pub(super) has_old_definition: bool,
     pub(super) follows: bool,
@@ -95,7 +96,8 @@ impl BufferWriter for FakeCluster {
 
 impl AutoscalerReader for FakeCluster {
     fn status(&self) -> Response<'_, Option<AutoscalerStatus>> {
-        respond(None)
+        let status = self.state.lock().autoscaler_status.clone();
+        Box::pin(std::future::ready(status.transpose()))
     }
 
     fn last_event<'a>(&'a self, _: &'a PodInfo) -> Response<'a, Option<ScaleUpEvent>> {

@@ -16,6 +16,7 @@
 //! The decider does not know this crate. It finds the bounds of a target in the cache, and its writes pass through
 //! [`CapacityController::scaler`].
 
+mod autoscaler_status;
 mod bounds;
 mod buffer_writes;
 mod context;

@@ -30,6 +30,14 @@ pub(crate) fn id() -> BufferId {
     }
 }
 
+/// Cluster Autoscaler creates such a pod as a dry run. A ResourceQuota on CPU or memory refuses one without requests.
+fn shape() -> PodShape {
+    PodShape {
+        requests: [("cpu".into(), 1), ("memory".into(), 1 << 20)].into(),
+        ..PodShape::default()
+    }
+}
+
 pub(crate) fn is_needed(plans: &[Arc<PolicyPlan>]) -> bool {
     plans
         .iter()
@@ -90,7 +98,7 @@ impl Probe {
         if now >= self.next_probe {
             // The probe of a former leader may have an old condition.
             writer.delete(&id()).await?;
-            writer.apply(&id(), "", &PodShape::default(), 0).await?;
+            writer.apply(&id(), "", &shape(), 0).await?;
             self.deadline = Some(now + TIMEOUT);
         }
         Ok(None)
@@ -109,16 +117,21 @@ impl Probe {
             self.deadline = None;
             return Ok(None);
         };
-        let support = if probe.state == BufferState::ReadyForProvisioning {
-            Support::Yes
-        } else if now >= deadline {
-            let message = format!(
-                "a CapacityBuffer did not become ReadyForProvisioning within {} s; enable them in the node autoscaler",
-                TIMEOUT.as_secs()
-            );
-            Support::No(("ProbeTimedOut", message))
-        } else {
-            return Ok(None);
+        let support = match &probe.state {
+            BufferState::ReadyForProvisioning => Support::Yes,
+            // A refusal may pass: the node autoscaler can see the buffer before its PodTemplate.
+            _ if now < deadline => return Ok(None),
+            BufferState::Refused(cause) => {
+                let message = format!("the node autoscaler refuses a CapacityBuffer: {cause}");
+                Support::No(("ProbeRefused", message))
+            }
+            BufferState::Written => {
+                let message = format!(
+                    "a CapacityBuffer did not become ReadyForProvisioning within {} s; enable them in the node autoscaler",
+                    TIMEOUT.as_secs()
+                );
+                Support::No(("ProbeTimedOut", message))
+            }
         };
         writer.delete(&id).await?;
         self.deadline = None;

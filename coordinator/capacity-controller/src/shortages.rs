@@ -10,19 +10,21 @@ use neap_cluster::{AutoscalerStatus, ScaleUpEvent, Shortage};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
+use crate::autoscaler_status::StatusTracker;
 use crate::context::{Context, Worker};
 use crate::policy_plan::PolicyPlan;
 
 /// Time in which a node autoscaler reacts to a pod, and between two reads for a target.
 const INTERVAL: Duration = Duration::from_secs(15);
+/// Time between two reads of the status while no pod waits, and on followers.
+const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Cluster Autoscaler writes its status every 10 s.
 const MAX_STATUS_AGE: Duration = Duration::from_secs(180);
 
 #[derive(Default)]
 pub(crate) struct Shortages {
     last_reads: HashMap<ObjectKey, BootTime>,
-    status: Option<AutoscalerStatus>,
-    next_status_read: BootTime,
+    autoscaler: StatusTracker,
 }
 
 impl Worker for Shortages {
@@ -39,20 +41,16 @@ impl Worker for Shortages {
         shortages.lock().retain(|key, _| waiting.contains_key(key));
         let next = self.next_target(waiting.keys().copied(), now);
         let Some((&key, (pod, _))) = next.and_then(|key| waiting.get_key_value(key)) else {
+            if !plans.is_empty() {
+                self.autoscaler.refresh(context, IDLE_INTERVAL).await;
+            }
             return;
         };
         self.last_reads.insert(key.clone(), now);
-        let autoscaler = &context.parts.autoscaler;
-        if now >= self.next_status_read {
-            self.next_status_read = now + INTERVAL;
-            self.status = autoscaler.status().await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "cannot read the status of Cluster Autoscaler");
-                None
-            });
-        }
-        match autoscaler.last_event(pod).await {
+        self.autoscaler.refresh(context, INTERVAL).await;
+        match context.parts.autoscaler.last_event(pod).await {
             Ok(event) => {
-                let found = shortage(event, self.status.as_ref(), context.parts.clock.wall());
+                let found = shortage(event, self.autoscaler.status(), context.parts.clock.wall());
                 shortages.lock().insert(key.clone(), found);
             }
             Err(error) => {
