@@ -137,6 +137,8 @@ capacity:
   # because Neap may create Deployments there. If empty, Neap only computes and publishes how much room is needed. See
   # docs/guides/capacity.md.
   namespace: ""
+  # Namespace of the ConfigMap cluster-autoscaler-status. Cluster Autoscaler's chart uses the namespace of its release.
+  autoscalerNamespace: kube-system
   # Image of the placeholder pods.
   image: registry.k8s.io/pause:3.10.1
   # Whether CapacityPolicies and neap.dev/scale-in may choose the pods that scaling in removes. Lets Neap patch pods, and

@@ -41,7 +41,10 @@ impl Capacity {
             objects: watches.objects(),
             buffer_writer: (!namespace.is_empty()).then_some(buffer_writer),
             buffer_namespace: namespace.clone(),
-            autoscaler: Arc::new(KubeAutoscalerReader(api())),
+            autoscaler: Arc::new(KubeAutoscalerReader::new(
+                api(),
+                &config.capacity_autoscaler_namespace,
+            )),
             deletion_cost_writer: config.capacity_deletion_cost.then_some(annotator.clone()),
             node_protector: config.capacity_protect_nodes.then_some(annotator),
             status_writer: Arc::new(KubePolicyStatusWriter::new(

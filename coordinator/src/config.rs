@@ -69,6 +69,9 @@ pub struct Config {
     /// Namespace of the buffers of CapacityPolicies. Without it, they are only published.
     #[arg(long, env = "NEAP_CAPACITY_NAMESPACE", default_value = "", value_parser = dns_label_or_empty)]
     pub capacity_namespace: String,
+    /// Namespace in which Cluster Autoscaler writes its status.
+    #[arg(long, env = "NEAP_CAPACITY_AUTOSCALER_NAMESPACE", default_value = "kube-system", value_parser = dns_label)]
+    pub capacity_autoscaler_namespace: String,
     /// Image of the placeholder pods. It has to run until it is stopped.
     #[arg(
         long,

@@ -25,7 +25,7 @@ authentication:
   fileVolume: {}
   fileRoot: ''
   sharedDirectories: []
-capacity: {namespace: '', image: 'registry.k8s.io/pause:3.10.1', deletionCost: false, protectNodes: false}
+capacity: {namespace: '', autoscalerNamespace: kube-system, image: 'registry.k8s.io/pause:3.10.1', deletionCost: false, protectNodes: false}
 networkPolicy:
   egress:
     enabled: false

@@ -99,6 +99,8 @@ spec:
               value: {{ .Values.rbac.kedaNamespace | quote }}
             - name: NEAP_CLUSTER_OBJECT_NAMESPACE
               value: {{ .Values.rbac.clusterObjectNamespace | quote }}
+            - name: NEAP_CAPACITY_AUTOSCALER_NAMESPACE
+              value: {{ .Values.capacity.autoscalerNamespace | quote }}
             {{- with .Values.capacity.namespace }}
             - name: NEAP_CAPACITY_NAMESPACE
               value: {{ . }}

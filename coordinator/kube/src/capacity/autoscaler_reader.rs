@@ -7,7 +7,6 @@ use serde_json::Value;
 use super::json::{elements, shortened, text};
 use crate::status_writer::KubeStatusWriter;
 
-const STATUS: &str = "/api/v1/namespaces/kube-system/configmaps/cluster-autoscaler-status";
 const LAST_UPDATED: &str = "cluster-autoscaler.kubernetes.io/last-updated";
 const NODE_CLAIMS: &str = "/apis/karpenter.sh/v1/nodeclaims";
 /// Maximum number of events that are read about a pod. Repeated events are one object.
@@ -15,11 +14,23 @@ const MAX_EVENTS: usize = 30;
 
 /// Reads what node autoscalers report through an API server.
 #[derive(Debug)]
-pub struct KubeAutoscalerReader(pub KubeStatusWriter);
+pub struct KubeAutoscalerReader {
+    api: KubeStatusWriter,
+    status_path: String,
+}
+
+impl KubeAutoscalerReader {
+    /// Creates a reader that expects the status of Cluster Autoscaler in `namespace`.
+    pub fn new(api: KubeStatusWriter, namespace: &str) -> Self {
+        let status_path =
+            format!("/api/v1/namespaces/{namespace}/configmaps/cluster-autoscaler-status");
+        Self { api, status_path }
+    }
+}
 
 impl AutoscalerReader for KubeAutoscalerReader {
     fn status(&self) -> BoxFuture<'_, Result<Option<AutoscalerStatus>, StatusError>> {
-        Box::pin(async move { Ok(self.0.get(STATUS).await?.as_ref().map(status)) })
+        Box::pin(async move { Ok(self.api.get(&self.status_path).await?.as_ref().map(status)) })
     }
 
     fn last_event<'a>(
@@ -36,13 +47,13 @@ impl AutoscalerReader for KubeAutoscalerReader {
                 "/api/v1/namespaces/{}/events?fieldSelector={selector}&limit={MAX_EVENTS}",
                 pod.namespace
             );
-            let list = self.0.get(&path).await?.unwrap_or_default();
+            let list = self.api.get(&path).await?.unwrap_or_default();
             let Some((object, event)) = last_event(&list) else {
                 return Ok(None);
             };
             if event == ScaleUpEvent::Nominated
                 && let Some(name) = node_claim_name(text(&object["message"]))
-                && let Some(claim) = self.0.get(&format!("{NODE_CLAIMS}/{name}")).await?
+                && let Some(claim) = self.api.get(&format!("{NODE_CLAIMS}/{name}")).await?
                 && let Some(reason) = failure(&claim)
             {
                 return Ok(Some(ScaleUpEvent::NodeClaimFailed(format!(
