@@ -6,6 +6,7 @@ mod faults;
 mod hpa;
 mod main_path;
 mod manifests;
+mod node_pressure;
 mod ownership;
 mod refusals;
 mod size;
