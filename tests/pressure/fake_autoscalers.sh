@@ -64,7 +64,7 @@ order_nodes() {
 
 # publish_status TIME SCALE_UP: writes the status of Cluster Autoscaler.
 publish_status() {
-  apply /api/v1/namespaces/kube-system/configmaps/cluster-autoscaler-status <<YAML
+  apply "$AUTOSCALER_STATUS" <<YAML
 apiVersion: v1
 kind: ConfigMap
 metadata:

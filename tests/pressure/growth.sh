@@ -77,7 +77,8 @@ all_get_ready() {
 record_samples() {
   while :; do
     { api '/api/v1/nodes?labelSelector=pool' && api '/apis/apps/v1/deployments?fieldSelector=metadata.name=web'; } |
-      jq -cs --argjson size "$PODS_PER_NODE" '[.[0].items[].metadata.labels.pool] as $pools | .[1].items
+      jq -cs --argjson size "$PODS_PER_NODE" --arg starting "$STARTING" '
+        [.[0].items[] | select(all(.spec.taints[]?; .key != $starting)).metadata.labels.pool] as $pools | .[1].items
         | map(.metadata.namespace as $pool | {($pool): (($pools | indices($pool) | length) - (.status.readyReplicas // 0) / $size)})
         | add + {at: now}'
     sleep 1

@@ -7,6 +7,10 @@
 PODS_PER_NODE=4
 # Seconds until a new node exists.
 NODE_DELAY=60
+# Taint of a node that exists, but is still within that time.
+STARTING=startup-taint.cluster-autoscaler.kubernetes.io/bed
+AUTOSCALER_NAMESPACE=autoscaler
+AUTOSCALER_STATUS=/api/v1/namespaces/$AUTOSCALER_NAMESPACE/configmaps/cluster-autoscaler-status
 COORDINATOR=system:serviceaccount:neap-system:neap-coordinator
 BUFFERS=/apis/autoscaling.x-k8s.io/v1beta1/namespaces/neap-capacity/capacitybuffers
 PLACEHOLDERS=/apis/apps/v1/namespaces/neap-capacity/deployments
@@ -20,12 +24,16 @@ nodes() { echo "/api/v1/nodes?labelSelector=pool=$1"; }
 # gets_ready SCENARIO REPLICAS
 gets_ready() { eventually "$(deployment "$1")" "[.spec.replicas, .status.readyReplicas] == [$2, $2]"; }
 
-# add_node SCENARIO NUMBER [PODS]: adds the simulated node SCENARIO-NUMBER.
-add_node() {
+# simulated_node SCENARIO NUMBER [PODS]: prints the node SCENARIO-NUMBER.
+simulated_node() {
   jq --arg pool "$1" --arg name "$1-$2" --arg cpu $((2 * ${3:-$PODS_PER_NODE})) '
     .metadata.name = $name | .metadata.labels += {pool: $pool, "kubernetes.io/hostname": $name} | .status[].cpu = $cpu
-  ' "$BED/kwok-nodes.json" | api /api/v1/nodes -H 'Content-Type: application/json' -d @- >/dev/null
+  ' "$BED/kwok-nodes.json"
 }
+# add_node SCENARIO NUMBER [PODS]
+add_node() { simulated_node "$@" | api /api/v1/nodes -H 'Content-Type: application/json' -d @- >/dev/null; }
+# add_namespace SCENARIO
+add_namespace() { apply "/api/v1/namespaces/$1" <<<"{apiVersion: v1, kind: Namespace, metadata: {name: $1, labels: {suite: pressure}}}"; }
 
 # pod_spec SCENARIO: simulated nodes start no containers, so the image need not exist.
 pod_spec() {
@@ -36,11 +44,8 @@ pod_spec() {
 # add_workload SCENARIO REPLICAS MAXIMUM [START TIME]: adds a workload that needs REPLICAS for each unit of load. The
 # load is the number of pods of another Deployment, which no scheduler handles.
 add_workload() {
+  add_namespace "$1"
   k create -n "$1" -f - >/dev/null <<YAML
-apiVersion: v1
-kind: Namespace
-metadata: {name: $1, labels: {suite: pressure}}
----
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: load}
@@ -94,16 +99,18 @@ replace_leader() {
     succeeds_with deleted k -n neap-system delete pods -l neap.dev/role=leader
 }
 
+# add_definitions [FOLDER]: both node autoscalers have one of CapacityBuffer.
 add_definitions() {
-  k apply --server-side -f "$BED_BIN/karpenter-crds/" >/dev/null &&
-    k wait --for=condition=Established -f "$BED_BIN/karpenter-crds/" >/dev/null
+  local folder=${1:-$BED_BIN/karpenter-crds}
+  k apply --server-side -f "$folder/" >/dev/null && k wait --for=condition=Established -f "$folder/" >/dev/null
 }
 
 set_up() {
-  k create namespace neap-capacity >/dev/null &&
+  k create namespace "$AUTOSCALER_NAMESPACE" >/dev/null &&
+    k create namespace neap-capacity >/dev/null &&
     k label namespace neap-capacity pod-security.kubernetes.io/enforce=restricted >/dev/null &&
     add_definitions &&
-    "$bed_tools/install" "$bed_name" --set coordinator.replicas=3 \
+    "$bed_tools/install" "$bed_name" --set coordinator.replicas=3 --set "capacity.autoscalerNamespace=$AUTOSCALER_NAMESPACE" \
       --set capacity.namespace=neap-capacity,capacity.deletionCost=true,capacity.protectNodes=true
 }
 
@@ -123,5 +130,5 @@ run_part() {
   stop_background
   k delete namespaces -l suite=pressure >/dev/null
   check "the nodes are removed" k delete nodes -l pool --timeout 60s
-  k -n kube-system delete configmap cluster-autoscaler-status --ignore-not-found >/dev/null
+  k -n "$AUTOSCALER_NAMESPACE" delete configmap cluster-autoscaler-status --ignore-not-found >/dev/null
 }
