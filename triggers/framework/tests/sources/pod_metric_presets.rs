@@ -116,6 +116,28 @@ fn sglang_counts_each_request_once_in_both_spellings() {
 }
 
 #[test]
+fn sglang_counts_the_queues_of_separate_prefill_and_decode_servers() {
+    let decode = r#"sglang:num_running_reqs 1
+        sglang:num_queue_reqs 0
+        sglang:num_decode_prealloc_queue_reqs{priority=""} 300
+        sglang:num_decode_prealloc_queue_reqs{priority="1"} 200
+        sglang:num_decode_transfer_queue_reqs 20
+        sglang:num_prefill_bootstrap_queue_reqs 0
+        sglang:num_prefill_inflight_queue_reqs 0"#;
+    let prefill = "sglang:num_running_reqs 1
+        sglang:num_queue_reqs 0
+        sglang:num_decode_prealloc_queue_reqs 0
+        sglang:num_decode_transfer_queue_reqs 0
+        sglang:num_prefill_bootstrap_queue_reqs 300
+        sglang:num_prefill_inflight_queue_reqs 20";
+    let older_prefill = prefill.replace("bootstrap", "prealloc");
+    for pod in [decode, prefill, &older_prefill] {
+        assert_eq!(load("sglang", &[pod, pod]), Some(642.0), "{pod}");
+        assert_eq!(queue("sglang", &[pod, pod]), [600.0, 0.0], "{pod}");
+    }
+}
+
+#[test]
 fn tgi_has_a_value_while_some_series_are_missing() {
     let busy = "tgi_queue_size 7\ntgi_batch_current_size 4\ntgi_request_success 2/s";
     assert_eq!(load("tgi", &[busy, ""]), Some(11.0));

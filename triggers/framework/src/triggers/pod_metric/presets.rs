@@ -46,6 +46,8 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
     },
     // Only data-parallel ranks have requests of their own; other ranks repeat them. The series for each priority are
     // parts of one for all priorities. So the largest series of a data-parallel rank is its total.
+    // Separate prefill and decode servers have two more queues each: requests wait in one for space in the cache, and
+    // run in the other while their cache is transferred. A server has one role, and the queues of the other role are 0.
     Preset {
         name: "sglang",
         port: 30000,
@@ -53,9 +55,14 @@ pub const POD_METRIC_PRESETS: &[Preset] = &[
         query: concat!(
             r#"sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_running_reqs"}))"#,
             r#" + sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_queue_reqs"}))"#,
+            r#" + (sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_(decode_prealloc|prefill_prealloc|prefill_bootstrap)_queue_reqs"})) or vector(0))"#,
+            r#" + (sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_(decode_transfer|prefill_inflight)_queue_reqs"})) or vector(0))"#,
         ),
         queue: Some([
-            r#"sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_queue_reqs"}))"#,
+            concat!(
+                r#"sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_queue_reqs"}))"#,
+                r#" + (sum(max by (pod, dp_rank) ({__name__=~"sglang[:_]num_(decode_prealloc|prefill_prealloc|prefill_bootstrap)_queue_reqs"})) or vector(0))"#,
+            ),
             r#"sum(rate({__name__=~"sglang[:_]num_requests_total"}[5s])) or vector(0)"#,
         ]),
     },
