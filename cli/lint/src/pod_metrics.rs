@@ -95,14 +95,16 @@ fn port_fault(port: &PodPort, pod: &PodSpec, consent: &MetricsConsent) -> Option
     let is_loopback = consent.loopback_ports.contains(&number);
     // Istio adds its sidecar when the pod is created.
     let is_injected = pod_metric_preset("istio").is_some_and(|istio| istio.port == number);
-    if is_loopback && pod.host_network == Some(true) {
+    let has_host_network = pod.host_network == Some(true);
+    let is_announced = consent.announces_port(number, has_host_network);
+    if is_loopback && has_host_network {
         Some((
             format!("{METRICS_LOOPBACK_PORTS} has no effect on pods with hostNetwork"),
             format!(
                 "remove the annotation, and serve port {number} as a containerPort on the pod's address"
             ),
         ))
-    } else if is_loopback || is_injected || declared.is_some() {
+    } else if is_loopback || is_injected || is_announced || declared.is_some() {
         None
     } else {
         Some((

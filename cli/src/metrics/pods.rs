@@ -189,7 +189,7 @@ fn obstacles(pod: &Pod, port: u16, path: &str) -> Vec<String> {
     let is_declared =
         declared_ports(pod).any(|declared| declared.container_port == i32::from(port));
     let mut obstacles = Vec::new();
-    if !is_declared && !is_read_inside {
+    if !is_declared && !is_read_inside && !consent.announces_port(port, has_host_network) {
         obstacles.push(format!(
             "it does not declare TCP port {port}; add a containerPort or, without hostNetwork, the annotation {METRICS_LOOPBACK_PORTS}"
         ));

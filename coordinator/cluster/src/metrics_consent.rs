@@ -15,9 +15,9 @@ pub struct MetricsConsent {
     pub paths: Box<[Arc<str>]>,
     /// The ports. Items that are not a number allow nothing.
     pub loopback_ports: Box<[u16]>,
-    /// The value of `prometheus.io/port`. It says where the metrics are, and allows nothing.
+    /// The value of `prometheus.io/port`.
     pub prometheus_port: Option<Arc<str>>,
-    /// The same for `prometheus.io/path`.
+    /// The value of `prometheus.io/path`. It says where the metrics are, and allows nothing.
     pub prometheus_path: Option<Arc<str>>,
 }
 
@@ -43,6 +43,13 @@ impl MetricsConsent {
             prometheus_port: text("prometheus.io/port"),
             prometheus_path: text("prometheus.io/path"),
         }
+    }
+
+    /// Returns whether `prometheus.io/port` allows this port, which then needs no `containerPort`. Istio's injector
+    /// names one that it does not declare. With `hostNetwork`, that could be any port of the node.
+    pub fn announces_port(&self, port: u16, host_network: bool) -> bool {
+        let announced = self.prometheus_port.as_deref();
+        !host_network && announced.is_some_and(|text| text.parse() == Ok(port))
     }
 }
 

@@ -63,6 +63,7 @@ fn the_pods_of_the_target_must_allow_the_port_and_the_path() {
         ("preset: envoy", LOOPBACK, ""),
         ("preset: envoy", "", SIDECAR),
         ("preset: envoy, podSelector: app=gateway", "", ""),
+        ("preset: envoy", "prometheus.io/port: '9901'", ""),
         ("preset: istio", "", ""),
     ] {
         assert_clean(&with_target(metadata, annotations, pod));

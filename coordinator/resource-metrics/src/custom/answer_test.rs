@@ -254,15 +254,23 @@ async fn each_pod_says_where_it_may_be_read() {
             ],
         ),
         ("d", "admin", vec![]),
-        ("e", "metrics", vec![(port, "22")]),
+        ("host", "metrics", vec![(port, "22")]),
+        (
+            "istio",
+            "metrics",
+            vec![(port, "15020"), (path, "/stats/prometheus")],
+        ),
         ("f", "metrics", vec![(path, "/m")]),
     ] {
         let annotations = annotations
             .into_iter()
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
         let consent = MetricsConsent::from_annotations(&annotations.collect());
-        let pod = server("shop", name, &[("http", 80), (second_port, 90)])
-            .with(|pod| Arc::make_mut(&mut pod.spec).metrics_consent = consent);
+        let pod = server("shop", name, &[("http", 80), (second_port, 90)]).with(|pod| {
+            let spec = Arc::make_mut(&mut pod.spec);
+            spec.metrics_consent = consent;
+            spec.host_network = name == "host";
+        });
         leader.usage.cache.apply_pod(pod.done());
     }
     ask(&leader, "pods/*/up").await;
@@ -270,10 +278,18 @@ async fn each_pod_says_where_it_may_be_read() {
     let read: Vec<_> = read
         .map(|one| format!("{}:{}{}", one.pod_uid, one.port, one.path))
         .collect();
-    assert_eq!(read, ["a:90/metrics", "b:80/metrics", "c:90/m"]);
+    assert_eq!(
+        read,
+        [
+            "a:90/metrics",
+            "b:80/metrics",
+            "c:90/m",
+            "istio:15020/stats/prometheus"
+        ]
+    );
     for (name, text) in [
         ("d", port),
-        ("e", "does not declare TCP port 22"),
+        ("host", "does not declare TCP port 22"),
         ("f", "does not allow the path"),
     ] {
         assert_refused(&ask(&leader, &format!("pods/{name}/up")).await, 503, text);

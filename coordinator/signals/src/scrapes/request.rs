@@ -79,7 +79,8 @@ impl Endpoint {
         let wants_inside = consent.loopback_ports.contains(&port);
         // In the node's namespace, loopback ports are those of the node.
         let from_inside = wants_inside && !spec.host_network;
-        if !from_inside && !spec.declared_tcp_ports().contains(&port) {
+        let is_announced = consent.announces_port(port, spec.host_network);
+        if !from_inside && !is_announced && !spec.declared_tcp_ports().contains(&port) {
             return Err(if wants_inside {
                 format!(
                     "the pod does not declare TCP port {port}, and {METRICS_LOOPBACK_PORTS} has no effect with hostNetwork"
