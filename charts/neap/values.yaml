@@ -234,7 +234,7 @@ budgets:
 
 hpas:
   # Whether Neap evaluates every plain HPA, to explain it. That changes nothing, but reads its custom and external
-  # metrics every 15 s. HPAs with the annotation neap.dev/adopt are scaled in any case. See docs/guides/hpa.md.
+  # metrics (polling.observedHpa). HPAs with neap.dev/adopt are scaled in any case. See docs/guides/hpa.md.
   observe: true
 
 # The requests of containers. See docs/guides/size.md.
@@ -287,6 +287,10 @@ polling:
   atZero: 30
   # For aws-cloudwatch, azure-monitor, datadog, github-runner and new-relic.
   metered: 30
+  # For each custom or external metric of an adopted HPA (at most 15, the period of its decisions), and of one that is
+  # only observed. Raise them if the adapter's requests are billed.
+  adoptedHpa: 5
+  observedHpa: 15
   # For cheap queries to private servers, such as Redis and Kafka, at zero or with neap.dev/max-wait. 0 turns this off.
   # "auto" polls every second. If you change atZero, your value applies instead, except to objects with neap.dev/max-wait.
   fast: auto

@@ -154,6 +154,12 @@ pub struct Config {
     /// Budget of each server for these queries. Beyond it, their interval grows up to the regular one.
     #[arg(long, env = "NEAP_POLLING_COMMANDS_PER_SECOND", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
     pub polling_commands_per_second: u32,
+    /// Seconds between two requests to an adapter for a metric of an adopted HPA.
+    #[arg(long, env = "NEAP_POLLING_ADOPTED_HPA", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=15))]
+    pub polling_adopted_hpa: u32,
+    /// The same for an HPA that is only observed.
+    #[arg(long, env = "NEAP_POLLING_OBSERVED_HPA", default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=3_600))]
+    pub polling_observed_hpa: u32,
     /// OpenTelemetry.
     #[command(flatten)]
     pub otlp: neap_otlp::OtlpConfig,
@@ -260,6 +266,8 @@ impl Config {
             always_running: seconds(self.polling_always_running),
             at_zero: seconds(self.polling_at_zero),
             metered: seconds(self.polling_metered),
+            adopted_hpa: seconds(self.polling_adopted_hpa),
+            observed_hpa: seconds(self.polling_observed_hpa),
         }
     }
 

@@ -6,18 +6,20 @@ use std::time::Duration;
 
 use neap_cluster::{MetricItem, MetricQuery, MetricSubject};
 use neap_engine::replica_calculator::total;
+use neap_poller::PollingDefaults;
 use neap_units::clock::BootTime;
 use neap_units::{MilliValue, PodUid};
 
-use super::api_usage::{INTERVAL, MAX_ANSWER_AGE, MAX_BACKOFF, Read};
+use super::api_usage::{MAX_BACKOFF, Read};
 use super::pods::PodView;
 
-/// Time from an answer until the next read, for an adopted HPA. Others are read as often as by the controller.
-pub const ADAPTER_INTERVAL: Duration = Duration::from_secs(5);
+/// Default time from an answer until the next read, for an adopted HPA.
+pub const ADAPTER_INTERVAL: Duration = PollingDefaults::ADOPTED_HPA;
 /// Failures double that time up to this one. It is short, because Neap's own server fails for the first 15 s of a rate.
 const MAX_ADOPTED_BACKOFF: Duration = Duration::from_secs(15);
-/// The value of an adopted HPA is outdated after this time.
-const MAX_ADOPTED_AGE: Duration = Duration::from_secs(40);
+/// The value of an adopted HPA is outdated once the next one is this late.
+const MAX_ADOPTED_DELAY: Duration = Duration::from_secs(35);
+const MAX_OBSERVED_DELAY: Duration = Duration::from_secs(40);
 
 /// One `Pods`, `Object` or `External` metric.
 #[derive(Debug)]
@@ -56,22 +58,23 @@ impl AdapterMetric {
         result: Result<Vec<MetricItem>, String>,
         pods: &[PodView],
         is_adopted: bool,
+        polling: &PollingDefaults,
         now: BootTime,
     ) {
-        let (interval, max_backoff, max_age) = if is_adopted {
-            (ADAPTER_INTERVAL, MAX_ADOPTED_BACKOFF, MAX_ADOPTED_AGE)
+        let (interval, max_backoff, max_delay) = if is_adopted {
+            (polling.adopted_hpa, MAX_ADOPTED_BACKOFF, MAX_ADOPTED_DELAY)
         } else {
-            (INTERVAL, MAX_BACKOFF, MAX_ANSWER_AGE)
+            (polling.observed_hpa, MAX_BACKOFF, MAX_OBSERVED_DELAY)
         };
         self.delay = if result.is_ok() {
             interval
         } else {
-            (2 * self.delay.max(interval)).min(max_backoff)
+            (2 * self.delay.max(interval)).min(max_backoff.max(interval))
         };
         self.answered_at = now;
         self.read = Read::NotBefore(self.next_answer());
         let value = result.and_then(|items| self.value_of(&items, pods));
-        self.answer = Some((value, now + max_age));
+        self.answer = Some((value, now + interval + max_delay));
     }
 
     /// Returns the earliest time of the next answer.
@@ -140,9 +143,18 @@ mod tests {
             selector: String::new(),
             subject: MetricSubject::External,
         });
-        for (is_adopted, delays, max_age) in
-            [(true, [10, 15, 15, 5], 40), (false, [30, 60, 60, 15], 55)]
-        {
+        let usual = PollingDefaults::default();
+        let billed = PollingDefaults {
+            adopted_hpa: Duration::from_secs(15),
+            observed_hpa: Duration::from_secs(300),
+            ..PollingDefaults::default()
+        };
+        for (is_adopted, polling, delays, max_age) in [
+            (true, &usual, [10, 15, 15, 5], 40),
+            (false, &usual, [30, 60, 60, 15], 55),
+            (true, &billed, [15; 4], 50),
+            (false, &billed, [300; 4], 340),
+        ] {
             let mut metric = AdapterMetric::new(query.clone(), now);
             let item = MetricItem {
                 object: "".into(),
@@ -150,7 +162,7 @@ mod tests {
             };
             let down = || Err("down".to_owned());
             let waits = [down(), down(), down(), Ok(vec![item])].map(|result| {
-                metric.receive(result, &[], is_adopted, now);
+                metric.receive(result, &[], is_adopted, polling, now);
                 metric.next_change(now).unwrap().since(now).as_secs()
             });
             assert_eq!(waits, delays);

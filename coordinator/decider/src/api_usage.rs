@@ -15,10 +15,10 @@ use super::decision_clock::boottime_of_wall;
 /// or reads the memory of a new container.
 const AGENT_GRACE: Duration = Duration::from_secs(15);
 /// Time from an answer until the next read: the sync period of the HPA. It doubles with each failure.
-pub(super) const INTERVAL: Duration = Duration::from_secs(15);
+const INTERVAL: Duration = Duration::from_secs(15);
 pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// An answer is outdated after three intervals and the timeout of a read, like that of an event source.
-pub(super) const MAX_ANSWER_AGE: Duration = Duration::from_secs(55);
+const MAX_ANSWER_AGE: Duration = Duration::from_secs(55);
 /// Maximum age of a value, by its timestamp. metrics-server reads the kubelets every 60 s unless it is told otherwise.
 const MAX_VALUE_AGE: Duration = Duration::from_secs(180);
 

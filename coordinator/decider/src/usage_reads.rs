@@ -266,7 +266,8 @@ pub(super) fn on_answer(
                 && let Some(metric) = target.adapter_metrics.values_mut().find(has_asked)
             {
                 let is_adopted = target.adopted_at.is_some();
-                metric.receive(result, &target.pods, is_adopted, clock.boottime());
+                let polling = &context.parts.settings.polling;
+                metric.receive(result, &target.pods, is_adopted, polling, clock.boottime());
                 context.schedule_evaluation(target);
             }
         }

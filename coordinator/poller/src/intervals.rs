@@ -24,6 +24,10 @@ pub struct PollingDefaults {
     pub at_zero: Duration,
     /// For metered and rate-limited APIs.
     pub metered: Duration,
+    /// For the metrics that an adopted HPA has from an adapter.
+    pub adopted_hpa: Duration,
+    /// The same for an HPA that is only observed.
+    pub observed_hpa: Duration,
     /// For cheap queries of a target at zero or at the idle count. See [`FastPolling`](crate::FastPolling).
     pub fast_at_zero: Option<Duration>,
     /// For cheap queries to which a goal for the wait applies.
@@ -38,6 +42,8 @@ impl Default for PollingDefaults {
             always_running: Duration::from_secs(15),
             at_zero: Duration::from_secs(30),
             metered: Duration::from_secs(30),
+            adopted_hpa: Self::ADOPTED_HPA,
+            observed_hpa: Duration::from_secs(15),
             fast_at_zero: Some(Duration::from_secs(1)),
             fast_with_goal: Some(Duration::from_secs(1)),
         }
@@ -45,6 +51,9 @@ impl Default for PollingDefaults {
 }
 
 impl PollingDefaults {
+    /// The default of `adopted_hpa`.
+    pub const ADOPTED_HPA: Duration = Duration::from_secs(5);
+
     /// Returns the interval of a ScaledJob, whose triggers are polled together.
     pub fn for_scaled_job(&self, triggers: &[ScaleTrigger]) -> Duration {
         let intervals = triggers

@@ -121,7 +121,8 @@ async fn the_value_of_an_adapter_has_the_time_of_its_answer() {
         object: "".into(),
         value: MilliValue::new(1),
     };
-    metric.receive(Ok(vec![item]), &[], true, test.clock.boottime());
+    let polling = Default::default();
+    metric.receive(Ok(vec![item]), &[], true, &polling, test.clock.boottime());
     let target = test.decider.targets.get_mut(&hpa_key()).unwrap();
     target.adapter_metrics.insert(0, metric);
     test.clock.advance(Duration::from_secs(3));
