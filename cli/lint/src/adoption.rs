@@ -5,6 +5,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use neap_api::keys::{ADOPT, HANDED_BACK};
 use neap_api::{ScaledObject, TargetKind};
+use neap_cluster::partial::unknown_hpa_field;
 use neap_engine::hpa_spec::{Adoption, HpaSpec, ObjectReference, SelectPolicies};
 use neap_manifest::Document;
 use neap_triggers::lint::meant;
@@ -53,13 +54,26 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
             "both policies are Disabled, so Neap does not scale the target either",
             "state the policies that Neap is to use; the default is Max",
         ),
-        Adoption::Adopted(_) => {}
+        Adoption::Adopted(_) => check_fields(findings),
     }
     let at_most = if adoption.is_requested() { Error } else { Hint };
     for key in annotations.keys().filter(|key| *key != ADOPT) {
         check_other_annotation(key, at_most, findings);
     }
     check_rivals(&spec.scale_target_ref, at_most, neighbours, findings);
+}
+
+fn check_fields(findings: &mut Findings<'_>) {
+    let spec: serde_json::Value = findings.document.get("spec").unwrap_or_default();
+    if let Some(field) = unknown_hpa_field(&spec) {
+        findings.add(
+            Error,
+            INVALID,
+            &field,
+            "Neap does not know this field, and would scale without it",
+            "remove the field, or the adoption",
+        );
+    }
 }
 
 fn check_other_annotation(key: &str, at_most: Severity, findings: &mut Findings<'_>) {

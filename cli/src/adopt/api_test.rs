@@ -244,3 +244,18 @@ fn a_new_limit_is_noted_only_if_it_can_matter() {
         assert_eq!(note(&hpa, policies(&hpa)).is_some(), is_noted, "{spec}");
     }
 }
+
+#[tokio::test]
+async fn a_field_that_neap_does_not_know_is_refused() {
+    let mut web = plain("web");
+    web["spec"]["selectionStrategy"] = json!("OwnerReference");
+    let (server, client) = serve(&[web]);
+    for checks in [leader(|_| ()), Checks::Objects] {
+        let text = run(&client, &["web"], &checks, EDIT).await;
+        assert!(
+            text.contains("does not know the field spec.selectionStrategy"),
+            "{text}"
+        );
+    }
+    assert_eq!(edits(&server), json!([]));
+}

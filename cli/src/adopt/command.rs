@@ -5,7 +5,7 @@ use kube::{Client, ResourceExt};
 use neap_engine::SelectPolicy;
 use neap_engine::hpa_spec::SelectPolicies;
 
-use super::obstacles::{self, LeaderView};
+use super::obstacles::{self, LeaderView, Objects};
 use crate::cluster::{
     Cluster, ClusterFlags, CoordinatorFlags, ScalerKind, Scope, ScopeFlags, block_on,
 };
@@ -104,11 +104,12 @@ pub(super) async fn adopt(
         eprintln!("{}", scope.not_found_message());
         return Ok(());
     }
-    let neighbours = hpa::by_target(client, scope.namespace.as_deref()).await?;
+    let objects = Box::pin(Objects::read(client, scope.namespace.as_deref())).await?;
     let obstacle = |hpa: &Hpa| match checks {
         Checks::None => None,
-        Checks::Objects => obstacles::in_objects(hpa, &neighbours),
-        Checks::All(view) => obstacles::in_objects(hpa, &neighbours)
+        Checks::Objects => objects.obstacle(hpa),
+        Checks::All(view) => objects
+            .obstacle(hpa)
             .or_else(|| obstacles::in_manifest(hpa))
             .or_else(|| match view {
                 Ok(view) => view.obstacle(hpa),

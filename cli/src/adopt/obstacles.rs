@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kube::ResourceExt;
+use kube::{Client, ResourceExt};
 use neap_api::keys::ADOPT;
 use neap_cluster::ScalingPauses;
 use neap_reporting::answers::{Status, TargetList, TargetSummary};
@@ -18,24 +18,46 @@ use crate::trigger_values::TriggerValues;
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Returns an obstacle that the HPAs themselves show.
-pub(super) fn in_objects(hpa: &Hpa, all: &HpasByTarget) -> Option<String> {
-    if let Some(creator) = hpa::creator(hpa) {
-        return Some(format!(
-            "{creator} has created it for a ScaledObject, which Neap can scale without an HPA"
-        ));
+/// What the HPAs themselves show.
+pub(super) struct Objects {
+    by_target: HpasByTarget,
+    unknown_fields: BTreeMap<String, String>,
+}
+
+impl Objects {
+    pub(super) async fn read(client: &Client, namespace: Option<&str>) -> Result<Self, CliError> {
+        let by_target = hpa::by_target(client, namespace).await?;
+        Ok(Self {
+            unknown_fields: hpa::unknown_fields(client, namespace).await?,
+            by_target,
+        })
     }
-    if hpa.metadata.deletion_timestamp.is_some() {
-        return Some("it is being deleted".to_owned());
+
+    pub(super) fn obstacle(&self, hpa: &Hpa) -> Option<String> {
+        if let Some(creator) = hpa::creator(hpa) {
+            return Some(format!(
+                "{creator} has created it for a ScaledObject, which Neap can scale without an HPA"
+            ));
+        }
+        if hpa.metadata.deletion_timestamp.is_some() {
+            return Some("it is being deleted".to_owned());
+        }
+        if let Some(field) = self.unknown_fields.get(&hpa::full_name(hpa)) {
+            return Some(format!(
+                "Neap does not know the field {field}, and would scale without it"
+            ));
+        }
+        let of_target = self
+            .by_target
+            .get(&hpa::target_key(hpa, &hpa.spec.scale_target_ref));
+        let mut names = of_target.into_iter().flatten().map(ResourceExt::name_any);
+        if let Some(other) = names.find(|name| *name != hpa.name_any()) {
+            return Some(format!("the HPA {other:?} has the same target"));
+        }
+        let inactive = hpa::condition(hpa, "ScalingActive", "False")?;
+        let is_ambiguous = inactive.reason.as_deref() == Some("AmbiguousSelector");
+        is_ambiguous.then(|| "another HPA selects the same pods (AmbiguousSelector)".to_owned())
     }
-    let of_target = all.get(&hpa::target_key(hpa, &hpa.spec.scale_target_ref));
-    let mut names = of_target.into_iter().flatten().map(ResourceExt::name_any);
-    if let Some(other) = names.find(|name| *name != hpa.name_any()) {
-        return Some(format!("the HPA {other:?} has the same target"));
-    }
-    let inactive = hpa::condition(hpa, "ScalingActive", "False")?;
-    let is_ambiguous = inactive.reason.as_deref() == Some("AmbiguousSelector");
-    is_ambiguous.then(|| "another HPA selects the same pods (AmbiguousSelector)".to_owned())
 }
 
 /// Returns an obstacle if the next deploy would put a policy back. If only that for scaling down returns, the target can

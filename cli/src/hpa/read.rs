@@ -8,6 +8,7 @@ use k8s_openapi::api::autoscaling::v2::{
 use kube::{Api, Client, ResourceExt};
 use neap_api::TargetKind;
 use neap_api::keys::{ADOPT, HANDED_BACK};
+use neap_cluster::partial::PartialHpa;
 use neap_engine::SelectPolicy;
 use neap_engine::hpa_spec::SelectPolicies;
 
@@ -68,6 +69,21 @@ pub(crate) async fn by_target(
         by_target.entry(key).or_default().push(hpa);
     }
     Ok(by_target)
+}
+
+/// Returns a field that Neap does not know, for the [`full_name`] of each HPA that has one. [`Hpa`] drops such fields.
+pub(crate) async fn unknown_fields(
+    client: &Client,
+    namespace: Option<&str>,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let api: Api<PartialHpa> = match namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    };
+    let hpas = list(&api, None).await?.into_iter();
+    Ok(hpas
+        .filter_map(|hpa| Some((full_name(&hpa), hpa.unknown_field()?)))
+        .collect())
 }
 
 /// Returns `NAMESPACE/NAME`.

@@ -18,6 +18,8 @@ pub struct PlainHpa {
     pub scaled_to_zero: bool,
     /// Why the controller cannot scale the target, as `Reason: message` of a condition.
     pub controller_problem: Option<Arc<str>>,
+    /// Path of a field of the spec that Neap ignores. Only looked for if the controller is disabled.
+    pub unknown_field: Option<Arc<str>>,
 }
 
 impl PlainHpa {

@@ -21,6 +21,7 @@ const RECURRING_INTERVAL: Duration = Duration::from_secs(60);
 
 const REFUSED: &str = "AdoptionRefused";
 const SCALING_FAILED: &str = "ScalingFailed";
+const UNKNOWN_FIELD: &str = "UnknownField";
 /// The decider records these two.
 const RESCALED: &str = "SuccessfulRescale";
 const RESCALE_FAILED: &str = "FailedRescale";
@@ -99,12 +100,13 @@ impl HpaTable {
             return Vec::new();
         };
         let was_adopted = std::mem::replace(&mut reported.is_adopted, refusal.is_none());
-        let (problems, counts) = match refusal {
+        let (mut problems, counts) = match refusal {
             Some(refusal) => (vec![(REFUSED, refusal)], StatusCounts::default()),
             None => (failures(report), StatusCounts::of(report)),
         };
         reported.counts = counts;
         reported.is_failing = reported.is_adopted && !problems.is_empty();
+        problems.extend(unknown_field(&entry).filter(|_| reported.is_adopted));
         let needs_write = matches!(&report.verdict, Verdict::Evaluated { evaluation, .. } if evaluation.write.is_some());
         reported.cannot_write &= reported.is_adopted && report.owner.is_neap() && needs_write;
         for (reason, warning) in &mut reported.warnings {
@@ -181,6 +183,14 @@ impl HpaTable {
             .filter(|(_, hpa)| hpa.is_failing || hpa.cannot_write);
         failing.map(|(key, _)| key.clone()).collect()
     }
+}
+
+fn unknown_field(entry: &ScaledObjectEntry) -> Option<(&'static str, String)> {
+    let field = entry.hpa.as_ref()?.unknown_field.as_ref()?;
+    let note = format!(
+        "{field}: Neap does not know this field, and scales without it; remove it, upgrade Neap, or run `neap handback`"
+    );
+    Some((UNKNOWN_FIELD, note))
 }
 
 /// Returns the reason and the text of each failure in a report.

@@ -351,3 +351,17 @@ async fn renaming_metrics_does_not_grow_the_queue_of_a_silent_adapter() {
         assert_eq!(coordinator.metrics.adapter_reads_waiting.get(), waiting);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_adopted_hpa_that_gains_an_unknown_field_is_reported_and_still_scaled() {
+    let mut hpa = adopted(on_jobs(), BOTH);
+    let (coordinator, adapter) = start(&hpa, 2, &[3]).await;
+    coordinator.assert_writes(&[3]).await;
+    hpa["spec"]["selectionStrategy"] = json!("OwnerReference");
+    coordinator.apply_hpa(&hpa);
+    let event = coordinator.status_writer.event("UnknownField");
+    let note = coordinator.advance_until(event).await.note;
+    assert!(note.starts_with("spec.selectionStrategy: "), "{note}");
+    adapter.set("jobs", &[5]);
+    coordinator.assert_writes(&[3, 5]).await;
+}

@@ -95,3 +95,12 @@ fn a_metrics_only_object_shares_its_target() {
         "true",
     );
 }
+
+#[test]
+fn an_adopted_hpa_may_have_only_fields_that_neap_knows() {
+    let text = ADOPTED.replace(
+        "  behavior",
+        "  selectionStrategy: OwnerReference\n  behavior",
+    );
+    assert_eq!(found(&text), ["Warning unknown-field 9", "Error invalid 9"]);
+}

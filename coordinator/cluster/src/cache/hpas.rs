@@ -123,7 +123,10 @@ impl State {
 }
 
 fn without_status(entry: &ScaledObjectEntry) -> impl PartialEq {
-    let hpa = entry.hpa.as_ref().map(|hpa| (&hpa.spec, &hpa.adoption));
+    let hpa = entry
+        .hpa
+        .as_ref()
+        .map(|hpa| (&hpa.spec, &hpa.adoption, &hpa.unknown_field));
     (&entry.object, &entry.decode_error, hpa)
 }
 

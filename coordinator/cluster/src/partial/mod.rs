@@ -16,6 +16,7 @@ mod pod_sizing;
 mod probe;
 mod service;
 mod template;
+mod unknown_hpa_field;
 mod workload;
 
 pub use hpa::hpa_info;
@@ -26,4 +27,5 @@ pub use pod::PodConverter;
 pub use pod_fields::PartialPod;
 pub use service::service_info;
 pub use template::pod_template;
+pub use unknown_hpa_field::unknown_hpa_field;
 pub use workload::{scale_info, template_of, workload_info, workload_info_from_json};

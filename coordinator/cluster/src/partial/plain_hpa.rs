@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kube_core::{ObjectMeta, ResourceExt};
 use neap_api::validate::is_object_name;
 use neap_api::{ScaleTarget, ScaledObject, ScaledObjectSpec, TargetKind, keys};
-use neap_engine::hpa_spec::{Adoption, HpaSpec, ObjectReference};
+use neap_engine::hpa_spec::{Adoption, HpaSpec, ObjectReference, SelectPolicies};
 use neap_units::TargetRef;
 use serde::Deserialize;
 use serde_json::Value;
@@ -30,6 +30,11 @@ pub(super) fn entry_of(namespace: &str, hpa: &PartialHpa) -> ScaledObjectEntry {
         Some(error) if annotation.is_some() => Adoption::Refused(error.clone()),
         _ => Adoption::of(annotation, &spec),
     };
+    // It is no reason to refuse the annotation: the controller has stopped already, so nothing would scale the target.
+    let unknown_field = match spec.select_policies() {
+        SelectPolicies::DISABLED => hpa.unknown_field().map(Arc::from),
+        _ => None,
+    };
     if let Adoption::Adopted(policies) = adoption {
         spec = spec.with_select_policies(policies);
     }
@@ -48,6 +53,7 @@ pub(super) fn entry_of(namespace: &str, hpa: &PartialHpa) -> ScaledObjectEntry {
             adoption,
             scaled_to_zero: hpa.status.is_true("ScaledToZero"),
             controller_problem: controller_problem(&hpa.status),
+            unknown_field,
         })),
     }
 }
