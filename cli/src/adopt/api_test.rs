@@ -9,7 +9,7 @@ use serde_json::{Value, from_value, json};
 use super::command::{Checks, adopt, note};
 use super::obstacles::LeaderView;
 use crate::error::CliError;
-use crate::hpa::fake::{BOTH_MAX, HPAS, adopted, edits, hpa, outline, scope, serve};
+use crate::hpa::fake::{BOTH_MAX, HPAS, adopted, edits, hpa, outline, primary, scope, serve};
 use crate::hpa::{Mode, policies};
 use crate::output::Structured;
 
@@ -257,5 +257,17 @@ async fn a_field_that_neap_does_not_know_is_refused() {
             "{text}"
         );
     }
+    assert_eq!(edits(&server), json!([]));
+}
+
+#[tokio::test]
+async fn both_hpas_of_a_canary_are_refused() {
+    let (server, client) = serve(&[plain("web"), primary("Max")]);
+    let text = run(&client, &[], &Checks::Objects, EDIT).await;
+    assert!(text.contains("shop/web: Flagger copies"), "{text}");
+    assert!(
+        text.contains("shop/web-primary: Flagger overwrites"),
+        "{text}"
+    );
     assert_eq!(edits(&server), json!([]));
 }

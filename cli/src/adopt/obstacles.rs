@@ -1,6 +1,6 @@
 //! Finds why Neap could not scale an HPA. After its adoption, nothing would.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{Client, ResourceExt};
 use neap_api::keys::ADOPT;
@@ -22,12 +22,19 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 pub(super) struct Objects {
     by_target: HpasByTarget,
     unknown_fields: BTreeMap<String, String>,
+    /// Full names of those that Flagger copies.
+    copied: BTreeSet<String>,
 }
 
 impl Objects {
     pub(super) async fn read(client: &Client, namespace: Option<&str>) -> Result<Self, CliError> {
         let by_target = hpa::by_target(client, namespace).await?;
         Ok(Self {
+            copied: by_target
+                .values()
+                .flatten()
+                .filter_map(hpa::original)
+                .collect(),
             unknown_fields: hpa::unknown_fields(client, namespace).await?,
             by_target,
         })
@@ -41,6 +48,14 @@ impl Objects {
         }
         if hpa.metadata.deletion_timestamp.is_some() {
             return Some("it is being deleted".to_owned());
+        }
+        if let Some(original) = hpa::original(hpa) {
+            return Some(format!(
+                "Flagger overwrites its policies with those of {original} at each promotion"
+            ));
+        }
+        if self.copied.contains(&hpa::full_name(hpa)) {
+            return Some("Flagger copies its policies only at promotions, so ending the adoption in Git would leave the primary HPA disabled".to_owned());
         }
         if let Some(field) = self.unknown_fields.get(&hpa::full_name(hpa)) {
             return Some(format!(

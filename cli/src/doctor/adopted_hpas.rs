@@ -1,7 +1,8 @@
 //! Adopted HPAs, which do not scale without Neap. They are read from the API server, so they are found without it too.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
+use neap_cluster::partial::unknown_hpa_field;
 use neap_engine::hpa_spec::SelectPolicies;
 use neap_reporting::answers::{AsOf, TargetSummary};
 use serde_json::Value;
@@ -21,23 +22,34 @@ enum State {
     Failing(String),
 }
 
+/// An HPA that has the annotation, is disabled in both directions, or both.
+struct Found {
+    name: String,
+    has_annotation: bool,
+    is_disabled: bool,
+    /// The HPA from which Flagger has copied it.
+    original: Option<String>,
+    unknown_field: Option<String>,
+}
+
+impl Found {
+    fn of(object: Value) -> Option<Self> {
+        let unknown_field = unknown_hpa_field(&object["spec"]);
+        let hpa: Hpa = serde_json::from_value(object).ok()?;
+        let has_annotation = hpa::has_annotation(&hpa);
+        (has_annotation || hpa::is_only_disabled(&hpa)).then(|| Self {
+            name: full_name(&hpa),
+            has_annotation,
+            is_disabled: hpa::policies(&hpa) == SelectPolicies::DISABLED,
+            original: hpa::original(&hpa),
+            unknown_field,
+        })
+    }
+}
+
 /// `leader` is `None` if Neap is not installed.
 pub(super) async fn check(api: &Api, leader: Option<&Leader>) -> Checked {
-    let annotated = |object: Value| {
-        let hpa: Hpa = serde_json::from_value(object).ok()?;
-        let needs_neap = hpa::policies(&hpa) == SelectPolicies::DISABLED;
-        hpa::has_annotation(&hpa).then(|| (full_name(&hpa), needs_neap))
-    };
-    let (mut adopted, mut warnings) = (Vec::new(), Vec::new());
-    for (name, needs_neap) in api.list_with(HPAS, all(), annotated).await? {
-        if needs_neap {
-            adopted.push(name);
-        } else {
-            warnings.push(format!(
-                "{name} has the annotation, but not selectPolicy Disabled in both directions"
-            ));
-        }
-    }
+    let (adopted, mut warnings) = find(api).await?;
     if adopted.is_empty() {
         return Ok(outcome("no HPA is adopted".to_owned(), &warnings));
     }
@@ -86,6 +98,42 @@ pub(super) async fn check(api: &Api, leader: Option<&Leader>) -> Checked {
         format!("these HPAs are adopted, and do not scale without Neap {names}"),
         &warnings,
     ))
+}
+
+/// Returns the names of the adopted HPAs, and warnings.
+async fn find(api: &Api) -> Checked<(Vec<String>, Vec<String>)> {
+    let found = api.list_with(HPAS, all(), Found::of).await?;
+    let annotated = found
+        .iter()
+        .filter(|hpa| hpa.has_annotation && hpa.is_disabled);
+    let annotated: HashSet<_> = annotated.map(|hpa| &hpa.name).collect();
+    let (mut adopted, mut warnings) = (Vec::new(), Vec::new());
+    for hpa in &found {
+        let name = &hpa.name;
+        let inherits = hpa
+            .original
+            .iter()
+            .any(|original| annotated.contains(original));
+        if !hpa.is_disabled {
+            warnings.push(format!(
+                "{name} has the annotation, but not selectPolicy Disabled in both directions"
+            ));
+        } else if hpa.has_annotation || inherits {
+            adopted.push(name.clone());
+            if let Some(field) = &hpa.unknown_field {
+                warnings.push(format!("{name} has the field {field}, which Neap ignores"));
+            }
+        } else {
+            let remedy = match hpa.original {
+                Some(_) => "Flagger has copied that, and neap handback hpa/NAME reverses it",
+                None => "change that, or add the annotation neap.dev/adopt",
+            };
+            warnings.push(format!(
+                "nothing scales {name}: selectPolicy is Disabled in both directions ({remedy})"
+            ));
+        }
+    }
+    Ok((adopted, warnings))
 }
 
 fn outcome(message: String, warnings: &[String]) -> Outcome {

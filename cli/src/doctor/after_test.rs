@@ -431,7 +431,7 @@ async fn adopted_hpas_fail_without_a_leader_that_knows_them() {
         cluster
             .doctor()
             .await
-            .assert("adopted-hpas", Status::Ok, &[]);
+            .assert("adopted-hpas", Warning, &["nothing scales shop/stopped"]);
         cluster.list(HPAS, json!([hpa("half", Some(BOTH_MAX), ["Max"; 2])]));
         cluster
             .doctor()

@@ -11,8 +11,8 @@ use super::pods::Workloads;
 use super::report::Report;
 use super::values::Values;
 use super::{
-    adopted_hpas, definitions, keda, network_policies, ports, rights, served_metrics, sizes,
-    triggers, webhook,
+    adopted_hpas, definitions, flagger, keda, network_policies, ports, rights, served_metrics,
+    sizes, triggers, webhook,
 };
 use crate::error::CliError;
 
@@ -43,6 +43,7 @@ pub(super) async fn run(api: &Api, request: &Request) -> Result<Report, CliError
     } else {
         Box::pin(before(api, request, &nodes, &mut report)).await;
     }
+    report.add("flagger", Box::pin(flagger::check(api)).await);
     report.section("KEDA");
     let keda = keda::find(api, request.now).await;
     report.add("keda", keda::check(&keda));

@@ -10,6 +10,7 @@ mod checks;
 mod command;
 mod coordinator;
 mod definitions;
+mod flagger;
 mod installation;
 mod keda;
 mod manifests;
@@ -33,5 +34,7 @@ mod after_test;
 mod before_test;
 #[cfg(test)]
 mod fake_cluster;
+#[cfg(test)]
+mod neighbours_test;
 
 pub(crate) use command::{DoctorArgs, run};

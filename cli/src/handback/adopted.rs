@@ -1,5 +1,6 @@
 //! Gives adopted HPAs back to the HPA controller.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use kube::{Client, ResourceExt};
@@ -25,16 +26,30 @@ pub(super) async fn hand_back(
     let hpas = select(client, scope).await?;
     if mode.print.is_some() && scope.named_kind.is_none() {
         // The output is a list for kubectl apply, which must not get patches.
-        for name in hpas.iter().map(full_name) {
+        for name in hpas.iter().map(|one| full_name(&one.hpa)) {
             eprintln!("Warning: {name}: this adopted HPA is not printed; add --hpas for its patch");
         }
         return Ok(!hpas.is_empty());
     }
     let mut server = ApiClient::new(client.clone());
     let (mut faults, mut patches, mut has_edited) = (Vec::new(), Vec::new(), false);
-    for hpa in &hpas {
+    // The originals of the copies that could not be edited.
+    let mut still_needed = BTreeSet::new();
+    for Selected { hpa, original } in &hpas {
         let (label, name) = (full_name(hpa), ScalerKind::Hpa.qualified(&hpa.name_any()));
-        let policies = match policies_to_restore(hpa) {
+        if still_needed.contains(&label) {
+            faults.push(format!(
+                "{label}: not handed back, because nothing would scale Flagger's copy of it"
+            ));
+            continue;
+        }
+        if mode.print.is_some() && original.is_some() {
+            eprintln!(
+                "Warning: {label}: Flagger's copy is in no manifest, and stays disabled until the next promotion; hand it back without -o"
+            );
+            continue;
+        }
+        let policies = match policies_to_restore(original.as_ref().unwrap_or(hpa)) {
             Ok(policies) => policies,
             Err(fault) => {
                 faults.push(format!("{label}: {fault}"));
@@ -50,7 +65,7 @@ pub(super) async fn hand_back(
             }
             continue;
         }
-        if !hpa::has_annotation(hpa) {
+        if !hpa::has_annotation(hpa) && original.is_none() {
             writeln!(out, "{name} unchanged")?;
             continue;
         }
@@ -62,6 +77,7 @@ pub(super) async fn hand_back(
             writeln!(out, "{scaled}")?;
         }
         if let Err(error) = edit.apply(client, hpa, mode).await {
+            still_needed.extend(original.as_ref().map(full_name));
             faults.push(format!("{label}: {}", error.message()));
             continue;
         }
@@ -95,17 +111,70 @@ pub(super) async fn hand_back(
     CliError::unless_empty(faults).map(|()| !hpas.is_empty())
 }
 
-/// Returns the HPAs that are named, or else those with the annotation.
-async fn select(client: &Client, scope: &Scope) -> Result<Vec<Hpa>, CliError> {
-    let mut hpas = hpa::in_scope(client, scope).await?;
-    let is_other = |hpa: &mut Hpa| scope.names.is_empty() && !hpa::has_annotation(&*hpa);
-    for other in hpas.extract_if(.., is_other) {
-        // Only a warning, because it may have been stopped on purpose.
-        if hpa::policies(&other) == SelectPolicies::DISABLED && hpa::creator(&other).is_none() {
-            eprintln!("Warning: {}: {NOTHING_TO_RESTORE}", full_name(&other));
+struct Selected {
+    hpa: Hpa,
+    /// For a disabled copy that Flagger has made: the HPA that has its policies.
+    original: Option<Hpa>,
+}
+
+/// Returns the HPAs that are named, or else those with the annotation. The copies that have inherited their adoption
+/// come first: nothing would scale them once it has ended.
+async fn select(client: &Client, scope: &Scope) -> Result<Vec<Selected>, CliError> {
+    let hpas = hpa::in_scope(client, scope).await?;
+    let is_chosen = |hpa: &Hpa| !scope.names.is_empty() || hpa::has_annotation(hpa);
+    let chosen: BTreeSet<_> = hpas
+        .iter()
+        .filter(|hpa| is_chosen(hpa))
+        .map(full_name)
+        .collect();
+    let mut selected = match disabled_copies(client, scope, &chosen).await {
+        // A user without the right to list HPAs must still be able to hand one back.
+        Err(CliError::Server { reason, message }) if reason == "Forbidden" => {
+            eprintln!("Warning: Flagger's copies are not handed back: {message}");
+            Vec::new()
+        }
+        copies => copies?,
+    };
+    let copies: BTreeSet<_> = selected.iter().map(|copy| full_name(&copy.hpa)).collect();
+    for hpa in hpas
+        .into_iter()
+        .filter(|hpa| !copies.contains(&full_name(hpa)))
+    {
+        if is_chosen(&hpa) {
+            selected.push(Selected {
+                hpa,
+                original: None,
+            });
+        } else if hpa::is_only_disabled(&hpa) {
+            // Only a warning, because it may have been stopped on purpose.
+            eprintln!("Warning: {}: {NOTHING_TO_RESTORE}", full_name(&hpa));
         }
     }
-    Ok(hpas)
+    Ok(selected)
+}
+
+/// Returns Flagger's disabled copies that are `chosen`, or whose original is.
+async fn disabled_copies(
+    client: &Client,
+    scope: &Scope,
+    chosen: &BTreeSet<String>,
+) -> Result<Vec<Selected>, CliError> {
+    let all = hpa::by_target(client, scope.namespace.as_deref()).await?;
+    let all: BTreeMap<_, _> = all
+        .values()
+        .flatten()
+        .map(|hpa| (full_name(hpa), hpa))
+        .collect();
+    let copies = all.iter().filter_map(|(name, &copy)| {
+        let original = hpa::original(copy).filter(|_| hpa::is_only_disabled(copy))?;
+        let is_chosen = chosen.contains(name) || chosen.contains(&original);
+        let original = *all.get(&original)?;
+        is_chosen.then(|| Selected {
+            hpa: copy.clone(),
+            original: Some(original.clone()),
+        })
+    });
+    Ok(copies.collect())
 }
 
 fn policies_to_restore(hpa: &Hpa) -> Result<SelectPolicies, String> {

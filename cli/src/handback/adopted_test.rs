@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::command::hand_back;
 use crate::cluster::Scope;
 use crate::hpa::Mode;
-use crate::hpa::fake::{BOTH_MAX, adopted, edits, hpa, outline, scope, serve};
+use crate::hpa::fake::{BOTH_MAX, HPAS, adopted, edits, hpa, outline, primary, scope, serve};
 use crate::output::Structured;
 
 const SCALE: &str = "/apis/apps/v1/namespaces/shop/deployments/web/scale";
@@ -164,4 +164,49 @@ async fn a_metrics_only_object_gets_no_hpa_and_conflicts_with_none() {
     server.get(SCALED_OBJECTS, json!({"metadata": {}, "items": objects}));
     assert_eq!(run_all(&client).await, DONE);
     assert!(server.all(&Method::POST).is_empty());
+}
+
+#[tokio::test]
+async fn the_copy_of_flagger_gets_the_policies_of_its_original() {
+    let annotated = hpa("web", Some("scaleUp=Max,scaleDown=Min"), ["Disabled"; 2]);
+    let ended_in_git = hpa("web", None, ["Max", "Min"]);
+    for (original, names, count) in [
+        (&annotated, &[][..], 2),
+        (&annotated, &["web"][..], 2),
+        (&ended_in_git, &["web-primary"][..], 1),
+    ] {
+        let (server, client) = serve(&[original.clone(), primary("Disabled")]);
+        let text = run(&client, scope(names, true), Mode::default()).await;
+        assert!(
+            text.starts_with(&DONE.replace("web", "web-primary")),
+            "{text}"
+        );
+        assert_eq!(
+            edits(&server),
+            json!(vec![json!([null, "Max", "Min"]); count])
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_original_stays_adopted_if_its_copy_cannot_be_handed_back() {
+    let (server, client) = serve(&[adopted("web"), primary("Disabled")]);
+    server.handle(Method::PATCH, &format!("{HPAS}/web-primary"), |_| {
+        (403, Vec::new(), neap_fakes::status(403, "Forbidden", "no"))
+    });
+    let text = run_all(&client).await;
+    assert!(text.contains("shop/web: not handed back"), "{text}");
+    assert_eq!(server.all(&Method::PATCH).len(), 1);
+}
+
+#[tokio::test]
+async fn only_a_missing_right_excuses_not_looking_for_copies() {
+    for (code, reason, writes) in [(403, "Forbidden", 1), (500, "InternalError", 0)] {
+        let (server, client) = serve(&[adopted("web")]);
+        server.handle(Method::GET, HPAS, move |_| {
+            (code, Vec::new(), neap_fakes::status(code, reason, "no"))
+        });
+        let text = run(&client, scope(&["web"], true), Mode::default()).await;
+        assert_eq!(server.all(&Method::PATCH).len(), writes, "{text}");
+    }
 }

@@ -26,6 +26,14 @@ pub(crate) fn adopted(name: &str) -> Value {
     hpa(name, Some(BOTH_MAX), ["Disabled"; 2])
 }
 
+/// Returns Flagger's copy of the HPA `web`, with this policy in both directions.
+pub(crate) fn primary(policy: &str) -> Value {
+    let mut copy = hpa("web-primary", None, [policy; 2]);
+    copy["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "flagger.app/v1beta1", "kind": "Canary", "name": "web", "uid": "c"}]);
+    copy
+}
+
 /// The server accepts patches, and does not apply them.
 pub(crate) fn serve(hpas: &[Value]) -> (ApiServer, Client) {
     let (server, client) = ApiServer::new();

@@ -8,6 +8,7 @@ use k8s_openapi::api::autoscaling::v2::{
 use kube::{Api, Client, ResourceExt};
 use neap_api::TargetKind;
 use neap_api::keys::{ADOPT, HANDED_BACK};
+use neap_cluster::flagger;
 use neap_cluster::partial::PartialHpa;
 use neap_engine::SelectPolicy;
 use neap_engine::hpa_spec::SelectPolicies;
@@ -99,6 +100,17 @@ pub(crate) fn creator(hpa: &impl ResourceExt) -> Option<&'static str> {
         return Some("KEDA");
     }
     hpa.labels().get(HANDED_BACK).map(|_| "neap handback")
+}
+
+/// If Flagger has copied the object, returns the [`full_name`] of its original.
+pub(crate) fn original(copy: &impl ResourceExt) -> Option<String> {
+    let name = flagger::original_name(copy.meta())?;
+    Some(format!("{}/{name}", copy.namespace()?))
+}
+
+/// Returns whether the controller is stopped for a plain HPA that lacks the annotation.
+pub(crate) fn is_only_disabled(hpa: &Hpa) -> bool {
+    policies(hpa) == SelectPolicies::DISABLED && !has_annotation(hpa) && creator(hpa).is_none()
 }
 
 pub(crate) fn has_annotation(hpa: &impl ResourceExt) -> bool {

@@ -17,6 +17,7 @@ mod entry;
 mod expansion;
 mod fair_queue;
 mod fair_slots;
+pub mod flagger;
 mod heartbeat;
 mod horizontal;
 mod host_owners;

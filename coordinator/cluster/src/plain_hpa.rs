@@ -20,6 +20,8 @@ pub struct PlainHpa {
     pub controller_problem: Option<Arc<str>>,
     /// Path of a field of the spec that Neap ignores. Only looked for if the controller is disabled.
     pub unknown_field: Option<Arc<str>>,
+    /// Name of the HPA from which [Flagger](crate::flagger) copies the spec.
+    pub copy_of: Option<Arc<str>>,
 }
 
 impl PlainHpa {

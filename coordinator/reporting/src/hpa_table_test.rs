@@ -187,6 +187,7 @@ fn metrics_name_the_hpas_that_need_neap_and_only_with_a_token() {
         r#"neap_adopted_hpa{namespace="ns",hpa="web"} 1"#,
         r#"neap_adoption_refused{namespace="ns",hpa="enabled"} 1"#,
         r#"neap_adoption_refused{namespace="ns",hpa="typo"} 1"#,
+        r#"neap_disabled_hpa{namespace="ns",hpa="frozen"} 1"#,
     ];
     assert_eq!(lines, expected);
     assert!(!metrics.encode_without_workloads().unwrap().contains("hpa="));

@@ -22,31 +22,12 @@ impl ClusterCache {
     }
 
     /// Adds or replaces an HPA.
-    pub fn apply_hpa(&self, mut hpa: HpaInfo) {
+    pub fn apply_hpa(&self, hpa: HpaInfo) {
         let key = ObjectKey::new(hpa.namespace.clone(), hpa.name.clone());
-        let target = hpa.target.clone();
         let mut state = self.state.lock();
-        hpa.plain
-            .take_if(|plain| state.skips_observed_hpas && plain.is_observed());
-        if let Some(known) = state.hpas.get_mut(&key)
-            && known.equals_except_version(&hpa)
-        {
-            known.resource_version = hpa.resource_version;
-            // A leftover HPA can be deleted only with its current resource version.
-            if state.has_leftover_hpa(&target) {
-                state.notify_target(&target, ChangeSet::OWNER);
-            }
-            return;
-        }
-        let previous = state.remove_hpa(&key);
-        let targets_changed = state.set_plain_hpa(&key, hpa.plain.as_mut());
-        let of_target = state.hpas_by_target.entry(target.clone()).or_default();
-        of_target.insert(key.clone());
-        state.hpas.insert(key, hpa);
-        state.notify_target(&target, ChangeSet::OWNER);
-        if let Some(previous) = previous.filter(|previous| previous.target != target) {
-            state.notify_target(&previous.target, ChangeSet::OWNER);
-        }
+        state.record_if_disabled(&key, &hpa);
+        let mut targets_changed = state.insert_hpa(hpa);
+        targets_changed |= state.update_copy_of(&key);
         drop(state);
         if targets_changed {
             self.notify_targets_changed();
@@ -56,10 +37,12 @@ impl ClusterCache {
     /// Removes the HPA with this namespace and name.
     pub fn remove_hpa(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
-        let targets_changed = state.set_plain_hpa(key, None);
+        let mut targets_changed = state.set_plain_hpa(key, None);
         if let Some(removed) = state.remove_hpa(key) {
             state.notify_target(&removed.target, ChangeSet::OWNER);
         }
+        state.disabled_hpas.remove(key);
+        targets_changed |= state.update_copy_of(key);
         drop(state);
         if targets_changed {
             self.notify_targets_changed();
@@ -86,6 +69,41 @@ impl State {
     pub(super) fn hpas_of(&self, id: &TargetId) -> impl Iterator<Item = &HpaInfo> {
         let keys = self.hpas_by_target.get(id).into_iter().flatten();
         keys.filter_map(|key| self.hpas.get(key))
+    }
+
+    /// Returns whether the referenced targets may have changed.
+    fn insert_hpa(&mut self, mut hpa: HpaInfo) -> bool {
+        let key = ObjectKey::new(hpa.namespace.clone(), hpa.name.clone());
+        let target = hpa.target.clone();
+        self.inherit_adoption(&key, &mut hpa);
+        hpa.plain
+            .take_if(|plain| self.skips_observed_hpas && plain.is_observed());
+        if let Some(known) = self.hpas.get_mut(&key)
+            && known.equals_except_version(&hpa)
+        {
+            known.resource_version = hpa.resource_version;
+            // A leftover HPA can be deleted only with its current resource version.
+            if self.has_leftover_hpa(&target) {
+                self.notify_target(&target, ChangeSet::OWNER);
+            }
+            return false;
+        }
+        let previous = self.remove_hpa(&key);
+        let targets_changed = self.set_plain_hpa(&key, hpa.plain.as_mut());
+        let of_target = self.hpas_by_target.entry(target.clone()).or_default();
+        of_target.insert(key.clone());
+        self.hpas.insert(key, hpa);
+        self.notify_target(&target, ChangeSet::OWNER);
+        if let Some(previous) = previous.filter(|previous| previous.target != target) {
+            self.notify_target(&previous.target, ChangeSet::OWNER);
+        }
+        targets_changed
+    }
+
+    /// Lets Flagger's copy follow the adoption of `original`. Returns whether the referenced targets may have changed.
+    fn update_copy_of(&mut self, original: &ObjectKey) -> bool {
+        let copy = self.disabled_copy_of(original);
+        copy.is_some_and(|copy| self.insert_hpa(copy))
     }
 
     /// Sets or removes the entry of an HPA. Returns whether the referenced targets may have changed.

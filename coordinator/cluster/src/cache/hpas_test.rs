@@ -378,3 +378,58 @@ fn the_goals_of_a_scaled_object_are_those_of_its_owner() {
     });
     assert_eq!(thresholds(&cache), expected.map(|one| (one, false)));
 }
+
+/// Returns what Flagger makes of the HPA `web`.
+fn copy_by_flagger(original: &Value) -> Value {
+    let mut copy = hpa("web-primary");
+    copy["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "flagger.app/v1beta1", "kind": "Canary", "name": "web", "uid": "c"}]);
+    copy["spec"] = original["spec"].clone();
+    copy["spec"]["scaleTargetRef"]["name"] = json!("web-primary");
+    copy
+}
+
+#[test]
+fn the_disabled_copy_of_flagger_is_adopted_for_as_long_as_its_original() {
+    let original = adopted(hpa("web"));
+    let copy = copy_by_flagger(&original);
+    let (key, copy_name) = (
+        ObjectKey::of_hpa("shop", "web-primary"),
+        ObjectKey::new("shop", "web-primary"),
+    );
+    for (observes, listed) in [(true, [&original, &copy]), (false, [&copy, &original])] {
+        let cache = ClusterCache::new();
+        cache.set_observes_hpas(observes);
+        let scaled_and_disabled = || (cache.owner(&key).is_neap(), cache.disabled_hpas().len());
+        listed.into_iter().for_each(|hpa| apply(&cache, hpa));
+        assert_eq!(scaled_and_disabled(), (true, 0));
+        let plain = cache.scaled_object(&key).unwrap().hpa.unwrap();
+        assert_eq!(plain.spec.select_policies().to_string(), POLICIES);
+
+        apply(&cache, &hpa("web"));
+        assert_eq!(scaled_and_disabled(), (false, 1));
+        apply(&cache, &original);
+        assert_eq!(scaled_and_disabled(), (true, 0));
+        cache.remove_hpa(&name());
+        assert_eq!(scaled_and_disabled(), (false, 1));
+        cache.remove_hpa(&copy_name);
+        assert_eq!(scaled_and_disabled(), (false, 0));
+    }
+}
+
+#[test]
+fn neither_an_enabled_copy_nor_a_namesake_inherits_an_adoption() {
+    let original = adopted(hpa("web"));
+    let cache = cache_with(&original);
+    let mut namesake = copy_by_flagger(&original);
+    namesake["metadata"]["ownerReferences"] = json!([]);
+    for (other, disabled) in [(namesake, 1), (copy_by_flagger(&hpa("web")), 0)] {
+        apply(&cache, &other);
+        assert!(
+            !cache
+                .owner(&ObjectKey::of_hpa("shop", "web-primary"))
+                .is_neap()
+        );
+        assert_eq!(cache.disabled_hpas().len(), disabled);
+    }
+}

@@ -13,6 +13,7 @@ mod access;
 mod adoptions;
 mod authentications;
 mod capacity_bounds;
+mod disabled_hpas;
 mod hpas;
 mod moment;
 mod owners;
@@ -102,6 +103,8 @@ struct State {
     pods: PodIndex<SelectorId>,
     hpas: HashMap<ObjectKey, HpaInfo>,
     hpas_by_target: HashMap<TargetId, BTreeSet<ObjectKey>>,
+    /// Plain HPAs that are disabled in both directions and lack `neap.dev/adopt`, as they were received.
+    disabled_hpas: HashMap<ObjectKey, ScaledObjectEntry>,
     /// Only HPAs with `neap.dev/adopt` have an entry in `scaled_objects`.
     skips_observed_hpas: bool,
     /// Names of the watches that only HPAs without `neap.dev/adopt` need.

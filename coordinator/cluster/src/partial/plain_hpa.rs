@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::objects::{PartialHpa, PartialHpaStatus};
 use crate::plain_hpa::AMBIGUOUS_SELECTOR;
-use crate::{PlainHpa, ScaledObjectEntry};
+use crate::{PlainHpa, ScaledObjectEntry, flagger};
 
 /// Maximum size of the spec, as JSON, and the labels together.
 const MAX_BYTES: usize = 32 * 1024;
@@ -54,6 +54,7 @@ pub(super) fn entry_of(namespace: &str, hpa: &PartialHpa) -> ScaledObjectEntry {
             scaled_to_zero: hpa.status.is_true("ScaledToZero"),
             controller_problem: controller_problem(&hpa.status),
             unknown_field,
+            copy_of: flagger::original_name(&hpa.metadata).map(Arc::from),
         })),
     }
 }

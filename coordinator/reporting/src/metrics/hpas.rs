@@ -13,7 +13,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::writer::MetricWriter;
 use crate::health::needs_neap;
 
-/// Names the HPAs that ask for adoption. It reads only the cache, so it works on each replica and without a leader.
+/// Names the HPAs that ask for adoption or are disabled. It reads only the cache, so it works without a leader.
 pub struct HpaCollector(pub Arc<ClusterCache>);
 
 impl fmt::Debug for HpaCollector {
@@ -33,7 +33,7 @@ impl Collector for HpaCollector {
         });
         out.family(
             "neap_adopted_hpa",
-            "1 for each HPA that does not scale without Neap: it has neap.dev/adopt, and its controller is disabled",
+            "1 for each HPA that does not scale without Neap: it has or inherits neap.dev/adopt, and its controller is disabled",
             adopted.map(series),
         )?;
         let refused = keys
@@ -43,6 +43,11 @@ impl Collector for HpaCollector {
             "neap_adoption_refused",
             "1 for each HPA with neap.dev/adopt that Neap does not scale; an Event on the HPA says why",
             refused.map(series),
+        )?;
+        out.family(
+            "neap_disabled_hpa",
+            "1 for each HPA that nothing scales: selectPolicy is Disabled in both directions, and it is not adopted",
+            cache.disabled_hpas().iter().map(series),
         )
     }
 }

@@ -5,8 +5,8 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::app::{App, Metric, ONE_SYNC, Writer};
-use crate::commands::kubectl;
+use super::app::{App, Metric, NAME, ONE_SYNC, Writer};
+use crate::commands::{ensure_failed, kubectl, neap};
 use crate::manifests::manifest;
 
 #[tokio::test]
@@ -115,5 +115,34 @@ async fn neap_does_not_scale_while_the_target_has_a_second_hpa() -> Result<()> {
 
     kubectl(&format!("-n {} delete hpa rival", app.namespace)).await?;
     app.scales(15, 2, Writer::Neap).await?;
+    app.remove().await
+}
+
+/// The test makes Flagger's edits itself. The original HPA is `web`, and its copy scales the Deployment.
+#[tokio::test]
+#[ignore = "needs a bed: tests/run hpa"]
+async fn the_copy_of_flagger_is_scaled_after_a_promotion_and_after_a_handback() -> Result<()> {
+    let mut app = App::without_hpa("flagger", Metric::External).await?;
+    let (mut original, mut copy) = (app.hpa(), app.hpa());
+    original["metadata"]["name"] = json!("web");
+    original["spec"]["scaleTargetRef"]["name"] = json!(format!("{NAME}-canary"));
+    // The garbage collector leaves an object alone while the kind of its owner is unknown.
+    copy["metadata"] = json!({"name": "web-primary", "ownerReferences": [
+        {"apiVersion": "flagger.app/v1beta1", "kind": "Canary", "name": "web", "uid": "fake", "controller": true}]});
+    app.apply(&original).await?;
+    app.apply(&copy).await?;
+    let web = format!("hpa/web -n {}", app.namespace);
+    ensure_failed(neap(&format!("adopt {web}")).await, "Flagger copies")?;
+    neap(&format!("adopt {web} --force")).await?;
+
+    for direction in ["scaleUp", "scaleDown"] {
+        copy["spec"]["behavior"][direction]["selectPolicy"] = json!("Disabled");
+    }
+    app.apply(&copy).await?;
+    app.scales(15, 2, Writer::Neap).await?;
+
+    neap(&format!("handback {web}")).await?;
+    app.forget_writes();
+    app.scales(25, 3, Writer::Controller).await?;
     app.remove().await
 }

@@ -1,0 +1,49 @@
+//! The checks of what runs beside Neap, against a fake API server.
+
+use serde_json::json;
+
+use super::fake_cluster::FakeCluster;
+use super::outcome::Status::{self, Failed, Warning};
+use crate::hpa::fake::{adopted, hpa, primary};
+
+#[tokio::test]
+async fn a_disabled_copy_of_an_hpa_needs_neap_or_is_not_scaled() {
+    let cluster = FakeCluster::new();
+    for (original, status, part) in [
+        (adopted("web"), Failed, "(2): shop/web, shop/web-primary"),
+        (
+            hpa("web", None, ["Max"; 2]),
+            Warning,
+            "nothing scales shop/web-primary",
+        ),
+    ] {
+        let hpas = json!([original, primary("Disabled")]);
+        cluster.list("/apis/autoscaling/v2/horizontalpodautoscalers", hpas);
+        cluster
+            .doctor()
+            .await
+            .assert("adopted-hpas", status, &[part]);
+    }
+}
+
+#[tokio::test]
+async fn a_copy_of_a_scaled_object_needs_the_annotations_of_neap() {
+    let cluster = FakeCluster::new();
+    cluster.get("/apis/flagger.app", json!({}));
+    let original = json!({"metadata": {"namespace": "shop", "name": "web",
+        "annotations": {"neap.dev/max-wait": "10s", "autoscaling.keda.sh/paused-replicas": "0"}}});
+    let named = "shop/web-primary (neap.dev/max-wait)";
+    for (annotations, status, part) in [
+        (json!({}), Warning, named),
+        (json!({"neap.dev/max-wait": "60s"}), Warning, named),
+        (json!({"neap.dev/max-wait": "10s"}), Status::Ok, "no copy"),
+    ] {
+        let mut copy = json!({"metadata": primary("Max")["metadata"]});
+        copy["metadata"]["annotations"] = annotations;
+        cluster.list(
+            "/apis/keda.sh/v1alpha1/scaledobjects",
+            json!([original, copy]),
+        );
+        cluster.doctor().await.assert("flagger", status, &[part]);
+    }
+}
