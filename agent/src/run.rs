@@ -160,7 +160,9 @@ fn network(config: &Config, sources: &Sources, mailbox: &Mailbox) -> io::Result<
     let namespaces = if config.pod_metrics != PodMetrics::On {
         Err("the administrator has forbidden it (agent.podMetrics.fromInside)")
     } else if sources.namespaces.is_none() {
-        Err("the agent needs the profile full, with hostPID, SYS_ADMIN and SYS_PTRACE")
+        Err(
+            "the agent needs the profile full, with hostPID, SYS_ADMIN and SYS_PTRACE, and under SELinux the type spc_t",
+        )
     } else {
         Ok(Namespaces::new(&config.proc_root)?)
     };
@@ -192,7 +194,7 @@ fn open_sources(config: &Config) -> Result<Sources, Error> {
             let namespaces = Namespaces::new(&config.proc_root).map_err(proc_failed)?;
             if !namespaces.permitted() {
                 tracing::warn!(
-                    "cannot enter network namespaces of pods, accept queues are not read: profile full needs hostPID, CAP_SYS_ADMIN and CAP_SYS_PTRACE"
+                    "cannot enter network namespaces of pods, accept queues are not read: profile full needs hostPID, CAP_SYS_ADMIN and CAP_SYS_PTRACE, and under SELinux the type spc_t (agent.securityContext.seLinuxOptions.type)"
                 );
             }
             let trigger = PsiTrigger::new(&config.proc_root).inspect_err(

@@ -11,8 +11,8 @@ use super::pods::Workloads;
 use super::report::Report;
 use super::values::Values;
 use super::{
-    adopted_hpas, definitions, flagger, keda, network_policies, ports, rights, served_metrics,
-    sizes, triggers, webhook,
+    adopted_hpas, definitions, flagger, keda, network_policies, ports, rights, selinux,
+    served_metrics, sizes, triggers, webhook,
 };
 use crate::error::CliError;
 
@@ -80,6 +80,7 @@ async fn before(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report
     report.add("quotas", admission.quotas().await);
     report.add("host-access", admission.host_access(&dry_runs));
     let values = given.with(&report.values());
+    report.add("selinux", selinux::check(nodes, &values));
     report.add(
         "priority-classes",
         admission.priority_classes(&values).await,
@@ -111,6 +112,7 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     };
     report.add("coordinator-pods", Ok(workloads.check_coordinators()));
     report.add("agent-pods", workloads.check_agents(api, nodes).await);
+    report.add("selinux", selinux::check(nodes, &workloads.values()));
     report.add("interceptors", workloads.check_interceptors(api).await);
 
     report.section("Network");

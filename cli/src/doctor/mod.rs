@@ -22,6 +22,7 @@ mod ports;
 mod refusal;
 mod report;
 mod rights;
+mod selinux;
 mod served_metrics;
 mod sizes;
 mod triggers;

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::fake_cluster::FakeCluster;
+use super::fake_cluster::{FakeCluster, node};
 use super::outcome::Status::{self, Failed, Warning};
 use crate::hpa::fake::{adopted, hpa, primary};
 
@@ -45,5 +45,38 @@ async fn a_copy_of_a_scaled_object_needs_the_annotations_of_neap() {
             json!([original, copy]),
         );
         cluster.doctor().await.assert("flagger", status, &[part]);
+    }
+}
+
+#[tokio::test]
+async fn agents_under_containerd_with_selinux_get_a_type() {
+    let cluster = FakeCluster::new();
+    for (system, runtime, profile, status) in [
+        (
+            "Rocky Linux 9.4",
+            "containerd://2.0.4-k3s2",
+            "full",
+            Warning,
+        ),
+        (
+            "Rocky Linux 9.4",
+            "containerd://2.0.4",
+            "restricted",
+            Status::Ok,
+        ),
+        ("Rocky Linux 9.4", "cri-o://1.33.1", "full", Status::Ok),
+        ("Ubuntu 24.04", "containerd://2.0.4", "full", Status::Ok),
+    ] {
+        let mut node = node("n1", json!({}));
+        node["status"]["nodeInfo"] = json!({"osImage": system, "containerRuntimeVersion": runtime});
+        cluster.list("/api/v1/nodes", json!([node]));
+        let report = cluster
+            .doctor_with(&json!({"agent": {"profile": profile}}))
+            .await;
+        report.assert("selinux", status, &[]);
+        if status == Warning {
+            let with_values = cluster.doctor_with(&report.values()).await;
+            with_values.assert("selinux", Status::Ok, &["spc_t"]);
+        }
     }
 }

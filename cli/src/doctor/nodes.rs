@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::api::{Api, all, is_ready, label, name, text};
 use super::outcome::{Checked, Outcome, some_of};
+use super::selinux;
 use super::values::Values;
 
 const METRICS: &str = "/apis/metrics.k8s.io/v1beta1";
@@ -16,6 +17,7 @@ pub(super) struct Node {
     pub(super) is_ready: bool,
     /// The kind of node, if no agent can run on it.
     pub(super) without_agent: Option<&'static str>,
+    pub(super) may_confine_agent: bool,
     /// The RuntimeClasses of sandboxes that can run on it.
     sandboxes: Vec<String>,
 }
@@ -182,6 +184,7 @@ impl Node {
             sandboxes: sandboxes.map(|class| name(class).to_owned()).collect(),
             name: name(node).to_owned(),
             is_ready: is_ready(node),
+            may_confine_agent: selinux::may_confine_agent(node),
             without_agent: kind.map(|(_, _, kind)| *kind),
         }
     }

@@ -75,8 +75,14 @@ impl Workloads {
         let port = |name| container_port(&pod, name);
         let set = self.stateful_set().unwrap_or_default();
         let serves = |kind| port("metrics-api").is_some() && serves_metrics(&set, kind);
+        let agent = &self.agent.as_ref().unwrap_or(&Value::Null)["spec"]["template"]["spec"];
         Values::default().with(&json!({
-            "agent": {"enabled": self.agent.is_some()},
+            "agent": {
+                "enabled": self.agent.is_some(),
+                "profile": if agent["hostPID"] == true { "full" } else { "restricted" },
+                "podSecurityContext": agent["securityContext"],
+                "securityContext": agent["containers"][0]["securityContext"],
+            },
             "webhook": {"enabled": port("webhook").is_some()},
             "resourceMetrics": {"enabled": serves("resource")},
             "customMetrics": {"enabled": serves("custom")},
