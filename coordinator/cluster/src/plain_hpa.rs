@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use neap_engine::hpa_spec::{Adoption, HpaSpec};
+use neap_engine::hpa_spec::{Adoption, HpaSpec, LabelSelector};
 
 /// Reason of the condition with which the controller stops, because several HPAs select the same pods.
 pub(crate) const AMBIGUOUS_SELECTOR: &str = "AmbiguousSelector";
@@ -35,4 +35,25 @@ impl PlainHpa {
         let problem = self.controller_problem.as_deref();
         problem.is_some_and(|problem| problem.starts_with(AMBIGUOUS_SELECTOR))
     }
+}
+
+/// Writes the selector of a metric as the controller does: sorted, and with the given operators.
+pub fn selector_text(given: &LabelSelector) -> String {
+    let labels = given.match_labels.iter();
+    let mut parts: Vec<_> = labels
+        .map(|(key, value)| (key, format!("{key}={value}")))
+        .collect();
+    for expression in &given.match_expressions {
+        let (key, mut values) = (&expression.key, expression.values.clone());
+        values.sort();
+        let text = match expression.operator.as_str() {
+            "Exists" => key.clone(),
+            "DoesNotExist" => format!("!{key}"),
+            operator => format!("{key} {} ({})", operator.to_lowercase(), values.join(",")),
+        };
+        parts.push((key, text));
+    }
+    parts.sort_by_key(|(key, _)| *key);
+    let texts: Vec<_> = parts.into_iter().map(|(_, text)| text).collect();
+    texts.join(",")
 }

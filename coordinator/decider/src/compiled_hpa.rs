@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
-use neap_cluster::{MetricQuery, MetricSubject, Selector};
+use neap_cluster::{MetricQuery, MetricSubject, Selector, selector_text};
 use neap_engine::hpa_spec::{HpaMetric, HpaSpec, LabelSelector};
 use neap_engine::{
     MAX_TRIGGERS, MetricSpec, MetricTargets, Resource, ResourceTarget, Settings, TriggerSpec,
@@ -177,27 +177,6 @@ fn adapter_query(metric: &HpaMetric) -> Result<MetricQuery, String> {
         selector: selector(id.selector.clone().unwrap_or_default())?,
         subject,
     })
-}
-
-/// Writes a selector as the controller does: sorted, and with the given operators.
-fn selector_text(given: &LabelSelector) -> String {
-    let labels = given.match_labels.iter();
-    let mut parts: Vec<_> = labels
-        .map(|(key, value)| (key, format!("{key}={value}")))
-        .collect();
-    for expression in &given.match_expressions {
-        let (key, mut values) = (&expression.key, expression.values.clone());
-        values.sort();
-        let text = match expression.operator.as_str() {
-            "Exists" => key.clone(),
-            "DoesNotExist" => format!("!{key}"),
-            operator => format!("{key} {} ({})", operator.to_lowercase(), values.join(",")),
-        };
-        parts.push((key, text));
-    }
-    parts.sort_by_key(|(key, _)| *key);
-    let texts: Vec<_> = parts.into_iter().map(|(_, text)| text).collect();
-    texts.join(",")
 }
 
 /// Checks a selector, and returns its text.

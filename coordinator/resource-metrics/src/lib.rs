@@ -9,6 +9,7 @@ mod api_service;
 mod client_verifier;
 mod custom;
 mod external;
+mod failover;
 mod forwarder;
 mod resource;
 mod router;

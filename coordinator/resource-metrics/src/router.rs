@@ -14,6 +14,7 @@ use crate::adapter_query::AdapterQuery;
 use crate::api::MetricsApi;
 use crate::custom::CustomMetrics;
 use crate::external;
+use crate::failover::{Outage, is_recent};
 use crate::forwarder::Forwarder;
 use crate::resource::{Query, Usage, respond};
 use crate::status::Status;
@@ -29,6 +30,7 @@ pub(crate) struct Replica {
     pub(crate) custom: CustomMetrics,
     pub(crate) leader_view: watch::Receiver<LeaderView>,
     pub(crate) forwarder: Forwarder,
+    pub(crate) outage: Outage,
 }
 
 impl Replica {
@@ -58,7 +60,31 @@ impl Replica {
 
     fn other_leader(&self) -> Option<Leader> {
         let leadership = self.leader_view.borrow().leadership.clone();
-        leadership.leader.filter(|_| !leadership.is_self)
+        // A replica is named as the leader a moment before it leads.
+        let is_other =
+            |leader: &Leader| !leadership.is_self && Some(leader.id.node) != leadership.node;
+        leadership.leader.filter(is_other)
+    }
+
+    /// Takes the result of an attempt to reach a working leader. Its error asks for retries only early in an outage.
+    fn limit_retries<T>(&self, result: Result<T, Status>) -> Result<T, Status> {
+        match result {
+            Err(status) if status.asks_for_retry() => {
+                let leader = self.leader_view.borrow().leadership.leader.clone();
+                let now = self.usage.clock.boottime();
+                let start = self.outage.record(leader.map(|leader| leader.id), now);
+                Err(status.with_retry(is_recent(start, now)))
+            }
+            answer => {
+                self.outage.end();
+                answer
+            }
+        }
+    }
+
+    fn is_new_leader(&self) -> bool {
+        let since = self.usage.store.leader_since();
+        since.is_some_and(|since| is_recent(since, self.usage.clock.boottime()))
     }
 
     fn check_can_answer(&self, api: MetricsApi) -> Result<(), Status> {
@@ -119,11 +145,11 @@ async fn adapter(replica: State<Arc<Replica>>, uri: Uri) -> Result<Response, Sta
         Some(leader) => {
             AdapterQuery::parse(&uri)?;
             let uri = uri.to_string();
-            replica
+            let answer = replica
                 .forwarder
                 .forward(&leader, FORWARDED_URI, &uri)
-                .await
-                .map_err(Status::without_retry)
+                .await;
+            replica.limit_retries(answer)
         }
         None => adapter_as_leader(replica, Json(uri.to_string())).await,
     }
@@ -134,14 +160,13 @@ async fn adapter_as_leader(
     Json(uri): Json<String>,
 ) -> Result<Response, Status> {
     let query = AdapterQuery::parse(&uri.parse::<Uri>().map_err(Status::bad_request)?)?;
-    replica
-        .check_can_answer(query.api)
-        .map_err(Status::without_retry)?;
-    if query.api == MetricsApi::Custom {
+    replica.limit_retries(replica.check_can_answer(query.api))?;
+    let answer = if query.api == MetricsApi::Custom {
         replica.custom.clone().answer(query).await
     } else {
-        Ok(Json(external::answer(&replica.usage, &query)?).into_response())
-    }
+        external::answer(&replica.usage, &query).map(|list| Json(list).into_response())
+    };
+    answer.map_err(|status| status.with_retry(replica.is_new_leader()))
 }
 
 #[cfg(test)]

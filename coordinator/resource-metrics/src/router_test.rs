@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use neap_consensus::{LeaderId, Leadership, NodeId, PeerTls};
 use neap_identity::TlsIncoming;
 use neap_signals::trigger_values::TriggerValue;
@@ -104,8 +106,14 @@ async fn an_external_metric_is_the_total_of_a_trigger_or_an_error() {
         .fail(&ObjectKey::new("shop", "web"), "invalid spec");
     assert_refused(&leader.get(&orders()).await, 503, "invalid spec");
     store.begin_leadership(clock.boottime());
-    assert_refused(&leader.get(&orders()).await, 503, "leader is new");
-    leader.clock.advance(std::time::Duration::from_secs(10));
+    for text in ["leader is new", "not been evaluated"] {
+        let status = leader.get(&orders()).await;
+        assert!(
+            status["retries"] == true && status.to_string().contains(text),
+            "{status}"
+        );
+        leader.clock.advance(Duration::from_secs(5));
+    }
     assert_refused(&leader.get(&orders()).await, 503, "not been evaluated");
 }
 
@@ -184,7 +192,7 @@ async fn discovery_needs_no_leader_and_depends_on_no_object() {
 }
 
 #[tokio::test]
-async fn in_an_outage_only_requests_for_cpu_and_memory_are_repeated() {
+async fn in_a_long_outage_only_requests_for_cpu_and_memory_are_repeated() {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let other = Leader {
         id: LeaderId {
@@ -210,6 +218,10 @@ async fn in_an_outage_only_requests_for_cpu_and_memory_are_repeated() {
                 key,
             },
         );
+        for _ in 0..2 {
+            assert_eq!(follower.get(&orders()).await["retries"], true);
+            follower.clock.advance(Duration::from_secs(5));
+        }
         assert_refused(&follower.get(&orders()).await, 503, text);
         let pods = follower.get("/apis/metrics.k8s.io/v1/pods").await;
         assert_eq!(pods["retries"], true);

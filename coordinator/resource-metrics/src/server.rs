@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use axum::Router;
 use futures::StreamExt;
-use futures::future::OptionFuture;
+use futures::future::{OptionFuture, join};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
+use neap_cluster::ClusterCache;
 use neap_consensus::LeaderView;
 use neap_identity::{Identity, IdentityError, TlsIncoming};
 use neap_kube::KubeStatusWriter;
@@ -30,6 +31,8 @@ const MAX_CONNECTIONS: usize = 256;
 const PING_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval at which custom metrics look for new pods.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+/// After one of its periods, the HPA controller has asked for each metric itself.
+const MAX_PREPARATION: Duration = Duration::from_secs(15);
 
 /// Serves the metrics APIs on one replica.
 pub struct MetricsApiServer {
@@ -84,11 +87,13 @@ impl MetricsApiServer {
         tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
         // A resumed session would skip the verifier.
         tls.send_tls13_tickets = 0;
+        let custom = CustomMetrics::new(usage.clone(), lookup_api, demands.clone());
         let replica = Replica {
             apis: apis.clone(),
             usage: usage.clone(),
-            custom: CustomMetrics::new(usage.clone(), lookup_api, demands.clone()),
-            leader_view,
+            custom: custom.clone(),
+            leader_view: leader_view.clone(),
+            outage: Default::default(),
             forwarder: Forwarder::new(port, identity.peer_tls()),
         };
         let api_services = ApiServices {
@@ -99,15 +104,18 @@ impl MetricsApiServer {
             clock: &*usage.clock,
             last_taken: Default::default(),
         };
-        let refreshing = apis
-            .contains(&MetricsApi::Custom)
-            .then(|| refresh_demands(&demands, &usage));
+        let scraping = apis.contains(&MetricsApi::Custom).then(|| {
+            join(
+                refresh_demands(&demands, &usage),
+                prepare_in_each_term(&custom, &usage.cache, leader_view),
+            )
+        });
         let incoming = TlsIncoming::new(listener, tls.into());
         tokio::join!(
             serve_connections(incoming, replica.into_router()),
             verifier.follow_front_proxy(&api),
             identity.publish_ca_bundle("APIService", |bundle| api_services.reconcile(bundle)),
-            OptionFuture::from(refreshing),
+            OptionFuture::from(scraping),
         );
         Ok(())
     }
@@ -131,6 +139,23 @@ pub(crate) async fn serve_connections(incoming: TlsIncoming, router: Router) {
         }
     });
     serving.await;
+}
+
+/// Starts the scrapes for HPAs whenever this replica becomes the leader.
+async fn prepare_in_each_term(
+    custom: &CustomMetrics,
+    cache: &ClusterCache,
+    mut view: watch::Receiver<LeaderView>,
+) {
+    let mut prepared = None;
+    let is_new = |view: &LeaderView, prepared: Option<u64>| {
+        view.leadership.is_self && Some(view.leadership.term) != prepared
+    };
+    while view.wait_for(|view| is_new(view, prepared)).await.is_ok() {
+        prepared = Some(view.borrow().leadership.term);
+        cache.wait_until_synced().await;
+        let _ = tokio::time::timeout(MAX_PREPARATION, custom.prepare_for_hpas()).await;
+    }
 }
 
 async fn refresh_demands(demands: &Arc<Demands>, usage: &Usage) {

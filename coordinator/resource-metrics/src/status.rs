@@ -56,10 +56,14 @@ impl Status {
         }
     }
 
-    /// For custom and external metrics. In an outage, their retries would also hold up the HPAs that do not need Neap.
-    pub(crate) fn without_retry(self) -> Self {
+    pub(crate) fn asks_for_retry(&self) -> bool {
+        self.asks_for_retry
+    }
+
+    /// Sets whether a 503 is to be repeated. See [`failover`](crate::failover).
+    pub(crate) fn with_retry(self, asks: bool) -> Self {
         Self {
-            asks_for_retry: false,
+            asks_for_retry: asks && self.code == StatusCode::SERVICE_UNAVAILABLE,
             ..self
         }
     }

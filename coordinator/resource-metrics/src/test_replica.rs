@@ -26,6 +26,7 @@ use crate::{Demands, MetricsApi, Usage};
 pub(crate) struct TestReplica {
     pub(crate) usage: Usage,
     pub(crate) demands: Arc<Demands>,
+    pub(crate) custom: CustomMetrics,
     pub(crate) clock: ManualClock,
     pub(crate) api_server: ApiServer,
     /// Of the node `n1`.
@@ -82,6 +83,7 @@ impl TestReplica {
                 members: Arc::default(),
             })
             .1,
+            outage: Default::default(),
             forwarder: Forwarder::new(port, watch::channel(tls.into()).1),
         };
         Self {
@@ -89,6 +91,7 @@ impl TestReplica {
                 .store
                 .scrapes()
                 .connect(&NodeName::new("n1").unwrap(), true),
+            custom: replica.custom.clone(),
             router: replica.into_router(),
             usage,
             demands,

@@ -178,6 +178,11 @@ impl SignalStore {
         self.trigger_values.clear();
     }
 
+    /// Returns when this replica last became leader.
+    pub fn leader_since(&self) -> Option<BootTime> {
+        *self.leader_since.lock()
+    }
+
     /// Returns how much longer agents may still be about to connect: until [`SignalLimits::stale_after`] has passed since
     /// the start of the leadership and since the first stream. Returns `None` after that time.
     pub fn agents_connecting_for(&self, now: BootTime) -> Option<Duration> {

@@ -11,6 +11,7 @@ use neap_units::MilliValue;
 use serde_json::{Value, json};
 
 use super::demands::Demands;
+use super::expected::{self, Expected};
 use super::lookups::Lookups;
 use super::metric::{Metric, Sample};
 use super::subject::{POD, Pods, Subject};
@@ -64,6 +65,33 @@ impl CustomMetrics {
                 )
             })??;
         Ok(([(header::CONTENT_TYPE, "application/json")], list).into_response())
+    }
+
+    /// Starts the scrapes that HPAs need, without waiting for their requests. If a new leader does so at once, the
+    /// scrapes that the agents replay have no gap, and rates have a value from the start.
+    pub(crate) async fn prepare_for_hpas(&self) {
+        let cache = self.usage.cache.clone();
+        let all = tokio::task::spawn_blocking(move || expected::by_namespace(&cache));
+        let namespaces = all.await.unwrap_or_default().into_iter();
+        let preparing = namespaces.map(|(namespace, requests)| async move {
+            for request in requests {
+                // The controller's own request reports the error.
+                let _ = self.prepare(namespace.clone(), request).await;
+            }
+        });
+        futures::future::join_all(preparing).await;
+    }
+
+    async fn prepare(&self, namespace: Arc<str>, request: Expected) -> Result<(), Status> {
+        let pods = request.subject.pods(&self.lookups, &namespace).await?;
+        let slot = self.slots.acquire(&namespace).await;
+        let (usage, demands) = (self.usage.clone(), self.demands.clone());
+        let asking = tokio::task::spawn_blocking(move || {
+            let _slot = slot;
+            let metric = Metric::new(&request.name, &request.series)?;
+            demands.ask(&usage, &namespace, &metric, pods).map(drop)
+        });
+        asking.await.map_err(Status::no_value)?
     }
 
     /// Returns the JSON of a MetricValueList.

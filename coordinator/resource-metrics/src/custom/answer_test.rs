@@ -1,3 +1,4 @@
+use neap_cluster::partial::hpa_info;
 use neap_cluster::testing::{PodBuilder, pod};
 use neap_cluster::{Container, ContainerRole, MetricsConsent, Selector};
 use neap_proto::node::{Scrape, ScrapedSeries, Scrapes};
@@ -160,6 +161,33 @@ async fn a_rate_has_no_value_until_its_window_is_covered() {
         assert_eq!(values(&leader, path).await, "a=20");
         assert_eq!(ask(&leader, path).await["items"][0]["windowSeconds"], 15);
     }
+}
+
+#[tokio::test]
+async fn a_new_leader_has_the_rate_of_an_hpa_at_the_first_request() {
+    let mut leader = shop();
+    let service = json!({"spec": {"selector": {"app": "web"}}});
+    leader
+        .api_server
+        .get("/api/v1/namespaces/shop/services/web", service);
+    let series = json!({"matchLabels": {"path": "cart"}, "matchExpressions": [{"key": "code", "operator": "Exists"}]});
+    let metrics = ["../secrets/web", "gone", "web"].map(|name| json!({"type": "Object", "object": {
+            "describedObject": {"kind": "Service", "name": name}, "metric": {"name": "requests", "selector": series}}}));
+    let hpa = json!({
+        "metadata": {"namespace": "shop", "name": "web", "uid": "u", "resourceVersion": "1"},
+        "spec": {"scaleTargetRef": {"kind": "Deployment", "name": "web"}, "metrics": metrics},
+    });
+    let hpa = hpa_info(&serde_json::from_value(hpa).unwrap()).unwrap();
+    leader.usage.cache.apply_hpa(hpa);
+
+    leader.custom.prepare_for_hpas().await;
+    assert_eq!(leader.api_server.all(&axum::http::Method::GET).len(), 2);
+    for second in 0..15 {
+        let count = f64::from(1_000 + 20 * second);
+        scrape(&mut leader, COUNTER, &[("a", count), ("b", count)]);
+    }
+    let path = "services/web/requests?metricLabelSelector=code,path%3Dcart";
+    assert_eq!(values(&leader, path).await, "web=40");
 }
 
 #[tokio::test]

@@ -24,7 +24,7 @@ use crate::status::Status;
 /// Time after its last request for which a metric is read.
 const LIFETIME: Duration = Duration::from_secs(120);
 /// Maximum number of demands of one namespace.
-const MAX_DEMANDS: usize = 256;
+pub(super) const MAX_DEMANDS: usize = 256;
 /// Maximum sum of their pods. Most of the namespace's share of scrapes stays for its triggers.
 const MAX_PODS: usize = 10_000;
 /// Demands of one namespace whose pods are selected again in one refresh. Each may have to match all its pods.

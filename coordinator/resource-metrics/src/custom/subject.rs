@@ -82,6 +82,12 @@ impl Subject {
         Ok((subject, metric))
     }
 
+    /// Returns the `describedObject` of an HPA, if a request could name it.
+    pub(super) fn object(kind: &str, name: &str) -> Option<Self> {
+        let kind = KINDS.into_iter().find(|known| known.name == kind)?;
+        is_object_name(name).then(|| Self::Object(kind, name.to_owned()))
+    }
+
     /// The cache has only some Services and workloads, so their selectors come from the API server.
     pub(super) async fn pods(
         &self,

@@ -1,4 +1,4 @@
-//! Adopted HPAs while their adapter, the leader or all coordinators are down.
+//! HPAs while their adapter, the leader or all coordinators are down.
 
 use anyhow::{Result, ensure};
 use neap_e2e::{COORDINATOR, COORDINATOR_PODS, NEAP, ready_if};
@@ -94,4 +94,45 @@ async fn zz_without_any_coordinator_an_hpa_is_named_and_handed_back() -> Result<
     result?;
     app.bed.await_healthy(3, TIMEOUT).await?;
     app.remove().await
+}
+
+/// Argo CD reports an HPA as degraded after one failed request.
+#[tokio::test]
+#[ignore = "needs a bed: tests/run hpa"]
+async fn zz_the_controller_misses_no_metric_while_the_leader_is_replaced() -> Result<()> {
+    let (rate, external) = tokio::try_join!(
+        Box::pin(App::without_hpa("replaced-rate", Metric::Pods)),
+        Box::pin(App::start("replaced-external", Metric::External)),
+    )?;
+    let mut hpa = rate.hpa();
+    hpa["spec"]["metrics"][0]["pods"]["metric"] = json!({"name": "vllm:request_success"});
+    rate.apply(&hpa).await?;
+    let active_since = async || {
+        let mut times = Vec::new();
+        for app in [&rate, &external] {
+            app.await_condition("ValidMetricFound").await?;
+            let since = r#"{.status.conditions[?(@.type=="ScalingActive")].lastTransitionTime}"#;
+            times.push(
+                kubectl(&format!(
+                    "-n {} get hpa {NAME} -o 'jsonpath={since}'",
+                    app.namespace
+                ))
+                .await?,
+            );
+        }
+        anyhow::Ok(times)
+    };
+    let before = active_since().await?;
+
+    let leader = rate.bed.await_healthy(3, TIMEOUT).await?[0].name();
+    kubectl(&format!("-n {NEAP} delete pod {leader}")).await?;
+    rate.bed.await_healthy(3, TIMEOUT).await?;
+    sleep(ONE_SYNC).await;
+    let after = active_since().await?;
+    ensure!(
+        after == before && !after.contains(&String::new()),
+        "ScalingActive had been true since {before:?}, and now since {after:?}"
+    );
+    rate.remove().await?;
+    external.remove().await
 }
