@@ -31,6 +31,20 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// two entries (0 and 1) are the founder's own.
 const FOUNDER: u64 = 1;
 
+/// When a replica forms a new cluster. It never does while another one reports a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Forming {
+    /// If it is the first replica, and all others have answered, or a majority has for long enough.
+    #[default]
+    WithMajority,
+    /// If it is the first replica, and all others have answered.
+    WithAll,
+    /// Not yet. Meanwhile it does not answer that it is in no cluster, so that no other replica forms one.
+    Reserved,
+    /// At once. The caller has made sure that the silent replicas can do no harm.
+    Now,
+}
+
 /// Joins or forms a cluster and starts raft. Retries until it succeeds or the member is cancelled.
 pub(crate) async fn join_or_form(
     node: Arc<Node>,
@@ -73,7 +87,7 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
         .filter(|(name, _)| *name != peer.name)
         .collect();
     let leaving = &peer.bootstrap.leaving;
-    let forms_cluster = members.first().is_some_and(|(name, _)| *name == peer.name);
+    let is_first = members.first().is_some_and(|(name, _)| *name == peer.name);
     let patience = peer.bootstrap.form_without_minority_after;
     // Start of the time after which the answers of a minority are no longer required.
     let mut waiting_since = Instant::now();
@@ -134,12 +148,20 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
         // decide without that state. So if that member does not answer in the next round, it gets the full time again.
         if cluster_exists {
             waiting_since = Instant::now();
-        } else if forms_cluster {
+        } else {
             let all_answered = without_cluster == expected.len()
                 && leaving_in_cluster_at.is_none_or(|at| at.elapsed() > patience);
             let waited = waiting_since.elapsed() >= patience;
             let majority_answered = 2 * (without_cluster + 1) > expected.len() + 1;
-            if all_answered || (majority_answered && waited) {
+            let forms_cluster = match *node.forming.lock() {
+                Forming::WithMajority => {
+                    is_first && (all_answered || (majority_answered && waited))
+                }
+                Forming::WithAll => is_first && all_answered,
+                Forming::Reserved => false,
+                Forming::Now => true,
+            };
+            if forms_cluster {
                 tracing::info!(
                     cluster = new_cluster.cluster,
                     answered = without_cluster,

@@ -1,5 +1,6 @@
 //! The public interface of this crate.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use openraft::{Instant as _, ServerState};
 use tokio::sync::{Mutex, mpsc, watch};
 
+use crate::bootstrap::Forming;
 use crate::broadcast::Broadcast;
 use crate::config::{Config, ConfigError};
 use crate::error::{HandOverError, LeaveError, OpenError, ProposeError, RemoveError};
@@ -19,7 +21,7 @@ use crate::leadership::{Leadership, Lease};
 use crate::log_store::{LogStore, LogWriter, RedbFile};
 use crate::net::{Channels, TlsSource};
 use crate::node::{LEADER_TIMEOUT, Member, Node};
-use crate::other_voters::OtherVoter;
+use crate::other_voters::{OtherVoter, VoterState};
 use crate::ports::{Ports, Storage};
 use crate::position::LogPosition;
 use crate::snapshot_store::SnapshotStore;
@@ -115,6 +117,7 @@ impl Consensus {
         let (lost_connections, losses) = mpsc::channel(LOST_CONNECTIONS_QUEUE);
         let node = Node::new(
             config,
+            ports.storage.clone(),
             clock,
             log.reader(),
             log.stats(),
@@ -331,6 +334,22 @@ impl Consensus {
         other_voters::ask(&self.node).await
     }
 
+    /// Asks the replicas that the [`Bootstrap`](crate::Bootstrap) names, so it also works outside a cluster. Returns
+    /// the states of those that answered and of this one, by name.
+    pub async fn ask_replicas(&self) -> BTreeMap<String, VoterState> {
+        other_voters::ask_replicas(&self.node).await
+    }
+
+    /// Sets when this replica forms a new cluster. Has no effect once it is in one.
+    pub fn set_forming(&self, forming: Forming) {
+        *self.node.forming.lock() = forming;
+    }
+
+    /// Returns the generation of the cluster: 1, and one more after each recovery. `None` until this member has joined.
+    pub fn generation(&self) -> Option<u32> {
+        self.node.member().map(|member| member.cluster.generation)
+    }
+
     /// Asks all other voters at once, and returns those that run the release 1e8d02b or an earlier
     /// one. Voters that do not answer in time are included, because their release is unknown.
     pub async fn voters_of_earlier_releases(&self) -> Vec<NodeId> {
@@ -370,6 +389,7 @@ type Opened = (LogStore, Option<crate::codec::Identity>, SnapshotStore);
 
 fn open_storage(config: &Config, ports: &Ports) -> Result<Opened, OpenError> {
     if let Storage::Memory(disk) = &ports.storage {
+        disk.clear_if_discarded();
         let timing = disk.clone();
         let (log, identity) = LogStore::open(disk.log.clone(), |file| {
             Ok(LogWriter::start_task(file, move || timing.commit_time()))

@@ -53,6 +53,7 @@ mod sync_dir;
 mod tombstone;
 mod types;
 
+pub use bootstrap::Forming;
 pub use broadcast::Broadcast;
 pub use config::{Bootstrap, Config, ConfigError, PeerConfig, PeerTls, Timings};
 pub use consensus::Consensus;
@@ -66,6 +67,6 @@ pub use net::{
 };
 pub use other_voters::{OtherVoter, VoterState};
 pub use position::LogPosition;
-pub use recover::{RecoverError, Recovered, recover};
+pub use recover::{RecoverError, Recovered, recover, recover_on};
 pub use state_machine::{ApplyError, RestoreError, SnapshotWriter, StateMachine};
 pub use status::{FsyncStats, MemberStatus, Role, Status};

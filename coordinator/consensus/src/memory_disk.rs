@@ -1,7 +1,7 @@
 //! A disk in memory, for simulations and tests.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::log_store::{LoggedEntry, MemoryFile};
@@ -16,6 +16,7 @@ pub struct MemoryDisk {
     pub(crate) snapshot: MemorySnapshot,
     /// Duration of a commit in nanoseconds.
     commit_time: Arc<AtomicU64>,
+    is_discarded: Arc<AtomicBool>,
 }
 
 impl MemoryDisk {
@@ -42,10 +43,32 @@ impl MemoryDisk {
         let copy = Self {
             log: self.log.copy(),
             snapshot: self.snapshot.copy(),
+            is_discarded: Arc::new(self.is_discarded().into()),
             ..Self::default()
         };
         copy.set_commit_time(self.commit_time());
         copy
+    }
+
+    /// Returns the id of the cluster to which the content belongs.
+    pub fn cluster(&self) -> Option<String> {
+        self.log.identity().map(|identity| identity.cluster)
+    }
+
+    /// Whether the cluster continues without this disk's member. The next start then empties the disk.
+    pub fn is_discarded(&self) -> bool {
+        self.is_discarded.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn discard(&self) {
+        self.is_discarded.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn clear_if_discarded(&self) {
+        if self.is_discarded.swap(false, Ordering::Relaxed) {
+            self.log.clear();
+            self.snapshot.clear();
+        }
     }
 
     /// Number of commits so far. The content changes only with this number.

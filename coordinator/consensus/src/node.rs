@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::bootstrap::Forming;
 use crate::broadcast::Broadcast;
 use crate::cluster_id::ClusterId;
 use crate::codec::Identity;
@@ -23,6 +24,7 @@ use crate::leadership::{Leader, Leadership};
 use crate::lease::LeaseTracker;
 use crate::log_store::{CommitStats, LogReader};
 use crate::net::Channels;
+use crate::ports::Storage;
 use crate::state_machine_adapter::Formats;
 use crate::tombstone;
 use crate::types::{Peer, Raft, RaftLeaderId, leader_id};
@@ -33,6 +35,8 @@ pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// This replica, before and after it has joined a cluster.
 pub(crate) struct Node {
     pub(crate) config: Config,
+    storage: Storage,
+    pub(crate) forming: parking_lot::Mutex<Forming>,
     /// With this clock, the lease detects that the machine was suspended.
     pub(crate) clock: Arc<dyn BootClock>,
     /// Reads the log. It does not keep the writer alive, so the file closes when raft ends.
@@ -98,6 +102,7 @@ pub(crate) struct Member {
 impl Node {
     pub(crate) fn new(
         config: Config,
+        storage: Storage,
         clock: Arc<dyn BootClock>,
         log: LogReader,
         stats: CommitStats,
@@ -107,6 +112,8 @@ impl Node {
         let lease = LeaseTracker::new(&config.timings);
         Arc::new(Self {
             config,
+            storage,
+            forming: parking_lot::Mutex::default(),
             clock,
             log,
             stats,
@@ -251,7 +258,9 @@ impl Node {
     /// Stops this member permanently, because the cluster continues without it. The next start deletes
     /// its data and joins as a new member.
     pub(crate) fn stop_and_discard_data(&self, reason: &str) {
-        if let Err(error) = tombstone::write(&self.config.data_dir) {
+        if let Storage::Memory(disk) = &self.storage {
+            disk.discard();
+        } else if let Err(error) = tombstone::write(&self.config.data_dir) {
             tracing::error!(%error, "cannot mark the data of this member for removal");
         }
         self.stop(format!(

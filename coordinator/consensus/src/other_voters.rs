@@ -1,5 +1,7 @@
 //! The state of the other voters. A member that has lost its leader asks for it.
 
+use std::collections::BTreeMap;
+
 use neap_proto::peer as pb;
 use neap_units::NodeId;
 
@@ -11,7 +13,7 @@ use crate::position::LogPosition;
 use crate::types::position;
 
 /// See `IdentifyReply.revision`.
-pub(crate) const REVISION: u32 = 1;
+const REVISION: u32 = 1;
 
 /// Another voter of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,13 +39,57 @@ pub enum VoterState {
         /// Its own id. If it is not the voter's, the voter has lost its disk, and a new member has its
         /// name and is not a voter yet.
         node: NodeId,
-        /// Whether it leads, or has received a message from another leader than this member within the
-        /// last 5 s. A member that leads without a majority still sends messages.
+        /// Whether it leads, or has received a message within the last 5 s from a leader whose own state
+        /// is unknown. A member that leads without a majority still sends messages.
         has_leader: bool,
         /// Position of its last log entry. `None` if it has none, or runs a version that does not
         /// report it.
         last_log: Option<LogPosition>,
     },
+}
+
+/// Returns the state of this replica, as it reports it to the others.
+pub(crate) fn own_answer(node: &Node) -> pb::IdentifyReply {
+    let identity = node.member().map(|member| &member.identity);
+    let leadership = node.leadership.borrow().clone();
+    pb::IdentifyReply {
+        name: node.peer().name,
+        cluster: identity
+            .map(|identity| identity.cluster.clone())
+            .unwrap_or_default(),
+        node: identity.map_or(0, |identity| identity.node),
+        leader: leadership.leader.map(|leader| pb::Member {
+            node: leader.id.node.0,
+            name: leader.name,
+            address: leader.address,
+        }),
+        term: leadership.term,
+        fit: node.is_fit(),
+        revision: REVISION,
+        has_leader: node.has_leader(),
+        last_log: node.log.last().as_ref().map(wire::from_log_id),
+    }
+}
+
+/// See [`Consensus::ask_replicas`](crate::Consensus::ask_replicas).
+pub(crate) async fn ask_replicas(node: &Node) -> BTreeMap<String, VoterState> {
+    let mut requests = Vec::new();
+    if let Some(peer) = &node.config.peer {
+        for (name, address) in peer.bootstrap.members.iter().chain(&peer.bootstrap.leaving) {
+            if *name != peer.name {
+                requests.push(
+                    node.channels
+                        .identify(address, peer.name.clone(), IDENTIFY_TIMEOUT),
+                );
+            }
+        }
+    }
+    let answers = futures::future::join_all(requests).await.into_iter();
+    let answers: Vec<_> = answers.flatten().chain([own_answer(node)]).collect();
+    let known: Vec<u64> = answers.iter().map(|answer| answer.node).collect();
+    let named_state =
+        |answer: &pb::IdentifyReply| Some((answer.name.clone(), state_of(answer, &known)?));
+    answers.iter().filter_map(named_state).collect()
 }
 
 /// Asks all other voters at once. See [`Consensus::ask_voters`](crate::Consensus::ask_voters).
@@ -55,7 +101,7 @@ pub(crate) async fn ask(node: &Node) -> Vec<OtherVoter> {
     let voters = answers.map(|(id, name, answer)| OtherVoter {
         name,
         node: id,
-        state: answer.and_then(|answer| state_of(answer, member.identity.node)),
+        state: answer.and_then(|answer| state_of(&answer, &[member.identity.node])),
     });
     voters.collect()
 }
@@ -94,17 +140,19 @@ async fn identify_all(
     futures::future::join_all(answers).await
 }
 
-/// Returns the state in an answer to the member `own_id`, or `None` if the answer is invalid.
-fn state_of(answer: pb::IdentifyReply, own_id: u64) -> Option<VoterState> {
+/// Returns the state in an answer, or `None` if it is invalid. The caller knows at first hand whether the members in
+/// `known` lead.
+fn state_of(answer: &pb::IdentifyReply, known: &[u64]) -> Option<VoterState> {
     if answer.cluster.is_empty() {
         return Some(VoterState::Joining);
     }
     let last_log = wire::to_optional_log_id(answer.last_log).ok()?;
-    let follows_this_member = answer.leader.is_some_and(|leader| leader.node == own_id);
+    let leader = answer.leader.as_ref().map(|leader| leader.node);
+    let follows_known = leader.is_some_and(|id| id != answer.node && known.contains(&id));
     Some(VoterState::Member {
-        cluster: answer.cluster,
+        cluster: answer.cluster.clone(),
         node: NodeId(answer.node),
-        has_leader: answer.has_leader && !follows_this_member,
+        has_leader: answer.has_leader && !follows_known,
         last_log: last_log.as_ref().map(position),
     })
 }

@@ -16,14 +16,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use tower::util::MapFutureLayer;
 
+use crate::bootstrap::Forming;
 use crate::broadcast::Broadcast;
 use crate::codec::Record;
-use crate::membership;
 use crate::net::{
     CLUSTER_HEADER, Connection, Handshakes, Listener, MAX_MESSAGE, PeerId, TlsSource, wire,
 };
 use crate::node::{LeaderContact, Member, Node};
 use crate::types::{Snapshot, SnapshotMeta, Vote};
+use crate::{membership, other_voters};
 
 /// Maximum number of unfinished handshakes. Further connections wait in the listener's queue.
 const MAX_HANDSHAKES: usize = 4_096;
@@ -239,25 +240,14 @@ impl Peer for Service {
         &self,
         _request: Request<pb::IdentifyRequest>,
     ) -> Result<Response<pb::IdentifyReply>, Status> {
-        let identity = self.node.member().map(|member| &member.identity);
-        let leadership = self.node.leadership.borrow().clone();
-        Ok(Response::new(pb::IdentifyReply {
-            name: self.node.peer().name,
-            cluster: identity
-                .map(|identity| identity.cluster.clone())
-                .unwrap_or_default(),
-            node: identity.map_or(0, |identity| identity.node),
-            leader: leadership.leader.map(|leader| pb::Member {
-                node: leader.id.node.0,
-                name: leader.name,
-                address: leader.address,
-            }),
-            term: leadership.term,
-            fit: self.node.is_fit(),
-            revision: crate::other_voters::REVISION,
-            has_leader: self.node.has_leader(),
-            last_log: self.node.log.last().as_ref().map(wire::from_log_id),
-        }))
+        let reply = other_voters::own_answer(&self.node);
+        let forming = *self.node.forming.lock();
+        if reply.cluster.is_empty() && matches!(forming, Forming::Reserved | Forming::Now) {
+            return Err(Status::unavailable(
+                "this member is about to form a cluster",
+            ));
+        }
+        Ok(Response::new(reply))
     }
 
     async fn join(

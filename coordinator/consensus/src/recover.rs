@@ -6,6 +6,7 @@ use crate::cluster_id::ClusterId;
 use crate::codec::Identity;
 use crate::error::OpenError;
 use crate::log_store::{Change, LogFile, RedbFile};
+use crate::ports::Storage;
 use crate::snapshot_store::SnapshotStore;
 use crate::types::{Entry, LogId, Membership, Payload, Peer, Vote, log_id};
 
@@ -62,12 +63,33 @@ pub fn recover(
     name: &str,
     address: &str,
 ) -> Result<Recovered, RecoverError> {
-    if !data_dir.join(RedbFile::NAME).exists() {
-        return Err(RecoverError::NoMember(data_dir.into()));
-    }
-    let mut file = RedbFile::open(data_dir)?;
-    let loaded = file.load()?;
+    recover_on(&Storage::Disk, data_dir, cluster, name, address)
+}
+
+/// Like [`recover`], with a disk of the caller's choice.
+///
+/// # Errors
+/// See [`RecoverError`].
+pub fn recover_on(
+    storage: &Storage,
+    data_dir: &Path,
+    cluster: &str,
+    name: &str,
+    address: &str,
+) -> Result<Recovered, RecoverError> {
     let no_member = || RecoverError::NoMember(data_dir.into());
+    let (mut file, snapshots): (Box<dyn LogFile>, _) = match storage {
+        Storage::Disk if !data_dir.join(RedbFile::NAME).exists() => return Err(no_member()),
+        Storage::Disk => (
+            Box::new(RedbFile::open(data_dir)?),
+            SnapshotStore::open(data_dir)?,
+        ),
+        Storage::Memory(disk) => (
+            Box::new(disk.log.clone()),
+            SnapshotStore::Memory(disk.snapshot.clone()),
+        ),
+    };
+    let loaded = file.load()?;
     let identity = loaded.identity.ok_or_else(no_member)?;
     if identity.cluster != cluster {
         return Err(RecoverError::OtherCluster {
@@ -81,7 +103,7 @@ pub fn recover(
         .last()
         .map(|entry| entry.log_id)
         .or(loaded.purged);
-    let snapshot = SnapshotStore::open(data_dir)?.load()?;
+    let snapshot = snapshots.load()?;
     let last_in_snapshot = snapshot.and_then(|snapshot| snapshot.meta.last_log_id);
     // A member that stops right after it has received a snapshot still has the log from before. The
     // recovered log must continue after the snapshot, which contains those entries.

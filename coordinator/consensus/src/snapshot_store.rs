@@ -37,6 +37,10 @@ pub(crate) enum SnapshotStore {
 pub(crate) struct MemorySnapshot(Arc<Mutex<Option<Snapshot>>>);
 
 impl MemorySnapshot {
+    pub(crate) fn clear(&self) {
+        *self.0.lock() = None;
+    }
+
     pub(crate) fn copy(&self) -> Self {
         let snapshot = self.0.lock();
         Self(Arc::new(Mutex::new(snapshot.clone())))

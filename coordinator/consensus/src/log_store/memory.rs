@@ -44,6 +44,18 @@ impl MemoryFile {
         Self(Arc::new(Mutex::new(self.content().clone())))
     }
 
+    pub(crate) fn clear(&self) {
+        let mut content = self.content();
+        *content = Content {
+            commit_count: content.commit_count + 1,
+            ..Content::default()
+        };
+    }
+
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        self.content().identity.clone()
+    }
+
     pub(crate) fn commit_count(&self) -> u64 {
         self.content().commit_count
     }
