@@ -11,6 +11,7 @@ use neap_units::{ObjectKey, Timestamp};
 
 use super::context::{Context, DeciderParts};
 use super::decision_table::{Command, TargetRecord, writable_format};
+use super::recovered_state;
 use super::target::Target;
 
 /// Approximate maximum size of the records in one log entry.
@@ -142,7 +143,7 @@ impl Committer {
         self.orphan_removal_at = None;
         for key in context.parts.table.keys() {
             let is_unreadable = context.parts.cache.is_unreadable(&key.namespace);
-            if !has_target(&key) && !is_unreadable {
+            if !has_target(&key) && !is_unreadable && key != recovered_state::generation_key() {
                 self.uncommitted.removed.entry(key).or_default();
             }
         }
@@ -179,7 +180,8 @@ async fn propose(
     at: Timestamp,
     parts: &DeciderParts,
 ) -> Result<(), ProposeError> {
-    let mut remaining = changes;
+    let after_recovery = recovered_state::first_commit(changes, at, parts);
+    let mut remaining = after_recovery.as_deref().unwrap_or(changes);
     loop {
         let (entry, rest) = remaining.split_at(entry_len(remaining));
         let command = Command {

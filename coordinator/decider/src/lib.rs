@@ -69,6 +69,7 @@ mod polling_intervals;
 mod queue_meters;
 mod reading_sources;
 mod readings;
+mod recovered_state;
 mod references;
 mod replica_schedule;
 mod restoration;

@@ -8,6 +8,7 @@ use super::commit::Committer;
 use super::context::Context;
 use super::mass_scale_down::TargetActivity;
 use super::queue_meters::QueueMeters;
+use super::recovered_state;
 use super::scale_client::MAX_WRITE_TIME;
 use super::target::Target;
 use super::target_throttle::TargetThrottle;
@@ -37,6 +38,7 @@ pub(super) fn restore_decision_state(
     let Some(record) = target.committed.clone() else {
         return;
     };
+    let record = recovered_state::continued(record, now, &context.parts);
     let may_lack_activity = match DecisionState::decode(&record.state) {
         Ok(state) => {
             target.state = state;

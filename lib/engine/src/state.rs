@@ -274,12 +274,17 @@ impl DecisionState {
         self.history.entries()
     }
 
-    /// Clears the history of recommendations and changes, which an HPA controller loses when it restarts. The
-    /// stabilization windows then start from the current replicas.
-    pub fn clear_history(&mut self) {
+    /// Starts the stabilization windows again from the current replicas. Past changes still count for the policies.
+    pub fn restart_windows(&mut self) {
         self.history = History::default();
         self.last_sync = None;
         self.pacing = Pacing::default();
+    }
+
+    /// Clears the history of recommendations and changes, which an HPA controller loses when it restarts. The
+    /// stabilization windows then start from the current replicas.
+    pub fn clear_history(&mut self) {
+        self.restart_windows();
         self.up_events.clear();
         self.down_events.clear();
         self.last_change = None;

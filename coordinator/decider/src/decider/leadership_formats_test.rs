@@ -166,6 +166,58 @@ async fn the_window_and_the_cooldown_of_neap_up_continue_after_an_upgrade() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_starts_the_window_and_the_cooldown_again_once() {
+    let state = unpack(RELEASES[0], "up");
+    let dir = state.path().join("raft");
+    let config = || Config::single(&dir, FORMAT);
+    let former = Consensus::open(config(), Received::default(), Arc::new(SystemClock))
+        .await
+        .unwrap();
+    let cluster = former.status().cluster;
+    former.shutdown().await;
+    neap_consensus::recover(&dir, &cluster, "", "").unwrap();
+
+    let mut test = TestDecider::start().await;
+    let table = test.parts().table.clone();
+    let member = Consensus::open(config(), table.state_machine(), Arc::new(SystemClock))
+        .await
+        .unwrap();
+    assert!(
+        member
+            .leadership()
+            .wait_for(|now| now.is_self)
+            .await
+            .is_ok()
+    );
+    test.parts().consensus = member.clone();
+    // As in the test above, where the window ends by second 300, and the cooldown by second 1,200.
+    test.parts().log_opened = LogOpenTime {
+        wall_micros: table.committed_time().unwrap().wall_micros + 600_000_000,
+        ..LogOpenTime::now(&test.clock)
+    };
+    lead_idle_target(&mut test, 4);
+    assert_eq!(write_until(&mut test, 500), None);
+
+    let term = test.decider.context.term.unwrap();
+    test.decider
+        .commit(&term, test.clock.boottime(), &[])
+        .await
+        .unwrap();
+    test.decider.remove_orphaned_records();
+    test.decider
+        .commit(&term, test.clock.boottime(), &[])
+        .await
+        .unwrap();
+    test.set_leader(1, 2);
+    assert_eq!(write_until(&mut test, 899), None);
+    assert_eq!(write_until(&mut test, 920), Some(1));
+    test.observe_replicas(1);
+    assert_eq!(write_until(&mut test, 1_799), None);
+    assert_eq!(write_until(&mut test, 1_820), Some(0));
+    member.shutdown().await;
+}
+
 /// Lets the leader of `replicas` commit an entry, and returns its format as `member` has received it.
 async fn next_format(test: &mut TestDecider, replicas: &Replicas, member: &Received) -> u8 {
     let earlier = member.0.lock().len();

@@ -1,0 +1,71 @@
+//! Starts windows and cooldowns again after a recovery of the cluster, whose log may lack the last peak or activity.
+//!
+//! The first commit of a generation rewrites all records, and ends with one that names the generation. So this happens
+//! once, whichever replica leads.
+
+use neap_engine::DecisionState;
+use neap_units::{ObjectKey, Timestamp};
+
+use super::commit::RecordChange;
+use super::context::DeciderParts;
+use super::decision_table::TargetRecord;
+
+/// Returns the key of the record that has the generation in place of replicas. No object can have this name.
+pub(super) fn generation_key() -> ObjectKey {
+    ObjectKey::new("", "#generation")
+}
+
+/// Returns the generation of the cluster if the records are those of an earlier one.
+fn new_generation(parts: &DeciderParts) -> Option<i32> {
+    let generation = i32::try_from(parts.consensus.generation()?).ok()?;
+    let recorded = || {
+        parts
+            .table
+            .record(&generation_key())
+            .map(|record| record.replicas)
+    };
+    (generation > 1 && recorded() != Some(generation)).then_some(generation)
+}
+
+/// Returns the record with which a leader continues `now`.
+pub(super) fn continued(
+    mut record: TargetRecord,
+    now: Timestamp,
+    parts: &DeciderParts,
+) -> TargetRecord {
+    if new_generation(parts).is_some()
+        && let Ok(mut state) = DecisionState::decode(&record.state)
+    {
+        state.restart_windows();
+        if record.replicas > 0 {
+            state.mark_active(now);
+        }
+        record.state = state.encode();
+    }
+    record
+}
+
+/// Returns what to commit in place of `changes` if this is the first commit after a recovery.
+pub(super) fn first_commit(
+    changes: &[RecordChange],
+    now: Timestamp,
+    parts: &DeciderParts,
+) -> Option<Vec<RecordChange>> {
+    let generation = TargetRecord {
+        replicas: new_generation(parts)?,
+        state: Vec::new(),
+    };
+    let mut keys = parts.table.keys();
+    keys.sort_unstable();
+    let rewritten = keys.into_iter().map(|key| {
+        let record = parts.table.record(&key);
+        (key, record.map(|record| continued(record, now, parts)))
+    });
+    let last = (generation_key(), Some(generation));
+    Some(
+        rewritten
+            .chain(changes.iter().cloned())
+            .chain([last])
+            .collect(),
+    )
+}
