@@ -363,9 +363,13 @@ coordinator:
     kubernetes.io/os: linux
   tolerations: []
   terminationGracePeriodSeconds: 30
+  # Creates a ValidatingAdmissionPolicy that makes a rolling update wait while the majority depends on the next pod.
+  # Only with rbac.create.
+  guardUpdates: true
   # For a recovery by hand after the disks of a majority were lost: CLUSTER@POD, with the cluster as shown in
   # /api/v1/status and the replica to recover from. Sets the annotation neap.dev/recover of the StatefulSet. No pod
   # restarts. Usually the coordinators recover by themselves; see docs/operate/coordinators.md.
+  # If the StatefulSet has the annotation neap.dev/recover-claim, remove that too.
   recover: ""
   tls:
     # Name of a Secret in the namespace of the release with tls.crt, tls.key and ca.crt, as cert-manager creates it. All

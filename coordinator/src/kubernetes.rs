@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use neap_cluster::ClusterCache;
+use neap_consensus::ports::Storage;
 use neap_consensus::{Bootstrap, PeerConfig, RecoverError};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_identity::{Identity, IdentityConfig, IdentityError};
@@ -15,7 +16,8 @@ use neap_kube::{
     RouteController, Scope, StatefulSetClient, infer_client,
 };
 use neap_membership::{
-    Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, leave_if_surplus, recover,
+    Exit, Policy, Reconciler, RecoveryRequest, annotate_own_pod, label_while_needed,
+    leave_if_surplus, recover, report_recovered,
 };
 use neap_poller::PollLimits;
 use neap_recommender::ImportError;
@@ -95,7 +97,14 @@ pub async fn run(
         // The log is closed now. The next service opens the recovered one.
         let config = &prerequisites.config;
         let address = config.own_address();
-        recover(&request, &config.data_dir, &config.pod_name, &address)?;
+        recover(
+            &request,
+            &Storage::Disk,
+            &config.data_dir,
+            &config.pod_name,
+            &address,
+        )?;
+        report_recovered(&request, &prerequisites.stateful_set).await;
     }
     Ok(())
 }
@@ -240,6 +249,15 @@ async fn serve(
         stop.run_until_cancelled(annotating).await;
         stop.cancelled().await;
     });
+    service.spawn_until_stopped(
+        "quorum label",
+        label_while_needed(
+            consensus.clone(),
+            stateful_set.clone(),
+            config.pod_name.clone(),
+            clock.clone(),
+        ),
+    );
     let reconciler = Reconciler::new(
         consensus.clone(),
         stateful_set.clone(),

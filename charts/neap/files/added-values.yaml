@@ -69,6 +69,7 @@ coordinator:
   securityContext: {}
   extraCaBundle: {configMapName: '', key: ca.crt}
   allowLocalAddresses: false
+  guardUpdates: true
   extraContainers: []
   extraInitContainers: []
   extraVolumes: []

@@ -55,6 +55,15 @@ impl NewEvent<'_> {
         )
     }
 
+    /// Creates the Event.
+    pub(crate) async fn create(&self, client: &kube::Client) -> kube::Result<()> {
+        let request = http::Request::post(self.path())
+            .header("content-type", "application/json")
+            .body(self.body().to_string().into_bytes())
+            .map_err(kube::Error::HttpError)?;
+        client.request::<Value>(request).await.map(|_| ())
+    }
+
     /// Returns the body of the request.
     pub(crate) fn body(&self) -> Value {
         let object = &self.regarding;

@@ -1,7 +1,7 @@
 //! Publishes who leads, for people and their tools: in the Lease `neap-coordinator`, in the label
 //! `neap.dev/role=leader` of the leader's pod, and in an Event when leadership moves.
 //!
-//! Neap itself reads none of these: consensus decides who leads.
+//! None of these decides who leads: consensus does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use kube::{Client, ResourceExt};
 use neap_cluster::FIELD_MANAGER;
 use neap_consensus::{LeaderId, LeaderView};
 use neap_units::clock::Clock;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -22,7 +22,7 @@ use crate::client::patch_params;
 use crate::{NewEvent, Regarding};
 
 /// Name of the Lease.
-const LEASE: &str = "neap-coordinator";
+pub(crate) const LEASE: &str = "neap-coordinator";
 /// Label of the leader's pod.
 const ROLE_LABEL: &str = "neap.dev/role";
 /// Annotation of the Lease with the term and node of the leader.
@@ -226,12 +226,7 @@ impl LeaderLabeler {
             note: &note,
             warning: false,
         };
-        let request = http::Request::post(event.path())
-            .header("content-type", "application/json")
-            .body(event.body().to_string().into_bytes())
-            .map_err(kube::Error::HttpError)?;
-        self.client.request::<Value>(request).await?;
-        Ok(())
+        event.create(&self.client).await
     }
 }
 

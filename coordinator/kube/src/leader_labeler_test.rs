@@ -2,6 +2,7 @@ use http::Method;
 use neap_consensus::{Leader, Leadership, NodeId};
 use neap_fakes::ApiServer;
 use neap_units::clock::SystemClock;
+use serde_json::Value;
 
 use super::*;
 

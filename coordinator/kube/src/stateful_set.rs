@@ -1,25 +1,31 @@
-//! Reads the coordinators' StatefulSet and its pods, and sets the annotations that a recovery depends on.
+//! Reads the coordinators' StatefulSet and its pods, and makes the changes that a recovery depends on.
 //!
 //! Settings that may change while pods run, such as the number of replicas, are read from the StatefulSet itself. If
 //! they were in the pod template, each change would restart every pod, and delete its data if that is in an `emptyDir`.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::Patch;
+use kube::api::{DeleteParams, Patch, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use neap_units::clock::Clock;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::client::patch_params;
-use crate::coordinator_pods;
+use crate::leader_labeler::LEASE;
+use crate::{NewEvent, Regarding, coordinator_pods};
 
 /// Annotation of the StatefulSet that names the replica to recover from after a majority was lost.
 pub const RECOVER_ANNOTATION: &str = "neap.dev/recover";
+/// Annotation of the StatefulSet that marks a request as a coordinator's: the request, a space, and the claimant.
+const CLAIM_ANNOTATION: &str = "neap.dev/recover-claim";
+/// Label of a pod without which there would be no majority. The chart's admission policy reads it.
+const QUORUM_LABEL: &str = "neap.dev/quorum";
 /// Annotation of a coordinator's pod in which a member of a cluster has run: the id of the first one, `CLUSTER/ID`.
 const MEMBER_ANNOTATION: &str = "neap.dev/member";
 /// Timeout of one request.
@@ -38,6 +44,10 @@ pub struct StatefulSetState {
     pub is_terminating: bool,
     /// Value of the annotation [`RECOVER_ANNOTATION`].
     pub recover: Option<String>,
+    /// Who set that value. `None` for a person, or for a release up to cd06e420.
+    pub claimant: Option<String>,
+    /// Whether the disks outlast their pods.
+    pub is_persistent: bool,
     /// Resource version.
     pub resource_version: String,
 }
@@ -50,10 +60,18 @@ impl StatefulSetState {
 }
 
 /// A coordinator's pod.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CoordinatorPod {
     /// Name.
     pub name: String,
+    /// UID.
+    pub uid: String,
+    /// Whether it has a deletion timestamp and a finalizer.
+    pub is_held: bool,
+    /// Whether its phase is Pending.
+    pub is_pending: bool,
+    /// Whether it has the label of [`StatefulSetClient::label_as_needed`].
+    pub is_needed: bool,
     /// Id of the first member of a cluster that has run in it, `CLUSTER/ID`. `None` if it has not joined one yet.
     pub first_member: Option<String>,
     /// Whether the pod has a deletion timestamp.
@@ -89,11 +107,24 @@ pub enum StatefulSetError {
     Api(#[from] kube::Error),
 }
 
-/// Reads the StatefulSet and its pods, and sets their annotations.
+impl StatefulSetError {
+    /// Whether RBAC or admission has refused the request, which therefore had no effect.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Self::Api(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422))
+    }
+}
+
+/// Reads and changes the StatefulSet and its pods.
 #[derive(Clone)]
 pub struct StatefulSetClient {
     stateful_sets: Api<StatefulSet>,
     pods: Api<Pod>,
+    client: Client,
+    namespace: String,
+    /// UID of the StatefulSet, once it has been read.
+    uid: Arc<OnceLock<Option<String>>>,
+    /// The pods when this process started, with its own among them.
+    first_pods: Arc<OnceLock<Vec<CoordinatorPod>>>,
     name: String,
     clock: Arc<dyn Clock>,
 }
@@ -111,7 +142,11 @@ impl StatefulSetClient {
     pub fn new(client: Client, clock: Arc<dyn Clock>, namespace: &str, name: &str) -> Self {
         Self {
             stateful_sets: Api::namespaced(client.clone(), namespace),
-            pods: Api::namespaced(client, namespace),
+            pods: Api::namespaced(client.clone(), namespace),
+            client,
+            namespace: namespace.to_owned(),
+            uid: Arc::default(),
+            first_pods: Arc::default(),
             name: name.to_owned(),
             clock,
         }
@@ -124,10 +159,9 @@ impl StatefulSetClient {
     pub async fn read(&self) -> Result<StatefulSetState, StatefulSetError> {
         let stateful_set = self.stateful_sets.get_opt(&self.name);
         let stateful_set = self.with_timeout(stateful_set).await?;
-        stateful_set
-            .as_ref()
-            .and_then(state_of)
-            .ok_or(StatefulSetError::NotFound)
+        let stateful_set = stateful_set.ok_or(StatefulSetError::NotFound)?;
+        self.uid.get_or_init(|| stateful_set.uid());
+        state_of(&stateful_set).ok_or(StatefulSetError::NotFound)
     }
 
     /// Reads the coordinators' pods with one request of at most 3 s.
@@ -136,13 +170,27 @@ impl StatefulSetClient {
     /// [`StatefulSetError`].
     pub async fn read_pods(&self) -> Result<Vec<CoordinatorPod>, StatefulSetError> {
         let params = coordinator_pods();
-        let pods = self.with_timeout(self.pods.list_metadata(&params)).await?;
-        let described = pods.iter().map(|pod| CoordinatorPod {
+        let pods = self.with_timeout(self.pods.list(&params)).await?;
+        // A copy for debugging may have the same labels.
+        let own = pods
+            .iter()
+            .filter(|pod| ordinal_of(&self.name, &pod.name_any()).is_some());
+        let described = own.map(|pod| CoordinatorPod {
             name: pod.name_any(),
+            uid: pod.uid().unwrap_or_default(),
+            is_pending: pod
+                .status
+                .as_ref()
+                .and_then(|status| status.phase.as_deref())
+                == Some("Pending"),
+            is_held: pod.metadata.deletion_timestamp.is_some() && !pod.finalizers().is_empty(),
+            is_needed: pod.labels().contains_key(QUORUM_LABEL),
             first_member: pod.annotations().get(MEMBER_ANNOTATION).cloned(),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),
         });
-        Ok(described.collect())
+        let described: Vec<CoordinatorPod> = described.collect();
+        self.first_pods.get_or_init(|| described.clone());
+        Ok(described)
     }
 
     /// Records in an annotation of the pod `pod_name` that the member `member` runs in it, unless the annotation names an
@@ -156,10 +204,87 @@ impl StatefulSetClient {
         if pod.is_some_and(|pod| pod.first_member.is_some()) {
             return Ok(());
         }
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {MEMBER_ANNOTATION: member}}}));
+        self.patch_pod(
+            pod_name,
+            json!({"annotations": {MEMBER_ANNOTATION: member}}),
+        )
+        .await
+    }
+
+    /// Sets or removes the label that keeps a rolling update from deleting the pod.
+    ///
+    /// # Errors
+    /// [`StatefulSetError`].
+    pub async fn label_as_needed(
+        &self,
+        pod_name: &str,
+        is_needed: bool,
+    ) -> Result<(), StatefulSetError> {
+        let value = is_needed.then_some("needed");
+        self.patch_pod(pod_name, json!({"labels": {QUORUM_LABEL: value}}))
+            .await
+    }
+
+    async fn patch_pod(&self, pod_name: &str, mut metadata: Value) -> Result<(), StatefulSetError> {
+        // The process of a deleted pod must not change its successor. A patch with another UID is refused.
+        let mut first_pods = self.first_pods.get().into_iter().flatten();
+        if let Some(own) = first_pods.find(|pod| pod.name == pod_name) {
+            metadata["uid"] = json!(own.uid);
+        }
+        let patch = Patch::Merge(json!({"metadata": metadata}));
         let params = patch_params();
         let patched = self.pods.patch_metadata(pod_name, &params, &patch);
         self.with_timeout(patched).await.map(|_| ())
+    }
+
+    /// Deletes exactly this pod, without waiting for its node.
+    ///
+    /// # Errors
+    /// [`StatefulSetError`], also if the pod is gone already.
+    pub async fn force_delete(&self, pod: &CoordinatorPod) -> Result<(), StatefulSetError> {
+        let same_pod = Preconditions {
+            uid: Some(pod.uid.clone()),
+            resource_version: None,
+        };
+        let params = DeleteParams::default()
+            .grace_period(0)
+            .preconditions(same_pod);
+        self.with_timeout(self.pods.delete(&pod.name, &params))
+            .await
+            .map(|_| ())
+    }
+
+    /// Returns when a leader last renewed the coordinators' Lease, by its own clock.
+    ///
+    /// # Errors
+    /// [`StatefulSetError`].
+    pub async fn read_lease_renewal(&self) -> Result<Option<String>, StatefulSetError> {
+        let leases: Api<Lease> = Api::namespaced(self.client.clone(), &self.namespace);
+        let lease = self.with_timeout(leases.get_opt(LEASE)).await?;
+        Ok(lease.and_then(|lease| Some(lease.spec?.renew_time?.0.to_string())))
+    }
+
+    /// Logs a step of a recovery by the pod `pod_name`, and records it as an Event of the StatefulSet if it can.
+    pub async fn report_recovery(&self, pod_name: &str, reason: &str, note: &str) {
+        tracing::warn!(reason, "{note}");
+        let event = NewEvent {
+            regarding: Regarding {
+                api_version: "apps/v1",
+                kind: "StatefulSet",
+                namespace: &self.namespace,
+                name: &self.name,
+                uid: self.uid.get().and_then(Option::as_deref),
+            },
+            pod_name,
+            time: self.clock.wall(),
+            action: "Recovering",
+            reason,
+            note,
+            warning: true,
+        };
+        if let Err(error) = self.with_timeout(event.create(&self.client)).await {
+            tracing::warn!(%error, reason, "cannot record an Event");
+        }
     }
 
     /// Sets the annotation [`RECOVER_ANNOTATION`] to `value`, unless the StatefulSet has changed since `state` was read.
@@ -171,10 +296,11 @@ impl StatefulSetClient {
         &self,
         state: &StatefulSetState,
         value: &str,
+        claimant: &str,
     ) -> Result<StatefulSetState, StatefulSetError> {
         let patch = Patch::Merge(json!({"metadata": {
             "resourceVersion": state.resource_version,
-            "annotations": {RECOVER_ANNOTATION: value},
+            "annotations": {RECOVER_ANNOTATION: value, CLAIM_ANNOTATION: format!("{value} {claimant}")},
         }}));
         let params = patch_params();
         // Annotations can be changed through the status as well. With that permission a coordinator cannot change the
@@ -210,10 +336,7 @@ impl StatefulSetClient {
 
     async fn read_bootstrap_pods(&self) -> Result<BootstrapPods, StatefulSetError> {
         let state = self.read().await?;
-        let pods = self
-            .with_timeout(self.pods.list(&coordinator_pods()))
-            .await?;
-        let names = pods.iter().map(ResourceExt::name_any);
+        let names = self.read_pods().await?.into_iter().map(|pod| pod.name);
         Ok(BootstrapPods {
             surplus: names.filter(|name| state.is_surplus(name)).collect(),
             ordinals: state.ordinals,
@@ -239,11 +362,19 @@ fn state_of(stateful_set: &StatefulSet) -> Option<StatefulSetState> {
     let spec = stateful_set.spec.as_ref()?;
     let start = spec.ordinals.as_ref().and_then(|ordinals| ordinals.start);
     let start = start.unwrap_or(0);
+    let recover = stateful_set.annotations().get(RECOVER_ANNOTATION);
+    let claim = stateful_set.annotations().get(CLAIM_ANNOTATION);
+    let claimant = claim.and_then(|claim| claim.strip_prefix(recover?.as_str())?.strip_prefix(' '));
     Some(StatefulSetState {
         name: stateful_set.name_any(),
         ordinals: start..start.saturating_add(spec.replicas.unwrap_or(1)),
         is_terminating: stateful_set.metadata.deletion_timestamp.is_some(),
-        recover: stateful_set.annotations().get(RECOVER_ANNOTATION).cloned(),
+        recover: recover.cloned(),
+        claimant: claimant.map(str::to_owned),
+        is_persistent: spec
+            .volume_claim_templates
+            .as_ref()
+            .is_some_and(|claims| !claims.is_empty()),
         resource_version: stateful_set.resource_version()?,
     })
 }
@@ -279,6 +410,8 @@ mod tests {
                 ordinals,
                 is_terminating: false,
                 recover: None,
+                claimant: None,
+                is_persistent: false,
                 resource_version: "7".to_owned(),
             };
             assert_eq!(reader.read().await.unwrap(), expected, "{spec}");
@@ -290,11 +423,11 @@ mod tests {
         server.get(STATEFUL_SET_PATH, terminating.clone());
         let state = reader.read().await.unwrap();
         assert_eq!((state.is_terminating, state.recover), (true, None));
-        terminating["metadata"]["annotations"] =
-            json!({RECOVER_ANNOTATION: "a.1@neap-coordinator-1"});
+        terminating["metadata"]["annotations"] = json!({RECOVER_ANNOTATION: "a.1@neap-coordinator-1", CLAIM_ANNOTATION: "a.1@neap-coordinator-0 uid"});
         server.get(STATEFUL_SET_PATH, terminating);
         let state = reader.read().await.unwrap();
         assert_eq!(state.recover.as_deref(), Some("a.1@neap-coordinator-1"));
+        assert_eq!(state.claimant, None, "a person has replaced the request");
     }
 
     #[tokio::test]
@@ -310,15 +443,20 @@ mod tests {
             (200, Vec::new(), patched)
         });
         let request = "a.1@neap-coordinator-1";
-        let patched = client.request_recovery(&state, request).await.unwrap();
+        let patched = client
+            .request_recovery(&state, request, "uid")
+            .await
+            .unwrap();
         assert_eq!(patched.recover.as_deref(), Some(request));
+        assert_eq!(patched.claimant.as_deref(), Some("uid"));
         let expected = json!({"metadata": {
-            "resourceVersion": "7", "annotations": {RECOVER_ANNOTATION: request},
+            "resourceVersion": "7",
+            "annotations": {RECOVER_ANNOTATION: request, CLAIM_ANNOTATION: format!("{request} uid")},
         }});
         assert_eq!(server.last(&status_path).body, expected);
 
         server.fail(&status_path, 409);
-        let conflict = client.request_recovery(&state, request).await;
+        let conflict = client.request_recovery(&state, request, "uid").await;
         assert!(
             matches!(conflict, Err(StatefulSetError::Api(_))),
             "{conflict:?}"
@@ -350,12 +488,13 @@ mod tests {
         }});
         server.get(
             PODS_PATH,
-            json!({"metadata": {}, "items": [annotated, terminating]}),
+            json!({"metadata": {}, "items": [annotated, terminating, {"metadata": {"name": "copy"}}]}),
         );
         let pod = |name: &str, first_member: Option<&str>, is_terminating| CoordinatorPod {
             name: name.to_owned(),
             first_member: first_member.map(str::to_owned),
             is_terminating,
+            ..CoordinatorPod::default()
         };
         let expected = [
             pod("neap-coordinator-0", Some("a.1/5"), false),
@@ -368,6 +507,21 @@ mod tests {
         let annotated = client.annotate_pod("neap-coordinator-0", "a.1/9").await;
         annotated.unwrap();
         assert_eq!(server.count(&pod_path), patches, "the first member is kept");
+    }
+
+    #[tokio::test]
+    async fn a_process_patches_only_the_pod_in_which_it_started() {
+        let (server, client) = reader(Arc::new(SystemClock));
+        let name = "neap-coordinator-0";
+        for uid in ["own", "successor"] {
+            let pod = json!({"metadata": {"name": name, "uid": uid}});
+            server.get(PODS_PATH, json!({"metadata": {}, "items": [pod]}));
+            client.read_pods().await.unwrap();
+        }
+        let path = format!("{PODS_PATH}/{name}");
+        server.fail(&path, 422);
+        assert!(client.label_as_needed(name, true).await.is_err());
+        assert_eq!(server.last(&path).body["metadata"]["uid"], "own");
     }
 
     #[test]

@@ -1,12 +1,16 @@
 //! Keeps the members of the Raft cluster in line with the coordinators' StatefulSet.
 //!
 //! The [`Reconciler`] observes the Raft status, and the StatefulSet if a decision depends on it. [`Policy`] decides.
-//! When the process stops, [`leave_if_surplus`] removes a replica that is scaled away.
+//! When the process stops, [`leave_if_surplus`] removes a replica that is scaled away. [`label_while_needed`] makes
+//! a rolling update wait. `docs/internals/consensus.md` explains why a recovery is safe.
 
+mod fence;
+mod fence_plan;
 mod leave;
 mod pod_annotation;
 mod pod_name;
 mod policy;
+mod quorum_label;
 mod reconciler;
 mod recovery;
 
@@ -15,5 +19,6 @@ pub use pod_annotation::annotate_own_pod;
 pub use pod_name::{dns_label, ordinal_name};
 use policy::{Action, Observation};
 pub use policy::{Exit, Policy};
+pub use quorum_label::label_while_needed;
 pub use reconciler::Reconciler;
-pub use recovery::{RecoveryRequest, recover};
+pub use recovery::{RecoveryRequest, recover, report_recovered};

@@ -12,13 +12,13 @@ use super::RecoveryRequest;
 const DEAD_AFTER: Duration = Duration::from_secs(60);
 /// A replica may have to be recovered after this time without a leader. Elections take less.
 const LEADERLESS_AFTER: Duration = Duration::from_secs(5);
-/// After this time without a leader, no write of a former one can be in progress: its lease ends after 0.6 s, and the
-/// longest scale write takes 10 s. The API server accepts the token of a deleted pod for up to 10 s.
-const FORMER_LEADER_TIMEOUT: Duration = Duration::from_secs(11);
+/// This long after a pod is gone, no write of its process can be in progress. The API server accepts its token for up to
+/// 10 s, and the longest write takes another 10 s.
+pub(super) const DELETED_POD_TIMEOUT: Duration = Duration::from_secs(21);
 /// Minimum interval between reads of the StatefulSet while a member is dead.
 const DEAD_MEMBER_READ_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum interval between reads of the StatefulSet while this replica joins a cluster or has no leader.
-const READ_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const READ_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The state on which a decision is based.
 #[derive(Debug, Default)]
@@ -191,7 +191,7 @@ impl Policy {
     /// Decides whether this replica requests a recovery from itself.
     fn own_recovery_action(&self, observation: &Observation) -> Action {
         let status = &observation.status;
-        if observation.leaderless_for < FORMER_LEADER_TIMEOUT || !status.is_voter {
+        if !status.is_voter {
             return Action::Wait;
         }
         let request = RecoveryRequest {
@@ -202,9 +202,9 @@ impl Policy {
             None => Action::CheckMajority,
             Some(Err(reason)) => Action::RefuseRecovery(format!(
                 "{reason}; if a majority is lost for good, annotate the StatefulSet with {RECOVER_ANNOTATION}={request} \
-                 to recover from this replica"
+                 and remove neap.dev/recover-claim to recover from this replica"
             )),
-            Some(Ok(lost_for)) if *lost_for < FORMER_LEADER_TIMEOUT => Action::Wait,
+            Some(Ok(lost_for)) if *lost_for < DELETED_POD_TIMEOUT => Action::Wait,
             Some(Ok(_)) => Action::RequestRecovery(request),
         }
     }
@@ -224,6 +224,8 @@ mod tests {
             ordinals,
             is_terminating: false,
             recover: None,
+            claimant: None,
+            is_persistent: false,
             resource_version: "7".into(),
         }
     }
@@ -295,14 +297,14 @@ mod tests {
             min_interval: Duration::from_secs(seconds),
         };
         let joining = Observation::default();
-        assert_eq!(policy.next_action(&joining), read_every(5));
+        assert_eq!(policy.next_action(&joining), read_every(2));
         assert_eq!(policy.next_action(&leader(0)), read_every(10));
         let mut follower = leader(0);
         follower.leading_for = None;
         follower.leaderless_for = Duration::from_millis(4_999);
         assert_eq!(policy.next_action(&follower), Action::Wait);
         follower.leaderless_for = Duration::from_secs(5);
-        assert_eq!(policy.next_action(&follower), read_every(5));
+        assert_eq!(policy.next_action(&follower), read_every(2));
     }
 
     #[test]
@@ -385,15 +387,19 @@ mod tests {
                 observation.majority_lost = majority_lost;
                 Policy::new(POD, 0..3).next_action(&observation)
             };
-            assert_eq!(action(10, None), Action::Wait, "a write may be in progress");
-            assert_eq!(action(11, None), Action::CheckMajority);
-            assert_eq!(action(99, Some(Ok(seconds(10)))), Action::Wait);
+            assert_eq!(action(4, None), Action::Wait, "an election may follow");
+            assert_eq!(action(5, None), Action::CheckMajority);
+            assert_eq!(
+                action(99, Some(Ok(seconds(20)))),
+                Action::Wait,
+                "a write may be in progress"
+            );
             let request = RecoveryRequest {
                 cluster: "4f1c.2".into(),
                 pod: POD.into(),
             };
             assert_eq!(
-                action(99, Some(Ok(seconds(11)))),
+                action(99, Some(Ok(seconds(21)))),
                 Action::RequestRecovery(request)
             );
             let refused = action(99, Some(Err("neap-coordinator-0 does not answer".into())));

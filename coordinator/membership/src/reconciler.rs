@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::Consensus;
-use neap_kube::{StatefulSetClient, StatefulSetState};
+use neap_kube::{CoordinatorPod, StatefulSetClient, StatefulSetState};
 use neap_units::clock::{BootTime, Clock};
 
+use super::fence::{Fence, is_fenced};
 use super::recovery::check_majority_lost;
 use super::{Action, Exit, Observation, Policy};
 
@@ -20,6 +21,7 @@ pub struct Reconciler {
     consensus: Consensus,
     stateful_set: StatefulSetClient,
     policy: Policy,
+    fence: Fence,
     clock: Arc<dyn Clock>,
     /// Term of the current leadership and its start, if this replica leads.
     leading_since: Option<(u64, BootTime)>,
@@ -43,6 +45,12 @@ impl Reconciler {
     ) -> Self {
         let now = clock.boottime();
         Self {
+            fence: Fence::new(
+                consensus.clone(),
+                stateful_set.clone(),
+                policy.pod_name(),
+                clock.clone(),
+            ),
             consensus,
             stateful_set,
             policy,
@@ -68,6 +76,8 @@ impl Reconciler {
 
     /// Observes the cluster and acts once. Returns why the service has to stop, if it has to.
     async fn reconcile(&mut self) -> Option<Exit> {
+        // Boxed, because requests to the API server make it large.
+        Box::pin(self.fence.advance()).await;
         let observation = self.observe();
         let Action::ReadStatefulSet { min_interval } = self.policy.next_action(&observation) else {
             return None;
@@ -77,7 +87,7 @@ impl Reconciler {
             return None;
         }
         self.last_read = now;
-        let result = self.read_and_act().await;
+        let result = Box::pin(self.read_and_act()).await;
         if observation.leaderless_for.is_zero() {
             // The Raft status was not observed meanwhile, so this time does not count as time without a leader.
             self.last_had_leader = self.clock.boottime();
@@ -134,11 +144,17 @@ impl Reconciler {
 
     /// Reads the StatefulSet, decides and acts.
     async fn read_and_act(&mut self) -> Result<Option<Exit>, String> {
-        let stateful_set = self
+        let mut stateful_set = self
             .stateful_set
             .read()
             .await
             .map_err(|error| format!("cannot read the StatefulSet: {error}"))?;
+        // A claim can outlast its reason: the majority returns in time, or etcd is restored.
+        if let Some(claimant) = &stateful_set.claimant
+            && !is_fenced(&self.read_pods().await?, self.policy.pod_name(), claimant)
+        {
+            stateful_set.recover = None;
+        }
         let mut observation = self.observe_with(&stateful_set);
         let mut action = self.policy.next_action(&observation);
         if action == Action::CheckMajority {
@@ -153,7 +169,7 @@ impl Reconciler {
             // Fails if another survivor was first.
             let requested = self
                 .stateful_set
-                .request_recovery(&stateful_set, &request.to_string())
+                .request_recovery(&stateful_set, &request.to_string(), "survivor")
                 .await
                 .map_err(|error| format!("cannot request the recovery {request}: {error}"))?;
             tracing::warn!(%request, "a majority is lost for good; requested a recovery from this replica");
@@ -184,13 +200,14 @@ impl Reconciler {
         }
     }
 
+    async fn read_pods(&self) -> Result<Vec<CoordinatorPod>, String> {
+        let pods = self.stateful_set.read_pods().await;
+        pods.map_err(|error| format!("cannot read the pods: {error}"))
+    }
+
     /// Returns how long the majority has been lost for good, or why that is not proven.
     async fn check_majority(&mut self) -> Result<Result<Duration, String>, String> {
-        let pods = self
-            .stateful_set
-            .read_pods()
-            .await
-            .map_err(|error| format!("cannot read the pods: {error}"))?;
+        let pods = self.read_pods().await?;
         let others = self.consensus.ask_voters().await;
         let status = self.consensus.status();
         let checked = check_majority_lost(self.policy.pod_name(), &status, &others, &pods);

@@ -1,17 +1,24 @@
 //! Recovers the cluster from one surviving replica after a majority was lost for good.
 //!
 //! An annotation of the StatefulSet names the survivor and its cluster. A survivor sets it itself once
-//! [`check_majority_lost`] proves the loss; otherwise a person does. Only a replica that has lost its leader reads the
-//! annotation. If replicas read it when they start, an old annotation would separate a replica from a healthy cluster.
+//! [`check_majority_lost`] proves the loss. Otherwise a new replica does, after a [fence](crate::fence), or a person.
+//!
+//! Only a replica that has lost its leader reads the annotation. If replicas read it when they start, an old annotation
+//! would separate a replica from a healthy cluster.
 
 use std::cmp::Reverse;
 use std::fmt;
 use std::path::Path;
 
+use neap_consensus::ports::Storage;
 use neap_consensus::{OtherVoter, RecoverError, Status, VoterState};
-use neap_kube::CoordinatorPod;
+use neap_kube::{CoordinatorPod, StatefulSetClient};
 
 use crate::pod_name::ordinal_name;
+
+/// What a recovery costs, as its Events say it.
+pub(super) const CONSEQUENCES: &str =
+    "the last decisions may be lost, so stabilization windows and cooldowns start again";
 
 /// The replica from which a cluster is to be recovered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +68,7 @@ fn split_cluster(cluster: &str) -> Option<(&str, u32)> {
     Some((lineage, generation.parse().ok()?))
 }
 
-/// Checks that a majority of the voters is lost for good, and that the cluster should be recovered from this replica,
+/// Checks that too many voters for a majority are lost for good, and that the cluster should be recovered from this replica,
 /// `own_pod`, whose status is `own`.
 ///
 /// Each other voter must be accounted for, so that no leader can exist that this replica does not reach. A voter is lost
@@ -111,7 +118,7 @@ pub(super) fn check_majority_lost(
         }
     }
     let voters = others.len() + 1;
-    if 2 * lost <= voters {
+    if 2 * (voters - lost) > voters {
         return Err(format!(
             "only {lost} of {voters} voters have lost their disks"
         ));
@@ -148,11 +155,13 @@ fn ordinal(pod_name: &str) -> Option<u32> {
 /// [`RecoverError`]: nothing was changed.
 pub fn recover(
     request: &RecoveryRequest,
+    storage: &Storage,
     data_dir: &Path,
     own_pod: &str,
     own_address: &str,
 ) -> Result<(), RecoverError> {
-    let recovered = neap_consensus::recover(data_dir, &request.cluster, own_pod, own_address)?;
+    let recovered =
+        neap_consensus::recover_on(storage, data_dir, &request.cluster, own_pod, own_address)?;
     tracing::warn!(
         cluster = recovered.cluster,
         former_cluster = recovered.previous_cluster,
@@ -160,6 +169,15 @@ pub fn recover(
         "cluster recovered; this replica is its only member until the others join"
     );
     Ok(())
+}
+
+/// Records in an Event that [`recover`] has succeeded, and what that costs.
+pub async fn report_recovered(request: &RecoveryRequest, stateful_set: &StatefulSetClient) {
+    let RecoveryRequest { cluster, pod } = request;
+    let note = format!("cluster {cluster} was recovered from {pod}; {CONSEQUENCES}");
+    stateful_set
+        .report_recovery(pod, "ClusterRecovered", &note)
+        .await;
 }
 
 #[cfg(test)]
@@ -182,7 +200,7 @@ mod tests {
         CoordinatorPod {
             name: format!("neap-coordinator-{ordinal}"),
             first_member: first_member.map(|node| format!("{CLUSTER}/{node}")),
-            is_terminating: false,
+            ..CoordinatorPod::default()
         }
     }
 
@@ -255,6 +273,8 @@ mod tests {
             check(&[(survivor(3, 60), None), replaced.clone()]),
             Err("only 1 of 3 voters have lost their disks".into())
         );
+        // After a recovery there are two voters until the third pod runs.
+        assert_eq!(check(&[replaced]), Ok(()));
         assert_eq!(
             check(&[]),
             Err("only 0 of 1 voters have lost their disks".into())

@@ -17,7 +17,11 @@ mod common;
 use common::Cluster;
 use common::cluster::{DEADLINE, wait};
 
+#[path = "fence_test.rs"]
+mod fence;
+
 const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/neap/statefulsets/member";
+const CLAIM: &str = "neap.dev/recover-claim";
 const PODS: &str = "/api/v1/namespaces/neap/pods";
 
 /// The objects of the API server.
@@ -25,15 +29,16 @@ const PODS: &str = "/api/v1/namespaces/neap/pods";
 struct Objects {
     resource_version: u64,
     recover: Option<String>,
-    /// Indexes of the replicas whose pods are new.
+    claim: Option<String>,
+    /// Indexes of the replicas whose pods are new, once for each replacement.
     new_pods: Vec<usize>,
 }
 
 impl Objects {
     fn stateful_set(&self) -> Value {
-        let request = self.recover.iter();
-        let annotations: BTreeMap<_, _> =
-            request.map(|value| (RECOVER_ANNOTATION, value)).collect();
+        let request = self.recover.iter().map(|value| (RECOVER_ANNOTATION, value));
+        let claim = self.claim.iter().map(|value| (CLAIM, value));
+        let annotations: BTreeMap<_, _> = request.chain(claim).collect();
         json!({
             "metadata": {
                 "name": "member",
@@ -44,6 +49,19 @@ impl Objects {
         })
     }
 
+    fn uid(&self, replica: usize) -> String {
+        let replacements = self.new_pods.iter().filter(|new| **new == replica);
+        format!("{replica}.{}", replacements.count())
+    }
+
+    /// Replaces a pod. Its process continues, as on a node that is cut off.
+    fn delete(&mut self, replica: usize, request: &Sent) -> Answer {
+        assert_eq!(request.body["preconditions"]["uid"], self.uid(replica));
+        assert_eq!(request.body["gracePeriodSeconds"], 0);
+        self.new_pods.push(replica);
+        (200, Vec::new(), json!({"metadata": {}}))
+    }
+
     fn pods(&self) -> Value {
         let pods = (0..3).map(|replica| {
             let annotations = if self.new_pods.contains(&replica) {
@@ -51,7 +69,8 @@ impl Objects {
             } else {
                 json!({"neap.dev/member": "a.1/1"})
             };
-            json!({"metadata": {"name": format!("member-{replica}"), "annotations": annotations}})
+            let (name, uid) = (format!("member-{replica}"), self.uid(replica));
+            json!({"metadata": {"name": name, "uid": uid, "annotations": annotations}})
         });
         json!({"metadata": {}, "items": pods.collect::<Vec<_>>()})
     }
@@ -66,6 +85,7 @@ impl Objects {
         self.resource_version += 1;
         let value = &metadata["annotations"][RECOVER_ANNOTATION];
         self.recover = value.as_str().map(str::to_owned);
+        self.claim = metadata["annotations"][CLAIM].as_str().map(str::to_owned);
         (200, Vec::new(), self.stateful_set())
     }
 }
@@ -86,6 +106,12 @@ impl Observer {
         };
         server.handle(Method::GET, STATEFUL_SET, read(Objects::stateful_set));
         server.handle(Method::GET, PODS, read(Objects::pods));
+        for pod in 0..3 {
+            let (objects, path) = (objects.clone(), format!("{PODS}/member-{pod}"));
+            server.handle(Method::DELETE, &path, move |request| {
+                objects.lock().unwrap().delete(pod, request)
+            });
+        }
         let patched = objects.clone();
         server.handle(
             Method::PATCH,
@@ -104,7 +130,7 @@ impl Observer {
         }
     }
 
-    /// Reconciles after another 15 s, which is longer than a former leader may still write.
+    /// Reconciles after another 15 s.
     async fn reconcile(&mut self) -> Option<Exit> {
         self.clock.advance(Duration::from_secs(15));
         self.reconciler.reconcile().await

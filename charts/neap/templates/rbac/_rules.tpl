@@ -334,7 +334,7 @@
     {{- range until 7 }}
     - neap-coordinator-{{ . }}
     {{- end }}
-  verbs: [patch]
+  verbs: [patch, delete]
 - apiGroups: [apps]
   resources: [statefulsets]
   resourceNames: [neap-coordinator]

@@ -120,7 +120,14 @@ fn each_far_reaching_right_comes_with_an_admission_policy() {
             "neap-coordinator-endpointslices",
         ),
     ] {
-        let objects = render(&helm, &["scaledJobs.enabled=false", setting]);
+        let objects = render(
+            &helm,
+            &[
+                "scaledJobs.enabled=false",
+                "coordinator.guardUpdates=false",
+                setting,
+            ],
+        );
         let bound = objects
             .iter()
             .filter_map(|o| o["spec"]["policyName"].as_str());
