@@ -181,6 +181,26 @@ async fn pods_that_are_not_created_have_the_cause_of_their_event() {
 }
 
 #[tokio::test]
+async fn a_broken_coordinator_is_to_be_deleted_once_its_settings_are_corrected() {
+    let cluster = FakeCluster::installed();
+    let status = json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]});
+    let mut broken = pod("coordinator", status);
+    broken["metadata"]["labels"]["controller-revision-hash"] = json!("bad");
+    cluster.list(PODS, json!([broken]));
+    for (revision, remedy) in [
+        ("bad", "Check image.registry"),
+        ("good", "kubectl -n neap delete pod neap-coordinator-0"),
+    ] {
+        cluster.get(
+            "/apis/apps/v1/namespaces/neap/statefulsets/neap-coordinator",
+            json!({"spec": {"replicas": 1}, "status": {"updateRevision": revision}}),
+        );
+        let report = cluster.doctor().await;
+        report.assert("coordinator-pods", Failed, &["cannot pull", remedy]);
+    }
+}
+
+#[tokio::test]
 async fn pods_that_do_not_start_have_their_cause() {
     let cluster = FakeCluster::installed();
     let waiting = |reason| json!({"containerStatuses": [{"state": {"waiting": {"reason": reason, "message": "Back-off"}}}]});

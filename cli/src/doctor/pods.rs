@@ -168,7 +168,23 @@ impl Workloads {
                 format!("kubectl -n {namespace} scale statefulset neap-coordinator --replicas=3");
             return Outcome::failed("the StatefulSet neap-coordinator has 0 replicas", remedy);
         }
-        self.check_pods("coordinator", wanted, &self.pods_of("coordinator"))
+        let mut outcome = self.check_pods("coordinator", wanted, &self.pods_of("coordinator"));
+        if let (Some(remedy), Some(pod)) = (&mut outcome.remedy, self.pod_that_blocks_update()) {
+            *remedy = format!(
+                "Pod {pod} is not ready and has earlier settings, so the upgrade or rollback waits for it. \
+                 If its node is lost, remove the node. Otherwise replace the pod: kubectl -n {namespace} delete pod {pod}"
+            );
+        }
+        outcome
+    }
+
+    /// Returns a coordinator that is neither ready nor updated. The chart's policy then protects the others, and
+    /// Kubernetes 1.35.0 to 1.35.3 replace no pod at all.
+    fn pod_that_blocks_update(&self) -> Option<&str> {
+        let revision = self.coordinator.as_ref()?["status"]["updateRevision"].as_str()?;
+        let mut pods = self.pods_of("coordinator").into_iter();
+        pods.find(|pod| !is_ready(pod) && label(pod, "controller-revision-hash") != revision)
+            .map(name)
     }
 
     pub(super) async fn check_agents(&self, api: &Api, nodes: &Nodes) -> Checked {

@@ -14,7 +14,7 @@ use super::values::Values;
 use crate::cluster::Right;
 
 /// What the chart creates: the resource, whether it has a namespace, and the value that turns it off, if any.
-const CREATED: [(&str, bool, &str); 17] = [
+const CREATED: [(&str, bool, &str); 16] = [
     (
         "customresourcedefinitions.apiextensions.k8s.io",
         false,
@@ -42,11 +42,6 @@ const CREATED: [(&str, bool, &str); 17] = [
         "webhook.enabled",
     ),
     (
-        "validatingadmissionpolicies.admissionregistration.k8s.io",
-        false,
-        "scaledJobs.enabled",
-    ),
-    (
         "apiservices.apiregistration.k8s.io",
         false,
         "resourceMetrics.enabled",
@@ -70,6 +65,11 @@ const CREATED: [(&str, bool, &str); 17] = [
     ("secrets", true, ""),
 ];
 
+const ADMISSION_POLICIES: [&str; 2] = [
+    "validatingadmissionpolicies.admissionregistration.k8s.io",
+    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
+];
+
 /// Rights without which the coordinator cannot scale, in the namespaces of ScaledObjects.
 const SERVED: [(&str, &str); 6] = [
     ("watch", "scaledobjects.keda.sh"),
@@ -90,6 +90,10 @@ pub(super) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
     let mut rights: Vec<Right> = created
         .map(|(resource, has_namespace, _)| right("create", resource, in_place(*has_namespace)))
         .collect();
+    let guards_updates = values.flag("coordinator.guardUpdates") && values.flag("rbac.create");
+    if guards_updates || values.flag("scaledJobs.enabled") {
+        rights.extend(ADMISSION_POLICIES.map(|resource| right("create", resource, "")));
+    }
     if matches!(
         api.get(&format!("/api/v1/namespaces/{namespace}")).await,
         Ok(None)
@@ -127,6 +131,13 @@ pub(super) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workl
         right("watch", "nodes", ""),
         right("create", "subjectaccessreviews.authorization.k8s.io", ""),
     ];
+    if workloads.replicas() > 1 {
+        // For a recovery beside a silent coordinator.
+        rights.push(Right {
+            name: "neap-coordinator-0",
+            ..right("delete", "pods", namespace)
+        });
+    }
     let places = if watched.is_empty() {
         vec![""]
     } else {

@@ -25,6 +25,7 @@ impl Default for Values {
             "priorityClasses": {"quota": true, "create": false},
             "coordinator": {
                 "image": {"repository": "neap-coordinator"},
+                "guardUpdates": true,
                 "hostNetwork": false,
                 "ports": {"nodes": 9700, "peers": 9701, "http": 9702, "webhook": 9443, "resourceMetrics": 9444},
                 "priorityClassName": "system-cluster-critical",
