@@ -64,6 +64,10 @@ impl ScaleWrite {
 pub struct Write {
     /// Time at which the API server received the request.
     pub at: Timestamp,
+    /// Time at which the API server had responded.
+    pub ended: Timestamp,
+    /// UID of the pod whose token the request had.
+    pub pod_uid: Option<String>,
     /// Name of the subresource if there is one, otherwise of the resource: `scale`, `status`, `events`.
     pub resource: String,
     /// Namespace of the object; empty if it has none.
@@ -107,6 +111,10 @@ impl Audit {
                     .or(object["resource"].as_str())?;
                 Some(Write {
                     at: event["requestReceivedTimestamp"].as_str()?.parse().ok()?,
+                    ended: event["stageTimestamp"].as_str()?.parse().ok()?,
+                    pod_uid: event["user"]["extra"]["authentication.kubernetes.io/pod-uid"][0]
+                        .as_str()
+                        .map(str::to_owned),
                     resource: resource.to_owned(),
                     namespace: object["namespace"].as_str().unwrap_or_default().to_owned(),
                     accepted: matches!(event["responseStatus"]["code"].as_i64(), Some(200..300)),

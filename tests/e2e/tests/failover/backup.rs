@@ -7,7 +7,7 @@ use kube::{Api, ResourceExt};
 use neap_e2e::{Bed, COORDINATOR, Coordinator, NEAP};
 use serde_json::{Value, json};
 
-use crate::release::{bed_command, run};
+use crate::release::{bed_command, kubectl, run};
 
 /// In Velero's order: pods come before their Services and controllers.
 const KINDS: [(&str, &str); 13] = [
@@ -75,7 +75,7 @@ impl Backup {
 
     /// Deletes the namespace, and creates it again from the backup.
     pub(crate) async fn restore(self) -> Result<()> {
-        run(bed_command("NEAP_BED_KUBECTL")?.args(["delete", "namespace", NEAP, "--timeout=3m"]))?;
+        kubectl(&format!("delete namespace {NEAP} --timeout=3m"))?;
         self.bed.namespace(NEAP).await?;
         for (api, object) in self.objects {
             match api.create(&PostParams::default(), &object).await {

@@ -39,7 +39,7 @@ async fn delete_disks(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
 
 /// Waits until the coordinator `name` reports no leader. It may have been elected between two losses, and then remains
 /// the leader without a lease.
-async fn await_no_leader(bed: &Bed, name: &str) -> Result<Coordinator> {
+pub(crate) async fn await_no_leader(bed: &Bed, name: &str) -> Result<Coordinator> {
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), NEAP);
     until("the survivor to report no leader", MINUTE, || async {
         let coordinator = bed.coordinator(pods.get(name).await?).await?;
@@ -88,7 +88,7 @@ async fn await_replacements(bed: &Bed, lost: &[Coordinator]) -> Result<Timestamp
 
 /// Checks that all coordinators belong to the recovered cluster, and that the survivor was neither replaced nor
 /// restarted.
-async fn check_recovered(bed: &Bed, before: &Coordinator) -> Result<()> {
+pub(crate) async fn check_recovered(bed: &Bed, before: &Coordinator) -> Result<()> {
     let after = bed.await_healthy(COORDINATORS, 3 * MINUTE).await?;
     let (cluster, new_cluster) = (cluster_of(before)?, cluster_of(&after[0])?);
     let lineage = |cluster: &str| cluster.split('.').next().map(str::to_owned);

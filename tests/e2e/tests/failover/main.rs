@@ -13,6 +13,7 @@ mod kept;
 mod late;
 mod leaders;
 mod losses;
+mod lost_nodes;
 mod release;
 mod restores;
 mod rolls;

@@ -33,8 +33,16 @@ pub(crate) fn rollback() -> Result<()> {
 /// Applies the custom resource definitions of this checkout. Helm does not upgrade them.
 pub(crate) fn apply_definitions() -> Result<()> {
     let folder = "../../charts/neap/charts/neap-crds/crds/";
-    let arguments = ["apply", "--server-side", "--force-conflicts", "-f", folder];
-    run(bed_command("NEAP_BED_KUBECTL")?.args(arguments))
+    kubectl(&format!(
+        "apply --server-side --force-conflicts -f {folder}"
+    ))
+}
+
+/// Runs kubectl in Neap's namespace. Spaces separate the arguments.
+pub(crate) fn kubectl(arguments: &str) -> Result<()> {
+    run(bed_command("NEAP_BED_KUBECTL")?
+        .args(["-n", NEAP])
+        .args(arguments.split(' ')))
 }
 
 fn helm(verb: &str, arguments: &[&str]) -> Result<()> {
