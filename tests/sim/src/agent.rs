@@ -27,6 +27,8 @@ const NODE_NAMES: [&str; NODES] = ["n1", "n2"];
 const REPORT_INTERVAL: Duration = ms(200);
 /// How long an agent waits for a reply before it connects to another coordinator.
 const REPLY_TIMEOUT: Duration = ms(1_200);
+/// Delay after a connection was refused or closed.
+const RECONNECT_DELAY: Duration = ms(50);
 /// Uptime of the nodes at the start of the simulation, in nanoseconds.
 const INITIAL_UPTIME: u64 = 5_000_000_000_000;
 /// Maximum number of changes per directory that are sent on a new stream.
@@ -38,8 +40,8 @@ fn node_time(now: Time) -> NodeTime {
 
 /// The agent of one node.
 pub(crate) struct Agent {
-    /// The coordinator that receives its reports.
-    coordinator: Host,
+    /// Ordinal of the coordinator that receives its reports.
+    coordinator: usize,
     /// Number of the current stream.
     session: u64,
     last_reply: Time,
@@ -132,9 +134,9 @@ impl Agent {
         agents.collect()
     }
 
-    /// Opens a new stream, to the coordinator at `host`.
-    fn connect_to(&mut self, host: Host, now: Time) {
-        self.coordinator = host;
+    /// Opens a new stream, to the coordinator with this ordinal.
+    fn connect_to(&mut self, ordinal: usize, now: Time) {
+        self.coordinator = ordinal;
         self.session += 1;
         self.last_reply = now;
         self.next_report = now;
@@ -184,7 +186,7 @@ impl Sim {
                     .each_ref()
                     .map(|series| series.as_ref().map(Series::reading)),
             };
-            let (from, to) = (AGENTS + index, agent.coordinator);
+            let (from, to) = (AGENTS + index, self.stateful_set.host(agent.coordinator));
             self.net.send(from, to, UNORDERED, move |sim: &mut Self| {
                 sim.receive_report(to, report);
             });
@@ -198,13 +200,13 @@ impl Sim {
         }
     }
 
-    /// Sends an agent the current leader, or closes its stream if `leader` is `None`.
+    /// Sends an agent the leader's ordinal, or closes its stream if `leader` is `None`.
     pub(crate) fn reply_to_agent(
         &mut self,
         from: Host,
         agent: usize,
         session: u64,
-        leader: Option<Option<Host>>,
+        leader: Option<Option<usize>>,
     ) {
         let reply = move |sim: &mut Self| {
             let now = sim.now;
@@ -213,7 +215,10 @@ impl Sim {
                 return;
             }
             match leader {
-                None => agent.connect_to((agent.coordinator + 1) % COORDINATORS, now),
+                None => {
+                    agent.connect_to((agent.coordinator + 1) % COORDINATORS, now);
+                    agent.next_report += micros(RECONNECT_DELAY);
+                }
                 Some(Some(leader)) if leader != agent.coordinator => agent.connect_to(leader, now),
                 Some(_) => agent.last_reply = now,
             }

@@ -1,5 +1,4 @@
-//! A fake API server with resource versions, optimistic locking, watches and outages. It also plays the Deployment
-//! controller, which creates and deletes pods with a delay.
+//! A fake API server with resource versions, optimistic locking, watches and outages.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -7,12 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use neap_cluster::{Scale, ScaleError, UpdatedScale};
+use neap_cluster::{ScaleError, UpdatedScale};
 use neap_consensus::LeaderId;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use crate::load::{NAMESPACE, TARGETS};
+use crate::deployments::{Deployment, PRODUCER, list_pods};
+use crate::etcd::Etcd;
+use crate::hpa;
+use crate::load::{HPA_TARGET, TARGETS};
 use crate::logs::Decision;
 use crate::net::{Action, Host, UNORDERED};
 use crate::sim::Sim;
@@ -20,7 +22,7 @@ use crate::time::{Time, micros, ms};
 use crate::watches::{WatchEvent, Watches};
 
 /// Host of the API server. The coordinators have the numbers below it.
-pub(crate) const API: Host = 3;
+pub(crate) const API: Host = 64;
 
 /// How the server responds to requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,12 +59,14 @@ pub(crate) struct ScaleRequest {
     pub(crate) condition: Option<Condition>,
     /// How long the server may take.
     pub(crate) timeout: Duration,
+    /// Id of the leader's cluster.
+    pub(crate) cluster: String,
     pub(crate) leader: LeaderId,
     pub(crate) host: Host,
     pub(crate) sent: Time,
     /// The leadership for which the coordinator had a lease at that moment. A lease may begin and end within one step.
     pub(crate) lease: Option<LeaderId>,
-    /// When the coordinator received the pause of the target, if it is paused.
+    /// When the coordinator received that the target is paused or handed back, if it is.
     pub(crate) paused_since: Option<Time>,
     /// Whether the coordinator received the confirmation of the write.
     pub(crate) acknowledged: Arc<AtomicBool>,
@@ -78,26 +82,18 @@ pub(crate) struct ScaleWrite {
     pub(crate) decision: Option<Decision>,
 }
 
-struct Deployment {
-    replicas: i32,
-    status: i32,
-    version: u64,
-    /// When the controller changes the number of pods to `replicas`.
-    pods_change_at: Option<Time>,
-}
-
 /// The server's state.
 pub(crate) struct Api {
     pub(crate) health: Health,
-    /// Version of the last change.
-    pub(crate) version: u64,
-    deployments: Vec<Deployment>,
-    producers: i32,
-    pub(crate) paused: bool,
+    /// Whether it refuses connections, whatever its health.
+    pub(crate) is_stopped: bool,
+    pub(crate) etcd: Etcd,
+    /// The state before a restore. Used only with [`RememberedVersions`](crate::bug::Bug::RememberedVersions).
+    pub(crate) remembered: Option<Etcd>,
     pub(crate) watches: Watches,
     /// Reply channels of the requests that never get a response. Dropping them would end the requests.
     unanswered: Vec<Box<dyn Any + Send>>,
-    /// Actions of a slow server by their time, and a number that keeps their order.
+    /// Actions by their time, and a number that keeps their order.
     scheduled: BTreeMap<(Time, u64), Action<Sim>>,
     scheduled_count: u64,
     pub(crate) conflicts: u64,
@@ -105,18 +101,11 @@ pub(crate) struct Api {
 
 impl Api {
     pub(crate) fn new() -> Self {
-        let deployments = TARGETS.map(|target| Deployment {
-            replicas: target.min.max(1),
-            status: target.min.max(1),
-            version: 1,
-            pods_change_at: None,
-        });
         Self {
             health: Health::Healthy,
-            version: 1,
-            deployments: deployments.into(),
-            producers: 1,
-            paused: false,
+            is_stopped: false,
+            etcd: Etcd::new(),
+            remembered: None,
             watches: Watches::default(),
             unanswered: Vec::new(),
             scheduled: BTreeMap::new(),
@@ -126,50 +115,51 @@ impl Api {
     }
 
     pub(crate) fn replicas(&self, target: usize) -> i32 {
-        self.deployments[target].replicas
+        self.etcd.deployments[target].replicas
     }
 
-    fn deployment_event(&self, index: usize) -> WatchEvent {
-        let version = self.deployments[index].version;
-        let object = self.deployment(index);
-        WatchEvent::new("deployments", "MODIFIED", version, object, None)
+    /// Returns the version for a change.
+    pub(crate) fn next_version(&mut self) -> u64 {
+        self.etcd.version += 1;
+        self.etcd.version
     }
 
-    fn deployment(&self, index: usize) -> Value {
-        let (name, deployment) = (TARGETS[index].name, &self.deployments[index]);
-        let metadata = json!({
-            "name": name,
-            "namespace": NAMESPACE,
-            "uid": format!("deployment-{name}"),
-            "generation": 1,
-            "resourceVersion": deployment.version.to_string(),
-        });
-        json!({
-            "metadata": metadata,
-            "spec": {"replicas": deployment.replicas, "selector": {"matchLabels": {"app": name}}},
-            "status": {"replicas": deployment.status},
-        })
+    /// Returns a Deployment as the coordinators get to see it.
+    pub(crate) fn served_deployment(&self, target: usize) -> &Deployment {
+        let stored = &self.etcd.deployments[target];
+        let remembered = self
+            .remembered
+            .as_ref()
+            .map(|lost| &lost.deployments[target]);
+        remembered
+            .filter(|lost| lost.version > stored.version)
+            .unwrap_or(stored)
     }
 
     fn scaled_object_event(&self, index: usize) -> WatchEvent {
-        let target = &TARGETS[index];
-        let paused = target.paused.map(|_| self.paused);
-        let object = target.object(self.paused);
-        WatchEvent::new("scaledobjects", "MODIFIED", self.version, object, paused)
+        let (target, etcd) = (&TARGETS[index], &self.etcd);
+        let paused = target.paused.map(|_| (index, etcd.paused));
+        let mut object = target.object(etcd.paused);
+        if let Some(time) = &etcd.last_active[index] {
+            object["status"] = json!({"lastActiveTime": time});
+        }
+        WatchEvent::new("scaledobjects", "MODIFIED", etcd.version, object, paused)
     }
 
     /// Returns all objects of a resource.
     pub(crate) fn objects(&self, resource: &str) -> Vec<WatchEvent> {
-        let targets = 0..TARGETS.len();
         match resource {
-            "scaledobjects" => targets.map(|n| self.scaled_object_event(n)).collect(),
-            "deployments" => targets.map(|n| self.deployment_event(n)).collect(),
+            "scaledobjects" => (0..HPA_TARGET)
+                .map(|n| self.scaled_object_event(n))
+                .collect(),
+            hpa::RESOURCE => vec![hpa::event(&self.etcd)],
+            "deployments" => (0..TARGETS.len())
+                .map(|n| self.served_deployment(n).event())
+                .collect(),
             "pods" => {
-                let pods_of = |app, count| (0..count).map(move |n| pod_event("ADDED", 1, app, n));
-                let targets = TARGETS.iter().zip(&self.deployments);
-                let pods = targets
-                    .flat_map(|(target, deployment)| pods_of(target.name, deployment.status));
-                pods.chain(pods_of(PRODUCER, self.producers)).collect()
+                let pods = self.etcd.deployments.iter().flat_map(Deployment::list_pods);
+                pods.chain(list_pods(PRODUCER, 0..self.etcd.producers))
+                    .collect()
             }
             _ => Vec::new(),
         }
@@ -189,20 +179,8 @@ impl Api {
         let index = TARGETS.iter().position(|target| target.name == name)?;
         resource
             .ends_with("/deployments")
-            .then(|| self.deployment(index))
+            .then(|| self.served_deployment(index).object())
     }
-}
-
-/// The app label of the pods that the trigger `kubernetes-workload` counts.
-const PRODUCER: &str = "producer";
-
-fn pod_event(kind: &str, version: u64, app: &str, n: i32) -> WatchEvent {
-    let name = format!("{app}-{n}");
-    let pod = json!({
-        "metadata": {"name": name, "namespace": NAMESPACE, "uid": name, "labels": {"app": app}},
-        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
-    });
-    WatchEvent::new("pods", kind, version, pod, None)
 }
 
 impl Sim {
@@ -215,9 +193,15 @@ impl Sim {
         reply: oneshot::Sender<Result<T, ScaleError>>,
         execute: impl FnOnce(&mut Self) -> Result<T, ScaleError> + Send + 'static,
     ) {
-        let answer = match self.api.health {
-            Health::Healthy => execute(self),
+        let health = if self.api.is_stopped {
+            Health::Refusing
+        } else {
+            self.api.health
+        };
+        let answer = match health {
             Health::Refusing => Err(ScaleError::Unreachable("connection refused".into())),
+            _ if !self.accepts_token(host) => Err(ScaleError::Forbidden("Unauthorized".into())),
+            Health::Healthy => execute(self),
             Health::Throttling => Err(ScaleError::Throttled {
                 retry_after: Duration::from_secs(1),
             }),
@@ -267,7 +251,7 @@ impl Sim {
             return;
         }
         self.schedule(self.now + until_executed, move |sim| {
-            if reply.is_closed() && sim.random.bool() {
+            if sim.api.is_stopped || (reply.is_closed() && sim.random.bool()) {
                 return;
             }
             let answer = execute(sim);
@@ -282,22 +266,12 @@ impl Sim {
         self.api.scheduled.insert(key, Box::new(action));
     }
 
-    pub(crate) fn read_scale(&self, target: usize) -> Scale {
-        let deployment = &self.api.deployments[target];
-        Scale {
-            replicas: deployment.replicas,
-            status_replicas: deployment.status,
-            selector: None,
-            resource_version: deployment.version.to_string(),
-        }
-    }
-
     pub(crate) fn write_scale(
         &mut self,
         request: ScaleRequest,
     ) -> Result<UpdatedScale, ScaleError> {
         let target = request.target;
-        let deployment = &mut self.api.deployments[target];
+        let deployment = &self.api.etcd.deployments[target];
         let holds = match &request.condition {
             None => true,
             Some(Condition::Version(version)) => *version == deployment.version.to_string(),
@@ -316,13 +290,11 @@ impl Sim {
             ));
             return Err(ScaleError::Conflict);
         }
-        let from = std::mem::replace(&mut deployment.replicas, request.replicas);
-        self.api.version += 1;
-        deployment.version = self.api.version;
-        deployment.pods_change_at = Some(self.now + micros(ms(self.random.u64(300..1_500))));
+        let from = deployment.replicas;
+        self.set_replicas(target, request.replicas);
         let updated = UpdatedScale {
             replicas: request.replicas,
-            resource_version: deployment.version.to_string(),
+            resource_version: self.api.etcd.version.to_string(),
         };
         self.trace.log(format_args!(
             "api: write: {} {from} -> {} by {} of coordinator {}, sent {} ms ago",
@@ -332,8 +304,7 @@ impl Sim {
             request.host,
             (self.now - request.sent) / 1_000
         ));
-        self.publish(self.api.deployment_event(target));
-        let logs = &self.checks.logs;
+        let logs = &self.checks.clusters.get(&request.cluster).logs;
         let decision = logs.find_decision(request.leader, TARGETS[target].name, request.replicas);
         self.check_write(ScaleWrite {
             from,
@@ -343,55 +314,31 @@ impl Sim {
         Ok(updated)
     }
 
-    /// Runs the scheduled actions that are due, and the Deployment controller: it changes the number of pods of each
-    /// target whose delay has passed.
-    pub(crate) fn step_api(&mut self) {
+    /// Runs the scheduled actions that are due.
+    pub(crate) fn run_scheduled(&mut self) {
         while let Some(next) = self.api.scheduled.first_entry()
             && next.key().0 <= self.now
         {
             next.remove()(self);
         }
-        for (index, target) in TARGETS.iter().enumerate() {
-            let deployment = &mut self.api.deployments[index];
-            if deployment.pods_change_at.is_none_or(|due| self.now < due) {
-                continue;
-            }
-            deployment.pods_change_at = None;
-            if deployment.status == deployment.replicas {
-                continue;
-            }
-            let before = std::mem::replace(&mut deployment.status, deployment.replicas);
-            let after = deployment.status;
-            self.api.version += 1;
-            self.api.deployments[index].version = self.api.version;
-            self.change_pods(target.name, before, after);
-            self.publish(self.api.deployment_event(index));
-        }
     }
 
-    fn change_pods(&mut self, app: &str, before: i32, after: i32) {
-        let created = (before..after).map(|n| ("ADDED", n));
-        let deleted = (after..before).rev().map(|n| ("DELETED", n));
-        for (kind, n) in created.chain(deleted) {
-            self.api.version += 1;
-            self.publish(pod_event(kind, self.api.version, app, n));
+    /// Stores `status.lastActiveTime`. Only a cluster without decision state needs it, so watches are spared all but the first.
+    pub(crate) fn set_last_active(&mut self, target: usize, time: String) {
+        if self.api.etcd.last_active[target].replace(time).is_none() {
+            self.api.next_version();
+            self.publish(self.api.scaled_object_event(target));
         }
-    }
-
-    /// Changes the number of pods that the trigger `kubernetes-workload` counts.
-    pub(crate) fn set_producers(&mut self, count: i32) {
-        let before = std::mem::replace(&mut self.api.producers, count);
-        self.change_pods(PRODUCER, before, count);
     }
 
     /// Pauses or resumes all targets that have a replica count for pauses.
     pub(crate) fn set_targets_paused(&mut self, paused: bool) {
-        self.api.paused = paused;
+        self.api.etcd.paused = paused;
         let action = if paused { "pauses" } else { "resumes" };
         self.trace.log(format_args!("user {action} targets"));
         for (index, target) in TARGETS.iter().enumerate() {
             if target.paused.is_some() {
-                self.api.version += 1;
+                self.api.next_version();
                 self.publish(self.api.scaled_object_event(index));
             }
         }

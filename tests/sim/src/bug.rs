@@ -2,7 +2,9 @@
 
 use clap::ValueEnum;
 
-/// An injected bug. All of them are in the simulated environment, not in the coordinator.
+use crate::scenario::Scenario;
+
+/// An injected bug. All of them are in the simulated environment or in settings, not in the coordinator's code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Bug {
     /// A failed scale write is sent again later, without a check of the lease or the resource version.
@@ -15,11 +17,41 @@ pub(crate) enum Bug {
     OutdatedReadings,
     /// The API server sends bookmarks on a broken watch, as if there were no changes.
     FalseBookmarks,
+    /// An outage uses up windows and cooldowns: with a sync period of zero, the engine recognises no unobserved time.
+    CountedOutages,
+    /// After a restore, coordinators see each Deployment as it was before, until it has a higher version than then.
+    RememberedVersions,
+    /// A recovery has to wait for a silent voter, because the API server refuses to delete its pod.
+    UnfencedVoters,
+    /// The API server accepts the token of a deleted pod for ever.
+    EternalTokens,
 }
 
 impl Bug {
-    /// Returns whether the bug shows only if data is missing for minutes.
-    pub(crate) fn needs_long_faults(self) -> bool {
-        matches!(self, Self::OutdatedReadings | Self::FalseBookmarks)
+    /// Returns the scenario in which the bug shows.
+    pub(crate) fn scenario(self) -> Scenario {
+        match self {
+            Self::BlindRetries | Self::ForgetfulDisks | Self::StandingClocks => {
+                Scenario::ShortFaults
+            }
+            Self::OutdatedReadings | Self::FalseBookmarks => Scenario::OutdatedData,
+            Self::CountedOutages => Scenario::Outage,
+            Self::RememberedVersions => Scenario::Restore,
+            Self::UnfencedVoters => Scenario::TwoLosses,
+            Self::EternalTokens => Scenario::HiddenMajority,
+        }
+    }
+
+    /// Returns whether `violation` is the harm that the bug stands for, and not a side effect of its injection.
+    pub(crate) fn explains(self, violation: &str) -> bool {
+        violation.contains(match self {
+            // These break several invariants.
+            Self::BlindRetries | Self::ForgetfulDisks | Self::StandingClocks => return true,
+            Self::OutdatedReadings | Self::FalseBookmarks => "the load needed at least",
+            Self::CountedOutages => "after an outage or a recovery",
+            Self::RememberedVersions => "replicas, but has",
+            Self::UnfencedVoters => "no leader",
+            Self::EternalTokens => "two leases",
+        })
     }
 }

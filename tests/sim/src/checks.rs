@@ -1,4 +1,4 @@
-//! The invariants that must hold under all faults.
+//! The invariants of scale writes, which must hold under all faults.
 //!
 //! Windows and periods are measured in decision time, which is stored in the log entries with the decisions. Decision
 //! time must not run ahead of real time. The exception is a replica that was just started and becomes the leader: it
@@ -10,13 +10,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use neap_cluster::MAX_WATCH_AGE;
-use neap_consensus::LeaderId;
 
 use crate::api::{ScaleRequest, ScaleWrite};
-use crate::load::{POLLING_INTERVAL, SignalSource, TARGETS};
-use crate::logs::Logs;
+use crate::clusters::{Clusters, Rank};
+use crate::load::{HPA_TARGET, POLLING_INTERVAL, SignalSource, TARGETS};
 use crate::net::Host;
-use crate::sim::{COORDINATORS, FAULTS_START, Sim};
+use crate::scenario::Scenario;
+use crate::sim::Sim;
 use crate::time::{Time, micros, ms};
 
 /// How much sooner than its cooldown a target may be scaled to zero. A write is later than its decision by the duration
@@ -31,6 +31,10 @@ const PAUSE_TOLERANCE: Duration = ms(6_000);
 const MAX_SIGNAL_AGE: Duration = ms(15_000);
 /// Maximum age of a polled reading: a polling interval, the timeout of a poll, and that of a commit.
 const MAX_READING_AGE: Duration = ms(12_000);
+/// Maximum age of an adapter's value: the time until it is outdated, and the timeout of a read.
+const MAX_ADAPTER_AGE: Duration = ms(50_000);
+/// How long after an adoption the HPA controller may still write.
+const HANDOVER_TIME: Duration = ms(5_000);
 /// Age at which watched objects no longer count, and how long a broken link may have delayed them before.
 pub(crate) const MAX_OBJECT_AGE: Duration = MAX_WATCH_AGE.saturating_add(ms(10_000));
 /// How long a write may take.
@@ -56,12 +60,16 @@ pub(crate) struct Checks {
     /// Hosts whose process was suspended, and when it was resumed.
     pub(crate) suspensions: Vec<(Host, Time)>,
     /// For each target, the latest leader that wrote its scale, and the replicas that it wrote.
-    latest: [Option<(LeaderId, i32)>; TARGETS.len()],
+    latest: [Option<(Rank, i32)>; TARGETS.len()],
     /// Targets that a late write has changed, with the deadline of the correction and the correct replicas.
     corrections: BTreeMap<usize, (Time, i32)>,
-    /// The leader of each term.
-    terms: BTreeMap<u64, Host>,
-    pub(crate) logs: Logs,
+    pub(crate) clusters: Clusters,
+    /// When a coordinator last became the leader.
+    pub(crate) last_election: Time,
+    /// The last end of an outage or a recovery at which all windows and cooldowns had to begin.
+    pub(crate) windows_start: Option<Time>,
+    /// When Neap was first asked to scale the target of the HPA.
+    pub(crate) first_adoption: Option<Time>,
     /// When the files of the targets with a fallback became unreadable.
     pub(crate) unreadable_since: Option<Time>,
 }
@@ -76,61 +84,21 @@ impl Sim {
             .push(format!("at {seconds:.3} s: {violation}"));
     }
 
-    /// Checks that at most one running process has a lease.
-    pub(crate) fn check_leases(&mut self) {
-        let leases = self.leases();
-        if leases.len() > 1 {
-            self.report_violation(format!("two leases at the same time: {leases:?}"));
-        }
-    }
-
-    /// Checks that no two disks have different committed entries at the same index.
-    pub(crate) fn check_logs(&mut self) {
-        for host in 0..COORDINATORS {
-            let disk = &self.coordinators[host].disk;
-            let wall_error = self.faults.wall_error;
-            let changed = self.checks.logs.read_disk(host, disk, self.now, wall_error);
-            match changed {
-                Ok(false) => {}
-                Ok(true) => self.trace.record(("commit", host)),
-                Err(violation) => self.report_violation(violation),
-            }
-        }
-    }
-
-    /// Logs that a coordinator has become the leader or no longer leads, and checks that each term has one leader.
-    pub(crate) fn check_leadership(&mut self, host: Host, leading: Option<LeaderId>) {
-        match leading {
-            None => self
-                .trace
-                .log(format_args!("coordinator {host} no longer leads")),
-            Some(id) => {
-                self.trace
-                    .log(format_args!("coordinator {host} leads as {id}"));
-                self.checks.elections += 1;
-                let first = *self.checks.terms.entry(id.term).or_insert(host);
-                if first != host {
-                    self.report_violation(format!(
-                        "coordinators {first} and {host} both led in term {}",
-                        id.term
-                    ));
-                }
-            }
-        }
-    }
-
     /// Checks a scale write that was just carried out.
     pub(crate) fn check_write(&mut self, write: ScaleWrite) {
         let violations = [
             self.check_bounds(&write),
             self.check_committed(&write),
             self.check_lease(&write),
+            self.check_generation(&write),
             self.check_duration(&write),
             self.check_earlier_writes_ended(&write),
             self.check_leader_order(&write),
             self.check_scale_down_window(&write),
             self.check_scale_up_policy(&write),
             self.check_cooldown(&write),
+            self.check_unobserved_time(&write),
+            self.check_adoption(&write),
             self.check_pause(&write),
             self.check_fallback(&write),
             self.check_load(&write),
@@ -159,12 +127,13 @@ impl Sim {
     /// Checks that the decision was on a majority of the disks before the write was sent. Writes that scale up from
     /// zero are exempt: they are sent while the commit is in progress.
     fn check_committed(&self, write: &ScaleWrite) -> Option<String> {
-        // A cluster starts with a single member.
-        if write.from == 0 || self.now < FAULTS_START {
+        if write.from == 0 {
             return None;
         }
-        let disks = write.decision.map_or(0, |decision| decision.disks);
-        (disks <= COORDINATORS / 2).then(|| format!("decision is on only {disks} disks"))
+        let (disks, quorum) = write
+            .decision
+            .map_or((0, 1), |decision| (decision.disks, decision.quorum));
+        (disks < quorum).then(|| format!("decision is on only {disks} disks"))
     }
 
     /// Checks that the write was sent under a lease. It may be applied after that.
@@ -196,10 +165,11 @@ impl Sim {
         if request.replicas >= write.from {
             return None;
         }
+        let clusters = &self.checks.clusters;
         let mut requests = self.checks.requests.iter().rev();
         let earlier = requests.find(|earlier| {
             earlier.target == request.target
-                && earlier.leader < request.leader
+                && clusters.rank(earlier) < clusters.rank(request)
                 && earlier.sent + micros(earlier.timeout) > request.sent
         })?;
         let left = earlier.sent + micros(earlier.timeout) - request.sent;
@@ -214,14 +184,14 @@ impl Sim {
     /// but the write must be corrected.
     fn check_leader_order(&mut self, write: &ScaleWrite) -> Option<String> {
         let request = &write.request;
-        let (target, leader) = (request.target, request.leader);
+        let (target, leader) = (request.target, self.checks.clusters.rank(request));
         match self.checks.latest[target] {
             Some((latest, replicas)) if leader < latest => {
                 let was_suspended = self.checks.suspensions.iter().any(|(host, resumed)| {
                     *host == request.host && *resumed + micros(CORRECTION_TIMEOUT) > request.sent
                 });
                 if !was_suspended {
-                    return Some(format!("after a write of the later leader {latest}"));
+                    return Some(format!("after a write of the later leader {}", latest.1));
                 }
                 self.checks.late_writes += 1;
                 let deadline = self.now + micros(CORRECTION_TIMEOUT);
@@ -258,10 +228,12 @@ impl Sim {
         }
     }
 
-    /// Returns the writes to a target, the latest first.
-    fn writes_of(&self, target: usize) -> impl Iterator<Item = &ScaleWrite> {
+    /// Returns the earlier writes of the same cluster to the same target, the latest first. A recovery may lose decisions.
+    fn writes_before(&self, request: &ScaleRequest) -> impl Iterator<Item = &ScaleWrite> {
         let writes = self.checks.writes.iter().rev();
-        writes.filter(move |write| write.request.target == target)
+        writes.filter(move |write| {
+            write.request.target == request.target && write.request.cluster == request.cluster
+        })
     }
 
     /// Checks that a target is not scaled below a replica count that was decided within the stabilisation window, also
@@ -274,7 +246,7 @@ impl Sim {
         }
         let decided_at = write.decision?.time;
         // Writes that scale up from zero are skipped, because their decision may never have been committed.
-        let mut scale_ups = self.writes_of(request.target).filter(|earlier| {
+        let mut scale_ups = self.writes_before(request).filter(|earlier| {
             earlier.from > 0
                 && earlier.request.replicas > earlier.from
                 && earlier.request.replicas > request.replicas
@@ -302,7 +274,7 @@ impl Sim {
         // Replicas that were removed within the period may be added again on top of the limit.
         let decided_at = write.decision?.time;
         let mut total = added;
-        for earlier in self.writes_of(request.target) {
+        for earlier in self.writes_before(request) {
             let age = decided_at.since(earlier.decision?.time);
             if age >= period + WINDOW_TOLERANCE {
                 break;
@@ -325,7 +297,7 @@ impl Sim {
         if request.replicas != 0 || self.faults.wall_clocks_changed() {
             return None;
         }
-        let mut writes = self.writes_of(request.target);
+        let mut writes = self.writes_before(request);
         let activation = writes.find(|earlier| earlier.from == 0)?;
         let cooldown = TARGETS[request.target]
             .cooldown
@@ -333,6 +305,52 @@ impl Sim {
         let elapsed = request.sent - activation.request.sent;
         (elapsed < micros(cooldown))
             .then(|| format!("scaled up from zero only {} ms earlier", elapsed / 1_000))
+    }
+
+    /// Checks that the time before [`Checks::windows_start`] counts towards no window and no cooldown.
+    fn check_unobserved_time(&self, write: &ScaleWrite) -> Option<String> {
+        let (request, target) = (&write.request, &TARGETS[write.request.target]);
+        if request.replicas >= write.from
+            || self.may_be_pause(write)
+            || self.faults.wall_clocks_changed()
+        {
+            return None;
+        }
+        let is_exempt = if self.scenario == Scenario::Outage {
+            // Within the HPA's tolerance, the pod was not needed before the outage either.
+            (write.from - request.replicas) * 10 <= request.replicas
+        } else {
+            // A new lineage that forms within seconds continues the cooldown from the status, as after a failover.
+            request.replicas == 0 && request.cluster.ends_with(".1")
+        };
+        if is_exempt {
+            return None;
+        }
+        let hold = if request.replicas == 0 {
+            // As in KEDA, a target that was never active has no cooldown.
+            self.api.etcd.last_active[request.target].as_ref()?;
+            target.cooldown
+        } else {
+            target.scale_down_window
+        };
+        let elapsed = Duration::from_micros(request.sent.checked_sub(self.checks.windows_start?)?);
+        (elapsed + WINDOW_TOLERANCE < hold)
+            .then(|| format!("scaled down {elapsed:?} after an outage or a recovery, not {hold:?}"))
+    }
+
+    /// Checks that the target of the HPA is left to its controller until it is adopted, and after it is handed back.
+    fn check_adoption(&self, write: &ScaleWrite) -> Option<String> {
+        let request = &write.request;
+        if request.target != HPA_TARGET {
+            return None;
+        }
+        let adopted_at = self.checks.first_adoption;
+        if adopted_at.is_none_or(|at| request.sent < at + micros(HANDOVER_TIME)) {
+            return Some("the HPA controller may still write".into());
+        }
+        let elapsed = Duration::from_micros(request.sent.saturating_sub(request.paused_since?));
+        (elapsed > PAUSE_TOLERANCE)
+            .then(|| format!("handed back, which the coordinator received {elapsed:?} earlier"))
     }
 
     /// Returns whether a pause may be the reason for a write, or for the replicas before it.
@@ -379,6 +397,7 @@ impl Sim {
         let missing_since = watches.pods_missing_since(request.host, request.sent);
         match (TARGETS[request.target].signal, missing_since) {
             (SignalSource::Queue, _) => earlier(MAX_READING_AGE),
+            (SignalSource::Adapter, _) => earlier(MAX_ADAPTER_AGE),
             (SignalSource::Pods, Some(since)) => {
                 since.clamp(earlier(MAX_OBJECT_AGE), earlier(MAX_SIGNAL_AGE))
             }

@@ -3,12 +3,15 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use neap_consensus::ports::MemoryDisk;
+
 use crate::agent::AGENTS;
 use crate::api::{API, Health, MAX_LATENCY, MIN_LATENCY};
 use crate::checks::MAX_OBJECT_AGE;
 use crate::net::{Host, NetworkConditions};
 use crate::process::COMMIT_TIME;
-use crate::queue::Answers;
+use crate::queue::{Answers, QUEUES};
+use crate::scenario::Scenario;
 use crate::sim::{COORDINATORS, Sim};
 use crate::time::{Time, micros, ms};
 
@@ -22,7 +25,7 @@ const MAX_SPAN: Duration = ms(8_192);
 const LEADER_OUTAGE: Duration = ms(15_000);
 
 /// How to end a fault.
-enum Recovery {
+enum Repair {
     Nothing,
     PowerOn(Host),
     Resume(Host),
@@ -39,9 +42,12 @@ enum Recovery {
 #[derive(Default)]
 pub(crate) struct Faults {
     /// When to start the next fault.
-    next: Time,
-    active: Vec<(Time, Recovery)>,
+    pub(crate) next: Time,
+    active: Vec<(Time, Repair)>,
+    /// The links that are cut until the silent nodes return.
+    silent_links: Vec<(Host, Host)>,
     pub(crate) count: u64,
+    pub(crate) lost_disks: u64,
     /// Upper limit of the difference between two wall clocks so far.
     pub(crate) wall_error: Duration,
 }
@@ -58,15 +64,15 @@ impl Sim {
     pub(crate) fn step_faults(&mut self) {
         let now = self.now;
         let mut ended = Vec::new();
-        self.faults.active.retain_mut(|(until, recovery)| {
+        self.faults.active.retain_mut(|(until, repair)| {
             let ends = *until <= now;
             if ends {
-                ended.push(std::mem::replace(recovery, Recovery::Nothing));
+                ended.push(std::mem::replace(repair, Repair::Nothing));
             }
             !ends
         });
-        for recovery in ended {
-            self.end_fault(recovery);
+        for repair in ended {
+            self.end_fault(repair);
         }
         if now < self.faults.next {
             return;
@@ -80,10 +86,10 @@ impl Sim {
         self.faults.next = now + micros(ms(self.random.u64(200..3_500)));
     }
 
-    /// Ends all faults, and starts the coordinators that are down.
+    /// Ends all faults but the silence of nodes, and starts the coordinators that are down.
     pub(crate) fn end_faults(&mut self) {
-        for (_, recovery) in std::mem::take(&mut self.faults.active) {
-            self.end_fault(recovery);
+        for (_, repair) in std::mem::take(&mut self.faults.active) {
+            self.end_fault(repair);
         }
         for coordinator in &mut self.coordinators {
             coordinator.starts_at = coordinator.starts_at.map(|_| self.now);
@@ -91,48 +97,55 @@ impl Sim {
         self.trace.log(format_args!("all faults have ended"));
     }
 
-    fn find_leader(&self) -> Option<Host> {
-        (0..COORDINATORS).find(|host| {
+    pub(crate) fn find_leader(&self) -> Option<Host> {
+        self.stateful_set.hosts().find(|host| {
             let process = self.coordinators[*host].process.as_ref();
             process.is_some_and(|process| process.leading.is_some())
         })
     }
 
     /// Picks the coordinator for a fault: with a probability of one half the leader, otherwise any.
-    fn pick_coordinator(&mut self) -> Host {
-        let any = self.random.usize(0..COORDINATORS);
+    pub(crate) fn pick_coordinator(&mut self) -> Host {
+        let any = self.stateful_set.host(self.random.usize(0..COORDINATORS));
         let leader = self.find_leader().filter(|_| self.random.bool());
         leader.unwrap_or(any)
     }
 
+    /// Picks a coordinator other than that at `host`.
+    pub(crate) fn pick_other(&mut self, host: Host) -> Host {
+        let ordinal = self.coordinators[host].pod.ordinal + self.random.usize(1..COORDINATORS);
+        self.stateful_set.host(ordinal % COORDINATORS)
+    }
+
     fn start_fault(&mut self) {
         let host = self.pick_coordinator();
-        let choice = self.random.u32(0..21);
+        let loses_disks = self.scenario == Scenario::LostDisks;
+        let choice = self.random.u32(0..if loses_disks { 26 } else { 21 });
         // Short faults are more frequent than long ones.
         let max_millis = 2_u64 << self.random.u32(8..13);
         let span = ms(self.random.u64(100..=max_millis));
         let until = self.now + micros(span);
-        let recovery = match choice {
+        let repair = match choice {
             0 | 1 => {
                 self.log_fault(&format!("coordinator {host} is killed"), until);
                 self.kill(host, until);
-                Recovery::Nothing
+                Repair::Nothing
             }
             2 => {
                 self.log_fault(&format!("coordinator {host} loses its power"), until);
                 self.net.set_power(host, false);
                 self.kill(host, until + micros(ms(50)));
-                Recovery::PowerOn(host)
+                Repair::PowerOn(host)
             }
             3 => {
                 self.log_fault(&format!("coordinator {host} is shut down"), self.now);
                 self.terminate(host);
-                Recovery::Nothing
+                Repair::Nothing
             }
             4 | 5 => {
                 self.log_fault(&format!("coordinator {host} is suspended"), until);
                 self.suspend(host, false);
-                Recovery::Resume(host)
+                Repair::Resume(host)
             }
             6 => {
                 self.log_fault(
@@ -140,10 +153,10 @@ impl Sim {
                     until,
                 );
                 self.suspend(host, true);
-                Recovery::Resume(host)
+                Repair::Resume(host)
             }
             7 | 8 => {
-                let peers = (0..COORDINATORS).filter(|peer| *peer != host);
+                let peers = self.stateful_set.hosts().filter(|peer| *peer != host);
                 let links: Vec<_> = match self.random.u32(0..3) {
                     0 => peers.map(|peer| (host, peer)).collect(),
                     1 => peers.map(|peer| (peer, host)).collect(),
@@ -154,7 +167,7 @@ impl Sim {
                 self.cut(links, until)
             }
             9 => {
-                let other = (host + self.random.usize(1..COORDINATORS)) % COORDINATORS;
+                let other = self.pick_other(host);
                 self.cut_between(host, other, until)
             }
             10 => self.cut_between(host, API, until),
@@ -167,7 +180,7 @@ impl Sim {
                 let health = outages[self.random.usize(0..outages.len())];
                 self.log_fault(&format!("API server outage: {health:?}"), until);
                 self.api.health = health;
-                Recovery::RestoreApi
+                Repair::RestoreApi
             }
             13 => {
                 let conditions = NetworkConditions {
@@ -176,14 +189,14 @@ impl Sim {
                 };
                 self.log_fault(&format!("degraded network: {conditions:?}"), until);
                 self.net.set_conditions(conditions);
-                Recovery::RestoreNetwork
+                Repair::RestoreNetwork
             }
             14 | 15 => {
                 let latency = self.random.u64(micros(MIN_LATENCY)..=micros(MAX_LATENCY));
                 let latency = Duration::from_micros(latency);
                 self.log_fault(&format!("the API server takes up to {latency:?}"), until);
                 self.api.health = Health::Slow(latency);
-                Recovery::RestoreApi
+                Repair::RestoreApi
             }
             18 if !self.api.watches.is_silent(host) => self.silence(host, until),
             19 | 20 if self.queues.answers == Answers::Correct => {
@@ -196,6 +209,20 @@ impl Sim {
                 let answers = faults[self.random.usize(0..faults.len())];
                 self.change_answers(answers, until)
             }
+            21 | 22 => {
+                self.delete_pod(host);
+                Repair::Nothing
+            }
+            23 | 24 => {
+                self.lose_pod(host);
+                Repair::Nothing
+            }
+            25 => {
+                self.log_fault(&format!("the node of coordinator {host} is reset"), until);
+                self.kill(host, until);
+                self.empty_disk(host);
+                Repair::Nothing
+            }
             // Only in every fourth simulation, because it disables some of the checks.
             16 if self.wall_clock_faults => {
                 self.faults.wall_error = Duration::from_secs(20 * 60);
@@ -206,7 +233,7 @@ impl Sim {
                 );
                 let wall_offset = &self.coordinators[host].wall_offset;
                 wall_offset.store(minutes * 60_000_000, Ordering::Relaxed);
-                Recovery::RestoreWallClock(host)
+                Repair::RestoreWallClock(host)
             }
             _ => {
                 let time = ms(self.random.u64(50..2_000));
@@ -215,28 +242,28 @@ impl Sim {
                     until,
                 );
                 self.coordinators[host].disk.set_commit_time(time);
-                Recovery::RestoreDisk(host)
+                Repair::RestoreDisk(host)
             }
         };
-        self.faults.active.push((until, recovery));
+        self.faults.active.push((until, repair));
     }
 
-    /// Starts the faults that last for minutes: only the leader receives changes of objects until all faults end, and
+    /// Starts the faults that last for minutes: only the leader receives changes of objects until `end`, and
     /// the event source fails for most of the time.
     ///
     /// Once the objects of the others are outdated, the leader is killed. There are no other faults until it starts
     /// again: a restarted coordinator with silent watches would know no objects, and so could not decide on outdated
     /// ones.
-    pub(crate) fn start_long_faults(&mut self) {
+    pub(crate) fn start_long_faults(&mut self, end: Time) {
         self.end_faults();
         let leader = self.find_leader().unwrap_or_default();
-        for host in (0..COORDINATORS).filter(|host| *host != leader) {
-            let recovery = self.silence(host, self.faults_end);
-            self.faults.active.push((self.faults_end, recovery));
+        for host in self.stateful_set.hosts().filter(|host| *host != leader) {
+            let repair = self.silence(host, end);
+            self.faults.active.push((end, repair));
         }
-        let until = self.faults_end - micros(ms(self.random.u64(10_000..60_000)));
-        let recovery = self.change_answers(Answers::Failed, until);
-        self.faults.active.push((until, recovery));
+        let until = end - micros(ms(self.random.u64(10_000..60_000)));
+        let repair = self.change_answers(Answers::Failed, until);
+        self.faults.active.push((until, repair));
 
         let killed_at = self.now + micros(MAX_OBJECT_AGE);
         let restart_at = killed_at + micros(LEADER_OUTAGE);
@@ -247,26 +274,75 @@ impl Sim {
         self.faults.next = restart_at;
     }
 
-    fn silence(&mut self, host: Host, until: Time) -> Recovery {
+    /// Ends a pod without warning, as when its node is reclaimed.
+    pub(crate) fn lose_pod(&mut self, host: Host) {
+        self.net.set_power(host, false);
+        self.kill(host, self.now);
+        self.remove_pod(host);
+    }
+
+    /// Empties the disk of a pod that stays. Its process must not run.
+    pub(crate) fn empty_disk(&mut self, host: Host) {
+        self.trace
+            .log(format_args!("coordinator {host} loses its disk"));
+        self.faults.lost_disks += 1;
+        self.coordinators[host].disk = MemoryDisk::new(COMMIT_TIME);
+    }
+
+    /// Cuts `hosts` off from all but each other and `reachable`, also from future pods, until [`Self::return_nodes`]. Their
+    /// processes keep running, even if their pods are deleted.
+    pub(crate) fn silence_nodes(&mut self, hosts: &[Host], reachable: Option<Host>) {
+        self.trace.log(format_args!(
+            "fault: the nodes of {hosts:?} go silent, but reach {reachable:?}"
+        ));
+        for &host in hosts {
+            self.coordinators[host].pod.is_on_silent_node = true;
+            let others =
+                (0..=QUEUES).filter(|other| !hosts.contains(other) && Some(*other) != reachable);
+            for (from, to) in others.flat_map(|other| [(host, other), (other, host)]) {
+                self.net.cut(from, to);
+                self.faults.silent_links.push((from, to));
+            }
+        }
+    }
+
+    /// Connects the silent nodes again. Their kubelets take a while to notice deleted pods.
+    pub(crate) fn return_nodes(&mut self) {
+        let links = std::mem::take(&mut self.faults.silent_links);
+        if links.is_empty() {
+            return;
+        }
+        self.trace.log(format_args!("the silent nodes return"));
+        self.end_fault(Repair::RestoreLinks(links));
+        self.schedule_within(0..8_000, |sim| {
+            for host in 0..sim.coordinators.len() {
+                if std::mem::take(&mut sim.coordinators[host].pod.is_on_silent_node) {
+                    sim.stop_if_deleted(host);
+                }
+            }
+        });
+    }
+
+    fn silence(&mut self, host: Host, until: Time) -> Repair {
         self.log_fault(&format!("watches of coordinator {host} are silent"), until);
         self.silence_watches(host);
-        Recovery::RestoreWatches(host)
+        Repair::RestoreWatches(host)
     }
 
-    fn change_answers(&mut self, answers: Answers, until: Time) -> Recovery {
+    fn change_answers(&mut self, answers: Answers, until: Time) -> Repair {
         self.log_fault(&format!("answers of the event source: {answers:?}"), until);
         self.queues.answers = answers;
-        Recovery::RestoreQueues
+        Repair::RestoreQueues
     }
 
-    fn log_fault(&self, fault: &str, until: Time) {
+    pub(crate) fn log_fault(&self, fault: &str, until: Time) {
         let span = (until - self.now) / 1_000;
         self.trace
             .log(format_args!("fault: {fault}, for {span} ms"));
     }
 
     /// Cuts the link between two hosts in one direction or both.
-    fn cut_between(&mut self, one: Host, two: Host, until: Time) -> Recovery {
+    fn cut_between(&mut self, one: Host, two: Host, until: Time) -> Repair {
         let links = match self.random.u32(0..3) {
             0 => vec![(one, two)],
             1 => vec![(two, one)],
@@ -275,37 +351,35 @@ impl Sim {
         self.cut(links, until)
     }
 
-    fn cut(&mut self, links: Vec<(Host, Host)>, until: Time) -> Recovery {
+    fn cut(&mut self, links: Vec<(Host, Host)>, until: Time) -> Repair {
         self.log_fault(&format!("links cut: {links:?}"), until);
         for (from, to) in &links {
             self.net.cut(*from, *to);
         }
-        Recovery::RestoreLinks(links)
+        Repair::RestoreLinks(links)
     }
 
-    fn end_fault(&mut self, recovery: Recovery) {
-        match recovery {
-            Recovery::Nothing => {}
-            Recovery::PowerOn(host) => self.net.set_power(host, true),
-            Recovery::Resume(host) => self.resume(host),
-            Recovery::RestoreLinks(links) => {
+    fn end_fault(&mut self, repair: Repair) {
+        match repair {
+            Repair::Nothing => {}
+            Repair::PowerOn(host) => self.net.set_power(host, true),
+            Repair::Resume(host) => self.resume(host),
+            Repair::RestoreLinks(links) => {
                 for (from, to) in links {
                     self.net.restore(from, to);
                 }
             }
-            Recovery::RestoreApi => {
+            Repair::RestoreApi => {
                 self.api.health = Health::Healthy;
                 self.answer_waiting_requests();
             }
-            Recovery::RestoreWatches(host) => self.restore_watches(host),
-            Recovery::RestoreQueues => self.queues.answers = Answers::Correct,
-            Recovery::RestoreNetwork => self.net.set_conditions(NetworkConditions::GOOD),
-            Recovery::RestoreWallClock(host) => self.coordinators[host]
+            Repair::RestoreWatches(host) => self.restore_watches(host),
+            Repair::RestoreQueues => self.queues.answers = Answers::Correct,
+            Repair::RestoreNetwork => self.net.set_conditions(NetworkConditions::GOOD),
+            Repair::RestoreWallClock(host) => self.coordinators[host]
                 .wall_offset
                 .store(0, Ordering::Relaxed),
-            Recovery::RestoreDisk(host) => {
-                self.coordinators[host].disk.set_commit_time(COMMIT_TIME)
-            }
+            Repair::RestoreDisk(host) => self.coordinators[host].disk.set_commit_time(COMMIT_TIME),
         }
     }
 }

@@ -20,9 +20,11 @@ pub(crate) enum SignalSource {
     Pods,
     /// The number of messages in a queue, which the coordinators poll.
     Queue,
+    /// An external metric of a plain HPA, which the coordinators read from an adapter.
+    Adapter,
 }
 
-/// A target, and the settings of its ScaledObject.
+/// A target, and the settings of its ScaledObject or HPA.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Target {
     pub(crate) name: &'static str,
@@ -54,7 +56,7 @@ const DEFAULTS: Target = Target {
 };
 
 /// All targets. Each one depends on another kind of decision state, which must survive a change of the leader.
-pub(crate) const TARGETS: [Target; 7] = [
+pub(crate) const TARGETS: [Target; 8] = [
     Target {
         name: "steady",
         ..DEFAULTS
@@ -100,7 +102,15 @@ pub(crate) const TARGETS: [Target; 7] = [
         scale_down_window: Duration::from_secs(2),
         ..DEFAULTS
     },
+    Target {
+        name: "adopted",
+        signal: SignalSource::Adapter,
+        scale_down_window: Duration::from_secs(5),
+        ..DEFAULTS
+    },
 ];
+/// Index of the target that has a plain HPA. Those before it have ScaledObjects.
+pub(crate) const HPA_TARGET: usize = TARGETS.len() - 1;
 
 /// Number of files for which one replica is needed.
 pub(crate) const FILES_PER_REPLICA: i32 = 5;
@@ -113,7 +123,7 @@ pub(crate) const REVERSAL_HOLD: Duration = Duration::from_secs(2);
 
 impl Target {
     /// Maximum load, in replicas. It is below the replicas of the fallback, so that the checks can distinguish the two.
-    fn max_load(&self) -> i32 {
+    pub(crate) fn max_load(&self) -> i32 {
         self.fallback.map_or(self.max, |(_, replicas)| replicas - 1)
     }
 
@@ -122,11 +132,32 @@ impl Target {
         format!("/var/spool/{}", self.name)
     }
 
-    /// Returns the ScaledObject of the target. `paused` adds the annotation, if the target can be paused.
-    pub(crate) fn object(&self, paused: bool) -> Value {
+    pub(crate) fn metadata(&self) -> Value {
+        json!({
+            "name": self.name,
+            "namespace": NAMESPACE,
+            "uid": format!("scaler-{}", self.name),
+            "creationTimestamp": "2027-01-15T07:00:00Z",
+        })
+    }
+
+    pub(crate) fn behavior(&self) -> Value {
         let (pods, period) = self
             .scale_up_policy
             .unwrap_or((100, Duration::from_secs(15)));
+        json!({
+            "scaleUp": {"policies": [
+                {"type": "Pods", "value": pods, "periodSeconds": period.as_secs()},
+            ]},
+            "scaleDown": {
+                "stabilizationWindowSeconds": self.scale_down_window.as_secs(),
+                "policies": [{"type": "Percent", "value": 100, "periodSeconds": 15}],
+            },
+        })
+    }
+
+    /// Returns the ScaledObject of the target. `paused` adds the annotation, if the target can be paused.
+    pub(crate) fn object(&self, paused: bool) -> Value {
         let trigger = match self.signal {
             SignalSource::Files => json!({"type": "node-spool", "metadata": {
                 "path": self.path(), "value": FILES_PER_REPLICA.to_string(), "activationValue": "0",
@@ -135,6 +166,7 @@ impl Target {
                 "podSelector": "app=producer", "value": "1",
             }}),
             SignalSource::Queue => json!({"type": queue::TRIGGER_TYPE, "metadata": {}}),
+            SignalSource::Adapter => unreachable!("{} has an HPA", self.name),
         };
         let mut spec = json!({
             "scaleTargetRef": {"name": self.name},
@@ -142,26 +174,13 @@ impl Target {
             "maxReplicaCount": self.max,
             "cooldownPeriod": self.cooldown.as_secs(),
             "pollingInterval": POLLING_INTERVAL.as_secs(),
-            "advanced": {"horizontalPodAutoscalerConfig": {"behavior": {
-                "scaleUp": {"policies": [
-                    {"type": "Pods", "value": pods, "periodSeconds": period.as_secs()},
-                ]},
-                "scaleDown": {
-                    "stabilizationWindowSeconds": self.scale_down_window.as_secs(),
-                    "policies": [{"type": "Percent", "value": 100, "periodSeconds": 15}],
-                },
-            }}},
+            "advanced": {"horizontalPodAutoscalerConfig": {"behavior": self.behavior()}},
             "triggers": [trigger],
         });
         if let Some((threshold, replicas)) = self.fallback {
             spec["fallback"] = json!({"failureThreshold": threshold, "replicas": replicas});
         }
-        let mut metadata = json!({
-            "name": self.name,
-            "namespace": NAMESPACE,
-            "uid": format!("so-{}", self.name),
-            "creationTimestamp": "2027-01-15T07:00:00Z",
-        });
+        let mut metadata = self.metadata();
         if let Some(replicas) = self.paused.filter(|_| paused) {
             metadata["annotations"] = json!({
                 "autoscaling.keda.sh/paused-replicas": replicas.to_string(),
@@ -226,6 +245,10 @@ impl Load {
     pub(crate) fn set(&mut self, target: usize, desired: i32, now: Time) {
         self.desired[target] = desired;
         self.history.push((now, self.desired));
+    }
+
+    pub(crate) fn stop_changes(&mut self) {
+        self.next_change.fill(Time::MAX);
     }
 
     /// Keeps the loads that agents do not report within `range` from now on.

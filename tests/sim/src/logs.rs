@@ -1,4 +1,4 @@
-//! Reads the disks of all coordinators, and checks that their logs agree.
+//! Reads the disks of the members of one cluster, and checks that their logs agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,14 +19,12 @@ const DRIFT_TOLERANCE: Duration = ms(50);
 /// All log entries that were ever on a disk.
 #[derive(Default)]
 pub(crate) struct Logs {
-    /// Commit count of each disk when it was last read.
-    commit_counts: [u64; COORDINATORS],
+    /// Whether the cluster has had all its voters, so that new entries need a majority of them.
+    pub(crate) needs_majority: bool,
     /// By index, then by the leader that proposed the entry.
     entries: BTreeMap<u64, BTreeMap<LeaderId, LogEntry>>,
     /// For each committed index, the leader whose entry was committed.
     committed: BTreeMap<u64, LeaderId>,
-    /// Decision time minus simulation time at the first entry, in microseconds.
-    initial_offset: Option<i64>,
 }
 
 /// The log entry with the decision that a scale write carries out.
@@ -34,12 +32,15 @@ pub(crate) struct Logs {
 pub(crate) struct Decision {
     /// Number of disks that have or had the entry.
     pub(crate) disks: usize,
+    /// Number of disks that commit it.
+    pub(crate) quorum: usize,
     /// Decision time of the entry.
     pub(crate) time: Timestamp,
 }
 
 struct LogEntry {
     hosts: BTreeSet<Host>,
+    quorum: usize,
     command: Option<Bytes>,
     time: Timestamp,
     /// Names of the targets, with the replicas that were decided.
@@ -47,7 +48,7 @@ struct LogEntry {
 }
 
 impl Logs {
-    /// Reads the disk of a host. Returns whether it has changed since the last call.
+    /// Reads the disk of a host. `age` is the time since decision time began.
     ///
     /// # Errors
     /// A message, if the disk contradicts another one or decision time runs ahead.
@@ -55,14 +56,14 @@ impl Logs {
         &mut self,
         host: Host,
         disk: &MemoryDisk,
-        now: Time,
+        age: Time,
         wall_error: Duration,
-    ) -> Result<bool, String> {
-        let commit_count = disk.commit_count();
-        if commit_count == self.commit_counts[host] {
-            return Ok(false);
-        }
-        self.commit_counts[host] = commit_count;
+    ) -> Result<(), String> {
+        let quorum = if self.needs_majority {
+            COORDINATORS / 2 + 1
+        } else {
+            1
+        };
         let last_committed = disk.committed().map(|position| position.index);
         let mut millis_ahead = None;
         for entry in disk.entries() {
@@ -72,16 +73,16 @@ impl Logs {
                 let decided = entry.command.as_ref().map(decode_decisions);
                 if let Some((time, _)) = &decided {
                     // An entry reaches the first disk after its decision, never before it.
-                    let offset = time.as_millis() * 1_000 - i64::try_from(now).unwrap();
-                    let initial = *self.initial_offset.get_or_insert(offset);
+                    let offset = time.as_millis() * 1_000 - i64::try_from(age).unwrap();
                     let tolerance = (DRIFT_TOLERANCE + wall_error).as_micros();
-                    if offset > initial + i64::try_from(tolerance).unwrap() {
-                        millis_ahead = Some((offset - initial) / 1_000);
+                    if offset > i64::try_from(tolerance).unwrap() {
+                        millis_ahead = Some(offset / 1_000);
                     }
                 }
                 let (time, replicas) = decided.unwrap_or_default();
                 LogEntry {
                     hosts: BTreeSet::new(),
+                    quorum,
                     command: entry.command.clone(),
                     time,
                     replicas,
@@ -111,7 +112,7 @@ impl Logs {
                 ));
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Returns the last entry in which `leader` decided on `replicas` for `target`.
@@ -132,6 +133,7 @@ impl Logs {
         })?;
         Some(Decision {
             disks: entry.hosts.len(),
+            quorum: entry.quorum,
             time: entry.time,
         })
     }
@@ -151,6 +153,6 @@ fn decode_decisions(command: &Bytes) -> (Timestamp, Vec<(String, i32)>) {
     };
     let changes = command.changes.into_iter();
     let records =
-        changes.filter_map(|(key, record)| Some((key.name.to_string(), record?.replicas)));
+        changes.filter_map(|(key, record)| Some((key.object_name().to_owned(), record?.replicas)));
     (command.at, records.collect())
 }

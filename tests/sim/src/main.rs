@@ -1,21 +1,29 @@
-//! Simulates a cluster in virtual time: real coordinators (service, decider, watches, consensus, log and peer network)
-//! with fake agents, a fake API server and a fake event source, on a simulated network. A seed determines everything that
-//! happens.
+//! Simulates a cluster in virtual time: real coordinators (service, decider, watches, consensus, membership, recovery, log
+//! and peer network) with fakes of the agents, Kubernetes and an event source, on a simulated network. A seed determines
+//! everything that happens.
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the seed
 
 mod agent;
 mod api;
 mod bug;
 mod checks;
+mod clusters;
+mod deployments;
+mod etcd;
 mod faults;
+mod hpa;
 mod kernel;
+mod liveness;
 mod load;
 mod logs;
+mod membership;
 mod net;
 mod ports;
 mod process;
 mod queue;
+mod scenario;
 mod sim;
+mod stateful_set;
 mod stream;
 mod time;
 mod trace;
@@ -25,7 +33,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::Parser;
@@ -61,8 +69,9 @@ thread_local! {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     record_panics(arguments.seed.is_some());
+    // Also for a series: without a subscriber, each span takes a slower path through the crate `log`.
+    init_logging();
     if let Some(seed) = arguments.seed {
-        init_logging();
         let outcome = simulate(seed, arguments.bug, true);
         for violation in &outcome.violations {
             println!("seed {seed}: {violation}");
@@ -115,34 +124,25 @@ fn simulate(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
             outcome
         });
     thread.unwrap().join().unwrap_or_else(|_| Outcome {
-        hash: 0,
-        events: 0,
         violations: vec!["the simulation itself panicked".into()],
-        faults: 0,
-        writes: 0,
-        late_writes: 0,
-        conflicts: 0,
-        elections: 0,
-        time: Duration::ZERO,
+        ..Outcome::default()
     })
 }
 
-/// Runs the seeds on all processors, until `on_outcome` returns true or all have run.
-fn run_seeds(arguments: &Arguments, on_outcome: impl Fn(u64, Outcome) -> bool + Sync) {
-    let (next, stop) = (AtomicU64::new(0), AtomicBool::new(false));
+/// Runs the seeds on all processors.
+fn run_seeds(arguments: &Arguments, on_outcome: impl Fn(u64, Outcome) + Sync) {
+    let next = AtomicU64::new(0);
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..workers {
             scope.spawn(|| {
-                while !stop.load(Ordering::Relaxed) {
+                loop {
                     let index = next.fetch_add(1, Ordering::Relaxed);
                     if index >= arguments.seeds {
                         return;
                     }
                     let seed = arguments.first + index;
-                    if on_outcome(seed, simulate(seed, arguments.bug, false)) {
-                        stop.store(true, Ordering::Relaxed);
-                    }
+                    on_outcome(seed, simulate(seed, None, false));
                 }
             });
         }
@@ -165,11 +165,10 @@ fn check_all_seeds(arguments: &Arguments) -> bool {
                     outcome.hash, outcome.events, second.hash, second.events
                 );
                 results.lock().unwrap().insert(seed, (outcome, false));
-                return false;
+                return;
             }
         }
         results.lock().unwrap().insert(seed, (outcome, true));
-        false
     });
     let results = results.into_inner().unwrap();
     let outcomes = || results.values().map(|(outcome, _)| outcome);
@@ -187,6 +186,14 @@ fn check_all_seeds(arguments: &Arguments) -> bool {
         "figure sim_elections {} elections",
         sum(|outcome| outcome.elections)
     );
+    println!(
+        "figure sim_lost_disks {} disks",
+        sum(|outcome| outcome.lost_disks)
+    );
+    println!(
+        "figure sim_recoveries {} recoveries",
+        sum(|outcome| outcome.recoveries)
+    );
     println!("figure sim_writes {} writes", sum(|outcome| outcome.writes));
     println!(
         "figure sim_conflicts {} writes",
@@ -200,23 +207,15 @@ fn check_all_seeds(arguments: &Arguments) -> bool {
     failed == 0
 }
 
-/// Runs seeds until a check detects the bug. Returns whether one did.
+/// Runs seeds until a check detects the bug, which the first one usually does. Returns whether one did.
 fn detect_bug(arguments: &Arguments, bug: Bug) -> bool {
-    let detected_by = Mutex::new(None);
-    run_seeds(arguments, |seed, outcome| {
-        let Some(violation) = outcome.violations.into_iter().next() else {
-            return false;
-        };
-        let mut detected_by = detected_by.lock().unwrap();
-        if detected_by.is_none() {
+    for seed in arguments.first..arguments.first + arguments.seeds {
+        let violations = simulate(seed, Some(bug), false).violations;
+        if let Some(violation) = violations.iter().find(|violation| bug.explains(violation)) {
             println!("{bug:?} is detected with seed {seed}: {violation}");
-            *detected_by = Some(seed);
+            return true;
         }
-        true
-    });
-    let detected_by = detected_by.into_inner().unwrap();
-    if detected_by.is_none() {
-        println!("{bug:?} is not detected with {} seeds", arguments.seeds);
     }
-    detected_by.is_some()
+    println!("{bug:?} is not detected with {} seeds", arguments.seeds);
+    false
 }

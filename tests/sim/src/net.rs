@@ -94,9 +94,11 @@ pub(crate) struct Inner<S> {
     conditions: NetworkConditions,
     in_flight: BTreeMap<(Time, u64), Packet<S>>,
     sent: u64,
-    last_arrival: BTreeMap<Channel, Time>,
+    /// When the last packet of each channel was sent, and when it arrives.
+    last_packets: BTreeMap<Channel, (Time, Time)>,
     last_channel: u64,
-    cut: BTreeSet<(Host, Host)>,
+    /// The number of faults that cut each link.
+    cut: BTreeMap<(Host, Host), u32>,
     held_back: BTreeMap<(Host, Host), Vec<Packet<S>>>,
     powered_off: BTreeSet<Host>,
     pub(crate) connections: Connections,
@@ -112,10 +114,10 @@ impl<S> Net<S> {
             conditions: NetworkConditions::GOOD,
             in_flight: BTreeMap::new(),
             sent: 0,
-            last_arrival: BTreeMap::new(),
+            last_packets: BTreeMap::new(),
             // Lower numbers are those of TCP connections.
             last_channel: 1 << 32,
-            cut: BTreeSet::new(),
+            cut: BTreeMap::new(),
             held_back: BTreeMap::new(),
             powered_off: BTreeSet::new(),
             connections: Connections::default(),
@@ -146,17 +148,25 @@ impl<S> Net<S> {
             .send(from, to, channel, Body::Message(Box::new(action)));
     }
 
+    /// Returns whether a packet arrives at `time` or earlier.
+    pub(crate) fn delivers_by(&self, time: Time) -> bool {
+        let inner = self.inner();
+        let next = inner.in_flight.first_key_value();
+        next.is_some_and(|((at, _), _)| *at <= time)
+    }
+
     /// Advances the time to `now`, delivers the TCP segments that are due, and returns the actions of the messages that
     /// are due.
     pub(crate) fn deliver_due(&self, now: Time) -> Vec<Action<S>> {
         let mut inner = self.inner();
         inner.now = now;
-        let later = inner.in_flight.split_off(&(now + 1, 0));
-        let due = std::mem::replace(&mut inner.in_flight, later);
         let mut actions = Vec::new();
-        for (_, packet) in due {
+        while let Some(next) = inner.in_flight.first_entry()
+            && next.key().0 <= now
+        {
+            let packet = next.remove();
             let link = (packet.from, packet.to);
-            if inner.cut.contains(&link) {
+            if inner.cut.contains_key(&link) {
                 inner.held_back.entry(link).or_default().push(packet);
                 continue;
             }
@@ -178,13 +188,14 @@ impl<S> Net<S> {
 
     /// Cuts the link in one direction.
     pub(crate) fn cut(&self, from: Host, to: Host) {
-        self.inner().cut.insert((from, to));
+        *self.inner().cut.entry((from, to)).or_default() += 1;
     }
 
-    /// Restores the link in one direction. Packets that were held back arrive in the next step.
+    /// Ends one cut of a link. After the last, packets that were held back arrive in the next step.
     pub(crate) fn restore(&self, from: Host, to: Host) {
         let mut inner = self.inner();
-        if !inner.cut.remove(&(from, to)) {
+        if let Some(cuts @ 2..) = inner.cut.remove(&(from, to)) {
+            inner.cut.insert((from, to), cuts - 1);
             return;
         }
         for packet in inner.held_back.remove(&(from, to)).unwrap_or_default() {
@@ -229,9 +240,12 @@ impl<S> Inner<S> {
         let at = if channel == UNORDERED {
             at
         } else {
-            let last_arrival = self.last_arrival.entry(channel).or_default();
-            *last_arrival = at.max(*last_arrival);
-            *last_arrival
+            let (sent, arrival) = self.last_packets.entry(channel).or_default();
+            // On a good network, what is written together arrives together. That also saves the receiver work.
+            if *sent != self.now || self.conditions.loss > 0 {
+                (*sent, *arrival) = (self.now, at.max(*arrival));
+            }
+            *arrival
         };
         self.sent += 1;
         match &body {
@@ -250,6 +264,6 @@ impl<S> Inner<S> {
 
     /// Removes the state of a channel that is no longer used.
     pub(crate) fn remove_channel(&mut self, channel: Channel) {
-        self.last_arrival.remove(&channel);
+        self.last_packets.remove(&channel);
     }
 }

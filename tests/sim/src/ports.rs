@@ -1,8 +1,8 @@
 //! The coordinator's ports to Kubernetes, as a client of the fake API server.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -13,6 +13,7 @@ use neap_cluster::{
     Scale, ScaleError, Scaler, StatusError, StatusWriter, UpdatedScale,
 };
 use neap_consensus::LeaderId;
+use neap_consensus::ports::MemoryDisk;
 use neap_units::clock::{BootClock, BootTime, Clock};
 use neap_units::{ObjectKey, TargetRef};
 use serde_json::{Value, json};
@@ -23,8 +24,9 @@ use crate::bug::Bug;
 use crate::load::TARGETS;
 use crate::net::{Host, Net, UNORDERED};
 use crate::sim::Sim;
-use crate::time::{MachineClock, Time};
-use crate::watches::{GetRequest, Receiver};
+use crate::stateful_set::OWN_NAMESPACE;
+use crate::time::MachineClock;
+use crate::watches::{GetRequest, PausedSince, Receiver};
 
 /// Timeout of requests that have no deadline of their own.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,8 +42,9 @@ pub(crate) struct Client {
     pub(crate) bug: Option<Bug>,
     /// Returns the leadership for which this coordinator has a lease now.
     pub(crate) lease: Arc<dyn Fn() -> Option<LeaderId> + Send + Sync>,
-    /// When this coordinator received the current pause, if targets are paused.
-    pub(crate) paused_since: Arc<Mutex<Option<Time>>>,
+    /// Names the coordinator's cluster.
+    pub(crate) disk: MemoryDisk,
+    pub(crate) paused_since: PausedSince,
 }
 
 impl Client {
@@ -61,7 +64,7 @@ impl Client {
     }
 
     /// Like [`Self::call`], but fails with a timeout at `deadline`.
-    async fn call_until<T: Send + 'static>(
+    pub(crate) async fn call_until<T: Send + 'static>(
         &self,
         deadline: BootTime,
         handler: impl FnOnce(&mut Sim) -> Result<T, ScaleError> + Send + 'static,
@@ -75,7 +78,7 @@ impl Client {
     }
 
     /// Returns the deadline of a request that is sent now.
-    fn default_deadline(&self) -> BootTime {
+    pub(crate) fn default_deadline(&self) -> BootTime {
         BootClock::boottime(&self.clock) + REQUEST_TIMEOUT
     }
 
@@ -94,20 +97,44 @@ impl Client {
         );
     }
 
-    /// Sends a request that changes nothing: the simulation has no statuses, events, finalizers or HPAs.
+    /// Sends a request that changes nothing: the simulation has no events or finalizers.
     async fn send_empty_request(&self) -> Result<(), StatusError> {
         let result = self.call_until(self.default_deadline(), |_| Ok(())).await;
         result.map_err(|error| StatusError::Unreachable(error.to_string()))
     }
 
-    /// Returns a Kubernetes client that reads objects over the simulated network.
+    /// Returns a Kubernetes client that works over the simulated network.
     pub(crate) fn kube_client(&self) -> neap_kube::Client {
         let client = self.clone();
         let service = tower::service_fn(move |request: Request<kube::client::Body>| {
             let client = client.clone();
-            async move { client.get(request.uri().clone()).await }
+            async move { client.send(request).await }
         });
-        neap_kube::Client::new(service, "neap")
+        neap_kube::Client::new(service, OWN_NAMESPACE)
+    }
+
+    async fn send(&self, request: Request<kube::client::Body>) -> io::Result<Response<Body>> {
+        let (head, body) = request.into_parts();
+        let is_watch = head
+            .uri
+            .query()
+            .is_some_and(|query| query.contains("watch="));
+        let own = head
+            .uri
+            .path()
+            .split_once(&format!("/namespaces/{OWN_NAMESPACE}/"));
+        let Some(path) = own.filter(|_| !is_watch).map(|(_, path)| path.to_owned()) else {
+            return self.get(head.uri).await;
+        };
+        let body = body.collect_bytes().await.map_err(io::Error::other)?;
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let (host, method) = (self.host, head.method);
+        let execute = move |sim: &mut Sim| Ok(sim.serve_own_object(host, &method, &path, &body));
+        match self.call(REQUEST_TIMEOUT, execute).await {
+            Ok(Ok(object)) => Ok(Response::new(Body::from(object.to_string()))),
+            Ok(Err(code)) => Ok(refusal(code)),
+            Err(error) => failure(error),
+        }
     }
 
     /// Sends a GET request, and returns the response when it begins.
@@ -127,21 +154,31 @@ impl Client {
             .send(self.host, API, UNORDERED, move |sim: &mut Sim| {
                 sim.receive_get(request);
             });
-        let result = response.await.map_err(io::Error::other)?;
-        let code = match result {
-            Ok(()) => {
-                let content = futures::stream::poll_fn(move |context| received.poll_recv(context));
-                return Ok(Response::new(Body::from_stream(content)));
-            }
-            Err(ScaleError::NotFound) => 404,
-            Err(ScaleError::Throttled { .. }) => 429,
-            Err(error) => return Err(io::Error::other(error)),
-        };
-        let status = json!({"kind": "Status", "status": "Failure", "code": code});
-        let mut response = Response::new(Body::from(status.to_string()));
-        *response.status_mut() = StatusCode::from_u16(code).unwrap();
-        Ok(response)
+        if let Err(error) = response.await.map_err(io::Error::other)? {
+            return failure(error);
+        }
+        let content = futures::stream::poll_fn(move |context| received.poll_recv(context));
+        Ok(Response::new(Body::from_stream(content)))
     }
+}
+
+/// Returns an error of the fake API server as an HTTP client gets it.
+fn failure(error: ScaleError) -> io::Result<Response<Body>> {
+    Ok(refusal(match error {
+        ScaleError::Forbidden(_) => StatusCode::UNAUTHORIZED,
+        ScaleError::NotFound => StatusCode::NOT_FOUND,
+        ScaleError::Throttled { .. } => StatusCode::TOO_MANY_REQUESTS,
+        error => return Err(io::Error::other(error)),
+    }))
+}
+
+fn refusal(code: StatusCode) -> Response<Body> {
+    let reason = code.canonical_reason().unwrap_or_default().replace(' ', "");
+    let status =
+        json!({"kind": "Status", "status": "Failure", "reason": reason, "code": code.as_u16()});
+    let mut response = Response::new(Body::from(status.to_string()));
+    *response.status_mut() = code;
+    response
 }
 
 /// Returns the index of a target in [`TARGETS`].
@@ -154,7 +191,7 @@ impl Scaler for Client {
     fn read<'a>(&'a self, target: &'a TargetRef) -> BoxFuture<'a, Result<Scale, ScaleError>> {
         Box::pin(async move {
             let target = target_index(target)?;
-            let read = move |sim: &mut Sim| Ok(sim.read_scale(target));
+            let read = move |sim: &mut Sim| Ok(sim.api.served_deployment(target).scale());
             self.call_until(self.default_deadline(), read).await
         })
     }
@@ -168,19 +205,21 @@ impl Scaler for Client {
         deadline: BootTime,
     ) -> BoxFuture<'a, Result<UpdatedScale, ScaleError>> {
         Box::pin(async move {
+            let target = target_index(target)?;
             let request = ScaleRequest {
-                target: target_index(target)?,
+                target,
                 replicas,
                 condition: Some(match precondition {
                     Precondition::ResourceVersion(version) => Condition::Version(version.into()),
                     Precondition::Replicas(replicas) => Condition::Replicas(replicas),
                 }),
                 timeout: deadline.since(BootClock::boottime(&self.clock)),
+                cluster: self.disk.cluster().unwrap_or_default(),
                 leader,
                 host: self.host,
                 sent: self.net.inner().now(),
                 lease: (self.lease)(),
-                paused_since: *self.paused_since.lock().unwrap(),
+                paused_since: self.paused_since.lock().unwrap().get(&target).copied(),
                 acknowledged: Arc::default(),
             };
             let acknowledged = request.acknowledged.clone();
@@ -199,10 +238,21 @@ impl Scaler for Client {
 impl StatusWriter for Client {
     fn patch_status<'a>(
         &'a self,
-        _: &'a ObjectKey,
-        _: &'a Value,
+        key: &'a ObjectKey,
+        status: &'a Value,
     ) -> BoxFuture<'a, Result<(), StatusError>> {
-        Box::pin(self.send_empty_request())
+        let target = TARGETS.iter().position(|known| *key.name == *known.name);
+        let last_active = status["lastActiveTime"].as_str().map(str::to_owned);
+        let store = move |sim: &mut Sim| {
+            if let Some((target, time)) = target.zip(last_active) {
+                sim.set_last_active(target, time);
+            }
+            Ok(())
+        };
+        Box::pin(async move {
+            let result = self.call_until(self.default_deadline(), store).await;
+            result.map_err(|error| StatusError::Unreachable(error.to_string()))
+        })
     }
 
     fn create_event<'a>(&'a self, _: &'a EventRecord) -> BoxFuture<'a, Result<(), StatusError>> {

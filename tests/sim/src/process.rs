@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use neap_cluster::ClusterCache;
 use neap_consensus::ports::{MemoryDisk, Ports as LogPorts, Storage};
-use neap_consensus::{Bootstrap, Config, Consensus, LeaderId, PeerConfig, PeerTls};
+use neap_consensus::{Bootstrap, Config, Consensus, LeaderId, PeerConfig, PeerTls, Status};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_kube::{Discovery, KubeSource, Scope};
 use neap_poller::PollLimits;
@@ -24,10 +24,12 @@ use tokio_util::sync::CancellationToken;
 use crate::agent::{NODES, Report, Streams};
 use crate::bug::Bug;
 use crate::load::REVERSAL_HOLD;
+use crate::membership::{End, run_member};
 use crate::net::Host;
 use crate::ports::Client;
 use crate::queue::trigger_type;
 use crate::sim::{COORDINATORS, Sim};
+use crate::stateful_set::{OWN_NAMESPACE, Pod, ordinal_of, pod_name};
 use crate::stream::{SimTransport, address};
 use crate::time::{MachineClock, Time, micros, ms};
 
@@ -37,12 +39,17 @@ pub(crate) const COMMIT_TIME: Duration = ms(2);
 const SNAPSHOT_EVERY: u64 = 40;
 /// Timeout of a poll. As with the default settings, it is shorter than the polling interval.
 const POLL_TIMEOUT: Duration = ms(3_000);
+/// Time until the kubelet starts a process again that has ended.
+const RESTART_DELAY: Duration = ms(500);
 /// Age of the copy to which a disk is reset in a crash, with [`Bug::ForgetfulDisks`].
 const DISK_COPY_AGE: Duration = ms(1_500);
 
 /// The host of a coordinator, and its process while one runs.
 pub(crate) struct Coordinator {
+    pub(crate) pod: Pod,
     pub(crate) disk: MemoryDisk,
+    /// Commit count of the disk when its log was last checked.
+    pub(crate) checked_commits: u64,
     /// How far the wall clock is ahead, in microseconds.
     pub(crate) wall_offset: Arc<AtomicI64>,
     pub(crate) process: Option<Process>,
@@ -65,7 +72,7 @@ pub(crate) struct Process {
     handles: Arc<OnceLock<Handles>>,
     shutdown: CancellationToken,
     /// Result of the service, once it has ended.
-    result: Arc<Mutex<Option<Result<(), String>>>>,
+    result: Arc<Mutex<Option<Result<End, String>>>>,
     suspension: Option<Suspension>,
     /// Reports of agents that were not processed yet.
     pub(crate) inbox: Vec<Report>,
@@ -91,12 +98,14 @@ struct Suspension {
 }
 
 impl Coordinator {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(pod: Pod, starts_at: Time) -> Self {
         Self {
+            pod,
+            checked_commits: 0,
             disk: MemoryDisk::new(COMMIT_TIME),
             wall_offset: Arc::default(),
             process: None,
-            starts_at: Some(0),
+            starts_at: Some(starts_at),
             disk_copies: VecDeque::new(),
         }
     }
@@ -117,30 +126,28 @@ impl Coordinator {
     }
 }
 
-/// Returns the pod name of the coordinator at `host`.
-fn pod_name(host: Host) -> String {
-    format!("neap-coordinator-{host}")
+impl Process {
+    /// Returns the Raft status, once the service has started.
+    pub(crate) fn status(&self) -> Option<Status> {
+        let _guard = self.runtime.enter();
+        Some(self.handles.get()?.consensus.status())
+    }
 }
 
-/// Returns the host of the coordinator with this pod name.
-fn host_of(name: &str) -> Option<Host> {
-    name.rsplit_once('-')?.1.parse().ok()
-}
-
-/// Returns the settings of the coordinator at `host`.
-fn config(host: Host) -> ServiceConfig {
+/// Returns the settings of the coordinator with this ordinal.
+fn config(ordinal: usize, bug: Option<Bug>) -> ServiceConfig {
     let unused = PeerTls {
         ca: String::new(),
         certificate: String::new(),
         key: String::new(),
     };
-    let members = (0..COORDINATORS).map(|host| (pod_name(host), address(host).to_string()));
+    let members = (0..COORDINATORS).map(|n| (pod_name(n), address(n).to_string()));
     let mut consensus = Config::single("", FORMAT);
     consensus.snapshot_every = SNAPSHOT_EVERY;
     consensus.peer = Some(PeerConfig {
-        name: pod_name(host),
-        listen: address(host),
-        advertise: address(host).to_string(),
+        name: pod_name(ordinal),
+        listen: address(ordinal),
+        advertise: address(ordinal).to_string(),
         bootstrap: Bootstrap {
             members: members.collect(),
             leaving: Vec::new(),
@@ -150,6 +157,9 @@ fn config(host: Host) -> ServiceConfig {
     });
     let mut decide = DeciderSettings::default();
     decide.engine.reversal_hold = REVERSAL_HOLD;
+    if bug == Some(Bug::CountedOutages) {
+        decide.engine.sync_period = Duration::ZERO;
+    }
     ServiceConfig {
         consensus,
         decide,
@@ -159,7 +169,7 @@ fn config(host: Host) -> ServiceConfig {
             ..PollLimits::default()
         },
         event_sources: neap_service::EventSourceSettings::default(),
-        cluster_object_namespace: "neap".into(),
+        cluster_object_namespace: OWN_NAMESPACE.into(),
         history: None,
     }
 }
@@ -203,6 +213,7 @@ impl Sim {
             clock: clock.clone(),
             bug: self.bug,
             lease: Arc::new(move || Some(started.upgrade()?.get()?.consensus.lease()?.leader())),
+            disk: coordinator.disk.clone(),
             paused_since: Arc::default(),
         });
         let ports = Ports {
@@ -211,13 +222,20 @@ impl Sim {
                 let (kube, clock) = (client.kube_client(), Arc::new(clock.clone()));
                 let discovery = Arc::new(Discovery::new(kube.clone(), clock.clone()));
                 let scope = Scope::Cluster;
-                Arc::new(KubeSource::new(kube, scope, None, "neap", discovery, clock))
+                Arc::new(KubeSource::new(
+                    kube,
+                    scope,
+                    None,
+                    OWN_NAMESPACE,
+                    discovery,
+                    clock,
+                ))
             },
             scaler: client.clone(),
             deletion_costs: None,
             status_writer: client.clone(),
-            secrets: client,
-            usage: None,
+            secrets: client.clone(),
+            usage: Some(client.clone()),
             clock: Arc::new(clock.clone()),
         };
         let triggers = TriggerContext::new([trigger_type(self.net.clone(), host, self.bug)]);
@@ -236,21 +254,22 @@ impl Sim {
         let service = {
             let (handles, shutdown) = (handles.clone(), shutdown.clone());
             let log_clock = Arc::new(clock.clone());
+            let ordinal = coordinator.pod.ordinal;
+            let config = config(ordinal, self.bug);
             async move {
                 let cache = Arc::new(ClusterCache::new());
-                let service =
-                    Service::start_on(config(host), ports, triggers, cache, log, log_clock);
-                let service = service.await?;
+                let service = Service::start_on(config, ports, triggers, cache, log, log_clock);
+                let service = service.await.map_err(|error| error.to_string())?;
                 let _ = handles.set(Handles {
                     consensus: service.consensus.clone(),
                     store: service.store.clone(),
                 });
-                service.run_until(shutdown).await
+                Box::pin(run_member(service, &client, ordinal, shutdown)).await
             }
         };
         let service_result = result.clone();
         runtime.spawn(async move {
-            let result = service.await.map_err(|error| error.to_string());
+            let result = service.await;
             *service_result.lock().unwrap() = Some(result);
         });
         coordinator.starts_at = None;
@@ -325,27 +344,36 @@ impl Sim {
 
     /// Starts the processes that are due, advances all others to the current time, and checks leases and logs.
     pub(crate) fn step_coordinators(&mut self) {
-        for host in 0..COORDINATORS {
+        for host in 0..self.coordinators.len() {
             if self.bug == Some(Bug::ForgetfulDisks) {
                 self.coordinators[host].copy_disk(self.now);
             }
             if self.coordinators[host].process.is_none() {
-                let due = self.coordinators[host].starts_at;
-                let has_power = self.net.inner().has_power(host);
-                if due.is_some_and(|due| due <= self.now) && has_power {
-                    self.start(host);
-                }
+                self.start_if_due(host);
                 continue;
             }
             self.step_coordinator(host);
+            self.check_log(host);
         }
         self.check_leases();
-        self.check_logs();
+    }
+
+    fn start_if_due(&mut self, host: Host) {
+        let coordinator = &mut self.coordinators[host];
+        if coordinator.starts_at.is_none_or(|due| self.now < due) {
+            return;
+        }
+        if coordinator.pod.is_deleted() && !coordinator.pod.is_on_silent_node {
+            coordinator.starts_at = None;
+        } else if self.net.inner().has_power(host) && self.accepts_token(host) {
+            // Without its token, a real process would wait for its certificates.
+            self.start(host);
+        }
     }
 
     /// Delivers reports to a process, runs it up to the current time, and handles what has changed.
     fn step_coordinator(&mut self, host: Host) {
-        let now = self.now;
+        let (now, ordinal) = (self.now, self.coordinators[host].pod.ordinal);
         let Some(process) = &mut self.coordinators[host].process else {
             return;
         };
@@ -354,13 +382,15 @@ impl Sim {
         }
         let reports = std::mem::take(&mut process.inbox);
         let mut replies = Vec::new();
-        if let Some(handles) = process.handles.get() {
+        if !reports.is_empty()
+            && let Some(handles) = process.handles.get()
+        {
             let _guard = process.runtime.enter();
             let boottime = BootClock::boottime(&process.clock);
             let leader = handles.consensus.leadership().borrow().leader.clone();
-            let leader = leader.and_then(|leader| host_of(&leader.name));
+            let leader = leader.and_then(|leader| ordinal_of(&leader.name));
             // A leader closes its streams when its lease ends.
-            let leader = if leader == Some(host) && handles.consensus.lease().is_none() {
+            let leader = if leader == Some(ordinal) && handles.consensus.lease().is_none() {
                 None
             } else {
                 Some(leader)
@@ -401,9 +431,16 @@ impl Sim {
             self.trace
                 .log(format_args!("coordinator {host} ended: {result:?}"));
             self.net.inner().close_all(host);
-            self.coordinators[host].process = None;
-            self.coordinators[host].starts_at = Some(now + micros(ms(500)));
-            if !(shutdown_requested && result.is_ok()) {
+            let coordinator = &mut self.coordinators[host];
+            let (is_expected, delay) = match result {
+                Ok(End::Recovered) => (true, Duration::ZERO),
+                Ok(End::Shutdown) => (shutdown_requested, RESTART_DELAY),
+                // The cluster has gone on without this member.
+                Err(_) => (coordinator.disk.is_discarded(), RESTART_DELAY),
+            };
+            coordinator.process = None;
+            coordinator.starts_at = Some(now + micros(delay));
+            if !is_expected {
                 self.report_violation(format!("coordinator {host} ended unexpectedly: {result:?}"));
             }
         }
@@ -419,19 +456,30 @@ impl Sim {
         })
     }
 
+    /// Returns the Raft status at `host`, if a member of the latest cluster runs there.
+    fn member_status(&self, host: Host) -> Option<Status> {
+        let status = self.coordinators[host].process.as_ref()?.status()?;
+        (status.cluster == self.checks.clusters.latest).then_some(status)
+    }
+
     /// Returns the number of voters according to the leader, or 0 without a leader.
     pub(crate) fn voter_count(&self) -> usize {
-        let processes = self.coordinators.iter().flat_map(|known| &known.process);
-        let mut leaders = processes.filter(|process| process.leading.is_some());
-        let Some((process, handles)) = leaders.find_map(|process| {
-            let handles = process.handles.get()?;
-            Some((process, handles))
-        }) else {
-            return 0;
+        let mut leases = self.leases().into_iter();
+        let status = leases.find_map(|(host, _)| self.member_status(host));
+        let members = status.into_iter().flat_map(|status| status.members);
+        members.filter(|member| member.voter).count()
+    }
+
+    /// Returns the hosts of the running voters, without deleted pods and silent nodes.
+    pub(crate) fn working_voters(&self) -> Vec<Host> {
+        let works = |host: &Host| {
+            let pod = &self.coordinators[*host].pod;
+            let is_voter = self
+                .member_status(*host)
+                .is_some_and(|status| status.is_voter);
+            is_voter && !pod.is_deleted() && !pod.is_on_silent_node
         };
-        let _guard = process.runtime.enter();
-        let members = handles.consensus.status().members;
-        members.iter().filter(|member| member.voter).count()
+        self.stateful_set.hosts().filter(works).collect()
     }
 
     /// Returns all current leases with their hosts.

@@ -1,6 +1,6 @@
 //! One simulation. Coordinators, agents and the API server share one thread and one virtual time.
 
-use std::ops::RangeInclusive;
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::agent::Agent;
@@ -8,35 +8,26 @@ use crate::api::Api;
 use crate::bug::Bug;
 use crate::checks::Checks;
 use crate::faults::Faults;
-use crate::kernel;
+use crate::liveness::{Goal, Phase};
 use crate::load::{Load, SignalSource, TARGETS, Target};
 use crate::net::Net;
 use crate::process::Coordinator;
 use crate::queue::Queues;
-use crate::time::{TICK, Time, micros, ms};
+use crate::scenario::Scenario;
+use crate::stateful_set::{PROBE_INTERVAL, StatefulSet};
+use crate::time::{IDLE_TICK, TICK, Time, micros, ms};
 use crate::trace::Trace;
+use crate::{hpa, kernel};
 
 /// Number of coordinators.
 pub(crate) const COORDINATORS: usize = 3;
 
 /// Start of the faults. The cluster must have a leader by then.
 pub(crate) const FAULTS_START: Time = micros(ms(6_000));
-/// End of the faults.
-const FAULTS_END: Time = micros(ms(41_000));
-/// End of the faults if some last for minutes. Objects count as current for the first 90 s.
-const LONG_FAULTS_END: Time = micros(ms(160_000));
-/// Start of the faults that last for minutes.
-const LONG_FAULTS_START: Time = micros(ms(19_000));
-/// How long the load is low before them. It is longer than a polling interval.
-const LOW_LOAD: Time = micros(ms(5_000));
-/// Within this time after the faults, the cluster must have a leader again.
-const LEADER_TIMEOUT: Time = micros(ms(5_000));
-/// Within this time after the faults, the replicas of all targets must match their load.
-const REPLICAS_TIMEOUT: Time = micros(ms(28_000));
-/// Time within which targets must be scaled up when their load rises after the faults.
-const SCALE_UP_TIMEOUT: Duration = ms(2_000);
-/// One of this number of simulations has faults that last for minutes.
-const LONG_FAULTS_SHARE: u32 = 8;
+/// Number of times that a target gets a new pod template.
+const ROLLOUTS: usize = 3;
+/// Interval between the checks that scaling resumes.
+const PROGRESS_INTERVAL: Duration = ms(100);
 
 /// State of a simulation.
 pub(crate) struct Sim {
@@ -49,24 +40,21 @@ pub(crate) struct Sim {
     pub(crate) load: Load,
     pub(crate) queues: Queues,
     pub(crate) agents: Vec<Agent>,
+    /// All pods so far, by their host.
     pub(crate) coordinators: Vec<Coordinator>,
+    pub(crate) stateful_set: StatefulSet,
     pub(crate) faults: Faults,
     pub(crate) checks: Checks,
     /// Whether the faults include wrong wall clocks.
     pub(crate) wall_clock_faults: bool,
-    /// When all faults end.
-    pub(crate) faults_end: Time,
-    /// When targets are paused. They are resumed when the faults end.
-    pause_at: Time,
-    /// When the files of the targets with a fallback become unreadable.
-    unreadable_at: Time,
-    /// Index of the last log entry that was committed when the faults ended.
-    committed_at_faults_end: u64,
-    /// Replicas before the last rise of the load.
-    replicas_before_rise: [i32; TARGETS.len()],
+    pub(crate) scenario: Scenario,
+    /// Whether the main event of the scenario comes without short faults. Some promises hold only then.
+    pub(crate) is_calm: bool,
+    pub(crate) phase: Phase,
 }
 
 /// Result of a simulation.
+#[derive(Default)]
 pub(crate) struct Outcome {
     /// Hash of all events. Identical runs have the same hash.
     pub(crate) hash: u64,
@@ -84,6 +72,10 @@ pub(crate) struct Outcome {
     pub(crate) conflicts: u64,
     /// Number of times that a coordinator became the leader.
     pub(crate) elections: u64,
+    /// Number of disks that were emptied, or lost with their pods.
+    pub(crate) lost_disks: u64,
+    /// Number of times that the cluster was recovered or formed anew.
+    pub(crate) recoveries: u64,
     /// Simulated time.
     pub(crate) time: Duration,
 }
@@ -94,8 +86,8 @@ pub(crate) fn run(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
     kernel::begin(seed);
     let mut random = fastrand::Rng::with_seed(seed);
     let trace = Trace::new(print);
-    let has_long_faults = random.u32(0..LONG_FAULTS_SHARE) == 0;
-    let has_long_faults = bug.map_or(has_long_faults, Bug::needs_long_faults);
+    let (scenario, is_calm) = bug.map_or(Scenario::of_seed(seed), |bug| (bug.scenario(), true));
+    trace.log(format_args!("scenario: {scenario:?}, calm: {is_calm}"));
     let mut sim = Sim {
         now: 0,
         net: Net::new(random.u64(..), trace.clone()),
@@ -105,22 +97,18 @@ pub(crate) fn run(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         load: Load::new(random.u64(..)),
         queues: Queues::default(),
         agents: Agent::all(),
-        coordinators: (0..COORDINATORS).map(|_| Coordinator::new()).collect(),
+        coordinators: Vec::new(),
+        stateful_set: StatefulSet::new(),
         faults: Faults::default(),
         checks: Checks::default(),
         wall_clock_faults: random.u32(0..4) == 0,
-        faults_end: if has_long_faults {
-            LONG_FAULTS_END
-        } else {
-            FAULTS_END
-        },
-        pause_at: micros(ms(random.u64(9_000..16_000))),
-        unreadable_at: micros(ms(random.u64(9_000..16_000))),
-        committed_at_faults_end: 0,
-        replicas_before_rise: [0; TARGETS.len()],
+        scenario,
+        is_calm,
+        phase: Phase::Faults,
         random,
     };
-    while sim.now < sim.end() && sim.checks.violations.is_empty() {
+    sim.plan();
+    while !matches!(sim.phase, Phase::Done) && sim.checks.violations.is_empty() {
         sim.step();
     }
     let (hash, events) = sim.trace.totals();
@@ -133,178 +121,112 @@ pub(crate) fn run(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         late_writes: sim.checks.late_writes,
         conflicts: sim.api.conflicts,
         elections: sim.checks.elections,
+        lost_disks: sim.faults.lost_disks,
+        recoveries: sim.checks.clusters.recoveries(),
         time: Duration::from_micros(sim.now),
     }
 }
 
 impl Sim {
-    /// Advances the simulation by one [`TICK`].
+    /// Advances the simulation by one [`TICK`] or [`IDLE_TICK`].
     fn step(&mut self) {
-        self.now += micros(TICK);
+        let is_busy = self.net.delivers_by(self.now + micros(IDLE_TICK));
+        self.now += micros(if is_busy { TICK } else { IDLE_TICK });
         kernel::set_time(self.now);
         self.trace.set_now(self.now);
         for action in self.net.deliver_due(self.now) {
             action(self);
         }
-        self.run_schedule();
-        self.step_api();
+        for target in self.load.step(self.now) {
+            self.load_changed(target);
+        }
+        self.run_scheduled();
         self.step_agents();
-        if (FAULTS_START..self.faults_end).contains(&self.now) {
+        if self.now >= FAULTS_START && matches!(self.phase, Phase::Faults) {
             self.step_faults();
         }
         self.step_coordinators();
         self.check_corrections();
     }
 
-    /// Changes the load, and runs the events and checks that are due at a fixed time.
-    fn run_schedule(&mut self) {
-        if self.now < self.faults_end {
-            for target in self.load.step(self.now) {
-                self.load_changed(target);
+    /// Creates the coordinators, and schedules all that happens until the faults end.
+    fn plan(&mut self) {
+        for ordinal in 0..COORDINATORS {
+            self.create_pod(ordinal, 0);
+        }
+        self.repeat(PROBE_INTERVAL, Self::step_stateful_set);
+        self.repeat(PROBE_INTERVAL, Self::note_complete_cluster);
+        self.repeat(hpa::SYNC_PERIOD, Self::sync_hpa);
+        self.repeat(PROGRESS_INTERVAL, Self::check_progress);
+        self.schedule(FAULTS_START, |sim| {
+            if let Some(problem) = sim.missing_leader().or_else(|| sim.missing_member(0)) {
+                sim.report_violation(problem);
             }
-        }
-        if self.is_due(self.pause_at) {
-            self.set_targets_paused(true);
-        }
-        if self.is_due(self.unreadable_at) {
-            self.trace
-                .log(format_args!("load: files become unreadable"));
-            self.load.unreadable = true;
-            self.checks.unreadable_since = Some(self.now);
-        }
-        if self.is_due(FAULTS_START) {
-            self.check_has_leader();
-            let voters = self.voter_count();
-            if voters != COORDINATORS {
-                self.report_violation(format!("{voters} voters instead of {COORDINATORS}"));
+        });
+        self.schedule_within(1_000..6_000, |sim| sim.set_adopted(true));
+        self.schedule_within(12_000..60_000, |sim| {
+            if matches!(sim.phase, Phase::Faults) {
+                sim.set_adopted(false);
             }
+        });
+        self.schedule_within(9_000..16_000, |sim| sim.set_targets_paused(true));
+        self.schedule_within(9_000..16_000, |sim| {
+            sim.trace.log(format_args!("load: files become unreadable"));
+            sim.load.unreadable = true;
+            sim.checks.unreadable_since = Some(sim.now);
+        });
+        for _ in 0..ROLLOUTS {
+            self.schedule_within(6_000..28_000, |sim| {
+                let target = sim.random.usize(0..TARGETS.len());
+                sim.start_rollout(target);
+            });
         }
-        if self.faults_end == LONG_FAULTS_END {
-            self.run_long_faults();
-        }
-        if self.is_due(self.faults_end) {
-            self.end_faults();
-            self.committed_at_faults_end = self.checks.logs.last_committed();
-            self.set_targets_paused(false);
-            for (index, target) in TARGETS.iter().enumerate() {
-                // The last rise of the load adds four replicas.
-                let desired = self.random.i32(target.min..=target.max - 4);
-                self.load.set(index, desired, self.now);
-                self.load_changed(index);
-            }
-        }
-        if self.is_due(self.faults_end + LEADER_TIMEOUT) {
-            self.check_has_leader();
-        }
-        if self.is_due(self.faults_end + REPLICAS_TIMEOUT) {
-            self.check_replicas_match_load();
-            self.check_disks_are_current();
-            self.raise_load();
-        }
-        if self.is_due(self.end()) {
-            self.check_scaled_up();
-        }
+        let faults_end = self.plan_scenario();
+        self.schedule(faults_end, |sim| {
+            sim.end_faults();
+            sim.wait_for(Goal::Leader, sim.leader_timeout());
+        });
     }
 
-    /// Starts the faults that last for minutes. The load is high, except when the coordinators last receive it. So a
-    /// decision that depends on outdated data would scale the targets down.
-    fn run_long_faults(&mut self) {
-        const HIGH: RangeInclusive<i32> = 7..=12;
-        if self.is_due(FAULTS_START) {
-            self.load.keep_shared_within(HIGH);
-        }
-        if self.is_due(LONG_FAULTS_START - LOW_LOAD) {
-            self.load.keep_shared_within(1..=2);
-        }
-        if self.is_due(LONG_FAULTS_START) {
-            self.start_long_faults();
-            self.load.keep_shared_within(HIGH);
-        }
+    /// Runs `action` after each `interval`.
+    fn repeat(&mut self, interval: Duration, action: fn(&mut Self)) {
+        self.schedule(self.now + micros(interval), move |sim| {
+            action(sim);
+            sim.repeat(interval, action);
+        });
     }
 
-    /// End of the simulation.
-    fn end(&self) -> Time {
-        self.faults_end + REPLICAS_TIMEOUT + micros(SCALE_UP_TIMEOUT)
+    /// Runs `action` after a random number of milliseconds.
+    pub(crate) fn schedule_within(
+        &mut self,
+        millis: Range<u64>,
+        action: impl FnOnce(&mut Self) + Send + 'static,
+    ) {
+        let at = self.now + self.random_time(millis);
+        self.schedule(at, action);
     }
 
-    /// Returns whether `time` is within the current step.
-    fn is_due(&self, time: Time) -> bool {
-        (self.now - micros(TICK) + 1..=self.now).contains(&time)
+    pub(crate) fn random_time(&mut self, millis: Range<u64>) -> Time {
+        micros(ms(self.random.u64(millis)))
+    }
+
+    /// Sets the load of each target, and ends its random changes.
+    pub(crate) fn hold_load(&mut self, load: fn(&Target, &mut fastrand::Rng) -> i32) {
+        self.load.stop_changes();
+        for (index, target) in TARGETS.iter().enumerate() {
+            self.load
+                .set(index, load(target, &mut self.random), self.now);
+            self.load_changed(index);
+        }
     }
 
     /// Logs the new load of a target, and creates or deletes the pods that represent it.
-    fn load_changed(&mut self, index: usize) {
+    pub(crate) fn load_changed(&mut self, index: usize) {
         let (target, desired) = (&TARGETS[index], self.load.desired(index));
         self.trace
             .log(format_args!("load: {} needs {desired}", target.name));
         if target.signal == SignalSource::Pods {
             self.set_producers(desired);
-        }
-    }
-
-    fn check_has_leader(&mut self) {
-        if self.leases().is_empty() {
-            self.report_violation("no coordinator has a lease".into());
-        }
-    }
-
-    fn check_replicas_match_load(&mut self) {
-        for (index, target) in TARGETS.iter().enumerate() {
-            let fallback = target.fallback.map(|(_, replicas)| replicas);
-            let desired = fallback.unwrap_or(self.load.desired(index));
-            let replicas = self.api.replicas(index);
-            // The HPA tolerates a difference of 10 %.
-            if (desired - replicas).abs() * 10 > replicas {
-                let name = target.name;
-                self.report_violation(format!(
-                    "{name} has {replicas} replicas, but needs {desired}"
-                ));
-            }
-        }
-    }
-
-    /// Checks that every disk has all log entries that were committed when the faults ended.
-    fn check_disks_are_current(&mut self) {
-        for host in 0..COORDINATORS {
-            let committed = self.coordinators[host].disk.committed();
-            let last = committed.map_or(0, |position| position.index);
-            let expected = self.committed_at_faults_end;
-            if last < expected {
-                self.report_violation(format!(
-                    "the disk of coordinator {host} has {last} of {expected} committed entries"
-                ));
-            }
-        }
-    }
-
-    /// Returns whether a target reacts to its load at once. A target in fallback does not, and one with an event source
-    /// waits for the next poll.
-    fn reacts_at_once(target: &Target) -> bool {
-        target.fallback.is_none() && target.signal != SignalSource::Queue
-    }
-
-    /// Raises the load of all targets that react at once.
-    fn raise_load(&mut self) {
-        for (index, target) in TARGETS.iter().enumerate() {
-            let replicas = self.api.replicas(index);
-            self.replicas_before_rise[index] = replicas;
-            if Self::reacts_at_once(target) {
-                self.load.set(index, replicas + 4, self.now);
-                self.load_changed(index);
-            }
-        }
-    }
-
-    /// Checks that the targets were scaled up after [`Self::raise_load`].
-    fn check_scaled_up(&mut self) {
-        for (index, target) in TARGETS.iter().enumerate() {
-            let (before, after) = (self.replicas_before_rise[index], self.api.replicas(index));
-            if Self::reacts_at_once(target) && after <= before {
-                let name = target.name;
-                self.report_violation(format!(
-                    "{name} was not scaled up from {after} replicas within {SCALE_UP_TIMEOUT:?}"
-                ));
-            }
         }
     }
 }

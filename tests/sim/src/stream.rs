@@ -19,6 +19,8 @@ pub(crate) struct Connections {
     open: BTreeMap<u64, Connection>,
     last_id: u64,
     listeners: BTreeMap<Host, Backlog>,
+    /// The DNS: the host of the pod with each ordinal.
+    pub(crate) names: BTreeMap<usize, Host>,
 }
 
 struct Connection {
@@ -160,13 +162,13 @@ pub(crate) struct SimTransport<S> {
     pub(crate) host: Host,
 }
 
-/// Returns the address on which the coordinator at `host` listens. Its last byte is the number of the host plus one.
-pub(crate) fn address(host: Host) -> SocketAddr {
-    ([10, 0, 0, u8::try_from(host + 1).unwrap()], 7_000).into()
+/// Returns the address that stands for the DNS name of a pod. Its last byte is the ordinal plus one.
+pub(crate) fn address(ordinal: usize) -> SocketAddr {
+    ([10, 0, 0, u8::try_from(ordinal + 1).unwrap()], 7_000).into()
 }
 
-/// Returns the host of an address from [`address`].
-fn host_at(address: &str) -> Option<Host> {
+/// Returns the ordinal of an address from [`address`].
+fn ordinal_at(address: &str) -> Option<usize> {
     let address: SocketAddr = address.parse().ok()?;
     match address.ip() {
         std::net::IpAddr::V4(ip) => Some(usize::from(ip.octets()[3]) - 1),
@@ -178,7 +180,10 @@ impl<S: 'static> Transport for SimTransport<S> {
     fn connect(&self, address: String) -> BoxFuture<'static, io::Result<Io>> {
         let (net, client) = (self.net.clone(), self.host);
         Box::pin(async move {
-            let server = host_at(&address).ok_or(io::ErrorKind::NotFound)?;
+            let resolve = |ordinal| net.inner().connections.names.get(&ordinal).copied();
+            let server = ordinal_at(&address)
+                .and_then(resolve)
+                .ok_or(io::ErrorKind::NotFound)?;
             let (connecting, connected) = oneshot::channel();
             let stream = {
                 let mut inner = net.inner();

@@ -13,6 +13,8 @@ pub(crate) type Time = u64;
 
 /// Length of one simulation step. Packets never arrive in the step in which they are sent.
 pub(crate) const TICK: Duration = Duration::from_millis(2);
+/// Length of a step in which no packet arrives. Most of the time passes in these.
+pub(crate) const IDLE_TICK: Duration = Duration::from_millis(10);
 
 /// Returns the duration in microseconds.
 pub(crate) const fn micros(span: Duration) -> Time {

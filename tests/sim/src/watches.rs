@@ -1,7 +1,8 @@
 //! The reading side of the fake API server: objects, lists and watches over HTTP.
 //!
 //! As in Kubernetes, a watch begins with all objects or after a version. It has bookmarks, and the server ends it after
-//! the requested time. The connections on which a coordinator reads can break without an error.
+//! the requested time. The connections on which a coordinator reads can break without an error. A watch after a
+//! version that the server has not reached, as after a restore, delivers nothing until it has.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,8 +38,8 @@ pub(crate) struct WatchEvent {
     /// The event as the server sends it.
     line: Bytes,
     is_bookmark: bool,
-    /// Whether the object is a paused ScaledObject. `None` for objects that are never paused.
-    paused: Option<bool>,
+    /// The object's target, and whether it is paused or handed back. `None` for objects that never are.
+    paused: Option<(usize, bool)>,
 }
 
 impl WatchEvent {
@@ -48,7 +49,7 @@ impl WatchEvent {
         kind: &str,
         version: u64,
         mut object: Value,
-        paused: Option<bool>,
+        paused: Option<(usize, bool)>,
     ) -> Self {
         object["metadata"]["resourceVersion"] = json!(version.to_string());
         Self {
@@ -81,23 +82,29 @@ fn line(kind: &str, object: &Value) -> Bytes {
     format!("{}\n", json!({"type": kind, "object": object})).into()
 }
 
+/// The targets that are paused or handed back, and when a coordinator received that.
+pub(crate) type PausedSince = Arc<Mutex<BTreeMap<usize, Time>>>;
+
 /// A coordinator's end of one response.
 #[derive(Debug, Clone)]
 pub(crate) struct Receiver {
     pub(crate) host: Host,
     pub(crate) content: mpsc::UnboundedSender<io::Result<Bytes>>,
-    /// When the coordinator received the current pause, if targets are paused.
-    pub(crate) paused_since: Arc<Mutex<Option<Time>>>,
+    pub(crate) paused_since: PausedSince,
 }
 
 impl Receiver {
     fn receive(&self, event: &WatchEvent, now: Time) {
-        if let Some(paused) = event.paused {
-            let mut since = self.paused_since.lock().unwrap();
-            *since = paused.then(|| since.unwrap_or(now));
-        }
         // Fails if the coordinator no longer reads the response.
-        drop(self.content.send(Ok(event.line.clone())));
+        let is_read = self.content.send(Ok(event.line.clone())).is_ok();
+        if let Some((target, paused)) = event.paused.filter(|_| is_read) {
+            let mut since = self.paused_since.lock().unwrap();
+            if paused {
+                since.entry(target).or_insert(now);
+            } else {
+                since.remove(&target);
+            }
+        }
     }
 }
 
@@ -112,6 +119,8 @@ pub(crate) struct GetRequest {
 struct Watch {
     resource: Box<str>,
     receiver: Receiver,
+    /// The version after which it begins, or 0 if it begins with all objects.
+    after: u64,
     /// Whether its connection is broken.
     is_silent: bool,
 }
@@ -127,7 +136,9 @@ struct Gap {
 /// The open watches, and the requests that wait for a response.
 #[derive(Default)]
 pub(crate) struct Watches {
-    /// All changes so far. A watch can begin after any of them.
+    /// The version at which the server started. A watch cannot begin earlier.
+    first_version: u64,
+    /// All changes since then.
     events: Vec<WatchEvent>,
     open: BTreeMap<Channel, Watch>,
     waiting: Vec<GetRequest>,
@@ -188,30 +199,35 @@ impl Sim {
         };
         if parameter("watch").is_none() {
             let object = self.api.object(uri.path()).ok_or(ScaleError::NotFound)?;
-            let (channel, content) = (self.net.channel(), receiver.content);
-            self.net
-                .send(API, receiver.host, channel, move |_: &mut Self| {
-                    drop(content.send(Ok(object.to_string().into())));
-                });
+            self.send_body(receiver, object.to_string().into());
             return Ok(());
         }
         let resource = uri.path().rsplit('/').next().unwrap_or_default();
+        let after: Option<u64> = parameter("sendInitialEvents")
+            .is_none()
+            .then(|| parameter("resourceVersion").unwrap().parse().unwrap());
+        if after.is_some_and(|after| after < self.api.watches.first_version) {
+            let status = json!({"status": "Failure", "reason": "Expired", "code": 410});
+            self.send_body(receiver, line("ERROR", &status));
+            return Ok(());
+        }
         let watch = Watch {
+            after: after.unwrap_or(0),
             resource: resource.into(),
             is_silent: self.api.watches.is_silent(receiver.host),
             receiver,
         };
-        let events: Vec<WatchEvent> = if parameter("sendInitialEvents").is_some() {
-            let objects = self.api.objects(resource).into_iter();
-            let end = WatchEvent::bookmark(self.api.version, true);
-            objects.chain([end]).collect()
-        } else {
-            let from: u64 = parameter("resourceVersion").unwrap().parse().unwrap();
+        let events: Vec<WatchEvent> = if let Some(after) = after {
             let events = self.api.watches.events.iter();
-            let missed = events.filter(|event| event.version > from && event.resource == resource);
+            let missed = events.filter(|event| event.version > after && event.resource == resource);
             missed.cloned().collect()
+        } else {
+            let objects = self.api.objects(resource).into_iter();
+            let end = WatchEvent::bookmark(self.api.etcd.version, true);
+            objects.chain([end]).collect()
         };
         if resource == "pods"
+            && watch.after <= self.api.etcd.version
             && !watch.is_silent
             && let Some(gap) = self.api.watches.gaps.get_mut(&watch.receiver.host)
         {
@@ -231,7 +247,19 @@ impl Sim {
         Ok(())
     }
 
+    /// Sends the whole body of a response.
+    fn send_body(&self, receiver: Receiver, body: Bytes) {
+        let (channel, content) = (self.net.channel(), receiver.content);
+        self.net
+            .send(API, receiver.host, channel, move |_: &mut Self| {
+                drop(content.send(Ok(body)));
+            });
+    }
+
     fn send_event(&self, channel: Channel, watch: &Watch, event: &WatchEvent) {
+        if event.version < watch.after || (event.version == watch.after && !event.is_bookmark) {
+            return;
+        }
         let is_sent = self.bug == Some(Bug::FalseBookmarks) && event.is_bookmark;
         if watch.is_silent && !is_sent {
             return;
@@ -248,7 +276,7 @@ impl Sim {
             return;
         };
         let last_sent = self.api.watches.silent.get(&watch.receiver.host);
-        let version = *last_sent.unwrap_or(&self.api.version);
+        let version = *last_sent.unwrap_or(&self.api.etcd.version);
         let bookmark = WatchEvent::bookmark(version, false);
         self.send_event(channel, watch, &bookmark);
         let next = self.now + micros(BOOKMARK_INTERVAL);
@@ -293,7 +321,7 @@ impl Sim {
     /// error. Scale writes have other connections.
     pub(crate) fn silence_watches(&mut self, host: Host) {
         let watches = &mut self.api.watches;
-        watches.silent.insert(host, self.api.version);
+        watches.silent.insert(host, self.api.etcd.version);
         watches.start_gap(host, self.now);
         for watch in watches.open.values_mut() {
             watch.is_silent |= watch.receiver.host == host;
@@ -303,14 +331,27 @@ impl Sim {
     /// Lets a coordinator read objects again. Its broken connections are reset.
     pub(crate) fn restore_watches(&mut self, host: Host) {
         self.api.watches.silent.remove(&host);
-        let is_broken = |watch: &Watch| watch.is_silent && watch.receiver.host == host;
+        self.reset_connections(|watch| watch.is_silent && watch.receiver.host == host);
+        self.answer_waiting_requests();
+    }
+
+    /// Forgets all watches and past changes, as a server does that restarts.
+    pub(crate) fn reset_watches(&mut self) {
+        self.api.watches.events.clear();
+        self.api.watches.first_version = self.api.etcd.version;
+        for host in self.stateful_set.hosts() {
+            self.api.watches.start_gap(host, self.now);
+        }
+        self.reset_connections(|watch| !watch.is_silent);
+    }
+
+    fn reset_connections(&mut self, is_reset: impl Fn(&Watch) -> bool) {
         let open = &mut self.api.watches.open;
-        for (channel, watch) in open.extract_if(.., |_, watch| is_broken(watch)) {
+        for (channel, watch) in open.extract_if(.., |_, watch| is_reset(watch)) {
+            let Receiver { host, content, .. } = watch.receiver;
             self.net.send(API, host, channel, move |_: &mut Self| {
-                let error = io::ErrorKind::ConnectionReset.into();
-                drop(watch.receiver.content.send(Err(error)));
+                drop(content.send(Err(io::ErrorKind::ConnectionReset.into())));
             });
         }
-        self.answer_waiting_requests();
     }
 }

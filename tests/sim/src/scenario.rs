@@ -1,0 +1,204 @@
+//! What happens in a simulation beside the short, random faults.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::api::API;
+use crate::net::Host;
+use crate::sim::{COORDINATORS, FAULTS_START, Sim};
+use crate::time::{Time, micros, ms};
+
+/// Start of a scenario's main event.
+const INCIDENT: Time = micros(ms(19_000));
+/// Start of the time before it in which the cluster gets over earlier faults. It is longer than a polling interval.
+const BEFORE_INCIDENT: Time = micros(ms(14_000));
+/// Start of a main event that no faults precede.
+const EARLY_INCIDENT: Time = micros(ms(10_000));
+/// Usual end of the faults.
+const FAULTS_END: Time = micros(ms(41_000));
+/// End of the faults that last for minutes. Objects count as current for the first 90 s.
+const LONG_FAULTS_END: Time = micros(ms(160_000));
+/// Loads that need many replicas.
+const HIGH: RangeInclusive<i32> = 7..=12;
+
+/// The main event of a simulation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scenario {
+    /// None. All coordinators keep their disks.
+    ShortFaults,
+    /// The short faults include replaced pods and emptied disks, in any number.
+    LostDisks,
+    /// Watches and the event source fail for minutes.
+    OutdatedData,
+    /// The node of one coordinator goes silent, and the pod of another one is replaced.
+    TwoLosses,
+    /// The leader and a follower reach only each other and the API server, and the follower's pod is deleted by force.
+    /// So the others see two losses, while the leader goes on scaling.
+    HiddenMajority,
+    /// No majority runs for longer than all windows and cooldowns.
+    Outage,
+    /// etcd is restored from a snapshot.
+    Restore,
+    /// The coordinators are upgraded, in half of the runs while a node is silent.
+    RollingUpdate,
+}
+
+impl Scenario {
+    /// Consecutive seeds take these in turn.
+    const ROUND: [Self; 12] = [
+        Self::OutdatedData,
+        Self::ShortFaults,
+        Self::TwoLosses,
+        Self::Restore,
+        Self::Outage,
+        Self::HiddenMajority,
+        Self::LostDisks,
+        Self::RollingUpdate,
+        Self::ShortFaults,
+        Self::TwoLosses,
+        Self::LostDisks,
+        Self::ShortFaults,
+    ];
+
+    /// Returns the scenario of a seed, and whether it is [calm](Sim::is_calm), as in each second round.
+    pub(crate) fn of_seed(seed: u64) -> (Self, bool) {
+        let length = Self::ROUND.len() as u64;
+        let scenario = Self::ROUND[(seed % length) as usize];
+        (scenario, (seed / length).is_multiple_of(2))
+    }
+}
+
+impl Sim {
+    /// Schedules the events of the scenario. Returns when the faults end.
+    pub(crate) fn plan_scenario(&mut self) -> Time {
+        match self.scenario {
+            Scenario::ShortFaults | Scenario::LostDisks => FAULTS_END,
+            Scenario::OutdatedData => self.plan_outdated_data(),
+            Scenario::TwoLosses => self.plan_recovery(Self::lose_node_and_pod),
+            Scenario::HiddenMajority => self.plan_recovery(Self::hide_majority),
+            Scenario::Outage => self.plan_outage(),
+            Scenario::Restore => self.plan_restore(),
+            Scenario::RollingUpdate => self.plan_rolling_update(),
+        }
+    }
+
+    /// Time from the end of the faults within which a leader must have a lease.
+    pub(crate) fn leader_timeout(&self) -> Duration {
+        match self.scenario {
+            // It leaves five seconds of the promised minute for the first write.
+            Scenario::TwoLosses | Scenario::HiddenMajority if self.is_calm => ms(55_000),
+            // A recovery that a fault has interrupted may have to start again.
+            _ if self.faults.lost_disks > 0 => ms(120_000),
+            _ => ms(5_000),
+        }
+    }
+
+    /// Time from then within which the replicas of all targets must match their load.
+    pub(crate) fn replicas_timeout(&self) -> Duration {
+        match self.scenario {
+            Scenario::Restore => ms(120_000),
+            // Each further change of the leader delays scaling down.
+            Scenario::RollingUpdate => ms(60_000),
+            _ => ms(28_000),
+        }
+    }
+
+    /// Lets the short faults run from `start` for `span`, unless the run is calm. Returns when the faults end.
+    fn disturb(&mut self, start: Time, span: Duration) -> Time {
+        if self.is_calm {
+            self.faults.next = Time::MAX;
+            return start;
+        }
+        self.faults.next = start;
+        start + micros(span)
+    }
+
+    /// The load is high, except when the coordinators last receive it. So a decision that depends on outdated data would
+    /// scale the targets down.
+    fn plan_outdated_data(&mut self) -> Time {
+        self.schedule(FAULTS_START, |sim| sim.load.keep_shared_within(HIGH));
+        self.schedule(BEFORE_INCIDENT, |sim| sim.load.keep_shared_within(1..=2));
+        self.schedule(INCIDENT, |sim| {
+            sim.start_long_faults(LONG_FAULTS_END);
+            sim.load.keep_shared_within(HIGH);
+        });
+        LONG_FAULTS_END
+    }
+
+    /// Silent nodes return once there is a leader without them. Some return in the middle of the recovery instead.
+    fn plan_recovery(&mut self, incident: fn(&mut Self)) -> Time {
+        self.schedule(EARLY_INCIDENT, incident);
+        if !self.is_calm && self.random.bool() {
+            let returns_at = EARLY_INCIDENT + self.random_time(1_000..40_000);
+            self.schedule(returns_at, Self::return_nodes);
+        }
+        self.disturb(EARLY_INCIDENT, ms(40_000))
+    }
+
+    fn lose_node_and_pod(&mut self) {
+        let silent = self.pick_coordinator();
+        let reaches_api = self.random.bool();
+        self.silence_nodes(&[silent], reaches_api.then_some(API));
+        let replaced = self.pick_other(silent);
+        self.lose_pod(replaced);
+    }
+
+    fn hide_majority(&mut self) {
+        let leader = self.find_leader().unwrap_or_default();
+        let follower = self.pick_other(leader);
+        self.silence_nodes(&[leader, follower], Some(API));
+        self.remove_pod(follower);
+    }
+
+    /// The load is at its maximum until the outage, and at its minimum after it. So all windows and cooldowns begin when
+    /// the outage ends.
+    fn plan_outage(&mut self) -> Time {
+        let end = INCIDENT + self.random_time(25_000..90_000);
+        self.schedule(FAULTS_START, |sim| {
+            sim.hold_load(|target, _| target.max_load());
+        });
+        self.schedule(INCIDENT, move |sim| sim.start_outage(end));
+        self.schedule(INCIDENT + micros(ms(1_000)), |sim| {
+            sim.hold_load(|target, _| target.min);
+        });
+        self.schedule(end, |sim| sim.checks.windows_start = Some(sim.now));
+        self.disturb(end, ms(15_000)).max(end + micros(ms(15_000)))
+    }
+
+    fn start_outage(&mut self, end: Time) {
+        let mut hosts: Vec<Host> = self.stateful_set.hosts().collect();
+        self.random.shuffle(&mut hosts);
+        hosts.truncate(self.random.usize(COORDINATORS - 1..=COORDINATORS));
+        let loses_disks = hosts.len() == COORDINATORS && self.random.bool();
+        self.log_fault(&format!("coordinators {hosts:?} are down"), end);
+        for host in hosts {
+            self.kill(host, end);
+            if loses_disks {
+                self.empty_disk(host);
+            }
+        }
+    }
+
+    fn plan_restore(&mut self) -> Time {
+        let saved_at = FAULTS_START + self.random_time(0..6_000);
+        let up_at = INCIDENT + self.random_time(3_000..10_000);
+        self.schedule(saved_at, move |sim| {
+            let snapshot = sim.save_etcd();
+            sim.schedule(INCIDENT, move |sim| sim.restore_etcd(snapshot, up_at));
+        });
+        self.disturb(FAULTS_START, ms(30_000))
+            .max(up_at + micros(ms(100)))
+    }
+
+    fn plan_rolling_update(&mut self) -> Time {
+        if self.random.bool() {
+            self.schedule(EARLY_INCIDENT, |sim| {
+                let host = sim.pick_coordinator();
+                sim.silence_nodes(&[host], None);
+            });
+        }
+        self.schedule(INCIDENT, Self::start_rolling_update);
+        let end = self.disturb(BEFORE_INCIDENT, ms(25_000));
+        end.max(INCIDENT + micros(ms(10_000)))
+    }
+}
