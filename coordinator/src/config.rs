@@ -8,11 +8,12 @@ use std::time::Duration;
 use clap::Parser;
 use clap::builder::RangedU64ValueParser;
 use neap_admission::ObjectBudget;
-use neap_cluster::{ClusterCache, RouteSize};
+use neap_cluster::{ClusterCache, MemoryBudgets, RouteSize};
 use neap_membership::{dns_label, ordinal_name};
 use neap_process::LogFormat;
 use neap_resource_metrics::MetricsApi;
 use neap_service::EventSourceFlags;
+use neap_units::Quantity;
 
 use crate::size_flags::SizeFlags;
 
@@ -100,6 +101,9 @@ pub struct Config {
     /// Allow routes to bypass the interceptors. Needs the right to create EndpointSlices.
     #[arg(long, env = "NEAP_HTTP_BYPASS")]
     pub http_bypass: bool,
+    /// Memory limit of the container, such as 1Gi. The budgets that all namespaces share follow from it.
+    #[arg(long, env = "NEAP_MEMORY_LIMIT", value_parser = memory_limit)]
+    memory_limit: Option<usize>,
     /// ScaledObjects that one namespace may have. The webhook refuses further ones.
     #[arg(long, env = "NEAP_BUDGET_SCALED_OBJECTS", default_value_t = ObjectBudget::DEFAULT.scaled_objects, value_parser = budget())]
     pub budget_scaled_objects: usize,
@@ -222,6 +226,14 @@ fn budget() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..)
 }
 
+fn memory_limit(text: &str) -> Result<usize, &'static str> {
+    let quantity = text.parse::<Quantity>().ok();
+    let bytes = quantity.and_then(|quantity| usize::try_from(quantity.value()).ok());
+    bytes
+        .filter(|bytes| *bytes == 0 || *bytes >= 1 << 20)
+        .ok_or("it must be at least 1Mi, such as 1Gi, or 0 for no limit")
+}
+
 fn tolerance(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(value) if (0.0..1.0).contains(&value) => Ok(value),
@@ -233,6 +245,17 @@ impl Config {
     /// Returns whether a metrics API is turned on.
     pub fn serves(&self, api: MetricsApi) -> bool {
         self.resource_metrics_listen.is_some() && self.metrics_apis.contains(&api)
+    }
+
+    /// Returns the memory limit in bytes. A kubelet that knows none passes 0.
+    pub fn memory_limit(&self) -> Option<usize> {
+        self.memory_limit.filter(|bytes| *bytes > 0)
+    }
+
+    /// Returns how that limit is divided.
+    pub fn memory_budgets(&self) -> MemoryBudgets {
+        self.memory_limit()
+            .map_or(MemoryBudgets::LARGEST, MemoryBudgets::within)
     }
 
     /// Returns how many objects one namespace may have.
@@ -480,6 +503,7 @@ mod tests {
             ("--keda-namespace", "Keda", "a-z, 0-9 and -"),
             ("--pod-name", "coordinator", "such as neap-coordinator-0"),
             ("--metrics-apis", "pods", "resource, custom or external"),
+            ("--memory-limit", "512m", "such as 1Gi"),
             ("--cpu-window", "601", "1..=600"),
             ("--size-interval", "61", "1..=60"),
             ("--size-min-cpu", "25Mi", "such as 25m"),

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use neap_admission::{AdmissionMetrics, Reviewer, publish_ca_bundle};
+use neap_admission::{AdmissionMetrics, ObjectMemory, Reviewer, publish_ca_bundle};
 use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_bypass::BypassController;
 use neap_cloudevents::{DeliveryContext, Subscribers};
@@ -280,6 +280,7 @@ impl Controllers<'_> {
             cache: service.cache.clone(),
             scaled_jobs,
             budget: self.config.object_budget(),
+            memory: ObjectMemory::default(),
             // A review can neither wait for the budget of a namespace nor use an earlier answer.
             config: Arc::new(KubeReader::new(self.client.clone())),
             metrics,

@@ -159,7 +159,9 @@ async fn serve(
         pods,
     } = prerequisites;
     let sizes = config.sizes.settings()?;
-    let cache = ClusterCache::new().with_route_budget(config.route_budget());
+    let cache = ClusterCache::new()
+        .with_memory_budgets(config.memory_budgets())
+        .with_route_budget(config.route_budget());
     let cache = Arc::new(cache.with_endpoint_budget(config.budget_route_endpoints));
     cache.set_observes_hpas(config.observe_hpas);
     let capacity = Capacity::new(config, client, clock, &cache);

@@ -1,14 +1,15 @@
 //! The validating admission webhook for the kinds of KEDA and of its HTTP add-on. Every replica serves it.
 //!
 //! The rules are those of [`neap_api::validate`] and of the engine. The coordinator applies them again before it scales,
-//! so the webhook only lets `kubectl apply` show an error at once. The exception is the [`ObjectBudget`], which nothing
-//! else enforces. Its warnings are those of [`neap_triggers::lint`].
+//! so the webhook only lets `kubectl apply` show an error at once. The exceptions are [`ObjectBudget`] and
+//! [`ObjectMemory`], which nothing else enforces. Its warnings are those of [`neap_triggers::lint`].
 
 mod ca_bundle;
 mod findings;
 mod metrics;
 mod missing_fields;
 mod object_budget;
+mod object_memory;
 mod old_faults;
 mod review;
 mod routes;
@@ -20,5 +21,6 @@ pub use ca_bundle::publish_ca_bundle;
 pub use metrics::AdmissionMetrics;
 pub use missing_fields::missing_fields;
 pub use object_budget::ObjectBudget;
+pub use object_memory::ObjectMemory;
 pub use review::{Reviewer, engine_refusals};
 pub use server::serve;

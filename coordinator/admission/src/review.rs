@@ -29,6 +29,7 @@ use crate::AdmissionMetrics;
 use crate::findings::Findings;
 use crate::missing_fields::missing_fields;
 use crate::object_budget::{Limit, ObjectBudget};
+use crate::object_memory::{self, ObjectMemory};
 use crate::old_faults::excuse;
 use crate::routes;
 use crate::target_values;
@@ -146,6 +147,8 @@ pub struct Reviewer {
     pub scaled_jobs: watch::Receiver<ScaledJobs>,
     /// The number of objects that a namespace may have.
     pub budget: ObjectBudget,
+    /// The memory that the objects take.
+    pub memory: ObjectMemory,
     /// Reads LimitRanges.
     pub config: Arc<dyn ConfigReader>,
     /// The counters.
@@ -166,6 +169,15 @@ impl Reviewer {
             "InterceptorRoute" => route(RouteKind::InterceptorRoute),
             _ => self.review_kind_of_keda(&request).await,
         };
+        if refusals.is_empty() && object_memory::KINDS.contains(&request.kind.kind.as_str()) {
+            refusals.extend(self.memory.refusal(
+                &self.cache,
+                &self.scaled_jobs,
+                &request.namespace,
+                &request.object,
+                request.old_object.as_deref(),
+            ));
+        }
         let warnings = within_limits(&warnings);
         let mut response =
             json!({"uid": request.uid, "allowed": refusals.is_empty(), "warnings": warnings});

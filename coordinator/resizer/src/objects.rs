@@ -4,17 +4,17 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use neap_cluster::MemoryBudgets;
 use neap_recommender::WorkloadKey;
 use neap_units::ObjectKey;
 
 use crate::vpa::Vpa;
 
-/// The memory for all objects. A namespace may add one only while it uses less than remains free. So it gets at most
-/// half, and leaves room for others. Further objects are not served.
-const MAX_BYTES: usize = 64 << 20;
-
 #[derive(Debug, Default)]
 pub(crate) struct Objects {
+    /// A namespace may add an object only while it uses less than remains free. So it gets at most half, and leaves room
+    /// for others. Further objects are not served.
+    pub(crate) budgets: MemoryBudgets,
     namespaces: HashMap<Arc<str>, Namespace>,
     /// The memory that all namespaces use.
     bytes: usize,
@@ -112,8 +112,8 @@ impl Objects {
         let [bytes, total] = [namespace.bytes, self.bytes].map(|sum| sum - old_bytes + vpa.bytes());
         // The status of a served object may grow, whatever other namespaces have taken.
         let room = match namespace.entries.get(&vpa.key.name) {
-            Some(entry) if entry.vpa.has_spec_of(&vpa) => MAX_BYTES / 2,
-            _ => MAX_BYTES.saturating_sub(total),
+            Some(entry) if entry.vpa.has_spec_of(&vpa) => self.budgets.vpas / 2,
+            _ => self.budgets.vpas.saturating_sub(total),
         };
         if bytes > namespace.bytes && bytes > room {
             // Its former spec must not go on resizing.
@@ -198,8 +198,11 @@ mod tests {
     fn each_namespace_leaves_room_for_the_next_and_all_stay_within_the_budget() {
         let object = json!({"metadata": {}, "spec": {"padding": "x".repeat(16 << 10)}});
         let object: kube_core::DynamicObject = serde_json::from_value(object).unwrap();
-        let mut objects = Objects::default();
-        for (namespace, mebibytes) in [("a", 32), ("b", 16), ("c", 8)] {
+        let mut objects = Objects {
+            budgets: MemoryBudgets::within(512 << 20),
+            ..Objects::default()
+        };
+        for (namespace, mebibytes) in [("a", 16), ("b", 8), ("c", 4)] {
             let vpa =
                 |number: u32| Vpa::new(ObjectKey::new(namespace, number.to_string()), &object);
             let served = (0..)

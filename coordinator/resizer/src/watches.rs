@@ -85,6 +85,7 @@ impl Kind {
 impl Watches {
     /// Keeps the objects current until `watcher` is stopped.
     pub async fn run(&self, watcher: &ObjectWatcher, metrics: &ResizerMetrics) {
+        self.objects.lock().budgets = watcher.cache.memory_budgets();
         let kinds = [
             Kind::Vpas,
             Kind::Checkpoints,

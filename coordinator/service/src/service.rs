@@ -191,7 +191,9 @@ impl Service {
         metrics.add_collector(Box::new(PanicCollector {
             name: "neap_panics",
         }));
+        let budgets = cache.memory_budgets();
         let store = SignalStore::new(config.signals);
+        store.scrapes().set_budgets(budgets);
         let table = DecisionTable::new(clock.clone());
         let log_opened = LogOpenTime::now(clock.as_ref());
         let consensus = Consensus::open_on(
@@ -220,7 +222,7 @@ impl Service {
         let secrets = SharedReader::new(ports.secrets, cache.clone(), config.event_sources.reads);
         let secrets = Arc::new(secrets);
         metrics.add_collector(Box::new(secrets.clone()));
-        let values = Arc::new(ReferencedValues::new(config.event_sources.values));
+        let values = Arc::new(ReferencedValues::new(config.event_sources.values, budgets));
         metrics.add_collector(Box::new(values.clone()));
         let auth = AuthContext {
             cache: cache.clone(),

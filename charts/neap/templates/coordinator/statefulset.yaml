@@ -71,6 +71,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            # Without a limit, this is the allocatable memory of the node.
+            - name: NEAP_MEMORY_LIMIT
+              valueFrom:
+                resourceFieldRef:
+                  resource: limits.memory
+                  divisor: "1"
             - name: NEAP_DATA_DIR
               value: /var/lib/neap
             - name: NEAP_TOKEN_FILE

@@ -48,8 +48,8 @@ use crate::interner::Interner;
 use crate::sorted_set::SortedSet;
 use crate::watch_age::WatchAges;
 use crate::{
-    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, ObjectKind, PodInfo, ScaledObjectEntry,
-    ScalingPauses, SyncStatus, TargetId, TargetState,
+    CapacityBounds, ConfigChanges, HpaInfo, KedaPresence, MemoryBudgets, ObjectKind, PodInfo,
+    ScaledObjectEntry, ScalingPauses, SyncStatus, TargetId, TargetState,
 };
 
 /// Number of cached objects.
@@ -86,6 +86,7 @@ pub struct ClusterCache {
     pauses: watch::Sender<ScalingPauses>,
     changed_routes: ChangedRoutes,
     config_changes: ConfigChanges,
+    memory_budgets: MemoryBudgets,
     /// Incremented when an HTTPScaledObject, an InterceptorRoute or a ScaledObject may have changed.
     route_objects_version: watch::Sender<u64>,
     pod_events: broadcast::Sender<Arc<PodInfo>>,
@@ -157,9 +158,22 @@ impl ClusterCache {
             pauses: watch::Sender::default(),
             changed_routes: ChangedRoutes::default(),
             config_changes: ConfigChanges::default(),
+            memory_budgets: MemoryBudgets::LARGEST,
             route_objects_version: watch::Sender::new(0),
             pod_events: broadcast::Sender::new(pods::MAX_POD_EVENTS),
         }
+    }
+
+    /// Sets [`Self::memory_budgets`].
+    #[must_use]
+    pub fn with_memory_budgets(mut self, budgets: MemoryBudgets) -> Self {
+        self.memory_budgets = budgets;
+        self
+    }
+
+    /// Returns how much memory the objects may take, and all that is kept about them.
+    pub fn memory_budgets(&self) -> MemoryBudgets {
+        self.memory_budgets
     }
 
     /// Returns the notifications about Secrets and ConfigMaps.

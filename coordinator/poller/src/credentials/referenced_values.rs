@@ -7,6 +7,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use neap_cluster::MemoryBudgets;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -19,8 +20,7 @@ use super::error::AuthError;
 const MAX_REFERENCED_BYTES: usize = 8 << 20;
 
 /// A namespace gets a warning beyond its budget, and refusals beyond this many times that. The releases had no budget, and
-/// an upgrade should not break their triggers. With the default, this is half of a coordinator's memory, so
-/// all namespaces share the excess.
+/// an upgrade should not break their triggers. All namespaces share the excess.
 const TOLERATED_BUDGETS: usize = 4;
 
 /// Adds up the size of the values of one object.
@@ -77,6 +77,7 @@ impl TriggerId {
 #[derive(Debug, Default)]
 pub struct ReferencedValues {
     budget: ValueBudget,
+    memory: MemoryBudgets,
     namespaces: Mutex<HashMap<Arc<str>, Namespace>>,
     refused: Counter,
 }
@@ -92,20 +93,22 @@ struct Namespace {
 
 impl ReferencedValues {
     /// Starts without values.
-    pub fn new(budget: ValueBudget) -> Self {
+    pub fn new(budget: ValueBudget, memory: MemoryBudgets) -> Self {
         Self {
             budget,
+            memory,
             ..Self::default()
         }
     }
 
-    /// Changes the size of one version of a trigger, and returns whether the budget allows that.
-    fn resize(&self, trigger: &TriggerId, from: usize, to: usize) -> bool {
+    /// Changes the size of one version of a trigger, if the budgets allow that.
+    fn resize(&self, trigger: &TriggerId, from: usize, to: usize) -> Result<(), AuthError> {
         let budget = (self.budget.0.get() as usize).saturating_mul(1 << 20);
         let mut namespaces = self.namespaces.lock();
         let rest = namespaces
             .iter()
             .filter(|(name, _)| **name != trigger.namespace);
+        let elsewhere = rest.clone().map(|(_, other)| other.used).sum();
         let excess: usize = rest
             .map(|(_, other)| other.used.saturating_sub(budget))
             .sum();
@@ -116,7 +119,18 @@ impl ReferencedValues {
         let mut sizes = namespace.triggers.remove(&trigger.path).unwrap_or_default();
         let largest = |sizes: &[usize]| sizes.iter().copied().max().unwrap_or(0);
         let others = namespace.used - largest(&sizes);
-        let fits = to <= from || others + to <= tolerated.max(budget);
+        let shared = self.memory.referenced_values;
+        let verdict = if to <= largest(&sizes) {
+            Ok(())
+        } else if others + to > tolerated.max(budget) {
+            Err(AuthError::OverBudget(self.budget.0))
+        } else if !shared.has_room(others + to, elsewhere) {
+            Err(AuthError::NoMemory {
+                mebibytes: shared.bytes >> 20,
+            })
+        } else {
+            Ok(())
+        };
         if others + to > budget && !std::mem::replace(&mut namespace.is_warned, true) {
             tracing::warn!(
                 namespace = %trigger.namespace,
@@ -124,7 +138,7 @@ impl ReferencedValues {
                 "the values that triggers refer to exceed budgets.referencedMebibytes; they are refused beyond {TOLERATED_BUDGETS} times that, or sooner if other namespaces exceed it too"
             );
         }
-        if fits {
+        if verdict.is_ok() {
             if let Some(index) = sizes.iter().position(|size| *size == from) {
                 sizes.swap_remove(index);
             }
@@ -136,7 +150,7 @@ impl ReferencedValues {
         } else if namespace.triggers.is_empty() {
             namespaces.remove(&trigger.namespace);
         }
-        fits
+        verdict
     }
 }
 
@@ -144,7 +158,7 @@ impl Collector for ReferencedValues {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         self.refused.encode(encoder.encode_descriptor(
             "neap_referenced_values_refused",
-            "Number of times that a trigger was refused because its namespace was too far beyond budgets.referencedMebibytes",
+            "Number of times that a trigger was refused because its namespace was too far beyond budgets.referencedMebibytes, or beyond its share of memory",
             None,
             MetricType::Counter,
         )?)
@@ -176,9 +190,9 @@ impl Share {
     pub(super) fn count<T: AsRef<str>>(&mut self, value: T) -> Result<T, AuthError> {
         let mut size = self.size;
         size.add(ReferencedBytes(value.as_ref().len()))?;
-        if !self.values.resize(&self.trigger, self.size.0, size.0) {
+        if let Err(refusal) = self.values.resize(&self.trigger, self.size.0, size.0) {
             self.values.refused.inc();
-            return Err(AuthError::OverBudget(self.values.budget.0));
+            return Err(refusal);
         }
         self.size = size;
         Ok(value)
@@ -187,7 +201,8 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.values.resize(&self.trigger, self.size.0, 0);
+        // Shrinking is never refused.
+        let _ = self.values.resize(&self.trigger, self.size.0, 0);
     }
 }
 
@@ -200,7 +215,10 @@ mod tests {
 
     #[test]
     fn all_namespaces_share_what_is_tolerated_beyond_their_budgets() {
-        let values = Arc::new(ReferencedValues::new(ValueBudget(NonZeroU32::MIN)));
+        let values = Arc::new(ReferencedValues::new(
+            ValueBudget(NonZeroU32::MIN),
+            MemoryBudgets::LARGEST,
+        ));
         let share = |namespace| {
             Share::new(
                 values.clone(),
@@ -217,7 +235,10 @@ mod tests {
 
     #[test]
     fn only_the_largest_version_of_a_trigger_counts_until_it_is_dropped() {
-        let values = Arc::new(ReferencedValues::new(ValueBudget(NonZeroU32::MIN)));
+        let values = Arc::new(ReferencedValues::new(
+            ValueBudget(NonZeroU32::MIN),
+            MemoryBudgets::LARGEST,
+        ));
         let take = |name, kibibytes: usize| {
             let trigger = TriggerId::new("ScaledJob", "shop", name, 0);
             let mut share = Share::new(values.clone(), trigger);
@@ -240,5 +261,24 @@ mod tests {
             text.contains("\nneap_referenced_values_refused_total 2\n"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn namespaces_within_their_own_budgets_share_a_part_of_the_memory_limit() {
+        let memory = MemoryBudgets::within(64 << 20);
+        let values = Arc::new(ReferencedValues::new(ValueBudget::DEFAULT, memory));
+        let take = |namespace, bytes: usize| {
+            let trigger = TriggerId::new("ScaledJob", namespace, "a", 0);
+            let mut share = Share::new(values.clone(), trigger);
+            share.count("x".repeat(bytes)).map(|_| share)
+        };
+        let _large = take("shop", 8 << 20).unwrap();
+        let refusal = take("bank", 1 << 20).unwrap_err().to_string();
+        assert!(
+            refusal.contains("12 MiB") && refusal.contains("limits.memory"),
+            "{refusal}"
+        );
+        let _small = take("bank", 10_000).unwrap();
+        let _rotated = take("shop", 8 << 20).unwrap();
     }
 }

@@ -3,14 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use neap_cluster::MemoryBudgets;
 use neap_units::clock::BootTime;
 
 /// Maximum number of requests of one namespace: for each query, the number of its pods.
 pub(super) const MAX_REQUESTS: usize = 50_000;
 /// Maximum memory for the scrapes of one namespace, bytes.
 const MAX_BYTES: usize = 128 << 20;
-/// Above this memory for all scrapes, each namespace gets an equal part of it.
-const MAX_TOTAL_BYTES: usize = 512 << 20;
 /// Steps per second that the namespaces with costly queries share. Queries run on the decider, which serves all.
 const STEPS_PER_SECOND: u64 = 10_000_000;
 /// Steps per second that each namespace gets in any case. One that has spent more counts as costly.
@@ -22,6 +21,7 @@ const MAX_STEPS: u64 = 5_000_000;
 pub(super) struct Shares {
     namespaces: HashMap<Arc<str>, Share>,
     total_bytes: usize,
+    pub(super) budgets: MemoryBudgets,
     /// Number of namespaces with costly queries.
     costly: u64,
 }
@@ -81,10 +81,11 @@ impl Shares {
         share.is_none_or(|share| share.bytes <= self.max_bytes(2 * self.total_bytes) / 2)
     }
 
-    /// Returns the limit of a namespace while all have `total_bytes`.
+    /// Returns the limit of a namespace while all have `total_bytes`. Beyond the budget, each gets an equal part.
     fn max_bytes(&self, total_bytes: usize) -> usize {
-        if total_bytes > MAX_TOTAL_BYTES {
-            MAX_BYTES.min(MAX_TOTAL_BYTES / self.namespaces.len().max(1))
+        let budget = self.budgets.scrapes;
+        if total_bytes > budget {
+            MAX_BYTES.min(budget / self.namespaces.len().max(1))
         } else {
             MAX_BYTES
         }
@@ -121,5 +122,22 @@ impl Shares {
             share.requests > 0 || share.bytes > 0 || spent > 0
         });
         self.costly = costly;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn namespaces_share_a_quarter_of_the_memory_limit() {
+        let mut shares = Shares {
+            budgets: MemoryBudgets::within(256 << 20),
+            ..Shares::default()
+        };
+        let (large, small) = ("large".into(), "small".into());
+        assert!(shares.resize(&large, 0, 64 << 20));
+        assert!(shares.resize(&small, 0, 1));
+        assert!(!shares.resize(&large, 0, 0));
     }
 }

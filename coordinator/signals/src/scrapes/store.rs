@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{PodInfo, Readiness};
+use neap_cluster::{MemoryBudgets, PodInfo, Readiness};
 use neap_triggers::PodMetric;
 use neap_units::clock::BootTime;
 use neap_units::{NodeName, ObjectKey};
@@ -89,6 +89,11 @@ impl ScrapeStore {
             state: Mutex::default(),
             changed,
         }
+    }
+
+    /// Sets how much memory the scrapes may take.
+    pub fn set_budgets(&self, budgets: MemoryBudgets) {
+        self.state.lock().shares.budgets = budgets;
     }
 
     pub(crate) fn begin_leadership(&self, now: BootTime) {

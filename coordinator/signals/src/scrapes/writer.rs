@@ -155,7 +155,7 @@ fn append(
 }
 
 const NO_SERIES: &str = "its agent has not named the series yet";
-const NO_MEMORY: &str = "the scrapes of this namespace need more than its share of memory; select fewer series, or shorten the windows";
+const NO_MEMORY: &str = "the scrapes of this namespace need more than its share of memory; select fewer series, shorten the windows, or raise the memory limit of the coordinators";
 
 fn series(series: ScrapedSeries) -> Option<Series> {
     let labels = &series.labels;
