@@ -196,6 +196,7 @@ async fn serve(
     if let Some(settings) = sizes {
         controllers.start_sizes(&mut service, settings);
     }
+    service.watch_memory(config.memory_limit());
     capacity.start(&mut service);
     export_metrics(&mut service, config);
     copy_history(&mut service, config);

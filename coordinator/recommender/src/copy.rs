@@ -108,6 +108,9 @@ impl Recommender {
         address: &str,
         disjoint: Disjoint,
     ) -> bool {
+        if self.table.lock().is_unloaded() {
+            return false;
+        }
         let reader = Reader::new(&peers.token_file, &*self.state.clock);
         let copied = self.copy_pages(&reader, address, disjoint).await;
         if let Err(error) = &copied {

@@ -21,6 +21,7 @@ const LISTED_PER_SECOND: usize = 2_500;
 /// While there are pods, a history without a sample for this long may lack what they need now.
 const OUTDATED_AFTER: Duration = Duration::from_hours(1);
 const FULL: &str = "the history of sizes is full, so the newest workloads of the largest namespaces get no recommendations";
+const UNLOADED: &str = "the leader is short of memory, so it recommends nothing and keeps the history of sizes only on its disk; raise coordinator.resources.limits.memory";
 
 /// All workloads in order, with what the totals need.
 pub(crate) struct Listing {
@@ -36,6 +37,11 @@ struct Row {
 }
 
 impl Recommender {
+    /// Returns the sentence that says so, while nothing is recommended for lack of memory.
+    pub fn shortage(&self) -> Option<&'static str> {
+        self.table.lock().is_unloaded().then_some(UNLOADED)
+    }
+
     pub(crate) fn list(&self, query: &PageQuery) -> Sizes {
         let (listing, search) = (self.listing(), query.search());
         let matching = listing.rows.iter().filter(|Row { key, .. }| {
@@ -108,6 +114,7 @@ impl Recommender {
     fn status(&self, record: &Record) -> SizeStatus {
         let settings = self.settings();
         let mut problems = Vec::from_iter(self.table.lock().is_full().then(|| FULL.to_owned()));
+        problems.extend(self.shortage().map(str::to_owned));
         if let Some(error) = &*self.disk_error.lock() {
             problems.push(format!(
                 "the leader cannot keep the history of sizes on its disk: {error}"

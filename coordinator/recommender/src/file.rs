@@ -9,6 +9,7 @@ use neap_reporting::set_aside;
 use neap_size::ContainerHistory;
 use tokio_util::sync::CancellationToken;
 
+use crate::copy::PAGE_BYTES;
 use crate::format::{self, ReadError};
 use crate::record::{ContainerRecord, Disjoint, Record};
 use crate::{Recommender, WorkloadKey};
@@ -22,6 +23,8 @@ impl Recommender {
             self.has_read_disk.send_replace(true);
             return stop.cancelled().await;
         };
+        self.folder.get_or_init(|| folder.clone());
+        let mut shortage = self.is_short_of_memory.subscribe();
         let mut saved = None;
         loop {
             let (is_last, path) = (stop.is_cancelled(), folder.clone());
@@ -39,8 +42,11 @@ impl Recommender {
             if is_last {
                 return;
             }
-            stop.run_until_cancelled(self.sleep(self.copy_interval()))
-                .await;
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = self.sleep(self.copy_interval()) => {}
+                _ = shortage.changed() => {}
+            }
         }
     }
 
@@ -56,11 +62,55 @@ impl Recommender {
             self.has_own_copy.send_replace(has_any);
             return Ok(0);
         };
+        let is_short = *self.is_short_of_memory.borrow();
+        if self.table.lock().is_unloaded() {
+            if !is_short {
+                // All at once, so that nothing is recommended or copied from a part of them.
+                let mut records = Vec::new();
+                load(folder, |key, record| records.push((key, record)))?;
+                self.table.lock().reload(records);
+            }
+            return Ok(saved);
+        }
+        // A new replica first has to get the histories, or a rolling update would lose them.
+        let may_unload = is_short && *self.has_copied.borrow();
         let changes = self.table.lock().counts().changes;
         if changes != saved {
             save(folder, self.records_after(WorkloadKey::default()))?;
         }
+        if may_unload {
+            self.table.lock().unload();
+            *self.listing.lock() = None;
+        }
         Ok(changes)
+    }
+
+    /// Encodes the records that follow `after`, as long as they are wanted. It reads the file if they are only there:
+    /// the rolling update that raises the memory limit may delete it.
+    pub(crate) fn page(
+        &self,
+        after: &WorkloadKey,
+        is_wanted: impl Fn(&WorkloadKey) -> bool,
+    ) -> io::Result<Vec<u8>> {
+        let mut page = Vec::new();
+        if !self.table.lock().is_unloaded() {
+            let records = self.records_after(after.clone());
+            format::write(
+                &mut page,
+                records.take_while(|(key, _)| is_wanted(key)),
+                PAGE_BYTES,
+            )?;
+        } else if let Some(folder) = self.folder.get() {
+            let (mut records, mut bytes) = (Vec::new(), 0);
+            load(folder, |key, record| {
+                if bytes < PAGE_BYTES && key > *after && is_wanted(&key) {
+                    bytes += format::encode(&key, &record).map_or(0, |row| row.len());
+                    records.push((key, record));
+                }
+            })?;
+            format::write(&mut page, records.into_iter(), PAGE_BYTES)?;
+        }
+        Ok(page)
     }
 }
 

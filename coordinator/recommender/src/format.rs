@@ -106,7 +106,7 @@ pub(crate) fn read(
     }
 }
 
-fn encode(key: &WorkloadKey, record: &Record) -> postcard::Result<Vec<u8>> {
+pub(crate) fn encode(key: &WorkloadKey, record: &Record) -> postcard::Result<Vec<u8>> {
     let containers = record.containers.iter().map(|container| {
         let idle = u32::try_from(container.idle.as_secs()).unwrap_or(u32::MAX);
         (&*container.name, idle, Cow::Borrowed(&*container.history))

@@ -12,8 +12,7 @@ use neap_reporting::peer_reader::Reader;
 use neap_reporting::{HttpAccess, PageQuery, Refusal, answer_on_own_thread};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::copy::PAGE_BYTES;
-use crate::{Recommender, WorkloadKey, format};
+use crate::{Recommender, WorkloadKey};
 
 /// Marks a request from a follower, so that it is not forwarded again.
 const FORWARDED: &str = "forwarded=true&";
@@ -112,20 +111,13 @@ async fn histories(
         return Err(unavailable("this replica is still reading its disk"));
     }
     let answer = move || {
-        let records = recommender.records_after(after);
-        let records = records.take_while(|(key, _)| {
+        let is_wanted = |key: &WorkloadKey| {
             namespace
                 .as_deref()
                 .is_none_or(|name| *key.namespace == *name)
-        });
-        let mut page = Vec::new();
-        match format::write(&mut page, records, PAGE_BYTES) {
-            Ok(()) => Ok(page),
-            Err(error) => Err(Refusal(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                error.to_string(),
-            )),
-        }
+        };
+        let page = recommender.page(&after, is_wanted);
+        page.map_err(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
     };
     Ok(answer_on_own_thread("sizes", slot, answer).await)
 }

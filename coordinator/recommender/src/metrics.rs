@@ -37,7 +37,7 @@ impl Collector for SizeCollector {
         )?;
         writer.gauge(
             "neap_size_history_bytes",
-            "Size of the history of sizes, which is cut back to 48 MiB",
+            "Size of the history of sizes, which is cut back to at most 48 MiB",
             table.bytes,
         )?;
         writer.gauge(

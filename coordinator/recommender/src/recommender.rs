@@ -1,6 +1,7 @@
 //! What the tasks and the HTTP API share.
 
 use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
@@ -18,7 +19,7 @@ use crate::blocking::on_own_thread;
 use crate::describe::Listing;
 use crate::metrics::{Counters, SizeCollector};
 use crate::record::{Disjoint, Record};
-use crate::table::{MAX_BYTES, Table};
+use crate::table::Table;
 use crate::{SizeSettings, WorkloadKey};
 
 const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
@@ -43,6 +44,9 @@ pub struct Recommender {
     pub(crate) disk_error: Mutex<Option<String>>,
     pub(crate) listing: Mutex<Option<Arc<Listing>>>,
     pub(crate) peers: OnceLock<Arc<HistoryCopier>>,
+    /// Where the histories are saved.
+    pub(crate) folder: OnceLock<PathBuf>,
+    pub(crate) is_short_of_memory: watch::Sender<bool>,
     /// Also true if reading has failed.
     pub(crate) has_read_disk: watch::Sender<bool>,
     /// Whether the disk had any history at the start.
@@ -61,7 +65,9 @@ impl Recommender {
     /// Creates an empty one. Its tasks are [`run`](Self::run), [`keep_on_disk`](Self::keep_on_disk) and
     /// [`copy`](Self::copy).
     pub fn new(settings: SizeSettings, state: HttpState) -> Arc<Self> {
-        let table = Arc::new(Mutex::new(Table::new(MAX_BYTES)));
+        let table = Arc::new(Mutex::new(Table::new(
+            state.cache.memory_budgets().size_history,
+        )));
         let counters = Counters::default();
         let collector = SizeCollector(table.clone(), counters.clone());
         state.metrics.add_collector(Box::new(collector));
@@ -75,6 +81,8 @@ impl Recommender {
             disk_error: Mutex::default(),
             listing: Mutex::default(),
             peers: OnceLock::new(),
+            folder: OnceLock::new(),
+            is_short_of_memory: watch::Sender::new(false),
             has_read_disk: watch::Sender::new(false),
             has_own_copy: watch::Sender::new(false),
             has_copied: watch::Sender::new(true),
@@ -93,6 +101,17 @@ impl Recommender {
             }
         });
         tokio::join!(leading, self.sweep());
+    }
+
+    /// Returns the size of the histories in memory.
+    pub fn bytes(&self) -> usize {
+        self.table.lock().counts().bytes
+    }
+
+    /// While memory is short, the histories are only on disk, and nothing is recommended. They stay in memory if they
+    /// cannot be saved.
+    pub fn set_short_of_memory(&self, is_short: bool) {
+        self.is_short_of_memory.send_replace(is_short);
     }
 
     /// Returns the operator's settings.
@@ -195,9 +214,12 @@ impl Recommender {
     }
 
     pub(crate) fn adopt(&self, key: &WorkloadKey, record: Record, disjoint: Disjoint) {
-        self.table
-            .lock()
-            .update(key, |own| own.adopt(record, disjoint));
+        let is_starting = !*self.has_read_disk.borrow() || !*self.has_copied.borrow();
+        let mut table = self.table.lock();
+        if is_starting {
+            table.make_room_for(key, &record);
+        }
+        table.update(key, |own| own.adopt(record, disjoint));
     }
 
     /// Returns the time between two saves, and between two copies.

@@ -6,13 +6,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::MemoryBudgets;
 use neap_size::RETENTION;
 
 use crate::WorkloadKey;
 use crate::record::{ContainerRecord, Record};
 
-/// The budget of a coordinator.
-pub(crate) const MAX_BYTES: usize = 48 << 20;
+/// The budget of a coordinator with enough memory.
+pub(crate) const MAX_BYTES: usize = MemoryBudgets::LARGEST.size_history;
 /// A record's part of the tree, and the headers of its allocations.
 const RECORD_BYTES: usize = 256;
 /// How long the history of a Job or a single pod is kept. There are many, and few names return.
@@ -30,6 +31,8 @@ pub(crate) struct Table {
     counts: Counts,
     /// What is left of [`FULL_FOR`].
     full_for: Duration,
+    /// Whether the records are only on disk. None is added meanwhile.
+    is_unloaded: bool,
 }
 
 /// The size of a [`Table`], and what has happened to it.
@@ -64,6 +67,32 @@ impl Table {
         !self.full_for.is_zero()
     }
 
+    pub(crate) fn is_unloaded(&self) -> bool {
+        self.is_unloaded
+    }
+
+    /// Drops all records. The caller has saved them.
+    pub(crate) fn unload(&mut self) {
+        (self.records, self.is_unloaded) = (BTreeMap::new(), true);
+        self.recount();
+    }
+
+    /// Takes the saved records back.
+    pub(crate) fn reload(&mut self, saved: Vec<(WorkloadKey, Record)>) {
+        for (key, record) in saved {
+            let bytes = bytes_of(&key, &record);
+            self.records.insert(key, (record, bytes));
+        }
+        self.is_unloaded = false;
+        self.recount();
+    }
+
+    /// Raises the budget for a record from before the start, so that a lower memory limit deletes no history.
+    pub(crate) fn make_room_for(&mut self, key: &WorkloadKey, record: &Record) {
+        let needed = self.counts.bytes + bytes_of(key, record);
+        self.max_bytes = self.max_bytes.max(needed.min(MAX_BYTES));
+    }
+
     pub(crate) fn get(&self, key: &WorkloadKey) -> Option<&Record> {
         self.records.get(key).map(|(record, _)| record)
     }
@@ -87,6 +116,9 @@ impl Table {
         key: &WorkloadKey,
         change: impl FnOnce(&mut Record) -> T,
     ) -> Option<T> {
+        if self.is_unloaded {
+            return None;
+        }
         let equal_share = self.max_bytes / self.namespace_bytes.len().max(1);
         let of_namespace = self
             .namespace_bytes
@@ -299,5 +331,17 @@ mod tests {
             assert_eq!(table.counts().workloads, workloads);
         }
         assert_eq!(table.counts().bytes, 0);
+    }
+
+    #[test]
+    fn records_from_before_the_start_outlast_a_lower_budget() {
+        let mut table = Table::new(1);
+        for number in 0..20 {
+            table.make_room_for(&key("a", number), &record(number..number + 1));
+            assert!(add(&mut table, "a", number));
+        }
+        assert!(!add(&mut table, "a", 20));
+        table.sweep(Duration::from_mins(1));
+        assert_eq!(table.counts().workloads, 20);
     }
 }

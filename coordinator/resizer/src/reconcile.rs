@@ -167,6 +167,11 @@ impl Reconciliation<'_> {
         if let Some(error) = &vpa.error {
             return Err(("InvalidSpec", error.clone()));
         }
+        if let Some(message) = context.recommender.shortage() {
+            self.conclude(&Reason::Paused.to_string(), message, None);
+            self.memory.surges = Surges::default();
+            return Ok(());
+        }
         let pods = self.memory.target.pods(context, vpa).await;
         let pods = pods.map_err(|error| ("InvalidTarget", error))?;
         self.outcome.pods = pods.len();

@@ -8,6 +8,8 @@ mod drivers;
 mod event_sources;
 mod histories;
 pub mod http_server;
+mod memory_pressure;
+mod process_memory;
 mod service;
 
 pub use agent_server::{INTERCEPTORS, follow_routes, serve_agents};

@@ -132,7 +132,7 @@ pub struct Service {
     pub stop: CancellationToken,
     pub(crate) recommender: Option<Arc<Recommender>>,
     pub(crate) history_folder: Option<PathBuf>,
-    history: Arc<History>,
+    pub(crate) history: Arc<History>,
     tasks: Tasks,
     before_stop: Option<BoxFuture<'static, ()>>,
 }
@@ -211,7 +211,7 @@ impl Service {
             clock.clone(),
             metrics.clone(),
         );
-        let history = Arc::new(History::default());
+        let history = Arc::new(History::new(budgets));
         metrics.add_collector(Box::new(history.clone()));
         let history_store = HistoryStore::open(config.history.clone(), &history).await;
         let decision_log = Arc::new(DecisionLog::new(clock.clone(), history.clone()));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use neap_cluster::MemoryBudgets;
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -18,7 +19,9 @@ use crate::values::ValueHistory;
 /// Maximum number of changes kept per target.
 const MAX_CHANGES_PER_TARGET: usize = 50;
 /// Maximum size of the changes of ScaledObjects, in bytes. HPAs get what those leave, and a quarter more.
-pub(super) const MAX_BYTES: usize = 32 << 20;
+pub(super) const MAX_BYTES: usize = MemoryBudgets::LARGEST.decision_history;
+/// While memory is short, the budget is divided by this. The latest changes still have to reach the followers.
+const SHORTAGE_DIVISOR: usize = 8;
 
 /// The changes of one target.
 pub(super) type TargetChanges = BTreeMap<Timestamp, Arc<LoggedDecision>>;
@@ -28,7 +31,6 @@ pub(super) type TargetChanges = BTreeMap<Timestamp, Arc<LoggedDecision>>;
 #[derive(Debug)]
 pub struct History {
     state: Mutex<State>,
-    max_bytes: usize,
     /// Notified when changes have to be written to disk.
     pub(super) changed: Notify,
     values: ValueHistory,
@@ -40,6 +42,12 @@ struct State {
     scaled_objects: Share,
     hpas: Share,
     gaps: Gaps,
+    max_bytes: usize,
+    is_short_of_memory: bool,
+    /// Whether changes were dropped from memory only. None is written until they have been loaded again.
+    lacks_stored: bool,
+    /// Whether the changes that are inserted were stored before the start.
+    is_loading: bool,
     /// Targets whose changes differ from those on disk.
     unwritten: HashSet<ObjectKey>,
     /// Whether changes were found on disk.
@@ -60,18 +68,58 @@ struct Share {
 
 impl Default for History {
     fn default() -> Self {
-        Self::with_max_bytes(MAX_BYTES)
+        Self::new(MemoryBudgets::LARGEST)
     }
 }
 
 impl History {
-    fn with_max_bytes(max_bytes: usize) -> Self {
+    /// Creates an empty history.
+    pub fn new(budgets: MemoryBudgets) -> Self {
+        let values = ValueHistory::default();
+        values.set_max_bytes(budgets.value_history);
         Self {
-            state: Mutex::default(),
-            max_bytes,
+            state: Mutex::new(State {
+                max_bytes: budgets.decision_history,
+                ..State::default()
+            }),
             changed: Notify::new(),
-            values: ValueHistory::default(),
+            values,
         }
+    }
+
+    #[cfg(test)]
+    pub(super) fn with_max_bytes(decision_history: usize) -> Self {
+        Self::new(MemoryBudgets {
+            decision_history,
+            ..MemoryBudgets::LARGEST
+        })
+    }
+
+    /// Returns the size of the changes and values.
+    pub fn bytes(&self) -> usize {
+        let values = self.values.usage().bytes;
+        let state = self.state.lock();
+        state.scaled_objects.bytes + state.hpas.bytes + values
+    }
+
+    /// Drops the values and most changes from memory. Afterwards, the changes return from the disk, and the values from
+    /// the other replicas.
+    pub fn set_short_of_memory(&self, is_short: bool) {
+        self.values.set_short_of_memory(is_short);
+        let mut state = self.state.lock();
+        state.is_short_of_memory = is_short;
+        if is_short {
+            state.lacks_stored = true;
+            state.shorten();
+        } else {
+            self.changed.notify_one();
+        }
+    }
+
+    /// Whether there is room again for the changes that are only on disk.
+    pub(super) fn needs_load(&self) -> bool {
+        let state = self.state.lock();
+        state.lacks_stored && !state.is_short_of_memory
     }
 
     /// Returns the history of values, which is not written to disk.
@@ -87,9 +135,9 @@ impl History {
     /// Adds a change, unless it is known.
     pub(crate) fn record(&self, key: &ObjectKey, change: Arc<LoggedDecision>) {
         let mut state = self.state.lock();
-        let is_new = state.insert(key, change, self.max_bytes);
+        let is_new = state.insert(key, change);
         if is_new {
-            state.unwritten.insert(key.clone());
+            state.mark_unwritten(key);
             self.changed.notify_one();
         }
     }
@@ -192,12 +240,16 @@ impl History {
     pub(super) fn load(&self, rows: Vec<DecisionRow>, gaps: Option<Gaps>) {
         let mut state = self.state.lock();
         state.was_stored |= !rows.is_empty();
+        let is_first = !state.lacks_stored;
+        state.lacks_stored = state.is_short_of_memory;
+        state.is_loading = is_first;
         for row in rows {
             let key = row.key.clone();
             if state.changes.contains_key(&key) || !state.unwritten.contains(&key) {
-                state.insert(&key, Arc::new(row.into()), self.max_bytes);
+                state.insert(&key, Arc::new(row.into()));
             }
         }
+        state.is_loading = false;
         state.gaps.merge(gaps.unwrap_or_default());
     }
 
@@ -237,6 +289,9 @@ impl History {
     /// Returns all changes of the targets whose changes differ from those on disk, and the gaps.
     pub(super) fn take_unwritten(&self) -> (Vec<(ObjectKey, TargetChanges)>, Gaps) {
         let mut state = self.state.lock();
+        if state.lacks_stored {
+            return (Vec::new(), state.gaps.clone());
+        }
         let keys = std::mem::take(&mut state.unwritten).into_iter();
         let targets = keys.map(|key| {
             let changes = state.changes.get(&key).cloned().unwrap_or_default();
@@ -253,7 +308,7 @@ impl History {
 
 impl State {
     /// Adds a change and enforces the limits. Returns false if the change is known.
-    fn insert(&mut self, key: &ObjectKey, change: Arc<LoggedDecision>, max_bytes: usize) -> bool {
+    fn insert(&mut self, key: &ObjectKey, change: Arc<LoggedDecision>) -> bool {
         let changes = self.changes.entry(key.clone()).or_default();
         if changes.contains_key(&change.at) {
             return false;
@@ -264,10 +319,25 @@ impl State {
         if before >= MAX_CHANGES_PER_TARGET {
             self.remove_oldest(key);
         }
-        while let Some(key) = self.next_to_shorten(max_bytes) {
+        self.shorten();
+        true
+    }
+
+    fn shorten(&mut self) {
+        // A lower memory limit must not delete what was kept under a higher one.
+        if self.is_loading || self.awaits_copy {
+            let all = self.scaled_objects.bytes + self.hpas.bytes;
+            let needed = (all - all / 5).max(self.scaled_objects.bytes);
+            self.max_bytes = self.max_bytes.max(needed.min(MAX_BYTES));
+        }
+        let divisor = if self.is_short_of_memory {
+            SHORTAGE_DIVISOR
+        } else {
+            1
+        };
+        while let Some(key) = self.next_to_shorten(self.max_bytes / divisor) {
             self.remove_oldest(&key);
         }
-        true
     }
 
     /// While a kind is above its limit, returns its target with the most changes. So busy ones do not displace the others.
@@ -304,14 +374,23 @@ impl State {
             }
             self.recount(key, before).bytes -= oldest.map_or(0, |(_, oldest)| oldest.size());
         }
-        self.unwritten.insert(key.clone());
+        self.mark_unwritten(key);
+    }
+
+    fn mark_unwritten(&mut self, key: &ObjectKey) {
+        // The next load would take a marked target without changes for deleted.
+        if self.lacks_stored && !self.changes.contains_key(key) {
+            self.unwritten.remove(key);
+        } else {
+            self.unwritten.insert(key.clone());
+        }
     }
 
     fn remove_target(&mut self, key: &ObjectKey) {
         let changes = self.changes.remove(key).unwrap_or_default();
         let bytes: usize = changes.values().map(|change| change.size()).sum();
         self.recount(key, changes.len()).bytes -= bytes;
-        self.unwritten.insert(key.clone());
+        self.mark_unwritten(key);
     }
 }
 

@@ -116,13 +116,13 @@ impl HistoryStore {
     }
 }
 
-/// Writes what is not on disk yet. Without `database`, first loads all that `folder` has.
+/// Writes what is not on disk yet. Without `database`, and after a shortage of memory, first loads all that `folder` has.
 fn write_unwritten(
     database: Option<Database>,
     folder: &Path,
     history: &History,
 ) -> Result<Database, Error> {
-    let (database, imported) = match database {
+    let (database, imported) = match database.filter(|_| !history.needs_load()) {
         Some(database) => (database, Vec::new()),
         None => (
             open_and_load(folder, history)?,

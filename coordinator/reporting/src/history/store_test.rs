@@ -164,3 +164,28 @@ async fn a_history_without_a_folder_is_kept_in_memory() {
     assert!(!store.has_failed);
     assert_eq!(changes(&history, "a").len(), 1);
 }
+
+#[tokio::test]
+async fn neither_a_lower_limit_nor_a_shortage_of_memory_deletes_stored_changes() {
+    let folder = tempfile::tempdir().unwrap();
+    let names = Vec::from_iter((0..40).map(|number| format!("target-{number}")));
+    let count = |history: &History| history.all().len();
+    let (mut store, history) = open(folder.path()).await;
+    for name in &names {
+        history.record_received(row(name, 1));
+    }
+    store.write(&history).await;
+    drop(store);
+
+    let history = Arc::new(History::with_max_bytes(1));
+    let mut store = HistoryStore::open(Some(folder.path().to_owned()), &history).await;
+    assert_eq!(count(&history), 40);
+    history.set_short_of_memory(true);
+    store.write(&history).await;
+    assert_eq!(count(&history), 5);
+    history.set_short_of_memory(false);
+    store.write(&history).await;
+    assert_eq!(count(&history), 40);
+    drop(store);
+    assert_eq!(load(&folder.path().join(FILE_NAME)).unwrap().1.len(), 40);
+}

@@ -123,6 +123,9 @@ impl ValueHistory {
     /// which says that it still exists.
     pub(crate) fn report(&self) -> Vec<u8> {
         let state = self.state.lock();
+        if state.table.is_off {
+            return Vec::new();
+        }
         let from = state.known_until.saturating_sub(MAX_SILENCE);
         let open = state
             .table
@@ -137,7 +140,7 @@ impl ValueHistory {
         batch.encode()
     }
 
-    /// Adds the values in a report of `leader`. They are empty if it runs a release without them.
+    /// Adds the values in a report of `leader`. They are empty if it keeps none, or runs a release without them.
     pub(crate) fn receive(
         &self,
         leader: LeaderId,
@@ -159,6 +162,9 @@ impl ValueHistory {
                 self.needs_copy.notify_one();
             }
             state.follow(batch, now);
+        } else {
+            // The leader has stopped continuing the series.
+            state.switch_to(Source::Leader(leader), now);
         }
         Ok(())
     }
@@ -205,6 +211,21 @@ impl ValueHistory {
         let state = self.state.lock();
         let ids = state.table.entries().keys();
         ids.map(|(key, _)| key.namespace.clone()).collect()
+    }
+
+    pub(crate) fn set_max_bytes(&self, max_bytes: usize) {
+        self.state.lock().table.max_bytes = max_bytes;
+    }
+
+    /// While memory is short, only the current values are kept. The series start again from them.
+    pub(crate) fn set_short_of_memory(&self, is_short: bool) {
+        let mut state = self.state.lock();
+        let now = state.known_until;
+        state.table.is_off = is_short;
+        state.switch_to(Source::Nobody, now);
+        if !is_short {
+            self.needs_copy.notify_one();
+        }
     }
 
     pub(crate) fn usage(&self) -> Usage {

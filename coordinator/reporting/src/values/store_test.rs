@@ -257,3 +257,18 @@ fn no_reported_value_is_lost_in_any_order_of_failovers_restarts_and_lost_reports
         }
     }
 }
+
+#[test]
+fn a_leader_that_is_short_of_memory_drops_its_values_and_the_followers_keep_theirs() {
+    let [first, second] = replicas();
+    record(&first, 0, 3);
+    report(&first, 1, &second, 4);
+    first.set_short_of_memory(true);
+    record(&first, 6, 4);
+    report(&first, 1, &second, 8);
+    assert_eq!(shown(&first, 8), []);
+    assert_eq!(shown(&second, 8), [(0, Some(3)), (5, None)]);
+    first.set_short_of_memory(false);
+    report(&first, 1, &second, 12);
+    assert_eq!(shown(&second, 12), [(0, Some(3)), (5, None), (12, Some(4))]);
+}

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BinaryHeap};
 
+use neap_cluster::MemoryBudgets;
 use neap_units::ObjectKey;
 
 use super::Second;
@@ -9,8 +10,6 @@ use super::reading::Reading;
 use super::series::{Series, Step};
 use crate::answers::overview::Kind;
 
-/// Maximum size of all entries, in bytes. It holds 10,000 full series.
-pub(super) const MAX_BYTES: usize = 50 << 20;
 /// Size of an entry without its names and steps: its place in a half-empty node, and the heads of its allocations.
 const ENTRY_BYTES: usize = 2 * size_of::<(Id, Entry)>() + 112;
 /// A series with no more steps is not shrunk, but dropped.
@@ -43,6 +42,13 @@ impl Entry {
         }
     }
 
+    fn tidy(&mut self, now: Second, is_off: bool) {
+        if is_off {
+            self.series = Series::default();
+        }
+        self.series.tidy(now);
+    }
+
     fn bytes(&self, (key, _): &Id) -> usize {
         ENTRY_BYTES + key.namespace.len() + key.name.len() + self.series.bytes()
     }
@@ -61,7 +67,9 @@ pub(crate) struct Usage {
 pub(super) struct Table {
     entries: BTreeMap<Id, Entry>,
     usage: Usage,
-    max_bytes: usize,
+    pub(super) max_bytes: usize,
+    /// Whether changed entries lose their series.
+    pub(super) is_off: bool,
 }
 
 impl Default for Table {
@@ -69,7 +77,8 @@ impl Default for Table {
         Self {
             entries: BTreeMap::new(),
             usage: Usage::default(),
-            max_bytes: MAX_BYTES,
+            max_bytes: MemoryBudgets::LARGEST.value_history,
+            is_off: false,
         }
     }
 }
@@ -90,7 +99,7 @@ impl Table {
             .and_modify(|entry| self.usage.bytes -= entry.bytes(id))
             .or_default();
         change(entry);
-        entry.series.tidy(now);
+        entry.tidy(now, self.is_off);
         self.usage.bytes += entry.bytes(id);
         self.make_room(now);
     }
@@ -101,7 +110,7 @@ impl Table {
         self.entries.retain(|id, entry| {
             let is_kept = change(id, entry);
             if is_kept {
-                entry.series.tidy(now);
+                entry.tidy(now, self.is_off);
                 self.usage.bytes += entry.bytes(id);
             }
             is_kept

@@ -149,3 +149,17 @@ fn large_objects_fill_only_their_own_namespace() {
     objects.remove(&ObjectKey::new("shop", "0"));
     assert!(objects.apply(large("shop", refused)));
 }
+
+#[tokio::test]
+async fn a_shortage_of_memory_keeps_the_last_recommendation_and_is_named() {
+    let mut test = Test::new(false).await;
+    test.reconcile().await;
+    test.context.recommender.set_short_of_memory(true);
+    eventually(|| test.context.recommender.shortage().is_some()).await;
+    assert_eq!(test.reconcile().await, "Paused");
+    assert!(
+        test.condition(APPLIED, "message")
+            .contains("short of memory")
+    );
+    assert_eq!(container(&mut test)["target"]["cpu"], "587m");
+}

@@ -255,6 +255,34 @@ async fn the_history_outlives_a_failover_and_a_restart_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_that_are_short_of_memory_keep_the_history_on_disk_and_pass_it_on() {
+    let mut bench = bench();
+    open_all(&mut bench).await;
+    let count = measure(&bench, 1 << 30).await;
+    for index in 0..3 {
+        bench.recommender(index).set_short_of_memory(true);
+    }
+    let is_free = async || (0..3).all(|index| bench.recommender(index).bytes() == 0);
+    wait(&bench, "free memory", is_free).await;
+    let problems = ask(&bench, 0, WEB).await.1["status"]["problems"].to_string();
+    assert!(problems.contains("short of memory"), "{problems}");
+
+    bench.stop_one(0).await;
+    std::fs::remove_file(bench.data_dir(0).join("history/sizes")).unwrap();
+    bench.open(0).await;
+    bench.recommender(0).set_short_of_memory(true);
+    wait(&bench, "a saved copy", async || {
+        bench.recommender(0).shortage().is_some()
+    })
+    .await;
+    bench.stop_one(1).await;
+    bench.stop_one(2).await;
+    bench.recommender(0).set_short_of_memory(false);
+    wait(&bench, "the history", async || samples(&bench, 0) == count).await;
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_oom_kill_counts_once_although_each_leader_finds_it() {
     let mut bench = bench();
     open_all(&mut bench).await;
