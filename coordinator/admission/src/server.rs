@@ -33,9 +33,10 @@ pub async fn serve(
 ) -> Result<(), IdentityError> {
     let mut tls = Arc::unwrap_or_clone(identity.node_server_tls()?);
     tls.alpn_protocols = vec![b"http/1.1".into()];
+    let reviewer = Arc::new(reviewer);
     let router = Router::new()
         .route("/validate", post(validate))
-        .with_state(Arc::new(reviewer));
+        .with_state(reviewer.clone());
     let serving =
         TlsIncoming::new(listener, Arc::new(tls)).for_each_concurrent(MAX_CONNECTIONS, |stream| {
             let service = TowerToHyperService::new(router.clone());
@@ -49,7 +50,10 @@ pub async fn serve(
                 }
             }
         });
-    serving.await;
+    tokio::select! {
+        () = serving => {}
+        () = reviewer.metrics.expire(&reviewer.cache) => {}
+    }
     Ok(())
 }
 
