@@ -226,7 +226,8 @@ budgets:
   routeEndpoints: 100000
   # Reads of Secrets and ConfigMaps, by each coordinator. Further ones wait.
   configReadsPerSecond: 200
-  # The values that triggers have from them, and from variables and secret stores. Up to four times this gets a warning.
+  # The values that triggers have from them, and from variables and secret stores. Up to four times this gets a warning,
+  # if the memory for all namespaces allows it: 128 MiB for each 1Gi of the limit, and more if you raise this value.
   referencedMebibytes: 128
   # Sources such as Vault and secret managers in use, and logins of new ones. Further sources are refused; logins wait.
   secretStores: 1000
@@ -350,10 +351,12 @@ coordinator:
     storageClassName: ""
   emptyDir:
     sizeLimit: 1Gi
+  # "neap doctor -o values" sizes the memory for your cluster. The budgets that all namespaces share follow from the
+  # limit; see docs/operate/memory.md. A limit below 128Mi also lowers the default request.
   resources:
     requests:
       cpu: 50m
-      memory: 64Mi
+      memory: 128Mi
     limits:
       memory: 1Gi
   priorityClassName: system-cluster-critical

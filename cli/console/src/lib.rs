@@ -1,7 +1,9 @@
-//! What the commands of `neap` share: their error, their clock, and how they print tables, durations, reasons and sizes.
+//! What the commands of `neap` share: their error, their clock, the memory that a cluster needs, and how they print
+//! tables, durations, reasons and sizes.
 #![forbid(unsafe_code)]
 
 pub mod clock;
+pub mod cluster_size;
 pub mod duration;
 pub mod error;
 pub mod reason;

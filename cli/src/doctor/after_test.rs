@@ -29,7 +29,8 @@ fn event(reason: &str, object: &str, message: &str) -> Value {
 fn stateful_set(replicas: u32, second_port: &str) -> Value {
     let ports = json!([{"name": "http", "containerPort": 9702}, {"name": second_port, "containerPort": 9443}]);
     let env = json!([{"name": "NEAP_SCALED_JOBS", "value": "true"}]);
-    let pod = json!({"serviceAccountName": "neap-coordinator", "containers": [{"name": "coordinator", "ports": ports, "env": env}]});
+    let resources = json!({"limits": {"memory": "1Gi"}});
+    let pod = json!({"serviceAccountName": "neap-coordinator", "containers": [{"name": "coordinator", "ports": ports, "env": env, "resources": resources}]});
     json!({"spec": {"replicas": replicas, "template": {"spec": pod}}})
 }
 

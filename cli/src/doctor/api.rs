@@ -85,6 +85,22 @@ impl Api {
         self.pages(path, params, JSON, keep).await
     }
 
+    /// Counts objects, with one request if the API server knows their number.
+    pub(super) async fn count(&self, path: &str) -> Result<u64, ApiError> {
+        let first = self
+            .get(&format!("{path}?limit=1"))
+            .await?
+            .unwrap_or_default();
+        let remaining = first["metadata"]["remainingItemCount"].as_u64();
+        if remaining.is_none() && !text(&first, "/metadata/continue").is_empty() {
+            return Ok(self
+                .pages(path, all(), ONLY_METADATA, |_| Some(()))
+                .await?
+                .len() as u64);
+        }
+        Ok(items(&first, "/items").len() as u64 + remaining.unwrap_or(0))
+    }
+
     /// Sends an object through admission without storing it.
     pub(super) async fn dry_run(&self, path: &str, object: &Value) -> Result<(), ApiError> {
         self.post(&format!("{path}?dryRun=All"), object).await?;

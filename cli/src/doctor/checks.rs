@@ -11,7 +11,7 @@ use super::pods::Workloads;
 use super::report::Report;
 use super::values::Values;
 use super::{
-    adopted_hpas, definitions, flagger, keda, network_policies, ports, rights, selinux,
+    adopted_hpas, definitions, flagger, keda, memory, network_policies, ports, rights, selinux,
     served_metrics, sizes, triggers, webhook,
 };
 use crate::error::CliError;
@@ -61,6 +61,10 @@ async fn before(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report
     );
     let installs = given.flag("crds.install");
     report.add("definitions", definitions::check(api, installs).await);
+    report.add(
+        "memory",
+        Box::pin(memory::check_values(api, nodes, given)).await,
+    );
 
     report.section("Network");
     report.add(
@@ -111,6 +115,8 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
         Err(error) => return report.add("coordinator-pods", Ok(error.into_failure())),
     };
     report.add("coordinator-pods", Ok(workloads.check_coordinators()));
+    let memory = memory::check_installed(api, nodes, &workloads);
+    report.add("memory", Box::pin(memory).await);
     report.add("agent-pods", workloads.check_agents(api, nodes).await);
     report.add("selinux", selinux::check(nodes, &workloads.values()));
     report.add("interceptors", workloads.check_interceptors(api).await);

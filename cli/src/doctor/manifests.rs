@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::memory;
 use super::values::{Values, merge};
 
 /// Returns a pod of the coordinator, without its priority class.
@@ -14,6 +15,7 @@ pub(super) fn coordinator(values: &Values) -> Value {
         );
     }
     let mut pod = pod(values, "coordinator", security, json!({}));
+    pod["spec"]["containers"][0]["resources"] = memory::resources(values);
     pod["spec"]["hostNetwork"] = values.flag("coordinator.hostNetwork").into();
     pod["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
     pod["spec"]["containers"][0]["volumeMounts"] =

@@ -14,6 +14,7 @@ mod flagger;
 mod installation;
 mod keda;
 mod manifests;
+mod memory;
 mod network_policies;
 mod nodes;
 mod outcome;

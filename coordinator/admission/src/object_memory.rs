@@ -190,8 +190,8 @@ mod tests {
             text.contains("4 MiB") && text.contains("limits.memory"),
             "{text}"
         );
-        assert!(refusal("shop", 110_000, Some(100_000)).is_some());
         cache.apply_scaled_object(serde_json::from_value(object(8, 100_000)).unwrap());
+        assert!(refusal("shop", 110_000, Some(100_000)).is_some());
         assert!(refusal("shop", 0, None).is_some());
         assert_eq!(refusal("shop", 100_100, Some(100_000)), None);
         assert_eq!(refusal("bank", 0, None), None);

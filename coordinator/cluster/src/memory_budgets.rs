@@ -60,7 +60,7 @@ const fn min(a: usize, b: usize) -> usize {
     if a < b { a } else { b }
 }
 
-/// Bytes that cannot be taken back from a namespace.
+/// A budget that all namespaces draw from. Nothing is evicted when it is full, so large namespaces must stop earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SharedBudget {
     /// The whole budget.

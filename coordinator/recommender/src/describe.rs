@@ -37,7 +37,7 @@ struct Row {
 }
 
 impl Recommender {
-    /// Returns the sentence that says so, while nothing is recommended for lack of memory.
+    /// Returns a message for users if recommendations are suspended for lack of memory.
     pub fn shortage(&self) -> Option<&'static str> {
         self.table.lock().is_unloaded().then_some(UNLOADED)
     }

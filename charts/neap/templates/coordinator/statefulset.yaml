@@ -245,7 +245,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           resources:
-            {{- toYaml .Values.coordinator.resources | nindent 12 }}
+            {{- include "neap.coordinator.resources" .Values.coordinator.resources | nindent 12 }}
           securityContext:
             {{- include "neap.securityContext" .Values.coordinator | nindent 12 }}
           volumeMounts:

@@ -93,7 +93,13 @@ struct Namespace {
 
 impl ReferencedValues {
     /// Starts without values.
-    pub fn new(budget: ValueBudget, memory: MemoryBudgets) -> Self {
+    pub fn new(budget: ValueBudget, mut memory: MemoryBudgets) -> Self {
+        // An operator who has raised the budget of a namespace gets it, whatever the memory limit.
+        if budget.0 > ValueBudget::DEFAULT.0 {
+            let tolerated = (budget.0.get() as usize).saturating_mul(TOLERATED_BUDGETS << 20);
+            let shared = &mut memory.referenced_values.bytes;
+            *shared = shared.saturating_add(tolerated);
+        }
         Self {
             budget,
             memory,
@@ -280,5 +286,13 @@ mod tests {
         );
         let _small = take("bank", 10_000).unwrap();
         let _rotated = take("shop", 8 << 20).unwrap();
+    }
+
+    #[test]
+    fn a_raised_budget_applies_at_any_memory_limit() {
+        let raised = ValueBudget(NonZeroU32::new(200).unwrap());
+        let values = ReferencedValues::new(raised, MemoryBudgets::within(1 << 30));
+        let trigger = TriggerId::new("ScaledJob", "shop", "a", 0);
+        values.resize(&trigger, 0, 800 << 20).unwrap();
     }
 }
