@@ -11,6 +11,10 @@ pub struct Usage {
     pub cpu: Duration,
     /// Resident memory in bytes.
     pub rss: u64,
+    /// The part of it that maps files, such as the program. The kernel drops it before it kills a process.
+    pub rss_of_files: u64,
+    /// The highest resident memory since it started.
+    pub peak_rss: u64,
 }
 
 /// Reads the resource usage of the process `id`.
@@ -34,19 +38,18 @@ pub fn usage(id: u32) -> Result<Usage> {
     // utime and stime are fields 14 and 15 of the whole line, in ticks of 10 ms.
     let cpu = Duration::from_millis(10 * (ticks(11)? + ticks(12)?));
     let status = std::fs::read_to_string(format!("/proc/{id}/status"))?;
-    let rss = status
-        .lines()
-        .find_map(|line| {
-            line.strip_prefix("VmRSS:")?
-                .split_whitespace()
-                .next()?
-                .parse::<u64>()
-                .ok()
-        })
-        .context("VmRSS of /proc/ID/status")?;
+    let bytes = |field: &str| {
+        let line = status.lines().find_map(|line| line.strip_prefix(field));
+        let kibibytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
+        kibibytes
+            .map(|size| size * 1024)
+            .with_context(|| format!("{field} of /proc/ID/status"))
+    };
     Ok(Usage {
         cpu,
-        rss: rss * 1024,
+        rss: bytes("VmRSS:")?,
+        rss_of_files: bytes("RssFile:")?,
+        peak_rss: bytes("VmHWM:")?,
     })
 }
 

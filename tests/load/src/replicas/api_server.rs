@@ -156,7 +156,7 @@ fn version_of(sent: &Value) -> Option<u64> {
 }
 
 /// Applies a JSON merge patch (RFC 7386).
-fn merge(document: &mut Value, patch: &Value) {
+pub fn merge(document: &mut Value, patch: &Value) {
     let Some(fields) = patch.as_object() else {
         *document = patch.clone();
         return;

@@ -22,7 +22,7 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Coordinators {
     program: PathBuf,
     root: PathBuf,
-    flags: &'static [&'static str],
+    flags: Vec<String>,
     running: Vec<Option<Child>>,
     http: reqwest::Client,
 }
@@ -45,7 +45,7 @@ impl Coordinators {
         Self::start_with_flags(program, root, replicas, &[])
     }
 
-    /// Like [`start_replicas`](Self::start_replicas), with further flags.
+    /// Like [`start_replicas`](Self::start_replicas), with further flags. In them, `{ip}` is the replica's address.
     ///
     /// # Errors
     /// A process cannot be started.
@@ -53,12 +53,12 @@ impl Coordinators {
         program: PathBuf,
         root: PathBuf,
         replicas: u8,
-        flags: &'static [&'static str],
+        flags: &[&str],
     ) -> Result<Self> {
         let mut started = Self {
             program,
             root,
-            flags,
+            flags: flags.iter().map(ToString::to_string).collect(),
             running: (0..replicas).map(|_| None).collect(),
             http: reqwest::Client::builder().timeout(HTTP_TIMEOUT).build()?,
         };
@@ -78,6 +78,7 @@ impl Coordinators {
             .create(true)
             .append(true)
             .open(self.root.join(format!("{name}.log")))?;
+        let ip = address(ordinal, 0).ip().to_string();
         let child = Command::new(&self.program)
             .env("KUBECONFIG", self.root.join("kubeconfig"))
             .arg("--data-dir")
@@ -86,7 +87,7 @@ impl Coordinators {
             .args(["--node-listen", &address(ordinal, NODE_PORT).to_string()])
             .args(["--peer-listen", &address(ordinal, PEER_PORT).to_string()])
             .args(["--http-listen", &address(ordinal, HTTP_PORT).to_string()])
-            .args(self.flags)
+            .args(self.flags.iter().map(|flag| flag.replace("{ip}", &ip)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

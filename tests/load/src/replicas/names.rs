@@ -22,7 +22,8 @@ pub fn coordinator(ordinal: u8) -> String {
 }
 
 /// Returns the host name of a coordinator. Its certificate is valid for this name.
-pub(super) fn host(ordinal: u8) -> String {
+#[must_use]
+pub fn host(ordinal: u8) -> String {
     format!(
         "{}.neap-coordinator-peers.{NAMESPACE}.svc",
         coordinator(ordinal)

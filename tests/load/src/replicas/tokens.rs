@@ -1,5 +1,6 @@
 //! Projected ServiceAccount tokens, signed as an API server signs them by default: RS256.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -52,9 +53,17 @@ impl Tokens {
     /// # Errors
     /// A token cannot be signed or written.
     pub fn write(&self, root: &Path, count: usize) -> Result<()> {
+        self.write_range(root, 0..count)
+    }
+
+    /// Like [`write`](Self::write), for these nodes.
+    ///
+    /// # Errors
+    /// A token cannot be signed or written.
+    pub fn write_range(&self, root: &Path, nodes: Range<usize>) -> Result<()> {
         let now = SystemClock.wall().as_second();
         let until = now + i64::try_from(LIFETIME.as_secs())?;
-        for index in 0..count {
+        for index in nodes {
             let node = node(index);
             let claims = json!({
                 "aud": ["neap"], "exp": until, "iat": now, "nbf": now, "iss": ISSUER,

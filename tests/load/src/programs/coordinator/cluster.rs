@@ -28,7 +28,7 @@ pub(crate) const CONNECTIONS_PER_REPLICA: u64 = 40;
 /// window exceeds its target after some milliseconds.
 const FULL_QUEUE: u64 = 2_000;
 /// Distance between the nodes of two replicas.
-const NODE_DISTANCE: usize = 7;
+pub(crate) const NODE_DISTANCE: usize = 7;
 /// Targets per namespace.
 pub(crate) const TARGETS_PER_NAMESPACE: usize = 50;
 

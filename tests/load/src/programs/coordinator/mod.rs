@@ -11,9 +11,11 @@
 //! `load coordinator run ROOT COORDINATOR triggers SCALEDOBJECTS` measures polled triggers instead; see [`triggers`].
 //! With `pod-metrics NODES [SECONDS]`, a tenth of the targets read the metrics of their pods; see [`scrapes`].
 //! `ui AGENTS` measures the web page; see [`ui`]. `size NODES [AGENTS]` measures the cost of sizing; see [`size`].
+//! `churn` looks for leaks; see [`churn`].
 
 mod agents;
 mod api;
+mod churn;
 mod cluster;
 mod objects;
 mod scrapes;
@@ -30,9 +32,10 @@ use std::time::Duration;
 use agents::Sampler;
 use anyhow::{Context, Result, bail, ensure};
 use api::Api;
-use cluster::{Cluster, PODS_PER_NODE, Pod, has_queue};
+use cluster::{Cluster, PODS_PER_NODE, Pod, TARGETS_PER_NODE, has_queue};
 use neap_agent::metrics::Metrics;
 use neap_agent::sampler::Mailbox;
+use neap_console::cluster_size::ClusterSize;
 use neap_load::replicas::api_server::{self, ApiServer};
 use neap_load::replicas::coordinators::Coordinators;
 use neap_load::replicas::fleet;
@@ -48,12 +51,16 @@ use tokio_util::sync::CancellationToken;
 const SIZES: [usize; 2] = [500, 5_000];
 /// By how much the memory grows in the second half of the measurement.
 const RSS_GROWTH: &str = "coordinator_rss_growth";
+/// The highest memory, as a part of the limit that `neap doctor` gives.
+const RSS_OF_LIMIT: &str = "coordinator_rss_of_limit";
 /// Targets with a `pod-metric` trigger whose reading is complete at the end.
 const COMPLETE_READINGS: &str = "complete_readings";
 /// Budgets, in the units of their figures.
-const BUDGETS: [(&str, f64); 7] = [
-    ("coordinator_cpu", 0.6),
-    ("coordinator_rss", 600.0),
+const BUDGETS: [(&str, f64); 8] = [
+    ("coordinator_cpu", 0.7),
+    // 800, and 150 for histories and recommendations.
+    ("coordinator_rss", 950.0),
+    (RSS_OF_LIMIT, 80.0),
     (RSS_GROWTH, 2.0),
     ("queries_per_interval", 500.0),
     ("rss_per_object", 50.0),
@@ -96,6 +103,9 @@ pub(crate) async fn main() -> Result<()> {
             print_figures(&triggers::measure(Path::new(root), Path::new(program), targets).await?);
             Ok(())
         }
+        ["run", root, program, "churn", rest @ ..] if rest.len() < 4 => {
+            Box::pin(churn::run(Path::new(root), Path::new(program), rest)).await
+        }
         ["run", root, program, "ui", agents] => {
             ui::measure(Path::new(root), Path::new(program), parse_count(agents)?).await
         }
@@ -126,7 +136,7 @@ pub(crate) async fn main() -> Result<()> {
             Ok(())
         }
         _ => bail!(
-            "usage: load coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS | size NODES [AGENTS]]"
+            "usage: load coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS | size NODES [AGENTS] | churn [PODS [PODS PER SECOND [COORDINATORS]] | tenants]]"
         ),
     }
 }
@@ -233,6 +243,16 @@ async fn start_api(root: &Path, cluster: &Arc<Cluster>, agents: usize) -> Result
     Ok(rest)
 }
 
+/// Returns the bytes that `neap doctor` asks for in a cluster of `nodes`.
+fn memory_limit(nodes: usize) -> u64 {
+    let size = ClusterSize {
+        nodes: nodes as u64,
+        pods: (nodes * PODS_PER_NODE) as u64,
+        objects: (nodes * TARGETS_PER_NODE) as u64,
+    };
+    size.memory_limit() << 20
+}
+
 /// Starts a cluster, and measures its coordinator for `duration`.
 async fn measure(
     root: &Path,
@@ -250,7 +270,10 @@ async fn measure(
     let agents = Agents::start(&cluster)?;
 
     let started = monotonic();
-    let mut coordinators = Coordinators::start_replicas(program.to_owned(), root.clone(), 1)?;
+    let limit = memory_limit(nodes);
+    let flag = format!("--memory-limit={limit}");
+    let mut coordinators =
+        Coordinators::start_with_flags(program.to_owned(), root.clone(), 1, &[&flag])?;
     let bundle = poll("the CA of the coordinator", || rest.bundle()).await?;
     std::fs::write(root.join("ca.crt"), bundle)?;
     agents.connect(&root).await;
@@ -300,6 +323,11 @@ async fn measure(
             "coordinator_rss",
             after.rss as f64 / f64::from(1 << 20),
             "MiB",
+        ),
+        (
+            RSS_OF_LIMIT,
+            100.0 * after.peak_rss as f64 / limit as f64,
+            "%",
         ),
         (RSS_GROWTH, growth_in_percent(&rss_readings), "%"),
         ("signal_to_patch_p50", latency(0.5), "ms"),

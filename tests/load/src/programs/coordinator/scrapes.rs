@@ -28,6 +28,24 @@ pub(crate) fn trigger(target: usize) -> Value {
     json!({"type": "pod-metric", "metadata": {"port": PORT.to_string(), "query": query, "threshold": "20"}})
 }
 
+/// Returns a trigger whose scrapes take ever more memory.
+pub(crate) fn greedy_trigger() -> Value {
+    let query = "max(sum by (a, b, c, d) (rate(requests_total[300s])))";
+    json!({"type": "pod-metric", "metadata": {"port": PORT.to_string(), "query": query, "threshold": "20"}})
+}
+
+/// Returns as many series as a directive allows, with long labels that differ in each scrape.
+fn greedy_series(directive: &ScrapeDirective, scrape: u64) -> Vec<ScrapedSeries> {
+    let label = format!("{scrape:0>250}");
+    let series = (0..directive.max_series).map(|number| ScrapedSeries {
+        selector: 0,
+        labels: vec![label.clone(); directive.labels.len()],
+        name: 1,
+        other_labels: number.into(),
+    });
+    series.collect()
+}
+
 /// Makes up the scrapes of one node.
 #[derive(Default)]
 pub(crate) struct Scraper {
@@ -83,7 +101,7 @@ impl Scraper {
                         5.0
                     }
             });
-            Scrape {
+            let mut scrape = Scrape {
                 pod_uid: directive.pod_uid.clone(),
                 id: directive.id,
                 boottime_ms,
@@ -96,7 +114,13 @@ impl Scraper {
                 },
                 values: values.collect(),
                 ..Scrape::default()
+            };
+            // Only the greedy trigger keeps labels.
+            if !directive.labels.is_empty() {
+                (scrape.series, scrape.same_series) = (greedy_series(directive, self.sent), false);
+                scrape.values = vec![1.0; scrape.series.len()];
             }
+            scrape
         });
         Some(Scrapes {
             boottime_ns: now.as_nanos(),

@@ -33,7 +33,7 @@ struct Sample {
     disk: f64,
 }
 
-fn disk_usage(root: &Path) -> Result<u64> {
+pub(crate) fn disk_usage(root: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(root)? {
         let entry = entry?;

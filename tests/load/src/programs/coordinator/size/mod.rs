@@ -217,7 +217,8 @@ async fn wait_for(leader: &Coordinators, name: &str, count: usize) -> Result<()>
     }
 }
 
-fn sum(metrics: &str, name: &str) -> f64 {
+/// Adds up the series that begin with `name`.
+pub(super) fn sum(metrics: &str, name: &str) -> f64 {
     let series = metrics.lines().filter(|line| line.starts_with(name));
     series
         .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())

@@ -1,0 +1,133 @@
+//! The objects that use each feature.
+
+use neap_load::replicas::names;
+use serde_json::{Value, json};
+
+use crate::coordinator::cluster::{Cluster, PORT, namespace, target_name};
+use crate::coordinator::objects::{scaled_object, vpa};
+
+const KEDA: &str = "keda.sh/v1alpha1";
+/// The resources that the coordinators write if all features work.
+pub(super) const WRITTEN: [&str; 9] = [
+    "capacitypolicies",
+    "cloudeventsources",
+    "deployments",
+    "httpscaledobjects",
+    "jobs",
+    "scaledjobs",
+    "scaledobjects",
+    "triggerauthentications",
+    "verticalpodautoscalers",
+];
+
+/// Returns an object with the name and namespace of a target.
+fn object(api_version: &str, kind: &str, target: usize, spec: Value) -> Value {
+    let metadata = json!({"name": target_name(target), "namespace": namespace(target)});
+    json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
+}
+
+/// Returns a copy of `object` that gets an identity of its own.
+pub(super) fn renamed(mut object: Value, name: &str) -> Value {
+    object["metadata"] = json!({"name": name, "namespace": object["metadata"]["namespace"]});
+    object
+}
+
+pub(super) fn node(index: usize) -> Value {
+    let name = names::node(index);
+    json!({
+        "apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name}},
+        "status": {"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "110"}, "conditions": [{"type": "Ready", "status": "True"}]},
+    })
+}
+
+/// Returns what the namespace of a target has once.
+pub(super) fn of_namespace(target: usize, receiver: &str) -> [Value; 2] {
+    let events = json!({"destination": {"http": {"uri": receiver}}});
+    [
+        object(
+            "eventing.keda.sh/v1alpha1",
+            "CloudEventSource",
+            target,
+            events,
+        ),
+        object(
+            "neap.dev/v1alpha1",
+            "CapacityPolicy",
+            target,
+            json!({"maxBuffer": 2}),
+        ),
+    ]
+    .map(|object| renamed(object, "all"))
+}
+
+/// Returns the autoscalers of a target, and what they refer to.
+pub(super) fn of_target(cluster: &Cluster, target: usize, source: &str) -> Vec<Value> {
+    let usual = scaled_object(cluster, target, &Value::Null, 0);
+    let [secret, authentication] = credentials(target, 30);
+    match target % 10 {
+        2 => vec![hpa(target)],
+        4 => vec![
+            secret,
+            authentication,
+            with_trigger(usual, polled_trigger(target, source)),
+        ],
+        6 => vec![service(target), route(target)],
+        8 => vec![usual, secret, authentication, scaled_job(target, source)],
+        _ => vec![usual, vpa(target, &Value::Null, 0)],
+    }
+}
+
+pub(super) fn with_trigger(mut scaled: Value, trigger: Value) -> Value {
+    scaled["spec"]["triggers"] = json!([trigger]);
+    scaled
+}
+
+/// Returns a Secret with a value of this size, and its TriggerAuthentication.
+pub(super) fn credentials(target: usize, bytes: usize) -> [Value; 2] {
+    let mut secret = object("v1", "Secret", target, Value::Null);
+    secret["data"] = json!({"token": "eHh4".repeat(bytes / 3)});
+    let reference = json!({"parameter": "token", "name": target_name(target), "key": "token"});
+    [
+        secret,
+        object(
+            KEDA,
+            "TriggerAuthentication",
+            target,
+            json!({"secretTargetRef": [reference]}),
+        ),
+    ]
+}
+
+pub(super) fn polled_trigger(target: usize, source: &str) -> Value {
+    json!({
+        "type": "metrics-api", "authenticationRef": {"name": target_name(target)},
+        "metadata": {"url": format!("{source}?target={target}"), "valueLocation": "value", "targetValue": "1", "authMode": "bearer"},
+    })
+}
+
+pub(super) fn scaled_job(target: usize, source: &str) -> Value {
+    let template =
+        json!({"spec": {"containers": [{"name": "main", "image": "registry.example/job"}]}});
+    let spec = json!({"jobTargetRef": {"template": template}, "triggers": [polled_trigger(target, source)]});
+    object(KEDA, "ScaledJob", target, spec)
+}
+
+pub(super) fn route(target: usize) -> Value {
+    let name = target_name(target);
+    let spec = json!({"hosts": [format!("{name}.example")], "scaleTargetRef": {"name": name, "service": name, "port": PORT}});
+    object("http.keda.sh/v1alpha1", "HTTPScaledObject", target, spec)
+}
+
+fn service(target: usize) -> Value {
+    let spec = json!({"selector": {"app": target_name(target)}, "ports": [{"port": PORT, "targetPort": PORT}]});
+    object("v1", "Service", target, spec)
+}
+
+fn hpa(target: usize) -> Value {
+    let spec = json!({
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": target_name(target)},
+        "minReplicas": 1, "maxReplicas": 4,
+        "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 60}}}],
+    });
+    object("autoscaling/v2", "HorizontalPodAutoscaler", target, spec)
+}

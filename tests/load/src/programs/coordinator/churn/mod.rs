@@ -1,0 +1,112 @@
+//! Looks for leaks in real coordinators. The API server, the event source and the agents' readings are fakes, and
+//! no interceptor connects.
+//!
+//! A window slides over a large [`Cluster`](super::cluster::Cluster): each step adds a node and two targets at one end, and
+//! removes as many at the other. No name returns. So the cluster keeps its size, and whatever grows is a leak.
+
+mod api;
+mod growth;
+mod manifests;
+mod tenants;
+mod world;
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use growth::Readings;
+use tokio::time::MissedTickBehavior;
+use world::World;
+
+use super::cluster::{
+    MAX_REPLICAS, NODE_DISTANCE, PODS_PER_NODE, TARGETS_PER_NAMESPACE, TARGETS_PER_NODE,
+};
+use super::{memory_limit, parse_count};
+
+const PODS: &str = "1000000";
+const PODS_PER_SECOND: &str = "300";
+/// How long a target exists.
+const LIFETIME_SECONDS: usize = 15;
+/// Nodes are added this many steps before their targets, whose replicas also run on later nodes.
+const LEAD: usize = (MAX_REPLICAS - 1) * NODE_DISTANCE;
+/// One reading for each namespace, so that all find the same objects.
+const STEPS_PER_READING: usize = TARGETS_PER_NAMESPACE / TARGETS_PER_NODE;
+
+pub(super) async fn run(root: &Path, program: &Path, arguments: &[&str]) -> Result<()> {
+    if arguments != ["tenants"] {
+        let pods = parse_count(arguments.first().unwrap_or(&PODS))?;
+        let per_second = parse_count(arguments.get(1).unwrap_or(&PODS_PER_SECOND))?;
+        let replicas = match arguments.get(2).copied() {
+            None | Some("3") => 3,
+            Some("1") => 1,
+            Some(other) => bail!("COORDINATORS is {other:?}; allowed are 1 and 3"),
+        };
+        Box::pin(churn(
+            &root.join("churn"),
+            program,
+            pods,
+            per_second,
+            replicas,
+        ))
+        .await?;
+    }
+    Box::pin(tenants::run(&root.join("tenants"), program)).await
+}
+
+async fn churn(
+    root: &Path,
+    program: &Path,
+    pods: usize,
+    per_second: usize,
+    replicas: u8,
+) -> Result<()> {
+    let window = (LIFETIME_SECONDS * per_second).div_ceil(PODS_PER_NODE);
+    let least = (window + LEAD).max(4 * STEPS_PER_READING) * PODS_PER_NODE;
+    ensure!(
+        pods >= least,
+        "PODS is {pods}; at this pace, at least {least} are needed"
+    );
+    let gone = pods.div_ceil(PODS_PER_NODE);
+    let steps = LEAD + window + gone;
+    let mut world =
+        World::start(root, program, replicas, steps, memory_limit(LEAD + window)).await?;
+    let mut pace = tokio::time::interval(Duration::from_secs_f64(
+        PODS_PER_NODE as f64 / per_second as f64,
+    ));
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let targets_of = |node: usize| node * TARGETS_PER_NODE..(node + 1) * TARGETS_PER_NODE;
+    let mut readings = Readings::default();
+    for step in 0..steps {
+        pace.tick().await;
+        world.add_node(step)?;
+        for target in step.checked_sub(LEAD).into_iter().flat_map(targets_of) {
+            let mut objects = manifests::of_target(&world.cluster, target, &world.source);
+            if target.is_multiple_of(TARGETS_PER_NAMESPACE) {
+                objects.extend(manifests::of_namespace(target, &world.source));
+            }
+            world.add_target(target, objects).await?;
+        }
+        if let Some(oldest) = step.checked_sub(LEAD + window) {
+            targets_of(oldest).for_each(|target| world.remove_target(target));
+            world.remove_node(oldest);
+        }
+        if step.is_multiple_of(STEPS_PER_READING) {
+            world.renew_token()?;
+            readings.take(&world, step * PODS_PER_NODE).await?;
+        }
+    }
+    let writes = world.api.store().writes.clone();
+    println!(
+        "{} pods, {} scaled workloads and {gone} nodes came and went; writes: {writes:?}",
+        gone * PODS_PER_NODE,
+        gone * TARGETS_PER_NODE
+    );
+    world.stop().await?;
+    for resource in manifests::WRITTEN {
+        ensure!(
+            writes.contains_key(resource),
+            "no {resource} were written, so their feature was not at work"
+        );
+    }
+    readings.check()
+}
