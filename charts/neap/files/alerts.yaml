@@ -232,3 +232,30 @@ groups:
           summary: A Neap container has crashed
           description: '{{ $labels.pod }} has restarted in the last 15 minutes, with the reason {{ $labels.reason }}.'
           runbook: docs/runbook.md#neapcrashed
+      - alert: NeapMemoryHigh
+        expr: neap_memory_used_bytes / neap_memory_limit_bytes > 0.8 or neap_memory_pressure == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A Neap coordinator is short of memory
+          description: '{{ or $labels.pod $labels.instance }} is near its memory limit. It gives up histories and recommendations first, and is killed if that is not enough.'
+          runbook: docs/runbook.md#neapmemoryhigh
+      - alert: NeapScaleWritesFailing
+        expr: sum by (namespace) (increase(neap_scale_writes_failing_total[3m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Neap cannot write the replicas of a target
+          description: 'Scale writes keep failing. The Events with the reason ScaleWritesFailing name the objects and the errors.'
+          runbook: docs/runbook.md#neapscalewritesfailing
+      - alert: NeapHpaDisabled
+        expr: max by (namespace, hpa) (neap_disabled_hpa and on (job, instance) neap_leader == 1)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Nothing scales a disabled HPA
+          description: '{{ $labels.namespace }}/{{ $labels.hpa }} is disabled in both directions, and Neap has not adopted it.'
+          runbook: docs/runbook.md#neaphpadisabled

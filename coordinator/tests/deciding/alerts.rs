@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use neap_cluster::TargetProblem;
 use neap_identity::Expiry;
-use neap_reporting::metrics::CertificateCollector;
+use neap_reporting::metrics::{CertificateCollector, ProcessCollector, ProcessUsage};
 use neap_units::clock::BootClock;
 use serde_json::json;
 
@@ -73,6 +73,15 @@ async fn alerts_use_only_metrics_that_the_coordinator_exports() {
                 })
             }),
         }));
+    let (_, usage) = tokio::sync::watch::channel(Some(ProcessUsage {
+        memory: 1,
+        memory_limit: Some(2),
+        is_short_of_memory: false,
+        tasks: 1,
+    }));
+    coordinator
+        .metrics
+        .add_collector(Box::new(ProcessCollector(usage)));
     let start = coordinator.clock.boottime();
     let _watch = coordinator.cache.add_watch("pods".into(), None, start);
     coordinator.deployment("web", 1);
@@ -89,6 +98,9 @@ async fn alerts_use_only_metrics_that_the_coordinator_exports() {
     for (name, annotation) in [("failing", BOTH), ("refused", "true")] {
         coordinator.apply_hpa(&adopted(hpa(name, &[external("jobs")]), annotation));
     }
+    let mut disabled = adopted(hpa("disabled", &[external("jobs")]), BOTH);
+    disabled["metadata"]["annotations"] = json!({});
+    coordinator.apply_hpa(&disabled);
     let problem = TargetProblem::Unreadable {
         target: "failing".into(),
         reason: "forbidden".into(),

@@ -327,3 +327,49 @@
         labels: {severity: warning, namespace: neap, pod: neap-interceptor-a, reason: Error}
         says: neap-interceptor-a has restarted in the last 15 minutes, with the reason Error.
     21: []
+
+- name: memory runs short, and stays so after the histories are given up
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_memory_limit_bytes: 1000
+      neap_memory_used_bytes: 790x6 840x2 750x9
+      neap_memory_pressure: 0x9 1x4 0
+    # It does not know its limit.
+    neap-coordinator-1: {neap_memory_used_bytes: 5000, neap_memory_pressure: 0}
+  firing:
+    6: []
+    12:
+      - alert: NeapMemoryHigh
+        of: neap-coordinator-0
+        labels: {severity: warning}
+        says: neap-coordinator-0 is near its memory limit. It gives up histories and recommendations first, and is killed if that is not enough.
+    15: []
+
+- name: writes fail briefly, and then for long while the leader changes
+  exported:
+    neap-coordinator-0: {neap_leader: 1x12 0x12, neap_scale_writes_failing_total: 0 3x8 4 5 6x12}
+    neap-coordinator-1: {neap_leader: 0x12 1x12, neap_scale_writes_failing_total: 0x12 1+1x4 5x6}
+  firing:
+    3: []
+    6: []
+    15:
+      - alert: NeapScaleWritesFailing
+        labels: {severity: warning, namespace: neap}
+        says: Scale writes keep failing. The Events with the reason ScaleWritesFailing name the objects and the errors.
+    21: []
+
+- name: a disabled HPA is named once
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_disabled_hpa{namespace="shop", hpa="web-primary"}: 1
+    neap-coordinator-1:
+      neap_leader: 0
+      neap_disabled_hpa{namespace="shop", hpa="web-primary"}: 1
+  firing:
+    9: []
+    11:
+      - alert: NeapHpaDisabled
+        labels: {severity: warning, namespace: shop, hpa: web-primary}
+        says: shop/web-primary is disabled in both directions, and Neap has not adopted it.
