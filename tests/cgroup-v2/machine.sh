@@ -1,4 +1,4 @@
-# A virtual machine without a network, with Debian's kernel and this machine's systemd and runc.
+# A virtual machine with Debian's kernel and this machine's systemd and runc.
 # shellcheck shell=bash
 
 # fetch_kernel FOLDER: unpacks Debian's kernel there, unless that has been done. Nothing is installed.
@@ -30,26 +30,32 @@ add_program() {
   done
 }
 
+# add_system ROOT KERNEL: creates a root with systemd, runc and the kernel's modules. Needs "set -e".
+add_system() {
+  local modules
+  new_root "$1"
+  add_program "$1" /lib/systemd/systemd
+  # systemd has this program since version 255.
+  [ ! -e /lib/systemd/systemd-executor ] || add_program "$1" /lib/systemd/systemd-executor
+  add_program "$1" "$(command -v systemctl)"
+  add_program "$1" "$(command -v runc)"
+  cp /etc/os-release "$1/etc/"
+
+  # sock_diag is a module. The kernel has to load it for the agent, which may not load modules.
+  add_program "$1" "$(command -v modprobe)" /sbin/modprobe
+  modules=$(find "$2" -type d -path '*/lib/modules/*' -prune)
+  mkdir -p "$1/lib/modules"
+  cp -r "$modules" "$1/lib/modules/"
+  depmod -b "$1" "${modules##*/}"
+}
+
 # make_disk DISK KERNEL AGENT TEST: writes the root file system. systemd runs the test, and then turns the machine off.
 make_disk() (
   set -e
   root=$1.root
   image=$root/neap-test-image
-  new_root "$root"
-  add_program "$root" /lib/systemd/systemd
-  # systemd has this program since version 255.
-  [ ! -e /lib/systemd/systemd-executor ] || add_program "$root" /lib/systemd/systemd-executor
-  add_program "$root" "$(command -v systemctl)"
-  add_program "$root" "$(command -v runc)"
+  add_system "$root" "$2"
   add_program "$root" "$4" /test
-  cp /etc/os-release "$root/etc/"
-
-  # sock_diag is a module. The kernel has to load it for the agent, which may not load modules.
-  add_program "$root" "$(command -v modprobe)" /sbin/modprobe
-  modules=$(find "$2" -type d -path '*/lib/modules/*' -prune)
-  mkdir -p "$root/lib/modules/${modules##*/}"
-  cp "$modules"/modules.{builtin*,order} "$modules"/kernel/net/ipv4/{inet,tcp}_diag.ko* "$root/lib/modules/${modules##*/}/"
-  depmod -b "$root" "${modules##*/}"
 
   new_root "$image"
   mkdir "$image/data"
@@ -71,11 +77,12 @@ UNIT
   mkfs.ext4 -q -E lazy_itable_init=0 -d "$root" "$1" 1G
 )
 
-# boot DISK KERNEL CONSOLE: runs the machine, and prints the output of the test. The kernel has the drivers for NVMe and
-# ext4 built in, so it needs no initramfs. The processor is emulated: inside another virtual machine, KVM can open
-# and then run nothing.
+# boot DISK KERNEL CONSOLE [QEMU ARGUMENT]...: runs the machine, and prints the output of test.service. It can only have a
+# network in a bed. The kernel has the drivers for NVMe and ext4 built in, so it needs no initramfs. The processor is
+# emulated: inside another virtual machine, KVM can open and then run nothing.
 boot() {
-  timeout --foreground 30m qemu-system-x86_64 -accel tcg -cpu qemu64,+rdrand -m 1G -nodefaults -nic none -display none -no-reboot \
+  ${NETNS:+nsenter "--net=$NETNS"} timeout --foreground 30m \
+    qemu-system-x86_64 -accel tcg -cpu qemu64,+rdrand -nodefaults -nic none -display none -no-reboot "${@:4}" \
     -drive "file=$1,format=raw,if=none,id=root,cache=unsafe" -device nvme,drive=root,serial=root \
     -serial "file:$3" -serial stdio -kernel "$2"/boot/vmlinuz-* \
     -append 'root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 init=/lib/systemd/systemd systemd.unit=test.service'

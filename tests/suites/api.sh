@@ -14,11 +14,14 @@ apply() {
   api "$1?fieldManager=test&force=true" -X PATCH -H 'Content-Type: application/apply-patch+yaml' --data-binary @- >/dev/null
 }
 
+# How long "eventually" and "soon" wait.
+wait_seconds=180
+
 # holds PATH FILTER: succeeds if a jq filter is true for an object.
 holds() { [ "$(api "$1" | jq "$2")" = true ]; }
 # eventually PATH FILTER: waits for that. Prints the object if it does not happen.
 eventually() {
-  local deadline=$((SECONDS + 180))
+  local deadline=$((SECONDS + wait_seconds))
   until holds "$@" 2>/dev/null; do
     if [ $SECONDS -ge $deadline ]; then
       api "$1" | jq -c 'del(.. | .managedFields?)' | cut -c 1-3000
@@ -29,7 +32,7 @@ eventually() {
 }
 # soon COMMAND...: repeats a command until it succeeds. Prints its last output if that does not happen.
 soon() {
-  local deadline=$((SECONDS + 180)) out
+  local deadline=$((SECONDS + wait_seconds)) out
   until out=$("$@" 2>&1); do
     [ $SECONDS -lt $deadline ] || { echo "$out"; return 1; }
     sleep 1
