@@ -1,5 +1,5 @@
-# Values for production; docs/operate/production.md explains how to use them. They need three nodes with the label
-# topology.kubernetes.io/zone, a default StorageClass and the Prometheus operator.
+# Values for production; docs/operate/production.md explains how to use them. They need nodes in three zones (the label
+# topology.kubernetes.io/zone), a default StorageClass and the Prometheus operator.
 #
 # The memory of the coordinators depends on the cluster, so it comes from "neap doctor -o values".
 
@@ -16,6 +16,8 @@ coordinator:
   topologySpreadConstraints:
     - topologyKey: topology.kubernetes.io/zone
       maxSkew: 1
+      # If two volumes shared a zone, one of their pods could never start again once a third zone has a node.
+      minDomains: 3
       whenUnsatisfiable: DoNotSchedule
       nodeTaintsPolicy: Honor
       labelSelector:
