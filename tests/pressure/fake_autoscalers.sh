@@ -2,14 +2,20 @@
 # have the same size, so they count pods instead of simulating the scheduler.
 # shellcheck shell=bash
 
-# Cluster Autoscaler with its defaults: runs every 10 s, ignores CapacityBuffers and pods younger than 2 s, and publishes
-# a status.
+# Cluster Autoscaler with its defaults: ignores CapacityBuffers, and has a status only while it runs. It scans when pods
+# appear, and 10 s after its last scan. Pods younger than 2 s get no node yet, so they may wait for those 10 s.
 fake_cluster_autoscaler() {
   local -A ordered=()
+  local pods scanned='' next_scan=0
+  trap 'delete_status; exit' TERM
   while :; do
-    order_nodes "$(pools_of_pods 2)"
-    publish_status now '{status: NoActivity}'
-    sleep 10
+    pods=$(pools_of_pods 0)
+    if [ "$pods" != "$scanned" ] || [ $SECONDS -ge $next_scan ]; then
+      order_nodes "$(pools_of_pods 2)"
+      publish_status now '{status: NoActivity}'
+      scanned=$pods next_scan=$((SECONDS + 10))
+    fi
+    sleep 0.5
   done
 }
 
@@ -76,6 +82,8 @@ data:
     nodeGroups: [{name: workers, scaleUp: $2}]
 YAML
 }
+
+delete_status() { api "$AUTOSCALER_STATUS" -X DELETE >/dev/null; }
 
 # report_pods SCENARIO COMPONENT REASON MESSAGE: writes an event about each pod without a node.
 report_pods() {

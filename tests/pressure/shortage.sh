@@ -24,6 +24,9 @@ part_shortage() {
   check "a dead autoscaler is reported" gets_condition "$object" CapacityShort AutoscalerDown
   report_pods short cluster-autoscaler NotTriggerScaleUp "all node groups are at their maximum"
   check "a refusal is reported" gets_condition "$object" CapacityShort ScaleUpRefused
+  check "the autoscaler stops, and deletes its status" delete_status
+  k -n short delete events --field-selector reason=NotTriggerScaleUp >/dev/null
+  check "it still counts as dead" gets_condition "$object" CapacityShort AutoscalerDown
   apply $claim <<YAML
 apiVersion: karpenter.sh/v1
 kind: NodeClaim
@@ -31,7 +34,6 @@ metadata: {name: broken}
 spec: {requirements: [], nodeClassRef: {group: karpenter.kwok.sh, kind: KWOKNodeClass, name: default}}
 YAML
   merge $claim/status "$(conditions Launched Unknown LaunchFailed)"
-  k -n short delete events --field-selector reason=NotTriggerScaleUp >/dev/null
   report_pods short karpenter Nominated "nodeclaim/broken"
   check "a failed NodeClaim is reported" gets_condition "$object" CapacityShort NodeClaimFailed
   check "the next leader has kept the limit" holds "$(deployment short)" '.spec.replicas == 11'
