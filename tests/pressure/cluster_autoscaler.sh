@@ -10,6 +10,26 @@ part_cluster_autoscaler() {
   remove_cluster_autoscaler
 }
 
+# With the flags and the two further permissions of docs/reference/capacity.md.
+part_cluster_autoscaler_buffers() {
+  install_cluster_autoscaler "$(growing_node_groups)" \
+    --set-json 'rbac.additionalRules=[{"apiGroups": [""], "resources": ["resourcequotas"], "verbs": ["list", "watch"]}]'
+  start_cluster_autoscaler --capacity-buffer-controller-enabled --capacity-buffer-pod-injection-enabled
+  add_namespace refused
+  set_policy refused '{}'
+  check "the policy names the missing permission" gets_message "$(policy refused)" ProbeRefused 'cannot create resource .pods.'
+  # Without a policy, Neap forgets the result of its probe.
+  k delete namespace refused >/dev/null
+
+  k -n neap-capacity create role dry-run --verb create --resource pods >/dev/null
+  k -n neap-capacity create rolebinding dry-run --role dry-run --serviceaccount "$AUTOSCALER_NAMESPACE:cluster-autoscaler" >/dev/null
+  # It has room for all buffers, but refuses pods without requests.
+  k -n neap-capacity create quota room --hard requests.cpu=100 >/dev/null
+  grow CapacityBuffer pools_of_nodes
+  k -n neap-capacity delete quota/room role/dry-run rolebinding/dry-run >/dev/null
+  remove_cluster_autoscaler
+}
+
 part_cluster_autoscaler_limits() {
   local scenario
   # The API server refuses the nodes of "broken", as a cloud does without quota.
@@ -24,13 +44,13 @@ part_cluster_autoscaler_limits() {
   add_group_job 8
   check "a ProvisioningRequest is granted" gets_condition "$GROUP_JOB" Provisioned Provisioned
   check "both of its nodes are ordered" holds "$(nodes groups)" '.items | length == 2'
-  check "a node group that fails is reported" is_refused_with broken 'in backoff after failed scale-up'
+  check "a node group that fails is reported" gets_message "$(scaled_object broken)" ScaleUpRefused 'in backoff after failed scale-up'
   check "the pods of the Job get the nodes" eventually /api/v1/namespaces/groups/pods '[.items[].spec.nodeName // empty] | length >= 8'
   k -n groups delete scaledjob train >/dev/null
 
   check "the only node of a group is filled" gets_ready limited 4
   set_load limited 2
-  check "a node group at its limit is reported" is_refused_with limited 'max node group size reached'
+  check "a node group at its limit is reported" gets_message "$(scaled_object limited)" ScaleUpRefused 'max node group size reached'
   set_load limited 5
   check "only five pods wait for it" eventually "$(deployment limited)" '.spec.replicas == 9'
 
@@ -42,10 +62,8 @@ part_cluster_autoscaler_limits() {
   check "it is reported nevertheless" gets_condition "$(scaled_object stopped)" CapacityShort AutoscalerDown
 }
 
-# is_refused_with SCENARIO TEXT
-is_refused_with() {
-  eventually "$(scaled_object "$1")" "any(.status.conditions[]; .reason == \"ScaleUpRefused\" and (.message | contains(\"$2\")))"
-}
+# gets_message PATH REASON PATTERN
+gets_message() { eventually "$1" "any(.status.conditions[]; .reason == \"$2\" and (.message | test(\"$3\")))"; }
 
 pools_of_nodes() { api '/api/v1/nodes?labelSelector=pool' | jq -r '.items[].metadata.labels.pool'; }
 
