@@ -6,6 +6,7 @@ mod heap;
 mod hpa;
 mod managed_fields;
 mod node;
+mod node_names;
 mod objects;
 mod plain_hpa;
 mod pod;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use neap_units::{Bytes, ContainerId, NodeName, PodUid, Quantity};
+use neap_units::{Bytes, ContainerId, PodUid, Quantity};
 use serde_json::Value;
 
+use super::node_names::NodeNames;
 use super::pod_fields::{PartialContainer, PartialPod, PartialPort};
 use super::{pod_owner, pod_sizing};
 use crate::interner::Interner;
@@ -25,11 +26,8 @@ pub struct PodConverter {
     strings: Interner<str>,
     specs: Interner<PodSpec>,
     workloads: Interner<Workload>,
-    nodes: BTreeMap<String, NodeName>,
+    nodes: NodeNames,
 }
-
-/// Maximum number of shared node names. Names of deleted nodes are not removed, so all are cleared at this number.
-const MAX_NODES: usize = 20_000;
 
 impl PodConverter {
     /// Decodes and converts a pod. Returns `None` if the JSON cannot be decoded.
@@ -60,7 +58,7 @@ impl PodConverter {
                 .spec
                 .node_name
                 .as_deref()
-                .and_then(|name| self.node(name)),
+                .and_then(|name| self.nodes.share(name)),
             phase: PodPhase::parse(pod.status.phase.as_deref().unwrap_or_default()),
             deleting: meta.deletion_timestamp.is_some(),
             ready: match ready.map(|condition| condition.status.as_str()) {
@@ -87,18 +85,6 @@ impl PodConverter {
             workload: self.workloads.intern(Workload { group, kind, name }),
             resource_version: ResourceVersion::parse(meta.resource_version.as_deref()),
         })
-    }
-
-    fn node(&mut self, name: &str) -> Option<NodeName> {
-        if let Some(known) = self.nodes.get(name) {
-            return Some(known.clone());
-        }
-        if self.nodes.len() >= MAX_NODES {
-            self.nodes.clear();
-        }
-        let node = NodeName::new(name).ok()?;
-        self.nodes.insert(name.to_owned(), node.clone());
-        Some(node)
     }
 
     fn started_containers(&mut self, pod: &PartialPod) -> SmallList<StartedContainer> {
@@ -290,7 +276,7 @@ mod tests {
         }));
         assert_eq!(info.uid, info.cgroup_uid);
         assert_eq!(info.labels.get("app"), Some("web"));
-        assert_eq!(info.node.as_ref().map(NodeName::as_str), Some("node-1"));
+        assert_eq!(info.node.as_ref().unwrap().as_str(), "node-1");
         assert_eq!(
             (info.phase, info.ready, info.deleting),
             (PodPhase::Running, Readiness::True, false)
