@@ -39,7 +39,7 @@ impl From<Timestamp> for UnixSecond {
     }
 }
 
-/// What only a pod has that is being resized, was OOM-killed, or is evicted after a resize.
+/// Extra state of a pod that is being resized, was OOM-killed, or is evicted after a resize.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodSizing {
     /// See [`PodInfo::pending_resize`].

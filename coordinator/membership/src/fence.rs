@@ -21,7 +21,7 @@ use crate::recovery::CONSEQUENCES;
 #[derive(Debug, Clone)]
 enum Phase {
     Idle,
-    /// The plan's patience runs.
+    /// Waiting to see whether the plan stays the same.
     Planned {
         plan: Plan,
         /// If it changes, the cluster has a leader that this replica does not reach.

@@ -43,7 +43,7 @@ pub(super) struct Plan {
 }
 
 impl Survey {
-    /// Returns the plan of the replica `own_pod`, which is no voter. `None` if it has to wait.
+    /// Returns the plan of the replica `own_pod`, which is not a voter. `None` if it has to wait.
     pub(super) fn plan(&self, own_pod: &str) -> Option<Plan> {
         let set = &self.stateful_set;
         // A persistent disk would return in a new pod, with a new token.
@@ -83,7 +83,7 @@ impl Survey {
         })
     }
 
-    /// Whether a plan that is being carried out is void: there is a leader or a new member, or the survivor has gone or come.
+    /// Whether a running plan must be abandoned: a leader or a new member has appeared, or the survivor has changed.
     pub(super) fn voids(&self, plan: &Plan) -> bool {
         let survivor = plan.survivor.as_ref();
         let has_joined = |pod: &CoordinatorPod| {

@@ -58,7 +58,7 @@ pub async fn label_while_needed(
     }
 }
 
-/// Returns whether the other voters would be no majority without this one.
+/// Returns whether the other voters would lack a majority without this one.
 ///
 /// `None` if none of them answers, and the label then stays as it is. This replica may have the last copy of the state. Or
 /// all have lost their network at once, and need an update that repairs it.

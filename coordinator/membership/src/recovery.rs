@@ -68,7 +68,7 @@ fn split_cluster(cluster: &str) -> Option<(&str, u32)> {
     Some((lineage, generation.parse().ok()?))
 }
 
-/// Checks that too many voters for a majority are lost for good, and that the cluster should be recovered from this replica,
+/// Checks that the remaining voters can never form a majority, and that the cluster should be recovered from this replica,
 /// `own_pod`, whose status is `own`.
 ///
 /// Each other voter must be accounted for, so that no leader can exist that this replica does not reach. A voter is lost

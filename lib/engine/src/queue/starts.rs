@@ -45,7 +45,7 @@ pub(super) struct Starts {
     durations: VecDeque<f64>,
     /// When an earlier leader requested the pods that are starting at the first observation.
     inherited: Option<Timestamp>,
-    /// Whether only the first observation has shown these pods. It may come from a watch that has been failing for minutes.
+    /// True until the second observation. The first may come from a watch that has been failing for minutes.
     is_unconfirmed: bool,
     /// The last changes of the number of ready pods.
     changes: VecDeque<(Timestamp, u32)>,

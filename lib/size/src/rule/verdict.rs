@@ -102,7 +102,7 @@ pub enum Reason {
     RestartRequired,
     /// The running process may rely on its memory limit.
     MemoryLimit,
-    /// A node autoscaler would take the pod for smaller than its replacement.
+    /// A node autoscaler would underestimate the room that the pod's replacement needs.
     NodeAutoscaler,
     /// A LimitRange forbids it.
     LimitRange,
