@@ -107,6 +107,11 @@ fn load(
             .other_triggers
             .extend(others.flat_map(|at| object.names(at)));
     }
+    options.other_trigger_reads_lone_column = args.load.len() == 1
+        && !options.has_usage_trigger
+        && objects
+            .iter()
+            .any(|object| object.triggers_with_load().count() == 1);
     let mut loads = Vec::new();
     for source in &args.load {
         loads.push(match source {

@@ -88,3 +88,31 @@ fn one_that_is_invalid_or_for_another_target_changes_nothing() {
         );
     }
 }
+
+/// Simulates a queue trigger and a VerticalPodAutoscaler with the load `csv`.
+fn queue_with_load(csv: &str, flags: &str) -> Value {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), csv).unwrap();
+    let flags = format!(
+        "--pods cpu=1,memory=1Gi --load {}{flags}",
+        file.path().display()
+    );
+    simulation(&with_vpa(&rabbitmq(10), "worker", "Auto"), &flags)
+}
+
+#[test]
+fn a_lone_column_for_another_trigger_is_not_converted() {
+    for heading in ["memory (MB)", "memory_mb", "cpu (millicores)"] {
+        let found = queue_with_load(&format!("time,{heading}\n0,30\n600,30\n"), "");
+        assert_eq!(found["figures"]["most"], 3, "{heading}");
+    }
+}
+
+#[test]
+fn usage_in_a_file_of_its_own_is_converted() {
+    let queue = " --load generate:constant,value=30,for=20m,name=rabbitmq";
+    let found = queue_with_load("time,memory (MiB)\n0,300\n600,300\n", queue);
+    let expected = queue_with_load("time,memory\n0,300Mi\n600,300Mi\n", queue);
+    assert!(found["size"].is_object(), "{found}");
+    assert_eq!(found["size"], expected["size"]);
+}

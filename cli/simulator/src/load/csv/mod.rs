@@ -84,6 +84,7 @@ fn read(
         calendar: false,
     };
     let Some(series) = layout.series else {
+        let options = &options.for_columns(value_columns.iter().map(|column| column.name.as_str()));
         add_columns(
             &mut load,
             &layout,
@@ -102,7 +103,9 @@ fn read(
             .push(*row);
     }
     let names: Vec<&str> = rows_by_series.keys().copied().collect();
-    for (at, name) in options.choose(&names, notes) {
+    let chosen = options.choose(&names, notes);
+    let options = &options.for_columns(chosen.iter().map(|(_, name)| name.as_str()));
+    for (at, name) in chosen {
         let column = ValueColumn {
             name,
             ..value_columns[0].clone()

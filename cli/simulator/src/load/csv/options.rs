@@ -4,6 +4,7 @@ use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
 
 use super::time;
+use crate::object::EXTERNAL_REPLICAS_COLUMN;
 use crate::query_words::resource_in;
 
 const HEADING: &str = "CSV loads";
@@ -46,6 +47,10 @@ pub struct CsvOptions {
     /// The names of the triggers that measure something else.
     #[arg(skip)]
     pub(crate) other_triggers: Vec<String>,
+
+    /// Whether one of those triggers reads the file's column, whatever its name, if there is only one.
+    #[arg(skip)]
+    pub(crate) other_trigger_reads_lone_column: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -96,6 +101,19 @@ impl DecimalMark {
 }
 
 impl CsvOptions {
+    /// Returns the options for a file from which the columns `names` are read.
+    pub(super) fn for_columns<'a>(&self, names: impl Iterator<Item = &'a str>) -> Self {
+        let is_lone = names
+            .filter(|name| *name != EXTERNAL_REPLICAS_COLUMN)
+            .count()
+            == 1;
+        let is_taken = is_lone && self.other_trigger_reads_lone_column;
+        Self {
+            has_usage: self.has_usage && !is_taken,
+            ..self.clone()
+        }
+    }
+
     /// Returns whether the column `name` may have the usage of CPU or memory.
     pub(super) fn may_be_usage(&self, name: &str) -> bool {
         self.has_usage
