@@ -279,15 +279,11 @@ impl Poller {
         {
             return Outcome::Outdated;
         }
-        let mut receivers = self.schedule.lock().store_result(poll, &result);
-        let regular = receivers.len();
-        receivers.extend(
-            poll.requests
-                .iter()
-                .map(|request| request.subscriber.clone()),
-        );
-        self.metrics.scaler_traffic.record(&receivers, &traffic);
-        for receiver in receivers.into_iter().take(regular) {
+        let receivers = self.schedule.lock().store_result(poll, &result);
+        let requesters = poll.requests.iter().map(|request| &request.subscriber);
+        let served: Vec<_> = receivers.iter().chain(requesters).cloned().collect();
+        self.metrics.scaler_traffic.record(&served, &traffic);
+        for receiver in receivers {
             self.send(PollEvent::polled(receiver, poll.key.query, result.clone()))
                 .await;
         }
