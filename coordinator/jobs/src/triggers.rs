@@ -15,6 +15,7 @@ use neap_poller::{
     ConfigDigests, PollResult, PollSpec, StreamNews, TriggerId, count_pods, resolve,
 };
 use neap_triggers::{BuiltTrigger, PolledTrigger, Source, TargetValue};
+use neap_units::Diagnosis;
 use serde_json::json;
 
 use crate::context::JobContext;
@@ -138,11 +139,9 @@ impl Triggers {
             if polled.is_none() {
                 context.metrics.record_poll(duration, reading.is_ok());
             }
-            let reading = reading.map_err(|error| {
-                let diagnosis =
-                    polled.and_then(|polled| Some(polled.reading.as_ref().err()?.diagnosis()));
+            let reading = reading.map_err(|(error, diagnosis)| {
                 let message = format!("spec.triggers[{}]: {error}", trigger.index);
-                (message, diagnosis.unwrap_or_default())
+                (message, diagnosis)
             });
             Poll {
                 trigger,
@@ -197,7 +196,7 @@ async fn read(
     trigger: &Trigger,
     polled: Option<&PollResult>,
     pod_metrics: &PodMetrics,
-) -> Result<JobTrigger, String> {
+) -> JobReading {
     let Trigger {
         built: trigger,
         credentials,
@@ -205,18 +204,21 @@ async fn read(
     } = trigger;
     let (queue_length, active) = match &trigger.source {
         Source::Polled(source) => {
-            let reading = polled.ok_or("it was not polled")?.reading.as_ref();
+            let reading = polled
+                .ok_or_else(|| undiagnosed("it was not polled"))?
+                .reading
+                .as_ref();
             if let Err(error) = reading {
                 is_outdated.store(
                     source.needs_rebuild() || credentials.has_store_changed(Some(error)).await,
                     Relaxed,
                 );
             }
-            let reading = reading.map_err(|error| error.to_string())?;
+            let reading = reading.map_err(|error| (error.to_string(), error.diagnosis()))?;
             let value = reading
                 .values
                 .first()
-                .ok_or("the event source returned no value")?;
+                .ok_or_else(|| undiagnosed("the event source returned no value"))?;
             (value.as_f64(), reading.active)
         }
         Source::Schedule(schedule) => {
@@ -233,14 +235,17 @@ async fn read(
             (count, trigger.activation.is_exceeded_by(count))
         }
         Source::PodMetric(_) => {
-            let value = pod_metrics.read(trigger.index as usize).await?;
+            let value = pod_metrics
+                .read(trigger.index as usize)
+                .await
+                .map_err(undiagnosed)?;
             (value, trigger.activation.is_exceeded_by(value))
         }
         _ => {
-            return Err(format!(
+            return Err(undiagnosed(format!(
                 "type: {:?} is not allowed: a ScaledJob needs an event source that can be polled",
                 trigger.trigger_type
-            ));
+            )));
         }
     };
     let targets = trigger.metrics.iter().map(|metric| match metric.target {
@@ -253,4 +258,8 @@ async fn read(
         target,
         active,
     })
+}
+
+fn undiagnosed(message: impl Into<String>) -> (String, Diagnosis) {
+    (message.into(), Diagnosis::default())
 }
