@@ -123,6 +123,8 @@ pub(crate) struct StartedPoll {
 #[derive(Debug)]
 pub(crate) struct Schedule {
     queries: HashMap<PollKey, Query>,
+    /// Number of queries that are polled both at their interval and on request. Each is in `queries` twice.
+    twins: usize,
     by_target: HashMap<ObjectKey, Vec<PollKey>>,
     /// Queries that wait for their due time.
     upcoming: BTreeSet<(BootTime, PollKey)>,
@@ -143,6 +145,7 @@ impl Schedule {
     pub(crate) fn new(slots: usize, commands_per_second: u32) -> Self {
         Self {
             queries: HashMap::new(),
+            twins: 0,
             by_target: HashMap::new(),
             upcoming: BTreeSet::new(),
             due: FairQueue::new(slots),
@@ -155,8 +158,14 @@ impl Schedule {
         }
     }
 
+    /// Returns the number of distinct queries.
     pub(crate) fn len(&self) -> usize {
-        self.queries.len()
+        self.queries.len() - self.twins
+    }
+
+    fn has_twin(&self, key: PollKey) -> bool {
+        let twin = key.with_on_request(!key.on_request);
+        self.queries.contains_key(&twin)
     }
 
     /// Returns the number of due queries that wait for a slot. While polling is stopped, none do.
@@ -217,6 +226,7 @@ impl Schedule {
                 requests: Vec::new(),
             };
             self.queries.insert(poll_key, query);
+            self.twins += usize::from(self.has_twin(poll_key));
             self.upcoming.insert((now, poll_key));
             return;
         };
@@ -243,6 +253,7 @@ impl Schedule {
         if query.subscribers.is_empty() {
             self.upcoming.remove(&(query.due, poll_key));
             self.queries.remove(&poll_key);
+            self.twins -= usize::from(self.has_twin(poll_key));
         } else if query.subscribers.len() < before {
             query.use_source_of_subscriber();
         }

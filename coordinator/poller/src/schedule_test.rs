@@ -239,3 +239,22 @@ fn requests_wait_for_the_lease_and_for_the_slots_of_their_namespace() {
     assert_eq!(answered(&mut schedule, START), [1; 64]);
     assert_eq!(answered(&mut schedule, START), [1; 36]);
 }
+
+#[test]
+fn a_query_that_a_scaled_job_and_a_scaled_object_share_counts_once() {
+    for order in [["job", "object"], ["object", "job"]] {
+        let mut schedule = started_polling();
+        for name in order {
+            if name == "job" {
+                request(&mut schedule, name, 0, START);
+            } else {
+                schedule.set_target(&ObjectKey::new("ns", name), vec![spec(0)], START);
+            }
+            assert_eq!(schedule.len(), 1, "{order:?}");
+        }
+        for (name, left) in order.into_iter().zip([1, 0]) {
+            schedule.set_target(&ObjectKey::new("ns", name), Vec::new(), START);
+            assert_eq!(schedule.len(), left, "{order:?}");
+        }
+    }
+}
