@@ -3,7 +3,9 @@
 pub(crate) mod fake;
 mod outside_ci;
 
-use crate::support::{Row, World};
+use serde_json::json;
+
+use crate::support::{Answer, Row, World};
 
 #[tokio::test]
 async fn row_of_couchdb() {
@@ -16,4 +18,16 @@ async fn row_of_couchdb() {
     )
     .check()
     .await;
+}
+
+#[tokio::test]
+async fn an_address_without_a_scheme_means_http() {
+    let world = World::start().await;
+    let (status, body) = (200, r#"{"docs": [{}, {}]}"#);
+    world.fakes.replace("orders/_find", Answer { status, body });
+    let server = world.fakes.address;
+    for address in [server.to_string(), format!("neap:s3cret@{server}/")] {
+        let fields = json!({"connectionString": address});
+        assert_eq!(world.example("couchdb").with(fields).value().await, 2.0);
+    }
 }

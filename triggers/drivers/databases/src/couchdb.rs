@@ -32,7 +32,8 @@ const DEFAULT_LIMIT: usize = 25;
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     let mut trigger = TriggerBuilder::new(NAME, config, &[FIELDS]);
     if trigger.has(CONNECTION_STRING) {
-        trigger.expect_url(CONNECTION_STRING);
+        let url = with_scheme(trigger.text(CONNECTION_STRING));
+        trigger.expect_any_url(CONNECTION_STRING, vec![url]);
     } else {
         trigger.expect_hosts(HOST);
     }
@@ -54,7 +55,7 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
         query.insert("fields".to_owned(), json!(["_id"]));
         let server = match settings.base_url(CONNECTION_STRING) {
             "" => format!("http://{}:{}", settings.text(HOST), settings.text(PORT)),
-            url => url.to_owned(),
+            address => with_scheme(address),
         };
         let mut http = config.http_for_slow_queries(NAME, &settings.tls_options())?;
         // Otherwise the login is part of the URL.
@@ -68,6 +69,15 @@ pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
             query: json!(query),
         })
     })
+}
+
+/// As in KEDA, an address without a scheme means HTTP.
+fn with_scheme(address: &str) -> String {
+    if address.contains("://") {
+        address.to_owned()
+    } else {
+        format!("http://{address}")
+    }
 }
 
 struct Documents {

@@ -54,7 +54,13 @@ async fn each_url_in_the_example_of_any_type_is_checked() {
                 "ftp://a.invalid",
                 "http://a.invalid:port",
             ] {
-                let error = fault(&with(&example, field, address)).await;
+                let config = with(&example, field, address);
+                // This type adds a missing scheme.
+                if name == "couchdb" && !address.contains("://") {
+                    assert_eq!(build(&config).expect("valid").warnings, []);
+                    continue;
+                }
+                let error = fault(&config).await;
                 let shown = if is_secret { "<redacted>" } else { address };
                 assert_eq!(error.field, field, "{name}");
                 assert_eq!(error.value.as_deref(), Some(shown), "{name}");
