@@ -55,14 +55,7 @@ fn log_to_file(state_dir: &Path) -> Result<(), CliError> {
     };
     fs::create_dir_all(state_dir).map_err(unusable)?;
     let file = fs::File::create(state_dir.join("neap.log")).map_err(unusable)?;
-    let filter = tracing_subscriber::EnvFilter::try_from_env("NEAP_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info,openraft=warn"));
-    // Fails if a test has already installed a subscriber.
-    let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_ansi(false)
-        .with_writer(std::sync::Mutex::new(file))
-        .try_init();
+    neap_process::log_to(file);
     Ok(())
 }
 

@@ -1,7 +1,9 @@
 //! What agents, coordinators and interceptors set up when they start: the log, TLS and signals.
 #![forbid(unsafe_code)]
 
+use std::fs::File;
 use std::io;
+use std::sync::Mutex;
 
 use clap::ValueEnum;
 use tokio::signal::unix::{SignalKind, signal};
@@ -9,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Dispatch;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -40,7 +43,7 @@ pub enum InitError {
 /// # Errors
 /// [`InitError`].
 pub fn init(format: LogFormat) -> Result<CancellationToken, InitError> {
-    init_log(format);
+    new_log(format, env_filter(), io::stderr).init();
     // Dependencies enable more than one provider, so rustls cannot choose a default.
     rustls::crypto::aws_lc_rs::default_provider()
         .install_default()
@@ -60,18 +63,24 @@ pub fn init(format: LogFormat) -> Result<CancellationToken, InitError> {
     Ok(shutdown)
 }
 
-fn init_log(format: LogFormat) {
-    let filter =
-        EnvFilter::try_from_env("NEAP_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
-    new_log(format, filter).init();
+/// Writes the log to `file` as text, unless the process already has a log.
+pub fn log_to(file: File) {
+    let _ = new_log(LogFormat::Text, env_filter(), Mutex::new(file)).try_init();
 }
 
-fn new_log(format: LogFormat, filter: EnvFilter) -> Dispatch {
+fn env_filter() -> EnvFilter {
+    EnvFilter::try_from_env("NEAP_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER))
+}
+
+fn new_log<W>(format: LogFormat, filter: EnvFilter, writer: W) -> Dispatch
+where
+    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+{
     // sspi logs the messages of NTLM, with which a password can be guessed. No filter may turn that on.
     let no_secrets = filter_fn(|line| !line.target().starts_with("sspi"));
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(io::stderr);
+        .with_writer(writer);
     match format {
         LogFormat::Text => log.with_ansi(false).finish().with(no_secrets).into(),
         LogFormat::Json => log.json().finish().with(no_secrets).into(),
@@ -87,7 +96,11 @@ mod tests {
     #[test]
     fn no_filter_shows_the_messages_of_ntlm() {
         for format in [LogFormat::Text, LogFormat::Json] {
-            let log = new_log(format, EnvFilter::new("trace,sspi::ntlm=trace,quiet=info"));
+            let log = new_log(
+                format,
+                EnvFilter::new("trace,sspi::ntlm=trace,quiet=info"),
+                io::sink,
+            );
             tracing::dispatcher::with_default(&log, || {
                 assert!(enabled!(target: "neap", Level::TRACE));
                 assert!(!enabled!(target: "quiet", Level::TRACE));
