@@ -1,5 +1,6 @@
 //! HorizontalPodAutoscalers.
 
+use k8s_openapi::api::core::v1::{Container, PodSpec};
 use kube_core::ObjectMeta;
 use neap_api::ScaleTarget;
 use neap_api::annotations::ADOPT;
@@ -16,8 +17,10 @@ use crate::metrics::{self, ResourceMetric};
 use crate::neighbours::{Coverage, Neighbours};
 use crate::target::{self, TARGET_NAME};
 
-/// The only metric of `autoscaling/v1`.
+/// The only metric in the spec of `autoscaling/v1`.
 const V1_PERCENT: &str = "spec.targetCPUUtilizationPercentage";
+/// Its other metrics, as JSON.
+const V1_METRICS: &str = "metadata.annotations[autoscaling.alpha.kubernetes.io/metrics]";
 
 #[derive(Deserialize)]
 struct Hpa {
@@ -67,11 +70,15 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
     };
     let (kind, pod) = (
         target.group_version_kind(),
-        neighbours.pod(document, &target),
+        neighbours.pod(document, &target).map(with_sidecars),
     );
     target::check_kind(&kind, findings);
     if neighbours.coverage == Coverage::Cluster && target::is_known_kind(&kind) && pod.is_none() {
         target::report_missing(&kind.kind, TARGET_NAME, Hint, findings);
+    }
+    if has_only_annotated_metrics(document) {
+        // The default metric in `spec` does not apply.
+        return;
     }
     let surroundings = Surroundings {
         workload: pod
@@ -81,6 +88,7 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
         defaults: neighbours.namespace_defaults(document),
         ..Surroundings::default()
     };
+    let containers = pod.as_ref().map_or(&[][..], |pod| &pod.containers);
     let results = spec.metrics.iter().enumerate().map(|(index, metric)| {
         let (name, source) = match metric.kind.as_str() {
             "Resource" => ("resource", metric.resource.as_ref()?),
@@ -91,6 +99,7 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
         check_requests(
             source,
             as_written(&path("name"), document),
+            containers,
             &surroundings,
             findings,
         );
@@ -105,7 +114,24 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
         metric.check(pod.as_ref(), findings)
     });
     let is_fixed = spec.min_replicas == Some(spec.max_replicas);
-    metrics::report(results.collect(), is_fixed, findings);
+    metrics::report(results.collect(), is_fixed, true, findings);
+}
+
+/// Moves the native sidecars to the containers. The HPA controller counts both, unlike the webhook.
+fn with_sidecars(mut pod: PodSpec) -> PodSpec {
+    if let Some(init_containers) = &mut pod.init_containers {
+        let sidecars =
+            init_containers.extract_if(.., |init| init.restart_policy.as_deref() == Some("Always"));
+        pod.containers.extend(sidecars);
+    }
+    pod
+}
+
+fn has_only_annotated_metrics(document: &Document) -> bool {
+    let annotation: String = document.get(V1_METRICS).unwrap_or_default();
+    document.head.api_version == "autoscaling/v1"
+        && document.get::<i32>(V1_PERCENT).is_none()
+        && serde_json::from_str::<Vec<Value>>(&annotation).is_ok_and(|list| !list.is_empty())
 }
 
 /// Returns the field of `document` from which `field` of [`hpa_spec`] comes.
@@ -125,6 +151,7 @@ fn as_written<'a>(field: &'a str, document: &Document) -> &'a str {
 fn check_requests(
     metric: &ResourceMetricSource,
     field: &str,
+    containers: &[Container],
     surroundings: &Surroundings,
     findings: &mut Findings<'_>,
 ) {
@@ -132,13 +159,32 @@ fn check_requests(
     if metric.target.average_utilization.is_none() || !matches!(resource, "cpu" | "memory") {
         return;
     }
-    for container in surroundings.without_request(resource, &metric.container) {
+    let mut lacking = surroundings.without_request(resource, &metric.container);
+    if metric.container.is_empty() && lacking.len() < containers.len() {
+        // The sum is positive, so a request of 0 does no harm.
+        lacking.retain(|&name| {
+            containers
+                .iter()
+                .any(|one| one.name == name && !declares(one, resource))
+        });
+    }
+    for container in lacking {
         let message = format!(
             "the container {container:.63} has no {resource} request, so its utilisation cannot be computed"
         );
         let remedy = format!("give it a {resource} request, unless a LimitRange does");
         findings.add(Hint, "no-request", field, message, remedy);
     }
+}
+
+/// Whether `container` has a request, even of 0. A limit is its default.
+fn declares(container: &Container, resource: &str) -> bool {
+    container
+        .resources
+        .iter()
+        .flat_map(|resources| [&resources.requests, &resources.limits])
+        .flatten()
+        .any(|list| list.contains_key(resource))
 }
 
 fn check_size(findings: &mut Findings<'_>) {

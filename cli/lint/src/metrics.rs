@@ -10,6 +10,7 @@ use crate::target::check_container;
 
 /// No container runs in less memory, so a smaller target has the wrong unit.
 const LEAST_MEMORY_BYTES: i64 = 64 * 1024;
+const TINY_MEMORY: &str = "tiny-memory";
 
 /// A metric on cpu or memory. Each value stands after the path of its field.
 pub(crate) struct ResourceMetric<'a> {
@@ -47,7 +48,7 @@ fn tiny_memory(field: String, target: Quantity) -> Option<Warning> {
     (1..LEAST_MEMORY_BYTES)
         .contains(&target.value())
         .then(|| Warning {
-            code: "tiny-memory",
+            code: TINY_MEMORY,
             field,
             message: format!(
                 "it means {} bytes, so it always asks for the maximum of replicas",
@@ -118,18 +119,21 @@ pub(crate) fn check_trigger(
 /// Reports the metrics that cannot work. `results` has an entry for each metric of the autoscaler.
 ///
 /// One that works in part, by another metric or without any, must not fail a strict check. So it only gets hints.
+/// If the largest proposal always wins, no other metric helps against one that asks for the maximum.
 pub(crate) fn report(
     results: Vec<Option<Warning>>,
     works_without_metrics: bool,
+    largest_always_wins: bool,
     findings: &mut Findings<'_>,
 ) {
-    let works_in_part = works_without_metrics || results.iter().any(Option::is_none);
-    let severity = if works_in_part {
-        Severity::Hint
-    } else {
-        Severity::Warning
-    };
+    let has_working_metric = results.iter().any(Option::is_none);
     for warning in results.into_iter().flatten() {
+        let overrides_others = largest_always_wins && warning.code == TINY_MEMORY;
+        let severity = if works_without_metrics || (has_working_metric && !overrides_others) {
+            Severity::Hint
+        } else {
+            Severity::Warning
+        };
         findings.add_warning(severity, warning);
     }
 }

@@ -65,7 +65,7 @@ pub(crate) fn check_job(job: &ScaledJob, neighbours: &Neighbours<'_>, findings: 
     let results =
         written.map(|(index, one)| metrics::check_trigger(index, one, false, None, findings));
     let works_without_metrics = job.is_paused() || job.spec.min_replica_count > Some(0);
-    metrics::report(results.collect(), works_without_metrics, findings);
+    metrics::report(results.collect(), works_without_metrics, false, findings);
 }
 
 fn check_metrics(object: &ScaledObject, pod: Option<&PodSpec>, findings: &mut Findings<'_>) {
@@ -79,7 +79,14 @@ fn check_metrics(object: &ScaledObject, pod: Option<&PodSpec>, findings: &mut Fi
         || object.pause() != Pause::None
         || FORCE_ACTIVATION.is_on(&object.metadata)
         || !object.replica_schedule().is_empty();
-    metrics::report(results.collect(), works_without_metrics, findings);
+    let largest_always_wins =
+        spec.min_replicas() > 0 && spec.idle_replica_count.is_none() && !object.is_metrics_only();
+    metrics::report(
+        results.collect(),
+        works_without_metrics,
+        largest_always_wins,
+        findings,
+    );
 }
 
 /// Applies the rules of the webhook. What follows from the workload is only a warning: it may be patched before it is

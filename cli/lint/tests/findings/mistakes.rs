@@ -91,6 +91,76 @@ fn the_utilisation_in_an_hpa_needs_a_request() {
 }
 
 #[test]
+fn a_native_sidecar_needs_a_request_only_under_an_hpa() {
+    let with_init = |init: &str| {
+        deployment("cpu: 1").replace(
+            "containers:",
+            &format!("initContainers: [{init}], containers:"),
+        )
+    };
+    let sidecar = with_init("{name: proxy, restartPolicy: Always}");
+    assert_finds(&(hpa(CPU) + &sidecar), "Hint no-request 4", "cpu request");
+    assert_clean(&(hpa(CPU) + &with_init("{name: setup}")));
+    let trigger = "{type: cpu, metricType: Utilization, metadata: {value: '60'}}";
+    assert_clean(&(scaled_object(trigger) + &sidecar));
+}
+
+#[test]
+fn a_request_of_zero_is_enough_if_the_sum_is_positive() {
+    let other = "containers: [{name: b, resources: {requests: {cpu: 1}}}, ";
+    let pair = |requests: &str| deployment(requests).replace("containers: [", other);
+    assert_clean(&(hpa(CPU) + &pair("cpu: '0'")));
+    let of_server = CPU.replace(
+        "Resource, resource: {",
+        "ContainerResource, containerResource: {container: server, ",
+    );
+    for text in [
+        hpa(CPU) + &pair(""),
+        hpa(CPU) + &deployment("cpu: '0'"),
+        hpa(&of_server) + &pair("cpu: '0'"),
+    ] {
+        assert_finds(&text, "Hint no-request 4", "cpu request");
+    }
+}
+
+#[test]
+fn the_annotated_metrics_of_v1_replace_the_default() {
+    let v1 = |fields: &str, metrics: &str| {
+        let text = hpa("")
+            .replace("/v2", "/v1")
+            .replace(", metrics: []", fields);
+        let annotation = format!("autoscaling.alpha.kubernetes.io/metrics: '[{metrics}]'");
+        annotated(&text, &annotation) + &deployment("")
+    };
+    let metric = r#"{"type": "Pods", "pods": {"metricName": "b", "targetAverageValue": "5"}}"#;
+    assert_clean(&v1("", metric));
+    for text in [
+        v1("", ""),
+        v1(", targetCPUUtilizationPercentage: 60", metric),
+    ] {
+        assert_finds(&text, "Hint no-request 4", "cpu request");
+    }
+}
+
+#[test]
+fn a_tiny_memory_target_overrides_other_metrics_unless_the_workload_can_idle() {
+    let metric = "{type: Resource, resource: {name: memory, target: {type: AverageValue, averageValue: 300m}}}";
+    let trigger = "{type: memory, metricType: AverageValue, metadata: {value: 300m}}";
+    let plain = hpa(&format!("{CPU}, {metric}"));
+    let scaled = scaled_object(&format!("{}, {trigger}", prometheus("b")));
+    for text in [&plain, &scaled] {
+        assert_finds(text, "Warning tiny-memory 4", "Mi");
+    }
+    for text in [
+        plain.replace("maxReplicas: 9", "maxReplicas: 1"),
+        scaled.replace("Count: 1", "Count: 0"),
+        scaled.replace("Count: 1", "Count: 1, idleReplicaCount: 0"),
+    ] {
+        assert_finds(&text, "Hint tiny-memory 4", "Mi");
+    }
+}
+
+#[test]
 fn a_broken_metric_fails_a_strict_check_only_if_nothing_else_scales() {
     let (upper_case, unclosed) = (CPU.replace("cpu", "Memory"), prometheus("sum(b"));
     let paused = annotated(
