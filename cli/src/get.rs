@@ -41,7 +41,7 @@ pub(crate) struct GetArgs {
     #[arg(short = 'o', long, value_enum)]
     output: Option<GetOutput>,
 
-    /// After the list, print each target whose line changes
+    /// After the list, print each workload whose line changes
     #[arg(short = 'w', long)]
     watch: bool,
 

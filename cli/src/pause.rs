@@ -31,7 +31,7 @@ const CONFIRM_ATTEMPTS: u32 = 20;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Neap cancels scale writes that are in flight and sends no others, until neap resume is run. It goes on
-evaluating the targets: neap explain shows what it would do. This also works while no coordinator runs.")]
+evaluating the workloads: neap explain shows what it would do. This also works while no coordinator runs.")]
 pub(crate) struct PauseArgs {
     /// Pause scaling in all namespaces
     #[arg(short = 'A', long)]

@@ -38,7 +38,7 @@ as kubectl scale does.
 A heading may have a unit, as in \"cpu (millicores)\". \"CPU %\" is the pods' mean usage in percent of
 their request, and needs a column \"replicas\" with the pods that ran.
 
-If the file also has a VerticalPodAutoscaler for the target, the pods are resized. Their usage is the
+If the file also has a VerticalPodAutoscaler for the workload, the pods are resized. Their usage is the
 load of a cpu or memory trigger, or a column named cpu or memory.";
 
 /// `neap simulate`.

@@ -22,8 +22,8 @@ const PAGE_SIZE: usize = 500;
 /// `neap size`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-CPU and MEMORY show the request of the newest pod, and the target that Neap recommends. ALL PODS is what the
-target would save or what is missing, in all pods together. DATA is the time that the samples cover.
+CPU and MEMORY show the request of the newest pod, and the request that Neap recommends. ALL PODS is what the
+recommendation would save or what is missing, in all pods together. DATA is the time that the samples cover.
 
 Examples:
   neap size -A

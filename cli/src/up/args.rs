@@ -8,7 +8,7 @@ use neap_units::duration::seconds_in;
 /// `neap up`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "neap up runs programs, not images: each container of a Deployment or StatefulSet needs a command.\nEach replica has to listen on its own port: $PORT in its environment, or $(PORT) in its command.\nTo see why a target has its replicas, run in another terminal: neap explain scaledobject/NAME --local"
+    after_help = "neap up runs programs, not images: each container of a Deployment or StatefulSet needs a command.\nEach replica has to listen on its own port: $PORT in its environment, or $(PORT) in its command.\nTo see why a workload has its replicas, run in another terminal: neap explain scaledobject/NAME --local"
 )]
 pub(crate) struct UpArgs {
     /// Folder of manifests [default: the built-in quickstart]
@@ -36,7 +36,7 @@ pub(crate) struct UpArgs {
     )]
     pub(super) http: SocketAddr,
 
-    /// Minimum time between two changes of a target in opposite directions, and up to 15s between syncs; 15s in a cluster
+    /// Minimum time between two changes of a workload in opposite directions, and up to 15s between syncs; 15s in a cluster
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = seconds_in(0..=3600))]
     pub(super) reversal_hold: Duration,
 }

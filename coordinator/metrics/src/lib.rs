@@ -197,7 +197,7 @@ impl Metrics {
             scale_writes_failing: register(
                 &mut registry,
                 "neap_scale_writes_failing",
-                "Number of failed scale writes, including conflicts and creations of Jobs, from the fifth in a row of one target",
+                "Number of failed scale writes, including conflicts and creations of Jobs, from the fifth in a row of one workload",
             ),
             scale_writes_late: register(
                 &mut registry,
@@ -243,7 +243,7 @@ impl Metrics {
             metrics_api_reads_waiting: register(
                 &mut registry,
                 "neap_metrics_api_reads_waiting",
-                "Number of targets that wait for their turn to read metrics.k8s.io",
+                "Number of workloads that wait for their turn to read metrics.k8s.io",
             ),
             adapter_reads: register(
                 &mut registry,
@@ -273,27 +273,27 @@ impl Metrics {
             pods_without_agent: register(
                 &mut registry,
                 "neap_pods_without_agent",
-                "Number of pods of scaled targets on nodes without a reporting agent, unless metrics.k8s.io replaces it",
+                "Number of pods of scaled workloads on nodes without a reporting agent, unless metrics.k8s.io replaces it",
             ),
             targets_contested: register(
                 &mut registry,
                 "neap_targets_contested",
-                "Number of targets whose replicas another client keeps changing",
+                "Number of workloads whose replicas another client keeps changing",
             ),
             targets_paused: register(
                 &mut registry,
                 "neap_targets_paused",
-                "Number of targets in namespaces in which scaling is paused",
+                "Number of workloads in namespaces in which scaling is paused",
             ),
             targets_scale_down_held: register(
                 &mut registry,
                 "neap_targets_scale_down_held",
-                "Number of targets that are not scaled down because their metrics server seems to have lost its data",
+                "Number of workloads that are not scaled down because their metrics server seems to have lost its data",
             ),
             targets_without_signal: register(
                 &mut registry,
                 "neap_targets_without_signal",
-                "Number of targets with a trigger that has no value",
+                "Number of workloads with a trigger that has no value",
             ),
             compat,
             scaler_traffic,

@@ -20,7 +20,7 @@ use crate::hpa_index::HpaIndex;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 One edit sets selectPolicy to Disabled in both directions, which stops the HPA controller, and keeps
-the former policies in the annotation neap.dev/adopt. Neap then scales the target from the HPA's spec.
+the former policies in the annotation neap.dev/adopt. Neap then scales the workload from the HPA's spec.
 An adopted HPA does not scale without Neap. neap handback hpa/NAME reverses the edit.
 
 Examples:

@@ -27,11 +27,11 @@ use crate::hpa_index::HpaIndex;
 This command works without a coordinator. Use it if all coordinator replicas are down for a long time.
 It creates a plain HPA for each ScaledObject. The HPA has the same cpu and memory triggers. If there
 are other triggers, it also keeps at least the current replicas. A coordinator that starts later only
-observes these targets until neap takeback is run. Paused targets, and targets that already have an
+observes these workloads until neap takeback is run. Paused workloads, and workloads that already have an
 HPA, are not changed.
 
 An adopted HPA gets the policies of its annotation back, and loses the annotation. If it has
-minReplicas 0 and its target is at zero, the target is scaled to 1, or the HPA controller would leave
+minReplicas 0 and its workload is at zero, the workload is scaled to 1, or the HPA controller would leave
 it there. To reverse this, use neap adopt.")]
 pub struct HandbackArgs {
     /// Names of ScaledObjects, or hpa/NAME; if absent, all ScaledObjects and adopted HPAs of the namespace
@@ -74,7 +74,7 @@ pub struct TakebackArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Delete the HPAs even if there is no leader; the targets are then not scaled
+    /// Delete the HPAs even if there is no leader; the workloads are then not scaled
     #[arg(long)]
     force: bool,
 
