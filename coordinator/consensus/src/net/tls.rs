@@ -125,6 +125,8 @@ fn build(from: Arc<PeerTls>) -> Result<TlsConfigs, TlsError> {
         .map_err(refused)?;
     client.alpn_protocols = vec![b"h2".to_vec()];
     server.alpn_protocols = vec![b"h2".to_vec()];
+    // A resumed session is not verified again, so it would outlive the peer's certificate.
+    server.send_tls13_tickets = 0;
     Ok(TlsConfigs {
         from,
         client: Arc::new(client),
@@ -140,4 +142,37 @@ fn certificates(part: &'static str, pem: &str) -> Result<Vec<CertificateDer<'sta
         return Err(invalid("contains no certificate".into()));
     }
     Ok(parsed)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::HandshakeKind;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio_rustls::TlsAcceptor;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn each_connection_presents_its_certificate_again() {
+        let issued = rcgen::generate_simple_self_signed(["peer".to_owned()]).unwrap();
+        let certificates = PeerTls {
+            ca: issued.cert.pem(),
+            certificate: issued.cert.pem(),
+            key: issued.signing_key.serialize_pem(),
+        };
+        let tls = TlsSource::new(watch::channel(Arc::new(certificates)).1).unwrap();
+        for _ in 0..2 {
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let (mut client, mut server) = tokio::try_join!(
+                tls.connect("peer:1", Box::new(near)),
+                TlsAcceptor::from(tls.server()).accept(far)
+            )
+            .unwrap();
+            // A client receives session tickets only when it reads.
+            server.write_u8(1).await.unwrap();
+            client.read_u8().await.unwrap();
+            let kind = server.get_ref().1.handshake_kind();
+            assert_eq!(kind, Some(HandshakeKind::Full));
+        }
+    }
 }
