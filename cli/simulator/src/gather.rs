@@ -5,14 +5,15 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 use super::args::{PaceArg, ScenarioArgs};
-use super::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject};
+use super::object::SimulatedObject;
 use super::period::Period;
 use super::{query_words, replay, usage};
 use crate::clock::CommandClock;
 use crate::duration;
 use crate::error::CliError;
 use crate::load::{
-    Column, Load, LoadSource, RangeQuery, Series, fetch_prometheus, generate, merge, read_file,
+    Column, EXTERNAL_REPLICAS_COLUMN, Load, LoadSource, RangeQuery, Series, fetch_prometheus,
+    generate, merge, read_file,
 };
 
 /// Length of a simulation without a load. Most schedules repeat within it.

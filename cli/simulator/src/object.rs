@@ -28,7 +28,7 @@ use super::args::{PaceArg, ScenarioArgs};
 use super::inputs::Input;
 use super::{placeholder, pod_template};
 use crate::error::CliError;
-use crate::load::{Column, Load, Series};
+use crate::load::{Column, EXTERNAL_REPLICAS_COLUMN, Load, Series};
 use crate::pace::{CONCURRENCY_INTERVAL, Delivery, Pace, SAMPLE_INTERVAL, SYNC_PERIOD};
 use crate::query_words::resource_in;
 use crate::queue::Signal;
@@ -37,8 +37,6 @@ use crate::workload::PodModel;
 
 /// The window that is assumed for the `Pods` metrics of an adapter.
 const ADAPTER_WINDOW: Duration = Duration::from_secs(30);
-/// Name of the load column that sets the replicas externally.
-pub(super) const EXTERNAL_REPLICAS_COLUMN: &str = "spec.replicas";
 
 /// An object to simulate.
 #[derive(Debug)]

@@ -3,8 +3,8 @@
 use neap_engine::Resource;
 use neap_units::{Format, MilliValue, Quantity};
 
-use crate::load::{BYTES, CORES, Column, Load, PERCENT, Series};
-use crate::object::{EXTERNAL_REPLICAS_COLUMN, SimulatedObject};
+use crate::load::{BYTES, CORES, Column, EXTERNAL_REPLICAS_COLUMN, Load, PERCENT, Series};
+use crate::object::SimulatedObject;
 use crate::query_words::{base_other_than_request, resource_in};
 
 /// Names of the column with the number of pods over which a percentage is the mean.

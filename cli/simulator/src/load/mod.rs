@@ -12,6 +12,6 @@ pub use generate::{GenerateError, generate};
 pub use prometheus::{
     MAX_POINTS_PER_QUERY, PrometheusError, RangeQuery, chunks, fetch as fetch_prometheus,
 };
-pub(crate) use series::{BYTES, CORES, PERCENT};
+pub(crate) use series::{BYTES, CORES, EXTERNAL_REPLICAS_COLUMN, PERCENT};
 pub use series::{Column, Load, Point, Series, SeriesError};
 pub(crate) use source::{LoadSource, merge, read_file};

@@ -189,6 +189,9 @@ pub(crate) const CORES: &str = "cores";
 pub(crate) const BYTES: &str = "B";
 pub(crate) const PERCENT: &str = "%";
 
+/// Name of the column that sets the replicas externally.
+pub(crate) const EXTERNAL_REPLICAS_COLUMN: &str = "spec.replicas";
+
 /// A named series of a load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {

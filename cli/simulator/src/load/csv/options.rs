@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
 
 use super::time;
-use crate::object::EXTERNAL_REPLICAS_COLUMN;
+use crate::load::series::EXTERNAL_REPLICAS_COLUMN;
 use crate::query_words::resource_in;
 
 const HEADING: &str = "CSV loads";
