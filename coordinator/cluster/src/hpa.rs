@@ -19,6 +19,8 @@ pub struct HpaInfo {
     pub target: TargetId,
     /// Name and UID of the ScaledObject in its owner references.
     pub scaled_object: Option<(Arc<str>, Arc<str>)>,
+    /// It has the label `neap.dev/companion: "true"`, and a ScaledObject in its owner references.
+    pub is_companion: bool,
     /// The annotation `validations.keda.sh/hpa-ownership: "false"` is set, so the HPA does not count as an owner.
     pub ownership_ignored: bool,
     /// It has external metrics and receives their values (condition `ScalingActive`).

@@ -265,6 +265,7 @@ mod tests {
             resource_version: "7".into(),
             target: TargetId::from(&TargetRef::new("shop", "apps/v1", "Deployment", "web")),
             scaled_object: of.map(|of| (of.into(), format!("uid-{of}").into())),
+            is_companion: false,
             ownership_ignored: false,
             external_metrics_active: false,
             deleting: false,

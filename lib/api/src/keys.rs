@@ -2,6 +2,8 @@
 
 /// Label of the HPAs that `neap handback` created for ScaledObjects.
 pub const HANDED_BACK: &str = "neap.dev/handed-back";
+/// Label with the value `true` on a companion: the disabled HPA that Neap keeps for a ScaledObject, which owns it.
+pub const COMPANION: &str = "neap.dev/companion";
 /// Label on a ConfigMap: with `true`, routes may send its values as responses.
 pub const RESPONSE_BODY: &str = "http.keda.sh/response-body";
 /// Label on a ScaledObject and on the objects created for it: the name of the ScaledObject.

@@ -13,6 +13,7 @@ mod access;
 mod adoptions;
 mod authentications;
 mod capacity_bounds;
+mod companions;
 mod disabled_hpas;
 mod hpas;
 mod moment;

@@ -26,12 +26,14 @@ pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
         .any(|metric| metric.type_ == "External");
     let is_scaling_active = hpa.status.is_true("ScalingActive");
     let is_explained = scaled_object.is_some() || hpa.labels().contains_key(keys::HANDED_BACK);
+    let label = hpa.labels().get(keys::COMPANION);
     Some(HpaInfo {
         namespace: namespace.into(),
         name: meta.name.as_deref()?.into(),
         uid: meta.uid.as_deref()?.into(),
         resource_version: meta.resource_version.as_deref()?.into(),
         target: TargetId::from(&entry.target),
+        is_companion: scaled_object.is_some() && label.is_some_and(|value| value == "true"),
         scaled_object,
         ownership_ignored: annotations::HPA_OWNERSHIP_VALIDATION.get(meta) == Some(false),
         external_metrics_active: has_external_values && is_scaling_active,
