@@ -1,10 +1,10 @@
 //! Publishes the values of a ScaledObject's triggers for `external.metrics.k8s.io`.
 
-use neap_engine::{Evaluation, MetricSpec};
+use neap_engine::{Evaluation, MetricSpec, TriggerOutcome, ValueTarget};
 use neap_outcomes::FORMULA_METRIC;
 use neap_signals::trigger_values::TriggerValue;
 use neap_triggers::Source;
-use neap_units::AutoscalerKind;
+use neap_units::{AutoscalerKind, MilliValue};
 
 use super::context::Context;
 use super::mass_scale_down::hold_reason;
@@ -12,6 +12,7 @@ use super::readings::CollectedReadings;
 use super::target::Target;
 
 /// Publishes the values of an evaluation. An HPA would scale down on one that is too low, so each doubt is an error.
+/// Only an object with a companion gets the values of its fallback, which that HPA is meant to show.
 /// `is_lost` tells whether a metrics server seems to have lost its data.
 pub(super) fn publish(
     target: &Target,
@@ -23,11 +24,17 @@ pub(super) fn publish(
     let Some(compiled) = target.compiled() else {
         return;
     };
-    let (mut values, mut first_error) = (Vec::new(), None);
+    let has_formula = compiled.spec.scaling_modifiers.is_some();
+    let shows_fallback =
+        compiled.spec.fallback.is_some() && context.parts.cache.has_companion(&target.key);
+    let (mut values, mut first_error, mut is_formula_replaced) = (Vec::new(), None, false);
     for (position, trigger) in compiled.spec.triggers.iter().enumerate() {
-        if !matches!(trigger.metric, MetricSpec::External { .. }) {
+        let MetricSpec::External {
+            target: threshold, ..
+        } = trigger.metric
+        else {
             continue;
-        }
+        };
         let mut total = readings.complete_total(position);
         if total.is_ok()
             && let Some(Some(server)) = compiled.metrics_servers.get(position)
@@ -35,8 +42,23 @@ pub(super) fn publish(
         {
             total = Err(hold_reason(server));
         }
-        if let Err(error) = &total {
-            first_error.get_or_insert_with(|| format!("{}: {error}", trigger.metric_name));
+        let explained = evaluation.explanation.triggers.get(position);
+        match explained.filter(|_| shows_fallback).map(|why| &why.outcome) {
+            Some(TriggerOutcome::Fallback { .. }) if has_formula => is_formula_replaced = true,
+            Some(TriggerOutcome::Fallback { replicas, .. }) => {
+                total = Ok(fallback_total(
+                    threshold,
+                    *replicas,
+                    target.ready_pods().count(),
+                ));
+            }
+            // The formula has a fallback of its own for this trigger.
+            Some(TriggerOutcome::Formula { value: None }) => {}
+            _ => {
+                if let Err(error) = &total {
+                    first_error.get_or_insert_with(|| format!("{}: {error}", trigger.metric_name));
+                }
+            }
         }
         let (index, _) = compiled.inputs[position];
         if !matches!(compiled.triggers[index].source, Source::Resource(_)) {
@@ -46,17 +68,28 @@ pub(super) fn publish(
             });
         }
     }
-    if compiled.spec.scaling_modifiers.is_some() {
+    if has_formula {
         let result = evaluation
             .composite_metric
             .ok_or_else(|| "the formula has no result; see `neap explain`".to_owned());
         values.push(TriggerValue {
             metric: FORMULA_METRIC.into(),
-            total: first_error.map_or(result, Err),
+            total: first_error
+                .filter(|_| !is_formula_replaced)
+                .map_or(result, Err),
         });
     }
     let served = context.parts.store.trigger_values();
     served.publish(&target.key, values);
+}
+
+/// Returns the value for which an HPA proposes `replicas`.
+fn fallback_total(threshold: ValueTarget, replicas: i32, ready_pods: usize) -> MilliValue {
+    let (value, pods) = match threshold {
+        ValueTarget::AverageValue(value) => (value, 1),
+        ValueTarget::Value(value) => (value, i64::try_from(ready_pods.max(1)).unwrap_or(i64::MAX)),
+    };
+    MilliValue::new(value.get().saturating_mul(replicas.into()) / pods)
 }
 
 /// Publishes why the target has no values.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_cluster::testing::{apply_hpa_manifest, hpa_manifest};
 use neap_consensus::{LogPosition, NodeId, StateMachine};
 use neap_triggers::{PollError, SourceReading};
 use neap_units::clock::BootClock;
@@ -266,6 +267,45 @@ async fn no_data_is_served_as_zero_only_after_one_window() {
             assert_eq!(queue.run(1), None);
             assert_eq!(queue.served(), (second == 300).then(|| MilliValue::new(0)));
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fallback_is_served_only_for_an_object_with_a_companion() {
+    let formula = json!({"scalingModifiers": {"formula": "queue ?? 14", "target": "5"}});
+    for (advanced, behavior, metric, expected) in [
+        (json!({}), "static", "s0-prometheus", 6),
+        (formula.clone(), "static", "composite-metric", 15),
+        (formula, "scalingModifiers", "composite-metric", 14),
+    ] {
+        let metadata =
+            json!({"serverAddress": "http://127.0.0.1:1", "query": "queue", "threshold": "2"});
+        let mut queue = Queue::start(json!({
+            "minReplicaCount": 1,
+            "advanced": advanced,
+            "fallback": {"failureThreshold": 1, "replicas": 3, "behavior": behavior},
+            "triggers": [{"type": "prometheus", "name": "queue", "metadata": metadata}],
+        }))
+        .await;
+        queue.0.parts().store.trigger_values().enable();
+        let served_after_failures = |queue: &mut Queue| {
+            for _ in 0..4 {
+                let error = PollError::refused("prometheus", "status 500");
+                queue.0.deliver(Err(error));
+                assert_eq!(queue.run(30), None);
+            }
+            let values = queue.0.parts().store.trigger_values();
+            values.get(&key(), metric).ok()
+        };
+        assert_eq!(served_after_failures(&mut queue), None);
+
+        let mut hpa = hpa_manifest("web", None, "Disabled");
+        hpa["metadata"]["name"] = json!("keda-hpa-web");
+        hpa["metadata"]["labels"] = json!({"neap.dev/companion": "true"});
+        hpa["metadata"]["ownerReferences"] = json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "uid"}]);
+        apply_hpa_manifest(&queue.0.cache, hpa);
+        let expected = Some(MilliValue::from_units(expected));
+        assert_eq!(served_after_failures(&mut queue), expected, "{behavior}");
     }
 }
 
