@@ -49,6 +49,8 @@ pub struct TriggerSeries {
 pub struct TargetSeries {
     /// `metadata.name` of the HPA.
     pub hpa_name: String,
+    /// Neap keeps that HPA, so kube-state-metrics has its series.
+    pub has_companion: bool,
     /// `spec.minReplicas` of the HPA.
     pub min: i32,
     /// `spec.maxReplicas` of the HPA.
@@ -445,6 +447,10 @@ impl Scrape {
                 ([("namespace", &*key.namespace), name], series)
             })
             .collect();
+        let (companions, hpas): (Vec<_>, Vec<_>) = hpas
+            .into_iter()
+            .partition(|(_, series)| series.has_companion);
+        write_companions(&companions, writer)?;
         let mut write = |name, help, value: fn(&TargetSeries) -> i32| {
             let hpas = hpas.iter();
             let gauges = hpas.map(|(labels, series)| (*labels, gauge(value(series))));
@@ -470,7 +476,7 @@ impl Scrape {
             "Desired number of replicas",
             |series| series.desired,
         )?;
-        let conditions = hpas.iter().flat_map(|(&[namespace, hpa], series)| {
+        let conditions = hpas.iter().flat_map(|&([namespace, hpa], series)| {
             let known = HPA_CONDITIONS.into_iter().zip(series.conditions);
             let known = known.filter_map(|(kind, is_true)| Some((kind.name(), is_true?)));
             known.flat_map(move |(name, is_true)| {
@@ -488,7 +494,7 @@ impl Scrape {
             conditions,
         )?;
         let mut write = |name, help, select: fn((MetricValue, MetricValue)) -> MetricValue| {
-            let gauges = hpas.iter().flat_map(|(&[namespace, hpa], series)| {
+            let gauges = hpas.iter().flat_map(|&([namespace, hpa], series)| {
                 series.triggers.iter().filter_map(move |trigger| {
                     let (kind, number) = typed_number(select(trigger.compared?));
                     let metric = ("metric_name", trigger.metric.as_str());
@@ -511,6 +517,36 @@ impl Scrape {
             |(value, _)| value,
         )
     }
+}
+
+/// The namespace and the name of an HPA.
+type HpaLabels<'a> = [(&'static str, &'a str); 2];
+
+/// Writes what Neap's alerts and dashboard need. A companion has wider bounds, and never desires other replicas.
+fn write_companions(
+    companions: &[(HpaLabels<'_>, &TargetSeries)],
+    writer: &mut MetricWriter<'_>,
+) -> fmt::Result {
+    let mut write = |name, help, value: fn(&TargetSeries) -> i32| {
+        let companions = companions.iter();
+        let gauges = companions.map(|(labels, series)| (*labels, gauge(value(series))));
+        writer.family(name, help, gauges)
+    };
+    write(
+        "neap_companion_current_replicas",
+        "Current number of replicas of a ScaledObject whose HPA Neap keeps",
+        |series| series.current,
+    )?;
+    write(
+        "neap_companion_desired_replicas",
+        "Desired number of replicas of a ScaledObject whose HPA Neap keeps",
+        |series| series.desired,
+    )?;
+    write(
+        "neap_companion_max_replicas",
+        "Maximum number of replicas of a ScaledObject whose HPA Neap keeps",
+        |series| series.max,
+    )
 }
 
 /// Returns the type of a value, as kube-state-metrics names it, and its number.
@@ -559,6 +595,7 @@ mod tests {
         TargetSeries {
             reason: "ReadyForNewScale".into(),
             hpa_name: "keda-hpa-web".into(),
+            has_companion: false,
             min: 1,
             max: 10,
             current: 2,
@@ -599,6 +636,20 @@ mod tests {
         metrics.compat.record_invalid(&key);
         assert_eq!(value("keda_scaled_object_errors_total{"), "2");
         assert!(!metrics.encode().unwrap().contains("keda_scaler_active{"));
+    }
+
+    #[test]
+    fn the_series_of_a_companion_are_left_to_kube_state_metrics() {
+        let metrics = Metrics::new();
+        let series = TargetSeries {
+            has_companion: true,
+            ..series("s0-mysql")
+        };
+        metrics.compat.publish(&ObjectKey::new("ns", "web"), series);
+        let text = metrics.encode().unwrap();
+        assert!(!text.contains("\nkube_"), "{text}");
+        let desired = "neap_companion_desired_replicas{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\"} 3";
+        assert!(text.contains(desired), "{text}");
     }
 
     #[test]

@@ -58,6 +58,8 @@ pub(super) fn target_series(report: &Report) -> Option<TargetSeries> {
     };
     Some(TargetSeries {
         hpa_name: report.object.scaled_object()?.hpa_name(),
+        // The reporter looks it up.
+        has_companion: false,
         min: spec.hpa_min(),
         max: spec.max_replicas,
         current: report

@@ -249,7 +249,10 @@ impl StatusReporter {
                 AutoscalerKind::ScaledObject => {
                     let (events, series) = render(report, table, self.clock.as_ref());
                     match series {
-                        Some(series) => self.metrics.compat.publish(&key, series),
+                        Some(mut series) => {
+                            series.has_companion = self.cache.has_companion(&key);
+                            self.metrics.compat.publish(&key, series);
+                        }
                         None => self.metrics.compat.record_invalid(&key),
                     }
                     events

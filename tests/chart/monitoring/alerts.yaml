@@ -129,6 +129,17 @@
       kube_horizontalpodautoscaler_status_desired_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 10x15 9 10x15
   firing: {15: [*at_max], 16: [], 20: [], 31: [], 32: [*at_max]}
 
+- name: a target with a companion is at its maximum
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_companion_desired_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 10
+      neap_companion_max_replicas{namespace="shop", horizontalpodautoscaler="keda-hpa-web"}: 10
+    kube-state-metrics: *at_maximum
+  firing:
+    14: []
+    16: [{<<: *at_max, labels: {severity: warning, namespace: shop, horizontalpodautoscaler: keda-hpa-web}}]
+
 - name: a target of fixed size is at its maximum
   exported:
     neap-coordinator-0:
