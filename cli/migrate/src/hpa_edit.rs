@@ -14,7 +14,7 @@ use neap_engine::hpa_spec::SelectPolicies;
 use serde_json::{Value, json};
 
 /// Maximum number of writes for one edit. Each write of the status by the controller can cause a conflict.
-const MAX_ATTEMPTS: usize = 8;
+pub(crate) const MAX_ATTEMPTS: usize = 8;
 
 /// Whether changes are made, sent as a dry run, or only printed.
 #[derive(Clone, Copy, Debug, Default)]

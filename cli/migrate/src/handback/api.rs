@@ -9,14 +9,14 @@ use kube::{Client, ResourceExt, discovery};
 use neap_api::keys::HANDED_BACK;
 use neap_api::validate::is_object_name;
 use neap_api::{ScaledObject, TargetKind};
-use neap_client::hpa::Hpa;
+use neap_client::hpa::{Hpa, companion_of};
 use neap_client::inventory::{dynamic_api, is_not_served, list, list_decodable, typed_api};
 use neap_client::{Scope, from_api, if_found};
 use neap_console::error::CliError;
 use neap_kube::UndecodableObject;
 use serde_json::json;
 
-use crate::hpa_edit::Mode;
+use crate::hpa_edit::{MAX_ATTEMPTS, Mode};
 
 /// Field manager of all writes of Neap.
 const FIELD_MANAGER: &str = "neap";
@@ -193,6 +193,32 @@ impl ApiClient {
         let api = typed_api::<Hpa>(&self.client, hpa.namespace().as_deref());
         api.create(&parameters, hpa).await.map_err(from_api)?;
         Ok(())
+    }
+
+    /// Turns the companion with the name of `hpa` into it. Without its label and owner, coordinators leave it alone.
+    pub(super) async fn replace_companion(&self, hpa: &Hpa, dry_run: bool) -> Result<(), CliError> {
+        let parameters = PostParams {
+            dry_run,
+            field_manager: Some(FIELD_MANAGER.to_owned()),
+        };
+        let api = typed_api::<Hpa>(&self.client, hpa.namespace().as_deref());
+        let (name, mut hpa) = (hpa.name_any(), hpa.clone());
+        for _ in 0..MAX_ATTEMPTS {
+            let current = api.get(&name).await.map_err(from_api)?;
+            if companion_of(&current).is_none() {
+                break;
+            }
+            hpa.metadata.uid = current.metadata.uid;
+            hpa.metadata.resource_version = current.metadata.resource_version;
+            hpa.metadata.finalizers = current.metadata.finalizers;
+            match api.replace(&name, &parameters, &hpa).await {
+                Err(kube::Error::Api(status)) if status.code == 409 => {}
+                result => return result.map(drop).map_err(from_api),
+            }
+        }
+        Err(CliError::client(format!(
+            "the HPA {name:?} was edited at the same time; run this again"
+        )))
     }
 
     /// Deletes `hpa`, unless it was replaced by another one of the same name. Succeeds if it no longer exists.

@@ -133,6 +133,16 @@ impl FakeCluster {
             }
             return (201, object);
         }
+        if *method == Method::PUT {
+            let stored = objects.by_path.get_mut(&path).unwrap();
+            // The controller writes the status just before the first attempt.
+            stored["metadata"]["resourceVersion"] = json!("2");
+            if sent.body["metadata"]["resourceVersion"] != "2" {
+                return (409, status(409, "Conflict", "the object has been modified"));
+            }
+            stored.clone_from(&sent.body);
+            return (200, sent.body.clone());
+        }
         assert_eq!(*method, Method::DELETE, "{path}");
         let Some(existing) = objects.by_path.get(&path) else {
             return (404, not_found(&path));
@@ -335,4 +345,60 @@ async fn a_missing_target_does_not_affect_the_others() {
         "{fault}"
     );
     assert!(output.contains("keda-hpa-web created"), "{output}");
+}
+
+/// Returns a cluster in which the Deployment `web` has the companion of the ScaledObject with this UID.
+fn with_companion(name: &str, owner_uid: &str) -> FakeCluster {
+    let server = FakeCluster::with(&[("web", cpu(), 3)]);
+    let disabled = json!({"selectPolicy": "Disabled"});
+    let companion = json!({
+        "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
+        "metadata": {
+            "name": name, "namespace": "shop", "uid": "companion", "resourceVersion": "1",
+            "labels": {"neap.dev/companion": "true"},
+            "ownerReferences": [{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": owner_uid}],
+        },
+        "spec": {
+            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+            "maxReplicas": 20, "behavior": {"scaleUp": disabled, "scaleDown": disabled},
+        },
+    });
+    server.put(&format!("{HPAS}/{name}"), companion);
+    server
+}
+
+#[tokio::test]
+async fn a_companion_becomes_the_plain_hpa() {
+    let server = with_companion("keda-hpa-web", "u-web");
+    let (output, result) = run_handback(&server, Mode::default()).await;
+    result.unwrap();
+    assert_eq!(
+        output,
+        "horizontalpodautoscaler.autoscaling/keda-hpa-web replaced\n"
+    );
+    let hpa = server.hpa("keda-hpa-web").unwrap();
+    let (metadata, spec) = (&hpa["metadata"], &hpa["spec"]);
+    assert_eq!(metadata["uid"], "companion");
+    assert_eq!(metadata["labels"]["neap.dev/handed-back"], "true");
+    assert!(metadata["labels"]["neap.dev/companion"].is_null());
+    assert!(metadata["ownerReferences"].is_null() && spec["behavior"].is_null());
+    assert_eq!(spec["maxReplicas"], 10);
+}
+
+#[tokio::test]
+async fn a_companion_with_another_name_is_deleted() {
+    let server = with_companion("former", "u-web");
+    run_handback(&server, Mode::default()).await.1.unwrap();
+    assert_eq!(
+        server.writes(),
+        [format!("POST {HPAS}"), format!("DELETE {HPAS}/former")]
+    );
+}
+
+#[tokio::test]
+async fn the_companion_of_another_object_is_not_changed() {
+    let server = with_companion("keda-hpa-web", "u-older");
+    let error = run_handback(&server, Mode::default()).await.1.unwrap_err();
+    assert!(error.to_string().contains("already scales the target"));
+    assert!(server.writes().is_empty());
 }

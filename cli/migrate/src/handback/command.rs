@@ -5,7 +5,7 @@ use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{Client, ResourceExt};
 use neap_answers::Status;
 use neap_api::ScaledObject;
-use neap_client::hpa::full_name;
+use neap_client::hpa::{companion_of, full_name};
 use neap_client::{
     Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags,
     block_on, no_resources,
@@ -28,7 +28,7 @@ This command works without a coordinator. Use it if all coordinator replicas are
 It creates a plain HPA for each ScaledObject. The HPA has the same cpu and memory triggers. If there
 are other triggers, it also keeps at least the current replicas. A coordinator that starts later only
 observes these workloads until neap takeback is run. Paused workloads, and workloads that already have an
-HPA, are not changed.
+HPA, are not changed. But an HPA that Neap keeps for the ScaledObject is turned into the plain one.
 
 An adopted HPA gets the policies of its annotation back, and loses the annotation. If it has
 minReplicas 0 and its workload is at zero, the workload is scaled to 1, or the HPA controller would leave
@@ -204,37 +204,91 @@ async fn create_hpas(
     let mut printed = Vec::new();
     for object in &objects {
         let label = full_name(object);
-        match next_action(&mut server, object, &hpas, now).await {
-            Ok(Action::Unchanged(message)) => writeln!(out, "{message}")?,
-            Ok(Action::Skip(reason)) => eprintln!("Warning: {label} {reason}"),
+        let uid = object.uid().unwrap_or_default();
+        let of_target = hpas.of_target(object, &convert::target(object)).into_iter();
+        let (companions, others): (Vec<_>, Vec<_>) =
+            of_target.partition(|hpa| companion_of(*hpa) == Some(uid.as_str()));
+        let hpa = match next_action(&mut server, object, others.first().copied(), now).await {
+            Ok(Action::Unchanged(message)) => {
+                writeln!(out, "{message}")?;
+                None
+            }
             Ok(Action::Create { hpa, notes }) => {
                 for note in notes {
                     eprintln!("Warning: {label}: {note}");
                 }
                 handed.push((*hpa).clone());
-                if mode.print.is_some() {
-                    printed.push(*hpa);
-                    continue;
-                }
-                let suffix = mode.suffix();
-                match server.create(&hpa, mode.dry_run).await {
-                    Ok(()) => {
-                        writeln!(out, "horizontalpodautoscaler.autoscaling/{} created{suffix}", hpa.name_any())?;
-                    }
-                    Err(CliError::Server { reason, .. }) if reason == "AlreadyExists" => faults.push(format!(
-                        "{label}: an HPA named {:?} already exists and does not belong to Neap; it is not changed",
-                        hpa.name_any()
-                    )),
-                    Err(error) => faults.push(format!("{label}: {error}")),
-                }
+                Some(hpa)
             }
-            Err(fault) => faults.push(format!("{label}: {fault}")),
+            Ok(Action::Skip(reason)) => {
+                eprintln!("Warning: {label} {reason}");
+                continue;
+            }
+            Err(fault) => {
+                faults.push(format!("{label}: {fault}"));
+                continue;
+            }
+        };
+        if mode.print.is_some() {
+            for companion in companions {
+                eprintln!(
+                    "Warning: {label}: Neap keeps the disabled HPA {:?} for it, which kubectl apply does not replace; run this without -o",
+                    companion.name_any()
+                );
+            }
+            printed.extend(hpa.map(|hpa| *hpa));
+        } else if let Err(error) =
+            Box::pin(write_hpa(&server, hpa.as_deref(), companions, mode, out)).await
+        {
+            faults.push(match error {
+                CliError::Server { reason, .. } if reason == "AlreadyExists" => format!(
+                    "{label}: an HPA named {:?} already exists and does not belong to Neap; it is not changed",
+                    convert::hpa_name(object)
+                ),
+                error => format!("{label}: {error}"),
+            });
         }
     }
     if let Some(format) = mode.print {
         output::write(&as_list(printed), format, out)?;
     }
     CliError::unless_empty(faults).map(|()| true)
+}
+
+/// Writes `hpa` over the companion of its name, or creates it. Deletes companions with other names, because the controller
+/// ignores the metrics of two HPAs for the same pods.
+async fn write_hpa(
+    server: &ApiClient,
+    hpa: Option<&HorizontalPodAutoscaler>,
+    mut companions: Vec<&HorizontalPodAutoscaler>,
+    mode: Mode,
+    out: &mut dyn Write,
+) -> Result<(), CliError> {
+    let suffix = mode.suffix();
+    if let Some(hpa) = hpa {
+        let name = hpa.name_any();
+        let result = if let Some(index) = companions.iter().position(|one| one.name_any() == name) {
+            companions.remove(index);
+            Box::pin(server.replace_companion(hpa, mode.dry_run)).await?;
+            "replaced"
+        } else {
+            server.create(hpa, mode.dry_run).await?;
+            "created"
+        };
+        writeln!(
+            out,
+            "horizontalpodautoscaler.autoscaling/{name} {result}{suffix}"
+        )?;
+    }
+    for companion in companions {
+        server.delete(companion, mode.dry_run).await?;
+        let name = companion.name_any();
+        writeln!(
+            out,
+            "horizontalpodautoscaler.autoscaling {name:?} deleted{suffix}"
+        )?;
+    }
+    Ok(())
 }
 
 /// The action for a ScaledObject.
@@ -249,10 +303,11 @@ enum Action {
     },
 }
 
+/// `existing` is an HPA of the target, other than the companion of `object`.
 async fn next_action(
     server: &mut ApiClient,
     object: &ScaledObject,
-    hpas: &HpaIndex,
+    existing: Option<&HorizontalPodAutoscaler>,
     now: jiff::Timestamp,
 ) -> Result<Action, String> {
     if object.metadata.deletion_timestamp.is_some() {
@@ -266,8 +321,7 @@ async fn next_action(
                 .to_owned(),
         ));
     }
-    let of_target = hpas.of_target(object, &convert::target(object));
-    if let Some(&existing) = of_target.first() {
+    if let Some(existing) = existing {
         let name = existing.name_any();
         if is_handed_back(existing) {
             return Ok(Action::Unchanged(format!(
