@@ -110,6 +110,29 @@ ConfigMap neap/neap-ca: deleted
 }
 
 #[tokio::test]
+async fn of_all_hpas_only_companions_are_deleted() {
+    let (server, client) = ApiServer::new();
+    let labels = json!({"neap.dev/companion": "true"});
+    let owners = json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "u"}]);
+    let hpas = [
+        object(
+            "shop",
+            "own",
+            json!({"labels": labels, "ownerReferences": owners}),
+        ),
+        object("shop", "of-keda", json!({"ownerReferences": owners})),
+        object("shop", "copy", json!({"labels": labels})),
+    ];
+    server.get(
+        "/apis/autoscaling/v2/horizontalpodautoscalers",
+        list(json!(hpas)),
+    );
+    let expected = "HorizontalPodAutoscaler shop/own: deleted\n".to_owned();
+    assert_eq!(run(&client, None, false).await, (expected, String::new()));
+    assert_eq!(changes(&server), 1);
+}
+
+#[tokio::test]
 async fn a_clean_cluster_is_no_error() {
     let (_, client) = ApiServer::new();
     let result = run(&client, Some("neap"), false).await;

@@ -98,7 +98,7 @@ impl Leftovers {
         found.find_protected_nodes(client).await?;
         found.find_waiting_jobs(client).await?;
         found.find_bypasses(client, true).await?;
-        found.find_adopted_hpas(client).await?;
+        found.find_hpas(client).await?;
         found.find_api_services(client, namespace).await?;
         found.find_own_objects(client, namespace).await?;
         Ok(found)
@@ -222,11 +222,17 @@ impl Leftovers {
         Ok(())
     }
 
-    /// They are only named: their owners have made the edit, and handing them back can change replicas.
-    async fn find_adopted_hpas(&mut self, client: &Client) -> Result<(), CliError> {
+    /// A companion would still enforce its bounds. Adopted HPAs are only named: their owners have made the edit, and
+    /// handing them back can change replicas.
+    async fn find_hpas(&mut self, client: &Client) -> Result<(), CliError> {
         let hpas = resource("autoscaling/v2", "HorizontalPodAutoscaler");
-        let hpas = list_metadata(client, &hpas, None).await?;
-        for adopted in hpas.iter().filter(|one| hpa::has_annotation(*one)) {
+        let all = list_metadata(client, &hpas, None).await?.into_iter();
+        let (companions, others): (Vec<_>, Vec<_>) =
+            all.partition(|one| hpa::companion_of(one).is_some());
+        for companion in companions {
+            self.add(&hpas, companion, Action::Delete);
+        }
+        for adopted in others.iter().filter(|one| hpa::has_annotation(*one)) {
             self.problems.push(format!(
                 "HorizontalPodAutoscaler {} is adopted, and does not scale without Neap; run neap handback --hpas -A",
                 hpa::full_name(adopted)
