@@ -100,11 +100,11 @@ Only the definitions may have been installed. The next attempt uses them.
 coordinator{{ if .Values.agent.enabled }} agent{{ end }}{{ if .Values.interceptor.enabled }} interceptor{{ end }}
 {{- end }}
 
-{{/* The metrics APIs that the coordinators serve, separated by commas. */}}
+{{/* The metrics APIs that the coordinators serve, separated by commas. The HPAs of ScaledObjects read external metrics. */}}
 {{- define "neap.metricsApis" -}}
 {{- $apis := list -}}
 {{- range list "resource" "custom" "external" -}}
-{{- if (get $.Values (printf "%sMetrics" .)).enabled -}}
+{{- if or (get $.Values (printf "%sMetrics" .)).enabled (and (eq . "external") $.Values.hpas.forScaledObjects) -}}
 {{- $apis = append $apis . -}}
 {{- end -}}
 {{- end -}}

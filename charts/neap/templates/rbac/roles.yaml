@@ -33,7 +33,7 @@
 {{- /* These APIServices are not in the chart, because kubectl apply and GitOps tools would overwrite another adapter's.
 The coordinators create those that are absent. The ClusterRole is their owner, so they are deleted with it. */}}
 {{- range $api, $names := dict "custom" "v1beta1.custom.metrics.k8s.io, v1beta2.custom.metrics.k8s.io" "external" "v1beta1.external.metrics.k8s.io" }}
-{{- if (get $.Values (printf "%sMetrics" $api)).enabled }}
+{{- if has $api (include "neap.metricsApis" $ | splitList ",") }}
 {{- $role := printf "neap-%s-metrics" $api }}
 {{ include "neap.clusterRole" (list $ $role (include "neap.rules.adapter" (list $role $names)) $coordinator) }}
 {{- end }}

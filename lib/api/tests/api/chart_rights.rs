@@ -170,6 +170,9 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
             .find_map(|s| s.strip_prefix(name)?.strip_prefix('='))
     };
     let secrets = value("rbac.secrets").unwrap_or("cluster");
+    let serves_external = ["externalMetrics.enabled", "hpas.forScaledObjects"]
+        .into_iter()
+        .any(|name| value(name) == Some("true"));
     let named_only = match when {
         "always" => false,
         "authentication.boundTokens" => {
@@ -208,7 +211,6 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         | "interceptor.bypass"
         | "resourceMetrics.enabled"
         | "customMetrics.enabled"
-        | "externalMetrics.enabled"
             if value(when) != Some("true") =>
         {
             return vec![];
@@ -216,8 +218,7 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         "interceptor.enabled"
         | "interceptor.bypass"
         | "resourceMetrics.enabled"
-        | "customMetrics.enabled"
-        | "externalMetrics.enabled" => false,
+        | "customMetrics.enabled" => false,
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes"
             if value(when).is_none() =>
         {
@@ -227,7 +228,12 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
         "size.vpa" | "size.resize" if value(when).is_none() => return vec![],
         "size.vpa" | "size.resize" => false,
         "any metrics API" if settings.iter().any(|s| s.ends_with("Metrics.enabled=true")) => false,
-        "any metrics API" => return vec![],
+        "any metrics API" | "externalMetrics.enabled or hpas.forScaledObjects"
+            if serves_external =>
+        {
+            false
+        }
+        "any metrics API" | "externalMetrics.enabled or hpas.forScaledObjects" => return vec![],
         "rbac.secrets=cluster" if secrets != "cluster" => return vec![],
         "rbac.secretNamespaces" if value("rbac.secretNamespaces").is_none() => return vec![],
         "rbac.clusterObjectNamespace" | "rbac.clusterObjectNamespace, rbac.secrets not none"
