@@ -415,6 +415,14 @@ async fn keda_its_definitions_and_tools_that_need_its_hpas_are_named() {
         &["KEDA runs in namespace keda", "neap migrate check"],
     );
     report.assert("hpa-tools", Warning, &["cannot be detected"]);
+    assert_eq!(report.values()["hpas"], json!({"forScaledObjects": true}));
+    let report = cluster.doctor_with(&report.values()).await;
+    report.assert("hpa-tools", Status::Ok, &["an HPA for each ScaledObject"]);
+    report.assert(
+        "external-metrics",
+        Warning,
+        &["keda/keda-operator-metrics-apiserver", "<unknown>"],
+    );
 
     cluster.list(
         "/apis/apps/v1/deployments",

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use neap_console::error::CliError;
+use serde_json::json;
 
 use crate::admission::Admission;
 use crate::api::Api;
@@ -38,23 +39,31 @@ pub(crate) async fn run(api: &Api, request: &Request) -> Result<Report, CliError
     report.add("installation", Box::pin(installation.check(api)).await);
     let nodes = Nodes::read(api).await;
     report.add("nodes", nodes.check());
-    if report.installed {
-        Box::pin(after(api, request, &nodes, &mut report)).await;
+    let keda = keda::find(api, request.now).await;
+    let values = if report.installed {
+        Box::pin(after(api, request, &nodes, &mut report)).await
     } else {
-        Box::pin(before(api, request, &nodes, &mut report)).await;
-    }
+        // What is proposed for KEDA's users needs a port and rights too.
+        let proposed = keda::proposed_values(&keda).unwrap_or_else(|| json!({}));
+        Box::pin(before(
+            api,
+            &request.values.with(&proposed),
+            &nodes,
+            &mut report,
+        ))
+        .await;
+        request.values.clone()
+    };
     report.add("flagger", Box::pin(flagger::check(api)).await);
     report.section("KEDA");
-    let keda = keda::find(api, request.now).await;
     report.add("keda", keda::check(&keda));
-    report.add("hpa-tools", keda::check_tools(api, &keda).await);
+    report.add("hpa-tools", keda::check_tools(api, &keda, &values).await);
     Ok(report)
 }
 
 /// Later checks assume that the user takes the values that earlier ones have proposed.
-async fn before(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report) {
+async fn before(api: &Api, given: &Values, nodes: &Nodes, report: &mut Report) {
     let namespace = &report.namespace.clone();
-    let given = &request.values;
     report.add(
         "install-rights",
         rights::of_user(api, namespace, given).await,
@@ -105,14 +114,18 @@ async fn before(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report
     );
 }
 
-async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report) {
+/// Returns the values of the release, as far as its pods show them.
+async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report) -> Values {
     let namespace = &report.namespace.clone();
     report.add("definitions", definitions::check(api, false).await);
 
     report.section("Pods");
     let workloads = match Box::pin(Workloads::read(api, namespace)).await {
         Ok(workloads) => workloads,
-        Err(error) => return report.add("coordinator-pods", Ok(error.into_failure())),
+        Err(error) => {
+            report.add("coordinator-pods", Ok(error.into_failure()));
+            return request.values.clone();
+        }
     };
     report.add("coordinator-pods", Ok(workloads.check_coordinators()));
     let memory = memory::check_installed(api, nodes, &workloads);
@@ -156,6 +169,7 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("sizes", sizes::check(answer.clone()));
     let vpas = sizes::check_vpas(api, namespace, &workloads, answer);
     report.add("vpa", Box::pin(vpas).await);
+    values
 }
 
 async fn add_served_metrics(

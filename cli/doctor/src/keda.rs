@@ -1,9 +1,11 @@
 //! A KEDA in the cluster, and tools that need the HPAs that it creates.
 
 use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
 
 use crate::api::{Api, all, namespace_of, text};
-use crate::outcome::{Checked, Outcome};
+use crate::outcome::{Checked, Outcome, Unchecked};
+use crate::values::{COMPANIONS, Values};
 
 const EXTERNAL_METRICS: &str =
     "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io";
@@ -76,7 +78,30 @@ pub(crate) fn check(keda: &Checked<Option<Keda>>) -> Checked {
     Ok(Outcome::warning(message, remedy))
 }
 
-pub(crate) async fn check_tools(api: &Api, keda: &Checked<Option<Keda>>) -> Checked {
+/// Returns the values with which KEDA's users keep their HPAs. A Lease alone is no reason, because any tenant can create one.
+pub(crate) fn proposed_values(keda: &Checked<Option<Keda>>) -> Option<Value> {
+    matches!(keda, Ok(Some(found)) if found.serves_metrics)
+        .then(|| json!({"hpas": {"forScaledObjects": true}}))
+}
+
+pub(crate) async fn check_tools(
+    api: &Api,
+    keda: &Checked<Option<Keda>>,
+    values: &Values,
+) -> Checked {
+    let mut outcome = if values.flag(COMPANIONS) {
+        Outcome::ok(format!(
+            "{COMPANIONS} is true, so tools find an HPA for each ScaledObject"
+        ))
+    } else {
+        let found = find_tools(api, keda).await;
+        found.unwrap_or_else(Unchecked::into_unknown)
+    };
+    outcome.values = proposed_values(keda);
+    Ok(outcome)
+}
+
+async fn find_tools(api: &Api, keda: &Checked<Option<Keda>>) -> Checked {
     let by_name = all().fields("metadata.name=autoscaler-keda");
     let knative = api
         .list_metadata("/apis/apps/v1/deployments", by_name)
@@ -88,8 +113,7 @@ pub(crate) async fn check_tools(api: &Api, keda: &Checked<Option<Keda>>) -> Chec
         }
     }
     let others = "charts that look up an HPA, cost and right-sizing tools, and kubectl get hpa";
-    let remedy =
-        "Check what you use before you remove KEDA. Keep KEDA, or plain HPAs, for such workloads.";
+    let remedy = format!("Set {COMPANIONS}=true, so that each ScaledObject has its HPA.");
     Ok(if !found.is_empty() {
         let message = format!(
             "Neap creates no HPA objects, but these need them: {}. So may {others}",

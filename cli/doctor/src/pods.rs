@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PodSpec;
 use neap_client::container_port;
-use neap_client::inventory::serves_metrics;
+use neap_client::inventory::{serves_metrics, setting};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -87,6 +87,7 @@ impl Workloads {
             "resourceMetrics": {"enabled": serves("resource")},
             "customMetrics": {"enabled": serves("custom")},
             "externalMetrics": {"enabled": serves("external")},
+            "hpas": {"forScaledObjects": setting(&set, "NEAP_HPAS_FOR_SCALED_OBJECTS") == Some("true")},
             "coordinator": {
                 "hostNetwork": pod.host_network,
                 "ports": {"nodes": port("nodes"), "peers": port("peers"), "http": port("http").unwrap_or(9702),

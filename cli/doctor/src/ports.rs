@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::api::{Api, ApiError, all, is_deleted, is_ready, name, namespace_of, text};
 use crate::nodes::Nodes;
 use crate::outcome::{Checked, Outcome, Status, Unchecked, some_of};
-use crate::values::Values;
+use crate::values::{COMPANIONS, Values};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ports that firewalls of control planes often leave open, and that a process without privileges may listen on.
@@ -112,7 +112,12 @@ fn needed(values: &Values) -> Vec<(&'static str, u16)> {
     let used = used.filter(|key| match *key {
         HTTP => true,
         // The three metrics APIs share a port.
-        "resourceMetrics" => is_on(key) || is_on("customMetrics") || is_on("externalMetrics"),
+        "resourceMetrics" => {
+            is_on(key)
+                || is_on("customMetrics")
+                || is_on("externalMetrics")
+                || values.flag(COMPANIONS)
+        }
         _ => is_on(key),
     });
     used.filter_map(|key| Some((key, values.port(key)?)))

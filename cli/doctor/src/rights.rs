@@ -11,7 +11,7 @@ use crate::api::{Api, items, namespace_of, text};
 use crate::installation::COORDINATOR;
 use crate::outcome::{Checked, Outcome, Unchecked, some_of};
 use crate::pods::Workloads;
-use crate::values::Values;
+use crate::values::{COMPANIONS, Values};
 
 /// What the chart creates: the resource, whether it has a namespace, and the value that turns it off, if any.
 const CREATED: [(&str, bool, &str); 16] = [
@@ -91,7 +91,7 @@ pub(crate) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
         .map(|(resource, has_namespace, _)| right("create", resource, in_place(*has_namespace)))
         .collect();
     let guards_updates = values.flag("coordinator.guardUpdates") && values.flag("rbac.create");
-    if guards_updates || values.flag("scaledJobs.enabled") {
+    if guards_updates || values.flag("scaledJobs.enabled") || values.flag(COMPANIONS) {
         rights.extend(ADMISSION_POLICIES.map(|resource| right("create", resource, "")));
     }
     if matches!(

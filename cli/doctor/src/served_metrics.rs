@@ -5,7 +5,7 @@ use neap_client::inventory::OPTIONAL_API_SERVICES;
 use crate::api::{Api, text};
 use crate::installation::COORDINATOR;
 use crate::outcome::{Checked, Outcome};
-use crate::values::Values;
+use crate::values::{COMPANIONS, Values};
 
 /// `kind` is `custom` or `external`. `installed_in` is the namespace of Neap, after an install.
 pub(crate) async fn check(
@@ -18,7 +18,8 @@ pub(crate) async fn check(
         format!("{kind}.metrics.k8s.io"),
         format!("{kind}Metrics.enabled"),
     );
-    let is_enabled = values.flag(&flag);
+    let has_companions = kind == "external" && values.flag(COMPANIONS);
+    let is_enabled = has_companions || values.flag(&flag);
     let names = || {
         OPTIONAL_API_SERVICES
             .into_iter()
@@ -35,6 +36,12 @@ pub(crate) async fn check(
             let message = format!("{group} belongs to {namespace}/{service}");
             return Ok(match is_enabled {
                 false => Outcome::ok(message),
+                true if has_companions => Outcome::warning(
+                    format!(
+                        "{message}, so the HPAs that Neap keeps for ScaledObjects show targets other than CPU and memory as <unknown>"
+                    ),
+                    "Neap scales them all the same, and neap get shows the values. It serves the API once that adapter is uninstalled, with its APIService.",
+                ),
                 true => Outcome::warning(
                     format!("{flag} is true, but {message}"),
                     "Neap serves it once that adapter is uninstalled, with its APIService.",
@@ -69,8 +76,12 @@ pub(crate) async fn check(
             Err(error) => error.message,
         };
         return Ok(Outcome::failed(
-            format!("Neap does not serve {group}, so HPAs on these metrics stand still: {error}"),
-            format!("See the checks ports and leader, and: kubectl describe apiservice {name}"),
+            format!(
+                "Neap does not serve {group}, so HPAs on these metrics stand still or show <unknown>: {error}"
+            ),
+            format!(
+                "Neap takes the API up to 3 minutes after another adapter is gone. Otherwise see the checks ports and leader, and: kubectl describe apiservice {name}"
+            ),
         ));
     }
     Ok(Outcome::ok(format!("Neap serves {group}")))

@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use neap_console::error::CliError;
 use serde_json::{Value, json};
 
+/// The value that gives each ScaledObject an HPA. It also turns on the external metrics API.
+pub(crate) const COMPANIONS: &str = "hpas.forScaledObjects";
+
 /// The chart's defaults, with the user's values on top.
 #[derive(Clone, Debug)]
 pub(crate) struct Values(Value);
@@ -20,6 +23,7 @@ impl Default for Values {
             "resourceMetrics": {"enabled": false},
             "customMetrics": {"enabled": false},
             "externalMetrics": {"enabled": false},
+            "hpas": {"forScaledObjects": false},
             "scaledJobs": {"enabled": true},
             "priorityClasses": {"quota": true, "create": false},
             "coordinator": {
