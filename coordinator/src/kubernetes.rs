@@ -164,6 +164,7 @@ async fn serve(
         .with_route_budget(config.route_budget());
     let cache = Arc::new(cache.with_endpoint_budget(config.budget_route_endpoints));
     cache.set_observes_hpas(config.observe_hpas);
+    cache.configure_standbys(config.engine(), config.serves(MetricsApi::Resource));
     let capacity = Capacity::new(config, client, clock, &cache);
     let controllers = Controllers {
         config,

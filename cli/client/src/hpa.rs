@@ -9,7 +9,7 @@ use neap_api::keys::{COMPANION, HANDED_BACK};
 use neap_cluster::flagger;
 use neap_console::error::CliError;
 use neap_engine::SelectPolicy;
-use neap_engine::hpa_spec::SelectPolicies;
+use neap_engine::hpa_spec::{AdoptionTerms, STANDBY_SECONDS, SelectPolicies};
 
 use crate::inventory::{list, typed_api};
 use crate::{Scope, from_api};
@@ -89,8 +89,28 @@ pub fn policies(hpa: &Hpa) -> SelectPolicies {
     }
 }
 
-/// Returns the policies in the annotation, if there is one.
-pub fn annotated_policies(hpa: &Hpa) -> Result<Option<SelectPolicies>, String> {
+/// Returns the stabilization window for scaling up that the controller uses, in seconds.
+pub fn up_window(hpa: &Hpa) -> i32 {
+    let behavior = hpa.spec.behavior.as_ref();
+    let seconds = behavior.and_then(|both| both.scale_up.as_ref()?.stabilization_window_seconds);
+    seconds.unwrap_or(0)
+}
+
+/// Returns whether the annotation asks for a standby.
+pub fn asks_for_standby(hpa: &Hpa) -> bool {
+    matches!(terms(hpa), Ok(Some(terms)) if terms.standby)
+}
+
+/// Returns whether the spec holds the controller back as the annotation requires.
+pub fn is_adopted(hpa: &Hpa) -> bool {
+    terms(hpa).ok().flatten().is_some_and(|terms| {
+        policies(hpa) == terms.controller_policies()
+            && (!terms.standby || up_window(hpa) >= STANDBY_SECONDS)
+    })
+}
+
+/// Returns the value of the annotation, if there is one.
+pub fn terms(hpa: &Hpa) -> Result<Option<AdoptionTerms>, String> {
     let parsed = hpa.annotations().get(ADOPT.key).map(|text| text.parse());
     parsed
         .transpose()

@@ -27,6 +27,7 @@ struct Found {
     name: String,
     has_annotation: bool,
     is_disabled: bool,
+    has_standby: bool,
     /// The HPA from which Flagger has copied it.
     original: Option<String>,
     unknown_field: Option<String>,
@@ -41,6 +42,7 @@ impl Found {
             name: full_name(&hpa),
             has_annotation,
             is_disabled: hpa::policies(&hpa) == SelectPolicies::DISABLED,
+            has_standby: hpa::asks_for_standby(&hpa),
             original: hpa::original(&hpa),
             unknown_field,
         })
@@ -49,11 +51,17 @@ impl Found {
 
 /// `leader` is `None` if Neap is not installed.
 pub(crate) async fn check(api: &Api, leader: Option<&Leader>) -> Checked {
-    let (adopted, mut warnings) = find(api).await?;
+    let found = api.list_with(HPAS, all(), Found::of).await?;
+    let (adopted, mut warnings) = sort_out(&found);
     if adopted.is_empty() {
         return Ok(outcome("no HPA is adopted".to_owned(), &warnings));
     }
-    let names = format!("({}): {}", adopted.len(), some_of(&adopted, ", "));
+    let standbys = adopted.iter().filter(|hpa| hpa.has_standby).count();
+    let names: Vec<_> = adopted.iter().map(|hpa| &hpa.name).collect();
+    let mut names = format!("({}): {}", adopted.len(), some_of(names, ", "));
+    if standbys > 0 {
+        names = format!("{names}; but a standby can scale up {standbys} of them");
+    }
     let reported = match leader {
         Some(leader) => leader.hpas().await?,
         None => Err("Neap is not installed"),
@@ -72,8 +80,13 @@ pub(crate) async fn check(api: &Api, leader: Option<&Leader>) -> Checked {
         .map(|one| (format!("{}/{}", one.namespace, one.name), one))
         .collect();
     let (mut failing, mut undecided) = (Vec::new(), Vec::new());
-    for name in &adopted {
-        match state(targets.get(name).copied(), reported.as_of.as_ref()) {
+    for hpa in adopted {
+        let (name, target) = (&hpa.name, targets.get(&hpa.name).copied());
+        let problem = target.and_then(|target| target.standby_check.as_ref()?.problem.as_ref());
+        if let Some(problem) = problem.filter(|_| hpa.has_standby) {
+            warnings.push(format!("{name}: {problem}"));
+        }
+        match state(target, reported.as_of.as_ref()) {
             State::Scaled => {}
             State::Paused => warnings.push(format!("{name} is paused")),
             State::Undecided => undecided.push(name),
@@ -100,26 +113,25 @@ pub(crate) async fn check(api: &Api, leader: Option<&Leader>) -> Checked {
     ))
 }
 
-/// Returns the names of the adopted HPAs, and warnings.
-async fn find(api: &Api) -> Checked<(Vec<String>, Vec<String>)> {
-    let found = api.list_with(HPAS, all(), Found::of).await?;
+/// Returns the adopted HPAs, and warnings.
+fn sort_out(found: &[Found]) -> (Vec<&Found>, Vec<String>) {
     let annotated = found
         .iter()
-        .filter(|hpa| hpa.has_annotation && hpa.is_disabled);
+        .filter(|hpa| hpa.has_standby || (hpa.has_annotation && hpa.is_disabled));
     let annotated: HashSet<_> = annotated.map(|hpa| &hpa.name).collect();
     let (mut adopted, mut warnings) = (Vec::new(), Vec::new());
-    for hpa in &found {
+    for hpa in found {
         let name = &hpa.name;
         let inherits = hpa
             .original
             .iter()
             .any(|original| annotated.contains(original));
-        if !hpa.is_disabled {
+        if !hpa.is_disabled && !hpa.has_standby {
             warnings.push(format!(
                 "{name} has the annotation, but not selectPolicy Disabled in both directions"
             ));
         } else if hpa.has_annotation || inherits {
-            adopted.push(name.clone());
+            adopted.push(hpa);
             if let Some(field) = &hpa.unknown_field {
                 warnings.push(format!("{name} has the field {field}, which Neap ignores"));
             }
@@ -133,7 +145,7 @@ async fn find(api: &Api) -> Checked<(Vec<String>, Vec<String>)> {
             ));
         }
     }
-    Ok((adopted, warnings))
+    (adopted, warnings)
 }
 
 fn outcome(message: String, warnings: &[String]) -> Outcome {

@@ -8,7 +8,7 @@ use neap_api::keys::HANDED_BACK;
 use neap_api::{NotAllowed, ScaledObject, TargetKind};
 use neap_cluster::partial::unknown_hpa_field;
 use neap_engine::SelectPolicy;
-use neap_engine::hpa_spec::{Adoption, HpaSpec, ObjectReference, SelectPolicies};
+use neap_engine::hpa_spec::{Adoption, AdoptionTerms, HpaSpec, ObjectReference, SelectPolicies};
 use neap_manifest::Document;
 use neap_triggers::lint::{annotation_warnings, meant};
 use neap_units::AutoscalerKind;
@@ -60,7 +60,7 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
             "both policies are Disabled, so Neap does not scale the target either",
             "state the policies that Neap is to use; the default is Max",
         ),
-        Adoption::Adopted(_) => check_fields(findings),
+        Adoption::Adopted(_) | Adoption::Standby(_) => check_fields(findings),
     }
     let at_most = if adoption.is_requested() { Error } else { Hint };
     for key in annotations.keys().filter(|key| *key != ADOPT.key) {
@@ -75,9 +75,17 @@ pub(crate) fn check(spec: &HpaSpec, neighbours: &Neighbours<'_>, findings: &mut 
 }
 
 fn report_refusal(written: &str, spec: &HpaSpec, findings: &mut Findings<'_>) {
+    let terms = written.parse::<AdoptionTerms>().ok();
+    if let Some(terms) = terms.filter(|terms| terms.standby)
+        && let Err(conflict) = spec.check_standby(terms.policies)
+    {
+        let message = format!("{} is not allowed with a standby", conflict.value);
+        findings.add(Error, INVALID, &conflict.field, message, &conflict.allowed);
+        return;
+    }
     let SelectPolicies { up, down } = spec.select_policies();
-    let (field, value, allowed) = if written.parse::<SelectPolicies>().is_err() {
-        let allowed = "it must be scaleUp=POLICY,scaleDown=POLICY, each with Max, Min or Disabled";
+    let (field, value, allowed) = if terms.is_none() {
+        let allowed = "it must be scaleUp=POLICY,scaleDown=POLICY, each with Max, Min or Disabled, and may end with \",standby\"";
         (annotations::path(ADOPT.key), written, allowed)
     } else {
         let (direction, policy) = match up {

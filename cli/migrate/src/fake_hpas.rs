@@ -34,11 +34,13 @@ pub(crate) fn scope(words: &[&str], hpas: bool) -> Scope {
     .unwrap()
 }
 
-/// Returns the annotation and the two policies that a patch sets.
+/// Returns the annotation and the two policies that a patch sets, and the window for scaling up if it sets that.
 pub(crate) fn outline(patch: &Value) -> Value {
     let annotation = patch["metadata"]["annotations"].get("neap.dev/adopt");
     let policy = |direction: &str| &patch["spec"]["behavior"][direction]["selectPolicy"];
-    json!([annotation.unwrap(), policy("scaleUp"), policy("scaleDown")])
+    let window = patch.pointer("/spec/behavior/scaleUp/stabilizationWindowSeconds");
+    let always = [annotation.unwrap(), policy("scaleUp"), policy("scaleDown")];
+    always.into_iter().chain(window).cloned().collect()
 }
 
 /// Returns the outlines of all patches that were sent for HPAs.

@@ -1,4 +1,4 @@
-//! Changes the annotation and both policies in one write, so that a target always has exactly one owner.
+//! Changes the annotation and the behavior in one write, so that a target always has exactly one owner.
 
 use std::io::Write;
 
@@ -6,11 +6,11 @@ use kube::api::{Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use neap_api::annotations::ADOPT;
 use neap_client::from_api;
-use neap_client::hpa::Hpa;
+use neap_client::hpa::{self, Hpa};
 use neap_client::inventory::typed_api;
 use neap_console::error::CliError;
 use neap_console::output::{self, Structured};
-use neap_engine::hpa_spec::SelectPolicies;
+use neap_engine::hpa_spec::{AdoptionTerms, STANDBY_SECONDS, SelectPolicies};
 use serde_json::{Value, json};
 
 /// Maximum number of writes for one edit. Each write of the status by the controller can cause a conflict.
@@ -45,23 +45,47 @@ impl Mode {
 /// A change of owner, with the policies that the new owner uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Edit {
-    Adopt(SelectPolicies),
+    Adopt(AdoptionTerms),
     HandBack(SelectPolicies),
+    /// The same for Flagger's copy of a standby, which has its window but no annotation.
+    HandBackStandbyCopy(SelectPolicies),
 }
 
 impl Edit {
     /// Returns a merge patch. It names its object, as Kustomize requires.
     pub(crate) fn patch(self, hpa: &Hpa) -> Value {
         let (annotation, SelectPolicies { up, down }) = match self {
-            Self::Adopt(policies) => (Some(policies.to_string()), SelectPolicies::DISABLED),
-            Self::HandBack(policies) => (None, policies),
+            Self::Adopt(terms) => (Some(terms.to_string()), terms.controller_policies()),
+            Self::HandBack(policies) | Self::HandBackStandbyCopy(policies) => (None, policies),
         };
-        json!({
+        let mut patch = json!({
             "apiVersion": "autoscaling/v2",
             "kind": "HorizontalPodAutoscaler",
             "metadata": {"name": hpa.name_any(), "namespace": hpa.namespace(), "annotations": {ADOPT.key: annotation}},
             "spec": {"behavior": {"scaleUp": {"selectPolicy": up}, "scaleDown": {"selectPolicy": down}}},
-        })
+        });
+        if let Some(seconds) = self.up_window(hpa) {
+            patch["spec"]["behavior"]["scaleUp"]["stabilizationWindowSeconds"] = json!(seconds);
+        }
+        patch
+    }
+
+    /// Returns the new window for scaling up, if there is a standby before or after the edit.
+    pub(crate) fn up_window(self, hpa: &Hpa) -> Option<i32> {
+        let written = hpa::up_window(hpa);
+        let had_standby =
+            hpa::asks_for_standby(hpa) || matches!(self, Self::HandBackStandbyCopy(_));
+        // A shorter window is the user's own, which a deploy has put back.
+        let is_extended = had_standby && written >= STANDBY_SECONDS;
+        match (
+            is_extended,
+            matches!(self, Self::Adopt(terms) if terms.standby),
+        ) {
+            (false, false) => None,
+            (false, true) => Some(written.saturating_add(STANDBY_SECONDS)),
+            (true, false) => Some(written - STANDBY_SECONDS),
+            (true, true) => Some(written),
+        }
     }
 
     /// Edits the HPA.

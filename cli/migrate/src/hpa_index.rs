@@ -6,11 +6,12 @@ use k8s_openapi::api::autoscaling::v2::CrossVersionObjectReference;
 use kube::api::ApiResource;
 use kube::{Client, ResourceExt};
 use neap_api::TargetKind;
-use neap_client::hpa::{Hpa, full_name, original};
+use neap_client::hpa::{self, Hpa, full_name, original};
 use neap_client::inventory::{dynamic_api, list};
 use neap_cluster::flagger;
 use neap_cluster::partial::unknown_hpa_field;
 use neap_console::error::CliError;
+use neap_engine::hpa_spec::STANDBY_SECONDS;
 
 /// Namespace, group, kind and name of a target. All versions of a group refer to the same target.
 type TargetKey = [String; 4];
@@ -65,6 +66,16 @@ impl HpaIndex {
     pub(crate) fn copy_of(&self, hpa: &Hpa) -> Option<&Hpa> {
         let namesake = self.by_name.get(&flagger::copy_name(&full_name(hpa)))?;
         original(namesake).map(|_| namesake)
+    }
+
+    /// Returns that copy if it has got the behavior of a standby from `source`. Nothing scales it down.
+    pub(crate) fn standby_copy_of(&self, source: &Hpa) -> Option<&Hpa> {
+        let terms = hpa::terms(source).ok()?.filter(|terms| terms.standby)?;
+        self.copy_of(source).filter(|copy| {
+            !hpa::has_annotation(*copy)
+                && hpa::policies(copy) == terms.controller_policies()
+                && hpa::up_window(copy) >= STANDBY_SECONDS
+        })
     }
 
     /// Returns the path of a field of `hpa` that Neap does not know.

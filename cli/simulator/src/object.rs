@@ -333,14 +333,11 @@ fn hpa(
         annotations.get(annotations::ADOPT.key).map(String::as_str),
         &spec,
     );
-    let neap_scales = matches!(adoption, Adoption::Adopted(_)) && !args.keda;
-    let spec = match adoption {
-        Adoption::None => spec,
-        Adoption::Adopted(policies) => spec.with_select_policies(policies),
-        Adoption::Refused(reason) => {
-            return Err(CliError::client(document.error(reason).to_string()));
-        }
-    };
+    if let Adoption::Refused(reason) = adoption {
+        return Err(CliError::client(document.error(reason).to_string()));
+    }
+    let neap_scales = adoption.is_requested() && !args.keda;
+    let spec = adoption.spec_for_neap(spec);
     let (pace, interval, window) = if neap_scales {
         (PaceArg::Events, ADAPTER_INTERVAL, args.cpu_window)
     } else {

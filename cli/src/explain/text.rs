@@ -25,7 +25,9 @@ pub(super) fn write(
     line("Name", details.name.clone());
     line("Namespace", details.namespace.clone());
     if details.kind == Kind::HorizontalPodAutoscaler {
-        let state = if details.adopted {
+        let state = if details.standby {
+            "adopted, with a standby"
+        } else if details.adopted {
             "adopted"
         } else {
             "observed"

@@ -1,10 +1,12 @@
-//! Refuses the adoption of an HPA that has a field which Neap does not know.
+//! Refuses the adoption of an HPA that has a field which Neap does not know, or a standby that could fight Neap.
 //!
-//! A refusal is safe only at admission. Once the edit is stored, the HPA controller has stopped, and Neap has to scale.
+//! A refusal is safe only at admission. Once the edit is stored, the HPA controller has stopped, at least for scaling down.
 
 use neap_api::annotations::ADOPT;
 use neap_cluster::FIELD_MANAGER;
 use neap_cluster::partial::unknown_hpa_field;
+use neap_engine::hpa_spec::{AdoptionTerms, HpaSpec};
+use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -15,13 +17,17 @@ pub(crate) fn review(hpa: &RawValue, old: Option<&RawValue>, options: &Value) ->
     let parse = |object: &RawValue| object.get().parse::<Value>().ok();
     let hpa = parse(hpa)?;
     hpa["metadata"]["annotations"].get(ADOPT.key)?;
-    let field = ignored_field(&hpa)?;
-    let message = format!(
-        "{field} is not allowed with the annotation {ADOPT}: Neap does not know this field; remove one of the two, or upgrade Neap"
-    );
-    let is_old_fault = old
-        .and_then(parse)
-        .is_some_and(|old| ignored_field(&old).is_some());
+    let old = old.and_then(parse).unwrap_or_default();
+    let (message, is_old_fault) = match standby_conflict(&hpa) {
+        Some(conflict) => (conflict, standby_conflict(&old).is_some()),
+        None => {
+            let field = ignored_field(&hpa)?;
+            let message = format!(
+                "{field} is not allowed with the annotation {ADOPT}: Neap does not know this field; remove one of the two, or upgrade Neap"
+            );
+            (message, ignored_field(&old).is_some())
+        }
+    };
     // `neap adopt` sends such an edit only with `--force`.
     let is_forced = options["fieldManager"] == FIELD_MANAGER;
     let mut findings = Findings::default();
@@ -33,11 +39,25 @@ pub(crate) fn review(hpa: &RawValue, old: Option<&RawValue>, options: &Value) ->
     Some(findings)
 }
 
+fn standby_terms(hpa: &Value) -> Option<AdoptionTerms> {
+    let text = hpa["metadata"]["annotations"][ADOPT.key].as_str()?;
+    text.parse::<AdoptionTerms>()
+        .ok()
+        .filter(|terms| terms.standby)
+}
+
+fn standby_conflict(hpa: &Value) -> Option<String> {
+    let policies = standby_terms(hpa)?.policies;
+    let spec = HpaSpec::deserialize(&hpa["spec"]).ok()?;
+    Some(spec.check_standby(policies).err()?.to_string())
+}
+
 /// Returns a field that neither Neap nor the HPA controller would apply.
 fn ignored_field(hpa: &Value) -> Option<String> {
     let spec = &hpa["spec"];
     let is_disabled = |direction: &str| spec["behavior"][direction]["selectPolicy"] == "Disabled";
-    unknown_hpa_field(spec).filter(|_| is_disabled("scaleUp") && is_disabled("scaleDown"))
+    let is_held_back = is_disabled("scaleUp") || standby_terms(hpa).is_some();
+    unknown_hpa_field(spec).filter(|_| is_held_back && is_disabled("scaleDown"))
 }
 
 #[cfg(test)]
@@ -79,6 +99,32 @@ mod tests {
             let found = review(new, old, &json!({"fieldManager": manager})).unwrap_or_default();
             let counts = (found.refusals.len(), found.warnings.len());
             assert_eq!(counts, expected, "{manager}: {old:?} to {new}");
+        }
+    }
+
+    #[test]
+    fn only_the_edit_that_breaks_a_standby_is_refused() {
+        let standby = |window: i32, field: &str| {
+            let hpa = json!({
+                "metadata": {"annotations": {ADOPT.key: "scaleUp=Max,scaleDown=Max,standby"}},
+                "spec": {"maxReplicas": 9, field: 1, "behavior": {
+                    "scaleUp": {"stabilizationWindowSeconds": window}, "scaleDown": {"selectPolicy": "Disabled"}}},
+            });
+            to_raw_value(&hpa).unwrap()
+        };
+        let sound = &*standby(180, "minReplicas");
+        let hasty = &*standby(0, "minReplicas");
+        let unknown = &*standby(180, "new");
+        for (old, new, expected) in [
+            (None, hasty, (1, 0)),
+            (Some(sound), hasty, (1, 0)),
+            (Some(sound), unknown, (1, 0)),
+            (Some(hasty), hasty, (0, 1)),
+            (Some(hasty), sound, (0, 0)),
+        ] {
+            let found = review(new, old, &Value::Null).unwrap_or_default();
+            let counts = (found.refusals.len(), found.warnings.len());
+            assert_eq!(counts, expected, "{old:?} to {new}");
         }
     }
 }

@@ -97,4 +97,9 @@ impl Autoscaler {
             Self::Hpa(hpa) => hpa.is_observed(),
         }
     }
+
+    /// Returns whether it is an adopted HPA whose controller stands by.
+    pub fn has_standby(&self) -> bool {
+        self.hpa().is_some_and(|hpa| hpa.adoption.has_standby())
+    }
 }

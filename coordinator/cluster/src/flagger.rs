@@ -4,6 +4,9 @@ use kube_core::ObjectMeta;
 
 const SUFFIX: &str = "-primary";
 
+/// Why the HPA of a Canary cannot have a standby.
+pub const NO_STANDBY: &str = "Flagger copies the behavior of a standby without the annotation, so nothing would scale the primary down: `neap handback` ends a standby in both";
+
 /// Returns the name that the copy of an autoscaler would have.
 pub fn copy_name(original: &str) -> String {
     format!("{original}{SUFFIX}")

@@ -10,7 +10,7 @@ use neap_engine::hpa_spec::{Adoption, HpaSpec, LabelSelector};
 pub struct PlainHpa {
     /// Only UID, creation time, generation and labels. The annotations of ScaledObjects have no effect on an HPA.
     pub metadata: ObjectMeta,
-    /// The spec with its defaults. If the HPA is adopted, the policies of the annotation replace `Disabled`.
+    /// The [spec for Neap](Adoption::spec_for_neap), with its defaults.
     pub spec: HpaSpec,
     /// What the HPA asks of Neap.
     pub adoption: Adoption,
@@ -20,7 +20,7 @@ pub struct PlainHpa {
     pub controller_problem: Option<Arc<str>>,
     /// Whether the controller has found pods of the target that another HPA selects too.
     pub shares_pods: bool,
-    /// Path of a field of the spec that Neap ignores. Only looked for if the controller is disabled.
+    /// Path of a field of the spec that Neap ignores. Only looked for if the controller is disabled or stands by.
     pub unknown_field: Option<Arc<str>>,
     /// Name of the HPA from which [Flagger](crate::flagger) copies the spec.
     pub copy_of: Option<Arc<str>>,

@@ -15,14 +15,15 @@ use super::decision_clock::{DecisionClock, boottime_of_wall};
 pub(super) enum UtilizationBase {
     /// Those before Neap's resizes, so that a resize does not change the replicas.
     Original,
-    /// Those in the spec, as the HPA controller has it. Neap only explains what that does.
+    /// Those in the spec, as the HPA controller has it. Neap explains what that does, or must agree with its standby.
     Current,
 }
 
 impl UtilizationBase {
-    pub(super) fn of(owner: &Owner) -> Self {
+    pub(super) fn of(owner: &Owner, has_standby: bool) -> Self {
         match owner {
             Owner::Keda(_) | Owner::Hpa { .. } => Self::Current,
+            _ if has_standby => Self::Current,
             _ => Self::Original,
         }
     }
@@ -269,6 +270,15 @@ mod tests {
         assert_eq!(
             views[0].pod.ready.unwrap().since,
             Some(Timestamp::from_millis(999_985_000))
+        );
+    }
+
+    #[test]
+    fn beside_a_standby_the_current_requests_count() {
+        assert_eq!(UtilizationBase::of(&Owner::Neap, false), Original);
+        assert_eq!(
+            UtilizationBase::of(&Owner::Neap, true),
+            UtilizationBase::Current
         );
     }
 }

@@ -386,7 +386,7 @@ fn refresh_pods(target: &mut Target, context: &Context) -> bool {
         &current,
         std::mem::take(&mut target.pods),
         !target.pods_listed,
-        pods::UtilizationBase::of(&target.owner),
+        pods::UtilizationBase::of(&target.owner, target.object.has_standby()),
         &decision_clock,
         context.parts.clock.as_ref(),
     );

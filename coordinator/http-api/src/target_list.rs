@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use neap_answers::TargetSummary;
 use neap_answers::overview::Kind;
+use neap_answers::{StandbyCheck, TargetSummary};
 use neap_cluster::{ClusterCache, TargetState};
 use neap_outcomes::health;
 use neap_tasks::isolate;
@@ -49,6 +49,9 @@ fn set_object_fields(cache: &ClusterCache, key: &ObjectKey, summary: &mut Target
     let created = object.metadata().creation_timestamp.as_ref();
     let owner = cache.owner(key);
     summary.adopted = health::is_adopted(&entry);
+    summary.standby_check = object.hpa().map(|_| StandbyCheck {
+        problem: cache.standby_problem(key),
+    });
     summary.target_kind = Some(entry.target.kind.to_string());
     summary.target_name = Some(entry.target.name.to_string());
     summary.min_replicas = Some(object.min_replicas());

@@ -85,6 +85,7 @@ async fn details(
     details.leads = state.replica.history().leads(&key);
     if let Some(entry) = state.cache.autoscaler(&key) {
         details.adopted = health::is_adopted(&entry);
+        details.standby = entry.object.has_standby();
         details.controller_problem = health::controller_problem(&entry).map(str::to_owned);
     }
     if state.is_leading() {

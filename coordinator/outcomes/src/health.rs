@@ -21,14 +21,14 @@ pub fn with_controller(decided: Health, entry: &AutoscalerEntry) -> Health {
 /// Returns whether the target is an HPA that leaves the scaling to Neap.
 pub fn is_adopted(entry: &AutoscalerEntry) -> bool {
     let hpa = entry.object.hpa();
-    hpa.is_some_and(|hpa| matches!(hpa.adoption, Adoption::Adopted(_)))
+    hpa.is_some_and(|hpa| hpa.adoption.policies().is_some())
 }
 
 /// Returns whether an HPA does not scale without Neap. That is also so if its controller is disabled and its annotation
 /// is invalid.
 pub fn needs_neap(entry: &AutoscalerEntry) -> bool {
     entry.object.hpa().is_some_and(|hpa| match hpa.adoption {
-        Adoption::None => false,
+        Adoption::None | Adoption::Standby(_) => false,
         Adoption::Adopted(_) => true,
         Adoption::Refused(_) => hpa.spec.select_policies() == SelectPolicies::DISABLED,
     })

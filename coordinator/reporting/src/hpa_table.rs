@@ -20,6 +20,7 @@ const RECURRING_INTERVAL: Duration = Duration::from_secs(60);
 
 const REFUSED: &str = "AdoptionRefused";
 const SCALING_FAILED: &str = "ScalingFailed";
+const STANDBY_FAILING: &str = "StandbyFailing";
 const UNKNOWN_FIELD: &str = "UnknownField";
 /// The decider records these two.
 const RESCALED: &str = "SuccessfulRescale";
@@ -95,6 +96,7 @@ impl HpaTable {
     /// Returns the Events that a report calls for, including those that [`admit`](Self::admit) drops as repeats.
     pub(super) fn update(&mut self, report: &Report) -> Vec<EventRecord> {
         let refusal = self.cache.adoption_problem(&report.key);
+        let standby_problem = self.standby_problem(&report.key);
         let Some((reported, entry)) = self.find(&report.key) else {
             return Vec::new();
         };
@@ -106,6 +108,7 @@ impl HpaTable {
         reported.counts = counts;
         reported.is_failing = reported.is_adopted && !problems.is_empty();
         problems.extend(unknown_field(&entry).filter(|_| reported.is_adopted));
+        problems.extend(standby_problem.filter(|_| reported.is_adopted));
         let needs_write = matches!(&report.verdict, Verdict::Evaluated { evaluation, .. } if evaluation.write.is_some());
         reported.cannot_write &= reported.is_adopted && report.owner.is_neap() && needs_write;
         for (reason, warning) in &mut reported.warnings {
@@ -122,13 +125,21 @@ impl HpaTable {
         };
         let adoption = (reported.is_adopted && !was_adopted).then(|| {
             let (kind, name) = (&entry.target.kind, &entry.target.name);
-            let note = format!("Neap scales {kind}/{name} in place of the HPA controller; `neap handback` ends that");
+            let standby = if entry.object.has_standby() { ", which is on standby" } else { "" };
+            let note = format!("Neap scales {kind}/{name} in place of the HPA controller{standby}; `neap handback` ends that");
             event(EventSeverity::Normal, ("Adopted", note))
         });
         let warnings = problems
             .into_iter()
             .map(|problem| event(EventSeverity::Warning, problem));
         adoption.into_iter().chain(warnings).collect()
+    }
+
+    fn standby_problem(&self, key: &ObjectKey) -> Option<(&'static str, String)> {
+        self.cache
+            .autoscaler(key)
+            .filter(|entry| entry.object.has_standby())?;
+        Some((STANDBY_FAILING, self.cache.standby_problem(key)?))
     }
 
     /// Decides whether an Event about an HPA is written, and remembers it if so.

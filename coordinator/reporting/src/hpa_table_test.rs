@@ -60,6 +60,12 @@ fn report(error: Option<&str>) -> Report {
     }
 }
 
+fn with_standby(name: &str) -> serde_json::Value {
+    let mut hpa = hpa_manifest(name, Some("scaleUp=Max,scaleDown=Max,standby"), "Disabled");
+    hpa["spec"]["behavior"]["scaleUp"] = json!({"stabilizationWindowSeconds": 180});
+    hpa
+}
+
 fn at(second: u64) -> BootTime {
     BootTime::default() + Duration::from_secs(second)
 }
@@ -157,6 +163,10 @@ fn metrics_name_the_hpas_that_need_neap_and_only_with_a_token() {
     let mut newer = hpa_manifest("newer", POLICIES, "Disabled");
     newer["spec"]["selectionStrategy"] = json!("OwnerReference");
     apply_hpa_manifest(&cache, newer);
+    apply_hpa_manifest(&cache, with_standby("guarded"));
+    let mut blind = with_standby("blind");
+    blind["status"] = json!({"conditions": [{"type": "ScalingActive", "status": "False"}]});
+    apply_hpa_manifest(&cache, blind);
     let failing = FailingHpas::default();
     metrics.add_workload_collector(Box::new(failing.clone()));
     failing.set(vec![apply_hpa(&cache, "web", POLICIES, "Disabled")]);
@@ -167,6 +177,7 @@ fn metrics_name_the_hpas_that_need_neap_and_only_with_a_token() {
     let expected = [
         r#"neap_adopted_hpa_failing{namespace="ns",hpa="web"} 1"#,
         r#"neap_adopted_hpa_unknown_field{namespace="ns",hpa="newer"} 1"#,
+        r#"neap_adopted_hpa{namespace="ns",hpa="blind"} 1"#,
         r#"neap_adopted_hpa{namespace="ns",hpa="newer"} 1"#,
         r#"neap_adopted_hpa{namespace="ns",hpa="typo"} 1"#,
         r#"neap_adopted_hpa{namespace="ns",hpa="web"} 1"#,
@@ -176,4 +187,14 @@ fn metrics_name_the_hpas_that_need_neap_and_only_with_a_token() {
     ];
     assert_eq!(lines, expected);
     assert!(!metrics.encode_without_workloads().unwrap().contains("hpa="));
+}
+
+#[test]
+fn only_an_hpa_with_a_standby_is_told_that_it_would_fail() {
+    let mut table = table(POLICIES, "Disabled");
+    table.cache.configure_standbys(Default::default(), true);
+    assert!(table.update(&report(None)).is_empty());
+    apply_hpa_manifest(&table.cache, with_standby("web"));
+    assert_eq!(table.update(&report(None))[0].reason, STANDBY_FAILING);
+    assert!(table.failing().is_empty());
 }

@@ -172,6 +172,14 @@ pub struct TargetList {
     pub as_of: Option<AsOf>,
 }
 
+/// Whether the HPA controller could stand by for an HPA, apart from what its spec shows.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StandbyCheck {
+    /// Why it could not.
+    pub problem: Option<String>,
+}
+
 /// One target in a [`TargetList`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -186,6 +194,9 @@ pub struct TargetSummary {
     /// Whether it is an HPA that leaves the scaling to Neap. If Neap cannot do that, `fault` says why.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub adopted: bool,
+    /// Set for each HPA, unless the coordinator is too old for a standby.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby_check: Option<StandbyCheck>,
     /// Number of replicas before the last decision.
     pub current: Option<i32>,
     /// Number of replicas decided on.
@@ -315,6 +326,9 @@ pub struct TargetDetails<D = Decision> {
     /// Whether it is an HPA that leaves the scaling to Neap. If Neap cannot do that, `fault` says why.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub adopted: bool,
+    /// Whether it is adopted, and the HPA controller scales up if Neap does not.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub standby: bool,
     /// Who scales the workload, as text.
     #[serde(default)]
     pub owner: Option<String>,

@@ -5,6 +5,7 @@
 
 mod adoption;
 mod metrics;
+mod standby;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use crate::behavior::{Behavior, PolicyKind, ScalingPolicy, ScalingRules, SelectPolicy};
 use crate::spec::{ScalingSpec, Settings, ZeroHandling};
 
-pub use adoption::{Adoption, SelectPolicies};
+pub use adoption::{Adoption, AdoptionTerms, SelectPolicies};
+pub use standby::{STANDBY_SECONDS, StandbyConflict};
 
 /// `spec` of a HorizontalPodAutoscaler.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

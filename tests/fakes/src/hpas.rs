@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 pub const BOTH_MAX: &str = "scaleUp=Max,scaleDown=Max";
+pub const STANDBY: &str = "scaleUp=Max,scaleDown=Max,standby";
 
 /// Returns an HPA for the Deployment of the same name, with the policies for scaling up and down.
 pub fn hpa(name: &str, annotation: Option<&str>, [up, down]: [&str; 2]) -> Value {
@@ -18,6 +19,13 @@ pub fn hpa(name: &str, annotation: Option<&str>, [up, down]: [&str; 2]) -> Value
 
 pub fn adopted(name: &str) -> Value {
     hpa(name, Some(BOTH_MAX), ["Disabled"; 2])
+}
+
+/// Returns the HPA `web` with a standby, and this window for scaling up.
+pub fn with_standby(seconds: i32) -> Value {
+    let mut web = hpa("web", Some(STANDBY), ["Max", "Disabled"]);
+    web["spec"]["behavior"]["scaleUp"]["stabilizationWindowSeconds"] = json!(seconds);
+    web
 }
 
 /// Returns Flagger's copy of the HPA `web`, with this policy in both directions.

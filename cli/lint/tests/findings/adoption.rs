@@ -104,3 +104,18 @@ fn an_adopted_hpa_may_have_only_fields_that_neap_knows() {
     );
     assert_eq!(found(&text), ["Warning unknown-field 9", "Error invalid 9"]);
 }
+
+#[test]
+fn a_standby_needs_its_window() {
+    let standby = ADOPTED.replace("Max'", "Max,standby'").replacen(
+        "selectPolicy: Disabled",
+        "stabilizationWindowSeconds: 180",
+        1,
+    );
+    assert_clean(&standby);
+    assert_finds(
+        &standby.replace("180", "60"),
+        "Error invalid 10",
+        "180 more",
+    );
+}

@@ -6,7 +6,7 @@ use neap_client::hpa::policies;
 use neap_console::error::CliError;
 use neap_console::output::Structured;
 use neap_engine::hpa_spec::Adoption;
-use neap_fakes::hpas::{BOTH_MAX, adopted, hpa, primary};
+use neap_fakes::hpas::{BOTH_MAX, STANDBY, adopted, hpa, primary, with_standby};
 use neap_fakes::status;
 use serde_json::{Value, from_value, json};
 
@@ -43,7 +43,15 @@ fn leader(change: impl FnOnce(&mut LeaderView)) -> Checks {
 /// Returns the output, followed by the errors.
 async fn run(client: &Client, names: &[&str], checks: &Checks, mode: Mode) -> String {
     let mut out = Vec::new();
-    let result = Box::pin(adopt(client, &scope(names, true), checks, mode, &mut out)).await;
+    let result = Box::pin(adopt(
+        client,
+        &scope(names, true),
+        None,
+        checks,
+        mode,
+        &mut out,
+    ))
+    .await;
     let error = result.err().map(|error| error.to_string());
     String::from_utf8(out).unwrap() + &error.unwrap_or_default()
 }
@@ -287,4 +295,60 @@ async fn both_hpas_of_a_canary_are_refused() {
         "{text}"
     );
     assert_eq!(edits(&server), json!([]));
+}
+
+/// Returns the edits of `web`, or the error. `check` is what the leader says about a standby.
+async fn set_standby(hpas: &[Value], standby: Option<bool>, check: Value) -> Result<Value, String> {
+    let (server, client) = serve(hpas);
+    let checks = leader(|view| view.hpas.targets[0].standby_check = from_value(check).unwrap());
+    let (web, mut out) = (scope(&["web"], true), Vec::new());
+    let result = Box::pin(adopt(&client, &web, standby, &checks, EDIT, &mut out)).await;
+    result
+        .map(|()| edits(&server))
+        .map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn a_standby_extends_the_window_once_and_ends_only_on_request() {
+    let extended = |seconds: i32| json!([[STANDBY, "Max", "Disabled", seconds]]);
+    for (given, standby, expected) in [
+        (plain("web"), Some(true), extended(180)),
+        (adopted("web"), Some(true), extended(180)),
+        (with_standby(30), None, extended(210)),
+        (with_standby(210), Some(true), json!([])),
+        (with_standby(210), None, json!([])),
+        (
+            with_standby(210),
+            Some(false),
+            json!([[BOTH_MAX, "Disabled", "Disabled", 30]]),
+        ),
+    ] {
+        assert_eq!(
+            set_standby(&[given], standby, json!({})).await,
+            Ok(expected)
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_standby_is_refused_with_the_reason() {
+    let (mut hasty, mut in_git) = (plain("web"), plain("web"));
+    hasty["spec"]["behavior"]["scaleDown"]["stabilizationWindowSeconds"] = json!(0);
+    let applied = json!({"spec": {"behavior": {"scaleUp": {"stabilizationWindowSeconds": 0}}}});
+    in_git["metadata"]["annotations"] =
+        json!({"kubectl.kubernetes.io/last-applied-configuration": applied.to_string()});
+    for (hpas, check, expected) in [
+        (vec![hasty], json!({}), "0 is not allowed with a standby"),
+        (vec![in_git], json!({}), "sets spec.behavior.scaleUp.stab"),
+        (
+            vec![plain("web"), primary("Max")],
+            json!({}),
+            "primary down",
+        ),
+        (vec![plain("web")], Value::Null, "too old"),
+        (vec![plain("web")], json!({"problem": "blind"}), "blind"),
+    ] {
+        let error = set_standby(&hpas, Some(true), check).await.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
 }

@@ -9,7 +9,7 @@ use neap_client::{
 use neap_console::error::CliError;
 use neap_console::output::Structured;
 use neap_engine::SelectPolicy;
-use neap_engine::hpa_spec::SelectPolicies;
+use neap_engine::hpa_spec::{AdoptionTerms, STANDBY_SECONDS, SelectPolicies};
 use neap_units::AutoscalerKind;
 
 use super::obstacles::{self, LeaderView};
@@ -21,10 +21,12 @@ use crate::hpa_index::HpaIndex;
 #[command(after_help = "\
 One edit sets selectPolicy to Disabled in both directions, which stops the HPA controller, and keeps
 the former policies in the annotation neap.dev/adopt. Neap then scales the workload from the HPA's spec.
-An adopted HPA does not scale without Neap. neap handback hpa/NAME reverses the edit.
+An adopted HPA does not scale without Neap, except up with --standby.
+neap handback hpa/NAME reverses the edit.
 
 Examples:
   neap adopt web -n shop
+  neap adopt web -n shop --standby
   neap adopt --all -A --dry-run
   neap adopt web -o yaml > adopt-web.yaml")]
 pub struct AdoptArgs {
@@ -38,6 +40,10 @@ pub struct AdoptArgs {
 
     #[command(flatten)]
     scope: ScopeFlags,
+
+    /// Let the HPA controller scale up if Neap has not for 3 minutes; --standby=false ends that
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    standby: Option<bool>,
 
     /// Send the requests as a server-side dry run, without changing anything
     #[arg(long)]
@@ -81,7 +87,15 @@ pub fn run(args: &AdoptArgs, out: &mut dyn Write) -> Result<(), CliError> {
             dry_run: args.dry_run,
             print: args.output,
         };
-        Box::pin(adopt(&cluster.client, &scope, &checks, mode, out)).await
+        Box::pin(adopt(
+            &cluster.client,
+            &scope,
+            args.standby,
+            &checks,
+            mode,
+            out,
+        ))
+        .await
     })
 }
 
@@ -93,10 +107,11 @@ pub(super) enum Checks {
     All(Result<LeaderView, CliError>),
 }
 
-/// Adopts the HPAs in `scope`. Continues with the others if one fails.
+/// Adopts the HPAs in `scope`. Continues with the others if one fails. Without `standby`, an adopted HPA keeps its form.
 pub(super) async fn adopt(
     client: &Client,
     scope: &Scope,
+    standby: Option<bool>,
     checks: &Checks,
     mode: Mode,
     out: &mut dyn Write,
@@ -108,13 +123,13 @@ pub(super) async fn adopt(
         return Ok(());
     }
     let all = Box::pin(HpaIndex::read(client, scope.namespace.as_deref())).await?;
-    let obstacle = |hpa: &Hpa| match checks {
+    let obstacle = |hpa: &Hpa, terms: AdoptionTerms| match checks {
         Checks::None => None,
         Checks::Objects => obstacles::in_objects(hpa, &all),
         Checks::All(view) => obstacles::in_objects(hpa, &all)
-            .or_else(|| obstacles::in_manifest(hpa))
+            .or_else(|| obstacles::in_manifest(hpa, Edit::Adopt(terms)))
             .or_else(|| match view {
-                Ok(view) => view.obstacle(hpa),
+                Ok(view) => view.obstacle(hpa, terms),
                 Err(error) => Some(error.message()),
             }),
     };
@@ -124,15 +139,15 @@ pub(super) async fn adopt(
             full_name(hpa),
             kind::qualified(AutoscalerKind::Hpa, &hpa.name_any()),
         );
-        let policies = match policies_for_neap(hpa) {
-            Ok(policies) => policies,
+        let terms = match new_terms(hpa, standby, &all) {
+            Ok(terms) => terms,
             Err(fault) => {
                 faults.push(format!("{label}: {fault}"));
                 continue;
             }
         };
-        let is_adopted = hpa::has_annotation(hpa) && hpa::policies(hpa) == SelectPolicies::DISABLED;
-        match obstacle(hpa) {
+        let is_adopted = hpa::is_adopted(hpa) && hpa::asks_for_standby(hpa) == terms.standby;
+        match obstacle(hpa, terms) {
             Some(obstacle) if is_adopted => eprintln!("Warning: {label}: {obstacle}"),
             Some(obstacle) => {
                 faults.push(format!("{label}: {obstacle}; --force adopts it anyway"));
@@ -140,10 +155,16 @@ pub(super) async fn adopt(
             }
             None => {}
         }
-        if let Some(note) = note(hpa, policies) {
+        if let Some(note) = note(hpa, terms.policies) {
             eprintln!("Warning: {label}: {note}");
         }
-        let edit = Edit::Adopt(policies);
+        // Such a window looks like that of a standby, so no check would notice its return.
+        if terms.standby && !hpa::asks_for_standby(hpa) && hpa::up_window(hpa) >= STANDBY_SECONDS {
+            eprintln!(
+                "Warning: {label}: its window for scaling up is long already, and grows by {STANDBY_SECONDS} s; if a deploy restores it, Neap waits that much less than you want"
+            );
+        }
+        let edit = Edit::Adopt(terms);
         if mode.print.is_some() {
             patches.push(edit.patch(hpa));
         } else if is_adopted {
@@ -166,17 +187,34 @@ pub(super) async fn adopt(
     CliError::unless_empty(faults)
 }
 
+/// Returns the value of the annotation, or a fault that `--force` does not override.
+fn new_terms(hpa: &Hpa, standby: Option<bool>, all: &HpaIndex) -> Result<AdoptionTerms, String> {
+    let terms = AdoptionTerms {
+        policies: policies_for_neap(hpa)?,
+        standby: standby.unwrap_or_else(|| hpa::asks_for_standby(hpa)),
+    };
+    if terms.standby {
+        obstacles::check_standby(hpa, terms, all)?;
+    } else if all.standby_copy_of(hpa).is_some() {
+        return Err(
+            "Flagger has copied its standby; run neap handback first, which edits both".to_owned(),
+        );
+    }
+    Ok(terms)
+}
+
 /// Returns the policies for the annotation. A `Min` or `Disabled` is never dropped, wherever it is written.
 fn policies_for_neap(hpa: &Hpa) -> Result<SelectPolicies, String> {
     let in_spec = hpa::policies(hpa);
-    let Some(annotated) = hpa::annotated_policies(hpa)? else {
+    let Some(terms) = hpa::terms(hpa)? else {
         return Ok(in_spec);
     };
+    let annotated = terms.policies;
     // Max is the default, so it shows no intention.
     let fits =
         |in_spec: SelectPolicy, annotated| in_spec == annotated || in_spec == SelectPolicy::Max;
     let agrees = fits(in_spec.up, annotated.up) && fits(in_spec.down, annotated.down);
-    if agrees || in_spec == SelectPolicies::DISABLED {
+    if agrees || [SelectPolicies::DISABLED, terms.controller_policies()].contains(&in_spec) {
         Ok(annotated)
     } else {
         Err(hpa::disagreement(hpa, annotated))

@@ -5,13 +5,14 @@ use neap_answers::{Status, TargetList, TargetSummary};
 use neap_client::hpa::{self, Hpa};
 use neap_client::trigger_values::TriggerValues;
 use neap_client::{ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope};
-use neap_cluster::ScalingPauses;
+use neap_cluster::{ScalingPauses, flagger};
 use neap_console::error::CliError;
-use neap_engine::hpa_spec::SelectPolicies;
+use neap_engine::hpa_spec::{AdoptionTerms, HpaSpec, SelectPolicies};
 use neap_units::{AutoscalerKind, FailureKind};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::hpa_edit::Edit;
 use crate::hpa_index::HpaIndex;
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -49,17 +50,36 @@ pub(super) fn in_objects(hpa: &Hpa, all: &HpaIndex) -> Option<String> {
     is_ambiguous.then(|| "another HPA selects the same pods (AmbiguousSelector)".to_owned())
 }
 
-/// Returns an obstacle if the next deploy would put a policy back. If only that for scaling down returns, the target can
-/// only shrink.
-pub(super) fn in_manifest(hpa: &Hpa) -> Option<String> {
+/// Checks the HPA as it would be with the standby of `terms`.
+pub(super) fn check_standby(hpa: &Hpa, terms: AdoptionTerms, all: &HpaIndex) -> Result<(), String> {
+    if all.copy_of(hpa).is_some() {
+        return Err(flagger::NO_STANDBY.to_owned());
+    }
+    let spec: HpaSpec =
+        serde_json::from_value(json!(hpa.spec)).map_err(|error| format!("spec: {error}"))?;
+    spec.with_select_policies(terms.controller_policies())
+        .with_up_window(Edit::Adopt(terms).up_window(hpa).unwrap_or(0))
+        .check_standby(terms.policies)
+        .map_err(|conflict| conflict.to_string())
+}
+
+/// Returns an obstacle if the next deploy would undo a part of `edit`. If only the policy for scaling down returns, the
+/// target can only shrink.
+pub(super) fn in_manifest(hpa: &Hpa, edit: Edit) -> Option<String> {
     let text = hpa.annotations().get(LAST_APPLIED);
     let applied: Value = text.and_then(|text| text.parse().ok()).unwrap_or_default();
     let live = json!({"spec": hpa.spec});
-    let direction = ["scaleUp", "scaleDown"].into_iter().find(|direction| {
-        let path = format!("/spec/behavior/{direction}/selectPolicy");
-        let enables = |object: &Value| {
-            let policy = object.pointer(&path).and_then(Value::as_str);
-            policy.is_some_and(|policy| policy != "Disabled")
+    let patch = edit.patch(hpa);
+    let fields = [
+        "scaleUp.selectPolicy",
+        "scaleDown.selectPolicy",
+        "scaleUp.stabilizationWindowSeconds",
+    ];
+    let field = fields.into_iter().find(|field| {
+        let path = format!("/spec/behavior/{}", field.replace('.', "/"));
+        let differs = |object: &Value| {
+            let both = object.pointer(&path).zip(patch.pointer(&path));
+            both.is_some_and(|(found, wanted)| !found.is_null() && found != wanted)
         };
         let is_owned = hpa
             .managed_fields()
@@ -67,10 +87,10 @@ pub(super) fn in_manifest(hpa: &Hpa) -> Option<String> {
             .filter(|entry| entry.operation.as_deref() == Some("Apply"))
             .filter_map(|entry| entry.fields_v1.as_ref())
             .any(|fields| fields.0.pointer(&path.replace('/', "/f:")).is_some());
-        enables(&applied) || (is_owned && enables(&live))
+        differs(&applied) || (is_owned && differs(&live))
     })?;
     Some(format!(
-        "its manifest sets spec.behavior.{direction}.selectPolicy, so the next deploy would break the adoption; make the edit there, with the patch that -o yaml prints"
+        "its manifest sets spec.behavior.{field}, so the next deploy would break the adoption; make the edit there, with the patch that -o yaml prints"
     ))
 }
 
@@ -107,7 +127,7 @@ impl LeaderView {
         })
     }
 
-    pub(super) fn obstacle(&self, hpa: &Hpa) -> Option<String> {
+    pub(super) fn obstacle(&self, hpa: &Hpa, terms: AdoptionTerms) -> Option<String> {
         let (namespace, name) = (hpa.namespace().unwrap_or_default(), hpa.name_any());
         let mut reported = self.hpas.targets.iter();
         let Some(own) = reported.find(|one| one.namespace == namespace && one.name == name) else {
@@ -126,6 +146,14 @@ impl LeaderView {
                 "the ScaledObject {:?} scales the same target",
                 rival.name
             ));
+        }
+        if terms.standby {
+            let Some(check) = &own.standby_check else {
+                return Some("the leader is too old for a standby: upgrade Neap".to_owned());
+            };
+            if let Some(problem) = &check.problem {
+                return Some(problem.clone());
+            }
         }
         // The edit removes the fault of a half-made adoption. An older coordinator does not report the kind of a fault.
         let mut own = own.clone();

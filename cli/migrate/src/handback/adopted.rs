@@ -62,7 +62,11 @@ pub(super) async fn hand_back(
                 continue;
             }
         };
-        let edit = Edit::HandBack(policies);
+        let edit = if original.is_some() && !hpa::is_only_disabled(hpa) {
+            Edit::HandBackStandbyCopy(policies)
+        } else {
+            Edit::HandBack(policies)
+        };
         if mode.print.is_some() {
             patches.push(edit.patch(hpa));
             handed.push(hpa.clone());
@@ -169,7 +173,8 @@ async fn disabled_copies(
     let copies = all.iter().filter_map(|original| {
         let copy = all
             .copy_of(original)
-            .filter(|copy| hpa::is_only_disabled(copy))?;
+            .filter(|copy| hpa::is_only_disabled(copy))
+            .or_else(|| all.standby_copy_of(original))?;
         let is_chosen = chosen.contains(&full_name(copy)) || chosen.contains(&full_name(original));
         is_chosen.then(|| Selected {
             hpa: copy.clone(),
@@ -182,9 +187,13 @@ async fn disabled_copies(
 fn policies_to_restore(hpa: &Hpa) -> Result<SelectPolicies, String> {
     let in_spec = hpa::policies(hpa);
     let is_disabled = in_spec == SelectPolicies::DISABLED;
-    match hpa::annotated_policies(hpa)? {
-        Some(annotated) if is_disabled || annotated == in_spec => Ok(annotated),
-        Some(annotated) => Err(hpa::disagreement(hpa, annotated)),
+    match hpa::terms(hpa)? {
+        Some(terms)
+            if is_disabled || [terms.policies, terms.controller_policies()].contains(&in_spec) =>
+        {
+            Ok(terms.policies)
+        }
+        Some(terms) => Err(hpa::disagreement(hpa, terms.policies)),
         None if is_disabled => Err(NOTHING_TO_RESTORE.to_owned()),
         None => Ok(in_spec),
     }

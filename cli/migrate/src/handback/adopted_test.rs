@@ -4,7 +4,7 @@ use http::Method;
 use kube::Client;
 use neap_client::Scope;
 use neap_console::output::Structured;
-use neap_fakes::hpas::{BOTH_MAX, adopted, hpa, primary};
+use neap_fakes::hpas::{BOTH_MAX, adopted, hpa, primary, with_standby};
 use serde_json::{Value, json};
 
 use super::command::hand_back;
@@ -210,4 +210,26 @@ async fn only_a_missing_right_excuses_not_looking_for_copies() {
         let text = run(&client, scope(&["web"], true), Mode::default()).await;
         assert_eq!(server.all(&Method::PATCH).len(), writes, "{text}");
     }
+}
+
+#[tokio::test]
+async fn the_window_from_before_a_standby_is_restored() {
+    for (seconds, expected) in [
+        (210, json!([[null, "Max", "Max", 30]])),
+        (30, json!([[null, "Max", "Max"]])),
+    ] {
+        let (server, client) = serve(&[with_standby(seconds)]);
+        assert_eq!(run_all(&client).await, DONE);
+        assert_eq!(edits(&server), expected);
+    }
+}
+
+#[tokio::test]
+async fn the_copy_of_a_standby_is_handed_back_too() {
+    let (web, mut copy) = (with_standby(210), primary("Max"));
+    copy["spec"]["behavior"] = web["spec"]["behavior"].clone();
+    let (server, client) = serve(&[web, copy]);
+    assert!(run_all(&client).await.ends_with(DONE));
+    let restored = json!([null, "Max", "Max", 30]);
+    assert_eq!(edits(&server), json!([restored, restored]));
 }

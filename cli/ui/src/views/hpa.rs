@@ -12,7 +12,12 @@ pub(super) fn card(row: &Row, target: &TargetDetails, now: Timestamp) -> Markup 
     let facts = html! {
         dl.facts {
             @if target.adopted {
-                dt { "Controller" } dd { "It enforces only the minimum and the maximum. This HPA does not scale without Neap." }
+                dt { "Controller" }
+                @if target.standby {
+                    dd { "It is on standby, and scales up if Neap has not done so for three minutes. Only Neap scales down." }
+                } @else {
+                    dd { "It enforces only the minimum and the maximum. This HPA does not scale without Neap." }
+                }
                 dt { "To undo" } dd { (command("handback")) }
             } @else {
                 (leads(&target.leads, now))

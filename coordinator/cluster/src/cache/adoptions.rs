@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use neap_api::annotations::METRICS_ONLY;
-use neap_engine::hpa_spec::Adoption;
+use neap_engine::hpa_spec::{Adoption, StandbyConflict};
 use neap_units::ObjectKey;
 
 use super::{ClusterCache, State};
@@ -13,6 +13,7 @@ use crate::Owner;
 enum Obstacle<'a> {
     NotRequested,
     Refused(&'a str),
+    Standby(StandbyConflict),
     Deleting,
     /// KEDA scales the target for this ScaledObject.
     Keda(&'a Arc<str>),
@@ -30,6 +31,7 @@ impl ClusterCache {
         Some(match state.obstacle(key)? {
             Obstacle::NotRequested => return None,
             Obstacle::Refused(error) => error.to_owned(),
+            Obstacle::Standby(conflict) => conflict.to_string(),
             Obstacle::Deleting => "the HPA is being deleted: check its finalizers if it stays".to_owned(),
             Obstacle::Keda(name) => format!(
                 "KEDA scales the same target for the ScaledObject '{name}': delete that or this HPA"
@@ -73,8 +75,13 @@ impl State {
         match &hpa.adoption {
             Adoption::None => return Some(Obstacle::NotRequested),
             Adoption::Refused(error) => return Some(Obstacle::Refused(error)),
-            Adoption::Adopted(_) if info.deleting => return Some(Obstacle::Deleting),
+            _ if info.deleting => return Some(Obstacle::Deleting),
             Adoption::Adopted(_) => {}
+            Adoption::Standby(_) => {
+                if let Some(conflict) = self.standby_conflict(hpa) {
+                    return Some(Obstacle::Standby(conflict));
+                }
+            }
         }
         // This comes first, so that the ScaledObjects are searched for at most one HPA of a target.
         let mut hpas = self.hpas_of(&info.target);

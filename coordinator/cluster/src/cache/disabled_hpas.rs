@@ -63,12 +63,8 @@ impl State {
         let name = self.disabled_hpas.get(key)?.object.hpa()?.copy_of.clone()?;
         let original = ObjectKey::new(key.namespace.clone(), name);
         let entry = self.hpas.get(&original)?.plain.as_ref()?;
-        match entry.object.hpa()?.adoption {
-            // What is inherited is not passed on, so that one edit changes at most two HPAs.
-            Adoption::Adopted(policies) if !self.disabled_hpas.contains_key(&original) => {
-                Some(policies)
-            }
-            _ => None,
-        }
+        let policies = entry.object.hpa()?.adoption.policies();
+        // What is inherited is not passed on, so that one edit changes at most two HPAs.
+        policies.filter(|_| !self.disabled_hpas.contains_key(&original))
     }
 }

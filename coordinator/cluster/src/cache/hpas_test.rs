@@ -2,6 +2,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use neap_api::{ScaledObject, annotations, keys, validate};
+use neap_engine::Settings;
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 use serde_json::{Value, json};
@@ -353,6 +354,7 @@ fn the_goals_of_an_hpa_count_even_if_it_is_not_observed() {
     for (hpa, by_neap) in [
         (hpa_of_keda(), false),
         (adopted(hpa("web")), true),
+        (with_standby(), false),
         (hpa("web"), false),
     ] {
         apply(&cache, &hpa);
@@ -448,4 +450,52 @@ fn neither_an_enabled_copy_nor_a_namesake_inherits_an_adoption() {
         );
         assert_eq!(cache.disabled_hpas().len(), disabled);
     }
+}
+
+fn with_standby() -> Value {
+    let mut hpa = adopted(hpa("web"));
+    hpa["metadata"]["annotations"][annotations::ADOPT.key] =
+        json!("scaleUp=Max,scaleDown=Max,standby");
+    hpa["spec"]["behavior"]["scaleUp"] = json!({"stabilizationWindowSeconds": 180});
+    hpa
+}
+
+#[test]
+fn neap_stops_while_a_standby_could_fight_it() {
+    let mut hasty = with_standby();
+    hasty["spec"]["behavior"]["scaleUp"] = json!({});
+    let cache = cache_with(&hasty);
+    assert_refused(&cache, "stabilizationWindowSeconds: 0 is not allowed");
+    apply(&cache, &with_standby());
+    assert!(cache.owner(&key()).is_neap());
+    cache.configure_standbys(
+        Settings {
+            tolerance: 0.2,
+            ..Settings::default()
+        },
+        false,
+    );
+    assert_refused(&cache, "decision.tolerance: 0.2 is not allowed");
+    apply(&cache, &adopted(hpa("web")));
+    assert!(cache.owner(&key()).is_neap());
+    assert!(cache.standby_problem(&key()).is_some());
+}
+
+#[test]
+fn neap_goes_on_beside_a_standby_that_does_not_work() {
+    let mut web = with_standby();
+    let cache = cache_with(&web);
+    let assert_problem = |expected: &str| {
+        let problem = cache.standby_problem(&key()).unwrap();
+        assert!(problem.contains(expected), "{problem}");
+        assert!(cache.owner(&key()).is_neap());
+    };
+    assert_eq!(cache.standby_problem(&key()), None);
+    web["status"] = json!({"conditions": [{"type": "ScalingActive", "status": "False", "reason": "NoMetrics"}]});
+    apply(&cache, &web);
+    assert_problem("cannot stand by: NoMetrics");
+    apply(&cache, &copy_by_flagger(&web));
+    assert_problem("Flagger");
+    cache.configure_standbys(Settings::default(), true);
+    assert_problem("resourceMetrics.enabled");
 }

@@ -23,6 +23,7 @@ mod pod_set;
 mod pods;
 mod routes;
 mod scaled_objects;
+mod standbys;
 mod targets;
 mod watches;
 mod workloads;
@@ -109,6 +110,7 @@ struct State {
     disabled_hpas: HashMap<ObjectKey, AutoscalerEntry>,
     /// Only HPAs with `neap.dev/adopt` have an entry in `scaled_objects`.
     skips_observed_hpas: bool,
+    standby_config: standbys::StandbyConfig,
     /// Names of the watches that only HPAs without `neap.dev/adopt` need.
     observing_watches: BTreeSet<String>,
     /// The APIService of external metrics points to Neap.

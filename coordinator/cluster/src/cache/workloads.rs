@@ -69,7 +69,9 @@ impl State {
     fn add_autoscalers(&self, id: &TargetId, scaling: &mut HorizontalScaling) {
         for hpa in self.hpas_of(id) {
             let key = ObjectKey::of_hpa(hpa.namespace.clone(), &hpa.name);
-            scaling.add(hpa.scaling.clone(), self.owner_of_hpa(&key).is_neap());
+            // A controller on standby would take a shrunk request for more load.
+            let by_neap = self.owner_of_hpa(&key).is_neap() && !self.has_standby(&key);
+            scaling.add(hpa.scaling.clone(), by_neap);
         }
         if let Some(first) = self.first_claim(id)
             && let Some(entry) = self.autoscalers.get(&first.key)

@@ -30,13 +30,13 @@ pub(super) fn entry_of(namespace: &str, hpa: &PartialHpa) -> AutoscalerEntry {
         _ => Adoption::of(annotation, &spec),
     };
     // It is no reason to refuse the annotation: the controller has stopped already, so nothing would scale the target.
-    let unknown_field = match spec.select_policies() {
-        SelectPolicies::DISABLED => hpa.unknown_field().map(Arc::from),
-        _ => None,
+    let is_held_back = adoption.has_standby() || spec.select_policies() == SelectPolicies::DISABLED;
+    let unknown_field = if is_held_back {
+        hpa.unknown_field().map(Arc::from)
+    } else {
+        None
     };
-    if let Adoption::Adopted(policies) = adoption {
-        spec = spec.with_select_policies(policies);
-    }
+    spec = adoption.spec_for_neap(spec);
     spec.scale_target_ref = reference_of(&hpa.spec);
     let labels = hpa.metadata.labels.as_ref();
     let metadata = ObjectMeta {

@@ -20,20 +20,23 @@ impl Collector for HpaCollector {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (cache, mut out) = (&self.0, MetricWriter(encoder));
         let keys = cache.hpa_keys();
+        let is_failing = |key: &ObjectKey| {
+            cache.standby_problem(key).is_some() && cache.adoption_problem(key).is_none()
+        };
         let adopted = keys.iter().filter(|key| {
-            cache
-                .autoscaler(key)
-                .is_some_and(|entry| needs_neap(&entry))
+            cache.autoscaler(key).is_some_and(|entry| {
+                needs_neap(&entry) || (entry.object.has_standby() && is_failing(key))
+            })
         });
         out.family(
             "neap_adopted_hpa",
-            "1 for each HPA that does not scale without Neap: it has or inherits neap.dev/adopt, and its controller is disabled",
-            adopted.clone().map(series),
+            "1 for each HPA that does not scale without Neap: it has or inherits neap.dev/adopt, and its controller is disabled or fails to stand by",
+            adopted.map(series),
         )?;
-        let with_unknown_field = adopted.filter(|key| {
+        let with_unknown_field = keys.iter().filter(|key| {
             let entry = cache.autoscaler(key);
             let hpa = entry.as_ref().and_then(|entry| entry.object.hpa());
-            hpa.is_some_and(|hpa| hpa.unknown_field.is_some())
+            hpa.is_some_and(|hpa| !hpa.is_observed() && hpa.unknown_field.is_some())
         });
         out.family(
             "neap_adopted_hpa_unknown_field",

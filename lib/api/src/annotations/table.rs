@@ -94,7 +94,8 @@ table! {
     // ## On other objects
 
     /// Lets Neap [scale it](../guides/hpa.md#adopt-one), with the `selectPolicy` of each direction, as in
-    /// `scaleUp=Max,scaleDown=Max`. With any other form, the adoption is refused.
+    /// `scaleUp=Max,scaleDown=Max`. Append `,standby` for [a standby](../guides/hpa.md#keep-a-standby).
+    /// With any other form, the adoption is refused.
     ADOPT: String = "neap.dev/adopt", [Hpa], text, Refuse;
     /// With `"false"`, the HPA does not count as the owner of its target. KEDA copies it from a ScaledObject to its HPA.
     HPA_OWNERSHIP_VALIDATION: bool = "validations.keda.sh/hpa-ownership", [Hpa, ScaledObject], exact_boolean, Ignore;

@@ -1,11 +1,12 @@
 //! Whether a plain HPA asks Neap to scale its target in place of the HPA controller.
 //!
 //! `selectPolicy: Disabled` in both directions stops the controller. The annotation has the policies that Neap uses instead.
+//! With a [standby](super::standby), only scaling down is disabled.
 
 use std::fmt;
 use std::str::FromStr;
 
-use super::{HpaScalingRules, HpaSpec};
+use super::{HpaScalingRules, HpaSpec, STANDBY_SECONDS};
 use crate::behavior::SelectPolicy;
 
 /// Number of characters of an invalid annotation that its error repeats.
@@ -50,8 +51,50 @@ impl FromStr for SelectPolicies {
         policies.map(|(up, down)| Self { up, down }).ok_or_else(|| {
             let quoted: String = text.chars().take(MAX_QUOTED).collect();
             format!(
-                "metadata.annotations[neap.dev/adopt]: {quoted:?} is not allowed: it must be scaleUp=POLICY,scaleDown=POLICY, each with Max, Min or Disabled"
+                "metadata.annotations[neap.dev/adopt]: {quoted:?} is not allowed: it must be scaleUp=POLICY,scaleDown=POLICY, each with Max, Min or Disabled, and may end with \",standby\""
             )
+        })
+    }
+}
+
+/// The value of `neap.dev/adopt`. As text: `scaleUp=Max,scaleDown=Max`, or that with `,standby`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AdoptionTerms {
+    /// The policies that Neap uses.
+    pub policies: SelectPolicies,
+    /// Whether the controller scales up if Neap does not.
+    pub standby: bool,
+}
+
+impl AdoptionTerms {
+    /// Returns the policies that the spec must have.
+    #[must_use]
+    pub fn controller_policies(self) -> SelectPolicies {
+        let mut policies = SelectPolicies::DISABLED;
+        if self.standby {
+            policies.up = self.policies.up;
+        }
+        policies
+    }
+}
+
+impl fmt::Display for AdoptionTerms {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let suffix = if self.standby { ",standby" } else { "" };
+        write!(f, "{}{suffix}", self.policies)
+    }
+}
+
+impl FromStr for AdoptionTerms {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let split = text
+            .rsplit_once(',')
+            .filter(|(_, last)| last.trim() == "standby");
+        Ok(Self {
+            policies: split.map_or(text, |(policies, _)| policies).parse()?,
+            standby: split.is_some(),
         })
     }
 }
@@ -64,6 +107,8 @@ pub enum Adoption {
     None,
     /// To scale its target with these policies.
     Adopted(SelectPolicies),
+    /// The same, while the controller stands by to scale up.
+    Standby(SelectPolicies),
     /// It has the annotation, but is not adopted, for this reason.
     Refused(String),
 }
@@ -72,11 +117,18 @@ impl Adoption {
     /// Reads an HPA with this value of `neap.dev/adopt`.
     #[must_use]
     pub fn of(annotation: Option<&str>, spec: &HpaSpec) -> Self {
-        let policies = match annotation.map(str::parse) {
+        let AdoptionTerms { policies, standby } = match annotation.map(str::parse::<AdoptionTerms>)
+        {
             None => return Self::None,
             Some(Err(error)) => return Self::Refused(error),
-            Some(Ok(policies)) => policies,
+            Some(Ok(terms)) => terms,
         };
+        if standby {
+            return match spec.check_standby(policies) {
+                Ok(()) => Self::Standby(policies),
+                Err(conflict) => Self::Refused(conflict.to_string()),
+            };
+        }
         let SelectPolicies { up, down } = spec.select_policies();
         let mut directions = [("scaleUp", up), ("scaleDown", down)].into_iter();
         match directions.find(|(_, policy)| *policy != SelectPolicy::Disabled) {
@@ -85,6 +137,36 @@ impl Adoption {
                 "spec.behavior.{direction}.selectPolicy: {:?} is not allowed with the annotation neap.dev/adopt: it must be Disabled in both directions, or the HPA controller scales too; `neap adopt` makes that edit",
                 policy.as_str()
             )),
+        }
+    }
+
+    /// Returns the policies that Neap uses, if the HPA is adopted in either form.
+    #[must_use]
+    pub fn policies(&self) -> Option<SelectPolicies> {
+        match self {
+            Self::Adopted(policies) | Self::Standby(policies) => Some(*policies),
+            Self::None | Self::Refused(_) => None,
+        }
+    }
+
+    /// Returns whether the HPA is adopted with a standby.
+    #[must_use]
+    pub fn has_standby(&self) -> bool {
+        matches!(self, Self::Standby(_))
+    }
+
+    /// Returns the spec without what is only written to hold the controller back.
+    #[must_use]
+    pub fn spec_for_neap(&self, written: HpaSpec) -> HpaSpec {
+        match self {
+            Self::None | Self::Refused(_) => written,
+            Self::Adopted(policies) => written.with_select_policies(*policies),
+            Self::Standby(policies) => {
+                let window = written.up_window() - STANDBY_SECONDS;
+                written
+                    .with_select_policies(*policies)
+                    .with_up_window(window)
+            }
         }
     }
 
@@ -151,6 +233,8 @@ mod tests {
     fn an_annotation_must_state_each_policy_once() {
         for text in [
             "true",
+            "standby",
+            "scaleUp=Max,scaleDown=Max,standby=false",
             "scaleUp=Max",
             "scaleUp=Max,scaleUp=Max",
             "scaleUp=max,scaleDown=Max",
