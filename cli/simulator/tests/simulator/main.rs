@@ -11,6 +11,7 @@ mod queues;
 mod requests;
 mod sequences;
 mod sizes;
+mod standby;
 mod tune;
 mod usage;
 mod without_load;

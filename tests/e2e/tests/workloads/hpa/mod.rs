@@ -5,3 +5,4 @@ mod app;
 mod outages;
 mod served;
 mod speed;
+mod standby;
