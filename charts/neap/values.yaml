@@ -77,6 +77,9 @@ rbac:
   # Whether Neap may delete the HPAs that KEDA left behind (keda-hpa-*, owned by a ScaledObject) when it takes over
   # their targets.
   takeOver: true
+  # Whether Neap scales the namespaces that a running KEDA does not watch, to migrate one namespace at a time. It may
+  # then read the pods in kedaNamespace, or in all namespaces if that is empty. Run neap migrate namespace first.
+  takeOverUnwatched: false
   # Namespace of KEDA's operator, whose Lease shows whether KEDA is running. If empty, Neap finds it by the APIService
   # v1beta1.external.metrics.k8s.io. Set it if KEDA runs without its metrics server, or if another adapter serves that API.
   kedaNamespace: ""

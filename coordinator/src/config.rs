@@ -67,6 +67,9 @@ pub struct Config {
     /// Namespace of KEDA's operator, whose Lease shows whether it is running. Found by KEDA's APIService if empty.
     #[arg(long, env = "NEAP_KEDA_NAMESPACE", default_value = "", value_parser = dns_label_or_empty)]
     pub keda_namespace: String,
+    /// Scale the namespaces that a running KEDA does not watch. Needs the right to watch the pods in KEDA's namespace.
+    #[arg(long, env = "NEAP_TAKE_OVER_UNWATCHED")]
+    pub take_over_unwatched: bool,
     /// Namespace of the Secrets and ConfigMaps of ClusterTriggerAuthentications. That of the coordinator if empty.
     #[arg(long, env = "NEAP_CLUSTER_OBJECT_NAMESPACE", default_value = "", value_parser = dns_label_or_empty)]
     pub cluster_object_namespace: String,

@@ -389,6 +389,7 @@ fn ports(
             client: client.clone(),
             scope: Scope::new(&config.watched_namespaces()),
             keda_namespace: keda_namespace.map(Into::into),
+            takes_over_unwatched: config.take_over_unwatched,
             own_namespace: config.namespace.clone(),
             has_routes: !config.interceptor_accounts().is_empty(),
             watches_secrets: config.watch_secrets,

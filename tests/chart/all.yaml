@@ -21,6 +21,7 @@ rbac:
     - {apiGroup: apps, resource: deployments}
     - {apiGroup: argoproj.io, resource: rollouts}
   takeOver: false
+  takeOverUnwatched: true
   kedaNamespace: keda
   clusterObjectNamespace: keda
 networkPolicy:

@@ -4,7 +4,7 @@ valuesVersion: 10
 logLevel: info
 clusterDomain: cluster.local
 assignedUsers: false
-rbac: {watchSecrets: true, clusterObjectNamespace: ''}
+rbac: {watchSecrets: true, clusterObjectNamespace: '', takeOverUnwatched: false}
 http:
   timeout: 3000
   minTlsVersion: TLS12

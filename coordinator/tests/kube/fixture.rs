@@ -68,6 +68,7 @@ async fn start_cache(
         client: client.clone(),
         scope,
         keda_namespace: keda_namespace.map(Into::into),
+        takes_over_unwatched: false,
         own_namespace: "neap".into(),
         has_routes: false,
         watches_secrets: false,

@@ -230,6 +230,7 @@ impl Sim {
                     client: kube,
                     scope,
                     keda_namespace: None,
+                    takes_over_unwatched: false,
                     own_namespace: OWN_NAMESPACE.into(),
                     has_routes: false,
                     watches_secrets: false,

@@ -103,6 +103,10 @@ spec:
             {{- end }}
             - name: NEAP_KEDA_NAMESPACE
               value: {{ .Values.rbac.kedaNamespace | quote }}
+            {{- if .Values.rbac.takeOverUnwatched }}
+            - name: NEAP_TAKE_OVER_UNWATCHED
+              value: "true"
+            {{- end }}
             - name: NEAP_CLUSTER_OBJECT_NAMESPACE
               value: {{ .Values.rbac.clusterObjectNamespace | quote }}
             - name: NEAP_CAPACITY_AUTOSCALER_NAMESPACE

@@ -282,11 +282,16 @@
 {{- end }}
 {{- end }}
 
-{{/* The lease of KEDA's operator, whose name is configurable, and the object that shows its namespace. */}}
+{{/* The lease of KEDA's operator, whose name is configurable, its pods, and the object that shows its namespace. */}}
 {{- define "neap.rules.keda" -}}
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch]
+{{- if .Values.rbac.takeOverUnwatched }}
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch]
+{{- end }}
 {{- if not .Values.rbac.kedaNamespace }}
 - apiGroups: [apiregistration.k8s.io]
   resources: [apiservices]

@@ -51,7 +51,7 @@ use crate::sorted_set::SortedSet;
 use crate::watch_age::WatchAges;
 use crate::{
     AutoscalerEntry, CapacityBounds, ConfigChanges, HistoryBudgets, HpaInfo, KedaPresence,
-    MemoryPool, ObjectKind, PodInfo, ScalingPauses, SyncStatus, TargetId, TargetState,
+    KedaScope, MemoryPool, ObjectKind, PodInfo, ScalingPauses, SyncStatus, TargetId, TargetState,
 };
 
 /// Number of cached objects.
@@ -118,6 +118,8 @@ struct State {
     routes: Routes,
     capacity_bounds: HashMap<ObjectKey, Arc<CapacityBounds>>,
     keda: KedaPresence,
+    /// The namespaces in which a running KEDA may write.
+    keda_scope: KedaScope,
     /// Namespaces with a Lease of a KEDA that does not serve the cluster.
     keda_namespaces: BTreeSet<Arc<str>>,
     /// Watched namespaces with kinds that the API server does not allow to list, and its messages.

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::{ClusterCache, State};
 use crate::owner::{Claim, owner_of};
-use crate::{ChangeSet, KedaPresence, Owner, ScalingPauses, TargetId};
+use crate::{ChangeSet, KedaPresence, KedaScope, Owner, ScalingPauses, TargetId};
 
 impl ClusterCache {
     /// Returns who owns the target of the ScaledObject or plain HPA `key`. That is [`Owner::Neap`] for an unknown
@@ -103,6 +103,15 @@ impl ClusterCache {
         state.notify_all(ChangeSet::OWNER);
     }
 
+    /// Sets the namespaces in which the KEDA of the cluster may write. In all others it counts as stopped.
+    pub fn set_keda_scope(&self, scope: KedaScope) {
+        let mut state = self.state.lock();
+        if state.keda_scope != scope {
+            state.keda_scope = scope;
+            state.notify_all(ChangeSet::OWNER);
+        }
+    }
+
     /// Sets the namespaces with a Lease of a KEDA that is not known to serve the cluster. It owns the targets in them.
     pub fn set_keda_namespaces(&self, namespaces: BTreeSet<Arc<str>>) {
         let mut state = self.state.lock();
@@ -140,10 +149,12 @@ impl State {
     }
 
     fn keda_presence_in(&self, namespace: &str) -> KedaPresence {
+        let is_running = matches!(self.keda, KedaPresence::Running { .. });
         match self.keda_namespaces.get(namespace) {
             Some(namespace) => KedaPresence::Running {
                 namespace: namespace.clone(),
             },
+            None if is_running && !self.keda_scope.includes(namespace) => KedaPresence::Stopped,
             None => self.keda.clone(),
         }
     }

@@ -2,14 +2,14 @@
 //!
 //! While one is running, Neap does not scale the targets of ScaledObjects. Everybody who may edit a namespace can create
 //! a Lease in it. So only a Lease in KEDA's own namespace counts for the whole cluster. A Lease in another namespace
-//! counts for the ScaledObjects there.
+//! counts for the ScaledObjects there. The pods of the operator can show that it leaves some namespaces alone.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use neap_cluster::{ClusterCache, KedaPresence};
+use neap_cluster::{ClusterCache, KedaPresence, KedaScope};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cached_kinds::key_of;
 use super::keda_operator::{KedaInstallation, KedaOperator};
+use super::keda_pods::OperatorPods;
 use super::sync_progress::SyncProgress;
 use super::watch::{WatchError, WatchHandler, is_forbidden};
 
@@ -53,6 +54,7 @@ struct State {
     is_current: bool,
     /// When the watch began to fail, if it worked before.
     failing_since: Option<BootTime>,
+    pods: OperatorPods,
 }
 
 #[derive(Debug)]
@@ -68,6 +70,7 @@ struct ObservedLease {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Observation {
     presence: KedaPresence,
+    scope: KedaScope,
     /// Other namespaces with a valid Lease.
     other_namespaces: BTreeSet<Arc<str>>,
 }
@@ -100,6 +103,7 @@ impl KedaLeases {
         if has_changed {
             state.is_current = false;
             state.failing_since = None;
+            state.pods = OperatorPods::default();
         }
         drop(state);
         self.changed.notify_one();
@@ -135,6 +139,15 @@ impl KedaLeases {
         };
         state.leases.insert(key, lease);
         drop(state);
+        self.changed.notify_one();
+    }
+
+    /// Changes the known pods of the operator. `change` also gets the holders of all Leases.
+    pub(super) fn update_pods(&self, change: impl FnOnce(&mut OperatorPods, &[&str])) {
+        let mut state = self.state.lock();
+        let State { leases, pods, .. } = &mut *state;
+        let holders: Vec<&str> = leases.values().map(|lease| lease.holder.as_str()).collect();
+        change(pods, &holders);
         self.changed.notify_one();
     }
 
@@ -188,10 +201,10 @@ impl KedaLeases {
             KedaInstallation::Unknown => KedaPresence::Unknown,
             KedaInstallation::Missing => KedaPresence::Absent,
             KedaInstallation::Found(KedaOperator { namespace, .. }) => {
-                if other_namespaces.remove(namespace) {
+                if other_namespaces.remove(namespace) || state.pods.exist() {
                     let namespace = namespace.clone();
                     KedaPresence::Running { namespace }
-                } else if !state.is_current {
+                } else if !state.is_current || state.pods.is_awaited {
                     KedaPresence::Unknown
                 } else if state.leases.keys().any(|key| key.namespace == *namespace) {
                     KedaPresence::Stopped
@@ -200,8 +213,16 @@ impl KedaLeases {
                 }
             }
         };
+        let scope = if state.is_current {
+            let own = valid().filter(|(key, _)| !other_namespaces.contains(&key.namespace));
+            let own = own.filter_map(|(key, _)| state.leases.get(key));
+            state.pods.scope(own.map(|lease| lease.holder.as_str()))
+        } else {
+            KedaScope::All
+        };
         let observation = Observation {
             presence,
+            scope,
             other_namespaces,
         };
         (observation, valid().map(|(_, expiry)| expiry).min())
@@ -214,6 +235,8 @@ impl KedaLeases {
         let (observation, expiry) = self.observe(self.clock.boottime());
         if published.as_ref() != Some(&observation) {
             log_changes(published.as_ref(), &observation);
+            // First, so that a KEDA that starts never has an outdated scope.
+            self.cache.set_keda_scope(observation.scope.clone());
             self.cache.set_keda_presence(observation.presence.clone());
             self.cache
                 .set_keda_namespaces(observation.other_namespaces.clone());
@@ -243,8 +266,20 @@ impl KedaLeases {
 }
 
 fn log_changes(former: Option<&Observation>, current: &Observation) {
-    if former.map(|former| &former.presence) != Some(&current.presence) {
+    let was_limited = former.is_some_and(|former| {
+        former.presence == current.presence && former.scope != KedaScope::All
+    });
+    let is_running = matches!(current.presence, KedaPresence::Running { .. });
+    if former.is_none_or(|former| {
+        former.presence != current.presence || (is_running && former.scope != current.scope)
+    }) {
         match &current.presence {
+            KedaPresence::Running { namespace } if current.scope != KedaScope::All => {
+                tracing::info!(%namespace, watched = ?current.scope, "KEDA is running in some namespaces; Neap scales the others")
+            }
+            KedaPresence::Running { namespace } if was_limited => {
+                tracing::warn!(%namespace, "KEDA may watch all namespaces again, so Neap scales none; check that the pods of its operator start")
+            }
             KedaPresence::Running { namespace } => {
                 tracing::info!(%namespace, "KEDA is running and owns the ScaledObjects; Neap does not scale them")
             }

@@ -7,12 +7,14 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{OptionFuture, join};
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::Api;
 use neap_cluster::ObjectKind;
 use neap_units::clock::BootTime;
 
 use super::keda_lease::{KedaLeases, LeaseHandler, LeaseScope};
+use super::keda_pods::PodHandler;
 use super::sync_progress::SyncProgress;
 use super::watch::{WatchError, WatchHandler};
 use crate::ObjectWatcher;
@@ -112,11 +114,13 @@ impl WatchHandler for ApiServiceHandler {
     }
 }
 
-/// Watches the Leases in KEDA's namespace until `watcher` stops. Starts again if KEDA moves to another namespace.
+/// Watches the Leases in KEDA's namespace until `watcher` stops, and with `watches_pods` its pods. Starts again if KEDA
+/// moves to another namespace.
 pub(super) async fn watch_operator_leases(
     watcher: ObjectWatcher,
     leases: Arc<KedaLeases>,
     mut progress: Option<SyncProgress>,
+    watches_pods: bool,
 ) {
     let mut installation = leases.installation();
     loop {
@@ -129,9 +133,16 @@ pub(super) async fn watch_operator_leases(
             let namespace = Some(operator.namespace.clone());
             let mut watch = watcher.watch_of(api, ObjectKind::KedaLease.name(), namespace);
             watch.max_age = MAX_LEASE_AGE;
+            let pods = watches_pods.then(|| {
+                Box::pin(watch_pods(
+                    &watcher,
+                    leases.clone(),
+                    operator.namespace.clone(),
+                ))
+            });
             let scope = LeaseScope::OperatorNamespace(operator);
             let handler = LeaseHandler::new(leases.clone(), scope, progress.take());
-            watcher.run(watch, handler).await;
+            join(watcher.run(watch, handler), OptionFuture::from(pods)).await;
         };
         tokio::select! {
             // Ends only when the watcher stops.
@@ -141,6 +152,13 @@ pub(super) async fn watch_operator_leases(
             _ = installation.changed() => {}
         }
     }
+}
+
+async fn watch_pods(watcher: &ObjectWatcher, leases: Arc<KedaLeases>, namespace: Arc<str>) {
+    let api = Api::namespaced(watcher.client.clone(), &namespace);
+    let mut watch = watcher.watch_of(api, "pods (KEDA)", Some(namespace));
+    watch.max_age = MAX_LEASE_AGE;
+    watcher.run(watch, PodHandler::new(leases)).await;
 }
 
 #[cfg(test)]

@@ -45,6 +45,8 @@ pub struct KubeSource {
     pub scope: Scope,
     /// The namespace of KEDA's operator, which may be outside `scope`. If it is `None`, the source finds it.
     pub keda_namespace: Option<Arc<str>>,
+    /// Whether to find the namespaces that a running KEDA does not watch, so that Neap scales them.
+    pub takes_over_unwatched: bool,
     /// The namespace of the interceptors, and of the ConfigMap that pauses scaling.
     pub own_namespace: String,
     /// Whether to watch HTTPScaledObjects, InterceptorRoutes and Services, which interceptors need, and the interceptors' pods.
@@ -112,7 +114,11 @@ impl ObjectSource for KubeSource {
                 watches.start_config::<Secret>(ConfigKind::Secret, scope.apis(client));
                 watches.start_config::<ConfigMap>(ConfigKind::ConfigMap, scope.apis(client));
             }
-            watches.start_keda_leases(client, self.keda_namespace.clone());
+            watches.start_keda_leases(
+                client,
+                self.keda_namespace.clone(),
+                self.takes_over_unwatched,
+            );
             watches.start_pauses(Api::namespaced(client.clone(), &self.own_namespace));
             let targets = TargetWatches {
                 client: client.clone(),
@@ -186,7 +192,12 @@ impl Watches {
     }
 
     /// Starts the watches that determine whether a KEDA operator is running. `namespace` is KEDA's, if it is configured.
-    fn start_keda_leases(&mut self, client: &Client, namespace: Option<Arc<str>>) {
+    fn start_keda_leases(
+        &mut self,
+        client: &Client,
+        namespace: Option<Arc<str>>,
+        watches_pods: bool,
+    ) {
         let kind = ObjectKind::KedaLease;
         let watcher = self.watcher.clone();
         let leases = Arc::new(KedaLeases::new(
@@ -219,7 +230,8 @@ impl Watches {
                 None
             }
         };
-        let watching = watch_operator_leases(watcher, leases.clone(), operator_progress);
+        let watching =
+            watch_operator_leases(watcher, leases.clone(), operator_progress, watches_pods);
         self.tasks.spawn("watch of KEDA's Leases", watching);
         let shutdown = self.watcher.stop.clone();
         self.tasks.spawn("detection of KEDA", async move {

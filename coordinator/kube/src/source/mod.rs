@@ -8,6 +8,7 @@ mod config_changes;
 mod discovery;
 mod keda_lease;
 mod keda_operator;
+mod keda_pods;
 mod kube_source;
 mod pauses;
 mod reader;

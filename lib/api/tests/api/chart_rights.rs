@@ -195,6 +195,8 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
             return vec![];
         }
         "rbac.scaleKinds has them by `*`" => false,
+        "rbac.takeOverUnwatched" if value(when).is_none() => return vec![],
+        "rbac.takeOverUnwatched" => false,
         "rbac.kedaNamespace empty" if value("rbac.kedaNamespace").is_some() => return vec![],
         "rbac.kedaNamespace empty" => false,
         "rbac.takeOver" | "scaledJobs.enabled" | "webhook.enabled"

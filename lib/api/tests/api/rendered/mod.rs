@@ -131,6 +131,7 @@ pub(crate) const MATRIX: &[&[&str]] = &[
     &[
         "watchNamespaces={shop,billing}",
         "rbac.kedaNamespace=keda",
+        "rbac.takeOverUnwatched=true",
         "rbac.clusterObjectNamespace=keda",
     ],
     &[
