@@ -12,6 +12,7 @@ use neap_console::error::CliError;
 use super::backup::Backup;
 use super::dependencies::dependencies;
 use super::findings::Findings;
+use super::namespace;
 use super::removal::Removal;
 use super::restore::restore;
 use super::scaling;
@@ -27,6 +28,8 @@ pub struct MigrateArgs {
 enum MigrateCommand {
     /// Save all objects of KEDA to a file, and check whether KEDA can be removed
     Check(CheckArgs),
+    /// Check and print the steps that move one namespace from a running KEDA to Neap, or back
+    Namespace(NamespaceArgs),
     /// Recreate the objects in a file that neap migrate check saved
     Restore(RestoreArgs),
 }
@@ -41,6 +44,30 @@ struct CheckArgs {
     save: Option<PathBuf>,
 
     /// Succeed although the triggers of some objects cannot be checked, such as those of ScaledJobs
+    #[arg(long)]
+    allow_unchecked: bool,
+
+    #[command(flatten)]
+    cluster: ClusterFlags,
+
+    #[command(flatten)]
+    coordinator: CoordinatorFlags,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+This command changes nothing in the cluster. Run it again after each step. The exit code is 1 if
+something has to be resolved first. See docs/migrate/from-keda.md.")]
+struct NamespaceArgs {
+    /// The namespace that moves
+    #[arg(value_name = "NAME")]
+    name: String,
+
+    /// Return the namespace to KEDA
+    #[arg(long)]
+    back: bool,
+
+    /// Go on although the triggers of some objects cannot be checked, such as those of ScaledJobs
     #[arg(long)]
     allow_unchecked: bool,
 
@@ -80,6 +107,24 @@ pub fn run(args: &MigrateArgs, clock: &CommandClock, out: &mut dyn Write) -> Res
             };
             let answers = coordinator.await;
             Box::pin(check(&client, &file, answers, args.allow_unchecked, out)).await
+        }),
+        MigrateCommand::Namespace(args) => block_on(async {
+            let client = Cluster::connect(&args.cluster).await?.client;
+            namespace::require(&client, &args.name).await?;
+            if args.back {
+                return Box::pin(namespace::to_keda(&client, &args.name, out)).await;
+            }
+            // Only the leader polls ScaledJobs.
+            let leader =
+                Coordinator::find(ReplicaChoice::Leader, &args.coordinator, &args.cluster).await?;
+            let overview = format!("/api/v1/overview?namespace={}&limit=500", args.name);
+            let answers = (
+                leader.require("/api/v1/targets", "its targets").await?,
+                leader.require("/api/v1/status", "a status").await?,
+                leader.require(&overview, "an overview").await?,
+            );
+            let steps = namespace::to_neap(&client, &args.name, answers, args.allow_unchecked, out);
+            Box::pin(steps).await
         }),
         MigrateCommand::Restore(args) => block_on(async {
             let backup = Backup::load(&args.file)?;
@@ -134,23 +179,10 @@ pub(super) async fn check(
     }
     // What was found so far has to be printed, also if the user may not read the rest.
     let removal = check_cluster(client, &backup, &mut findings, out).await;
-    let Findings {
-        mut problems,
-        unchecked,
-        mut notes,
-    } = findings;
-    problems.extend(removal.as_ref().err().map(CliError::message));
-    if allow_unchecked {
-        notes.extend(unchecked);
-    } else {
-        let unchecked = unchecked.iter();
-        problems.extend(
-            unchecked.map(|one| format!("not checked: {one}; --allow-unchecked accepts that")),
-        );
-    }
-    for note in &notes {
-        writeln!(out, "Not checked: {note}.")?;
-    }
+    findings
+        .problems
+        .extend(removal.as_ref().err().map(CliError::message));
+    let mut problems = findings.report(allow_unchecked, out)?;
     if let Ok(removal) = removal
         && problems.is_empty()
     {

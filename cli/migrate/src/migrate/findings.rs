@@ -1,4 +1,6 @@
-//! What `neap migrate check` has found.
+//! What the checks of `neap migrate` have found.
+
+use std::io::{self, Write};
 
 /// The results of the checks.
 #[derive(Debug, Default)]
@@ -9,4 +11,34 @@ pub(super) struct Findings {
     pub(super) unchecked: Vec<String>,
     /// Triggers that have nothing to measure, with KEDA as with Neap.
     pub(super) notes: Vec<String>,
+}
+
+impl Findings {
+    /// Prints what does not prevent the next step, and returns what does.
+    ///
+    /// # Errors
+    /// The output cannot be written.
+    pub(super) fn report(
+        self,
+        allow_unchecked: bool,
+        out: &mut dyn Write,
+    ) -> io::Result<Vec<String>> {
+        let Self {
+            mut problems,
+            unchecked,
+            mut notes,
+        } = self;
+        if allow_unchecked {
+            notes.extend(unchecked);
+        } else {
+            let unchecked = unchecked.iter();
+            problems.extend(
+                unchecked.map(|one| format!("not checked: {one}; --allow-unchecked accepts that")),
+            );
+        }
+        for note in &notes {
+            writeln!(out, "Not checked: {note}.")?;
+        }
+        Ok(problems)
+    }
 }

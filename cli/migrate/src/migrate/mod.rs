@@ -5,6 +5,7 @@ mod command;
 mod dependencies;
 mod findings;
 mod installer;
+mod namespace;
 mod release;
 mod removal;
 mod restore;

@@ -93,7 +93,7 @@ pub(super) fn check_scaled_jobs(
         match scaled_job_problem(object, coordinators) {
             Some(problem) => findings.problems.push(format!("{name}: {problem}")),
             None => findings.unchecked.push(format!(
-                "{name}: Neap polls its triggers only while KEDA is stopped, and then reports errors in its condition Ready"
+                "{name}: Neap polls its triggers only once KEDA no longer does, and then reports errors in its condition Ready"
             )),
         }
     }
