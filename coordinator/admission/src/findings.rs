@@ -7,6 +7,8 @@ use neap_api::validate::Refusal;
 pub(crate) struct Findings {
     pub(crate) refusals: Vec<String>,
     pub(crate) warnings: Vec<String>,
+    /// Whether a refusal has the reason `Invalid` in place of `Forbidden`.
+    pub(crate) is_invalid: bool,
 }
 
 impl Findings {

@@ -182,6 +182,7 @@ impl Reviewer {
         let Findings {
             mut refusals,
             warnings,
+            is_invalid,
         } = match request.kind.kind.as_str() {
             "HTTPScaledObject" => route(RouteKind::HttpScaledObject),
             "InterceptorRoute" => route(RouteKind::InterceptorRoute),
@@ -217,8 +218,13 @@ impl Reviewer {
             json!({"uid": request.uid, "allowed": refusals.is_empty(), "warnings": warnings});
         if !refusals.is_empty() {
             refusals.truncate(MAX_SHOWN);
+            let (code, reason) = if is_invalid {
+                (422, "Invalid")
+            } else {
+                (403, "Forbidden")
+            };
             response["status"] =
-                json!({"code": 403, "reason": "Forbidden", "message": refusals.join("; ")});
+                json!({"code": code, "reason": reason, "message": refusals.join("; ")});
         }
         json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response})
     }

@@ -79,6 +79,27 @@ async fn the_refusal_of_an_adoption_names_the_unknown_field() {
 }
 
 #[tokio::test]
+async fn only_a_new_route_with_an_error_is_refused_as_invalid() {
+    let valid = json!({
+        "kind": "InterceptorRoute",
+        "metadata": {"namespace": "shop", "name": "web"},
+        "spec": {"target": {"service": "web", "port": 80}, "scalingMetric": {"concurrency": {"targetValue": 2}}},
+    });
+    let mut invalid = valid.clone();
+    invalid["spec"]["target"]["portName"] = json!("http");
+    let second = scaled_object("second", "cron");
+    for (object, old, code, reason) in [
+        (&invalid, None, 422, "Invalid"),
+        (&invalid, Some(&valid), 403, "Forbidden"),
+        (&second, None, 403, "Forbidden"),
+    ] {
+        let response = review(object, old).await;
+        assert_eq!(response["status"]["code"], code, "{response}");
+        assert_eq!(response["status"]["reason"], reason);
+    }
+}
+
+#[tokio::test]
 async fn refusals_have_the_messages_of_keda() {
     let identity = json!({"podIdentity": {"provider": "azure-workload", "identityId": ""}});
     let job = json!({"jobTargetRef": {"template": {}}, "triggers": []});

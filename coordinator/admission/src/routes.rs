@@ -29,10 +29,16 @@ pub(crate) fn review(
     };
     let (mut warnings, mut refusals): (Vec<_>, Vec<_>) =
         new.errors.iter().cloned().partition(is_known);
+    // The add-on's schema answers `Invalid`. For an update, that would make `kubectl apply --force` delete the route.
+    let is_invalid = old_object.is_none() && !refusals.is_empty();
     let verdict = cache.review_route(&id, old.as_ref(), &new);
     refusals.extend(verdict.refusal());
     warnings.extend(verdict.warning());
-    Some(Findings { refusals, warnings })
+    Some(Findings {
+        refusals,
+        warnings,
+        is_invalid,
+    })
 }
 
 #[cfg(test)]
@@ -56,7 +62,9 @@ mod tests {
     fn findings(cache: &ClusterCache, new: &Value, old: Option<&Value>) -> ([usize; 2], String) {
         let old = old.map(|old| to_raw_value(old).unwrap());
         let found = review(cache, KIND, &to_raw_value(new).unwrap(), old.as_deref());
-        let Findings { refusals, warnings } = found.unwrap_or_default();
+        let Findings {
+            refusals, warnings, ..
+        } = found.unwrap_or_default();
         (
             [refusals.len(), warnings.len()],
             [refusals, warnings].concat().join("; "),
