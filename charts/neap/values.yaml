@@ -304,6 +304,9 @@ polling:
   fast: auto
   # Budget of each server for these queries. Beyond it, their interval grows up to the one above that would apply.
   commandsPerSecond: 50
+  # Whether a workload with replicas is polled at alwaysRunning or metered in spite of a longer pollingInterval, unless
+  # the trigger has useCachedMetrics. false saves queries, but scales later than KEDA.
+  asInKeda: true
 
 # Further objects to install. They may contain templates.
 extraObjects: []

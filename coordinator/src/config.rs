@@ -164,6 +164,9 @@ pub struct Config {
     /// Budget of each server for these queries. Beyond it, their interval grows up to the regular one.
     #[arg(long, env = "NEAP_POLLING_COMMANDS_PER_SECOND", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
     pub polling_commands_per_second: u32,
+    /// Let a long pollingInterval slow the polls of a running workload only with useCachedMetrics. If false, it always does.
+    #[arg(long, env = "NEAP_POLLING_AS_IN_KEDA", default_value_t = true, action = clap::ArgAction::Set)]
+    pub polling_as_in_keda: bool,
     /// Seconds between two requests to an adapter for a metric of an adopted HPA.
     #[arg(long, env = "NEAP_POLLING_ADOPTED_HPA", default_value = "5", value_parser = seconds_in(1..=15))]
     pub polling_adopted_hpa: Duration,
@@ -285,6 +288,7 @@ impl Config {
         neap_decision::PollingDefaults {
             fast_at_zero: fast.filter(|_| self.polling_fast.is_some() || !has_own_at_zero),
             fast_with_goal: fast,
+            as_in_keda: self.polling_as_in_keda,
             active: self.polling_active,
             always_running: self.polling_always_running,
             at_zero: self.polling_at_zero,

@@ -45,7 +45,7 @@ size:
 customMetrics: {enabled: true}
 externalMetrics: {enabled: true}
 otlp: {endpoint: "http://collector.monitoring:4317", protocol: grpc}
-polling: {active: 5, alwaysRunning: 20, atZero: 60, metered: 120, adoptedHpa: 15, observedHpa: 300, fast: 2, commandsPerSecond: 20}
+polling: {active: 5, alwaysRunning: 20, atZero: 60, metered: 120, adoptedHpa: 15, observedHpa: 300, fast: 2, commandsPerSecond: 20, asInKeda: false}
 extraObjects: [{apiVersion: v1, kind: ConfigMap, metadata: {name: "{{ .Release.Name }}-extra"}}]
 coordinator:
   extraVolumes: [{name: credentials, secret: {secretName: credentials}}]

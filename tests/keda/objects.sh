@@ -36,7 +36,7 @@ YAML
   addressType: IPv4, endpoints: [{addresses: ["$(host_address)"]}]}
 ---
 {apiVersion: keda.sh/v1alpha1, kind: ScaledObject, metadata: {name: rotated}, spec: {scaleTargetRef: {name: rotated},
-  pollingInterval: 3600, triggers: [{type: metrics-api, authenticationRef: {name: login}, metadata: {url: "http://api.objects:8901",
+  pollingInterval: 3600, triggers: [{type: metrics-api, useCachedMetrics: true, authenticationRef: {name: login}, metadata: {url: "http://api.objects:8901",
     aggregateFromKubeServiceEndpoints: "true", authMode: bearer, valueLocation: value, targetValue: "1"}}]}}
 YAML
   check "a number in a ConfigMap scales" has_replicas_in_objects stored 2

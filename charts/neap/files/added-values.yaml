@@ -60,7 +60,7 @@ size:
 resourceMetrics: {enabled: false}
 customMetrics: {enabled: false}
 externalMetrics: {enabled: false}
-polling: {active: 10, alwaysRunning: 15, atZero: 30, metered: 30, adoptedHpa: 5, observedHpa: 15, fast: auto, commandsPerSecond: 50}
+polling: {active: 10, alwaysRunning: 15, atZero: 30, metered: 30, adoptedHpa: 5, observedHpa: 15, fast: auto, commandsPerSecond: 50, asInKeda: true}
 extraObjects: []
 decision: {cpuWindowSeconds: 15}
 coordinator:

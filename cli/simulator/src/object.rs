@@ -277,18 +277,14 @@ fn input_kind(trigger: &BuiltTrigger, metric: usize, args: &ScenarioArgs) -> Inp
 
 /// Assumes that the server of a polled trigger is private, and has room in its budget.
 fn delivery(compiled: &CompiledSpec, trigger: &BuiltTrigger, metric: usize) -> Delivery {
-    let interval = |replicas| {
-        compiled.interval(
-            &neap_decision::PollingDefaults::default(),
-            trigger,
-            replicas,
-        )
+    let defaults = neap_decision::PollingDefaults::default();
+    let polled = Delivery::Polled {
+        interval: compiled.interval(&defaults, trigger, i32::MAX),
+        at_zero: compiled.interval(&defaults, trigger, 0),
     };
     match &trigger.source {
-        Source::Polled(_) | Source::Adapter | Source::Invalid(_) => Delivery::Polled {
-            interval: interval(i32::MAX),
-            at_zero: interval(0),
-        },
+        Source::Polled(_) | Source::Adapter | Source::Invalid(_) => polled,
+        Source::Workload(_) if compiled.is_cached(&defaults, trigger) => polled,
         Source::PodMetric(_) => Delivery::Scraped,
         Source::Requests(requests) => Delivery::Intercepted(match requests.metrics[metric] {
             RequestMetric::Concurrency { .. } => CONCURRENCY_INTERVAL,

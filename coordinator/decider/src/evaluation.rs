@@ -22,7 +22,7 @@ use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 use super::target_set::TargetSet;
 use super::usage_reads::UsageReads;
-use super::{busy_pods, cleanup, limits_only, served_values, values};
+use super::{busy_pods, cached_counts, cleanup, limits_only, served_values, values};
 
 /// Minimum time until a target is evaluated for a deadline. A time that has passed must not cause a busy loop.
 const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
@@ -153,6 +153,7 @@ impl Evaluator {
             decision_clock: &term.clock,
             now,
         };
+        cached_counts::refresh(target, &parts.settings.polling, &sources);
         let mut readings = collect_readings(target, &sources)?;
         readings.queues = target.estimate_queues(&sources);
         if let Some(last_request) = readings.last_request {

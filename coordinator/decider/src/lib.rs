@@ -37,6 +37,7 @@ mod adapter_metric;
 mod adoption;
 mod api_usage;
 mod busy_pods;
+mod cached_counts;
 mod cleanup;
 mod commit;
 mod compilation;

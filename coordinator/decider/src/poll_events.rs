@@ -61,6 +61,7 @@ pub(super) fn on_polled(
         next_at: until_next.map(|time| result.at + time),
         outdated_at: result.at + context.parts.poller.max_reading_age(interval),
         interval,
+        active_until: former.and_then(|former| former.active_until),
         had_data: former.map_or(may_have_had_data, |former| former.had_data),
         was_at_lowest: former.is_some_and(|former| former.was_at_lowest),
         missing_until: former.and_then(|former| former.missing_until),
@@ -68,6 +69,7 @@ pub(super) fn on_polled(
             .reading
             .map_err(|error| (error.to_string(), error.diagnosis())),
     };
+    reading.hold_activity(compiled.activity_hold(defaults, built));
     match &reading.result {
         Ok(values) if !values.no_data => {
             reading.missing_until = None;

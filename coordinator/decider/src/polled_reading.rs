@@ -21,6 +21,8 @@ pub(super) struct PolledReading {
     pub(super) outdated_at: BootTime,
     /// Polling interval.
     pub(super) interval: Duration,
+    /// Results before this time count as active. See [`neap_decision::CompiledSpec::activity_hold`].
+    pub(super) active_until: Option<BootTime>,
     /// Whether the last poll without an error returned data.
     pub(super) had_data: bool,
     /// Until this time, the trigger has no value, because its query returned data before and returns none now.
@@ -31,6 +33,20 @@ pub(super) struct PolledReading {
 }
 
 impl PolledReading {
+    /// Keeps a new result active during a hold, or starts one if it is active itself.
+    pub(super) fn hold_activity(&mut self, hold: Duration) {
+        let Ok(reading) = &mut self.result else {
+            return;
+        };
+        let end = self.at + hold;
+        // An edit may have shortened the hold.
+        let running = self
+            .active_until
+            .filter(|until| self.at < *until && *until <= end);
+        self.active_until = running.or(reading.active.then_some(end));
+        reading.active |= running.is_some();
+    }
+
     /// Whether the query has recently stopped returning data, so that the 0 that replaces it does not count yet.
     pub(super) fn is_missing(&self, now: BootTime) -> bool {
         !self.was_at_lowest && self.has_lost_data(now)

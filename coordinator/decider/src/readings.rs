@@ -14,6 +14,7 @@ use neap_units::{Diagnosis, FailureKind, MilliValue, PodUid, Timestamp};
 
 use super::adapter_metric::AdapterValue;
 use super::api_usage::{ApiUsage, NOT_READ_YET};
+use super::cached_counts::CachedCount;
 use super::decision_clock::DecisionClock;
 use super::failed_reading::FailedReading;
 use super::formula_resources;
@@ -426,6 +427,10 @@ pub(super) fn collect_readings(
                     Err(failure) => OwnedReading::Failed(failure),
                 }
             }
+            Source::Workload(_) if let Some(cached) = target.cached_counts.get(&index) => {
+                collected.recheck_within(Some(cached.next_at.since(sources.now)));
+                cached_reading(trigger, cached, sources.decision_clock)
+            }
             Source::Workload(workload) => {
                 let selector = target.workload_selectors.get(index);
                 let selector = selector.and_then(Option::as_ref);
@@ -556,4 +561,18 @@ fn workload_reading(trigger: &BuiltTrigger, count: Option<usize>, now: Timestamp
     };
     let active = trigger.activation.is_exceeded_by(count as f64);
     OwnedReading::count(count as u64, Some(active), now)
+}
+
+fn cached_reading(
+    trigger: &BuiltTrigger,
+    cached: &CachedCount,
+    clock: &DecisionClock,
+) -> OwnedReading {
+    let (count, next) = (cached.count as f64, clock.at(cached.next_at));
+    OwnedReading::value(
+        MilliValue::from_metric_f64(count),
+        Some(trigger.activation.is_exceeded_by(count)),
+        clock.at(cached.at),
+        Timing::Polled { next },
+    )
 }

@@ -24,6 +24,7 @@ use tokio_util::sync::DropGuard;
 use super::adapter_metric::AdapterMetric;
 use super::api_usage::ApiUsage;
 use super::busy_pods::Removals;
+use super::cached_counts::CachedCount;
 use super::conflict_detector::ConflictDetector;
 use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
@@ -150,6 +151,8 @@ pub(super) struct Target {
     pub(super) queue_meters: QueueMeters,
     /// For each `kubernetes-workload` trigger, the selector of the pods that it counts.
     pub(super) workload_selectors: Vec<Option<Selector>>,
+    /// The counts of those with `useCachedMetrics`, by the index of the trigger.
+    pub(super) cached_counts: BTreeMap<usize, CachedCount>,
     /// The pods whose signals cause an evaluation.
     watched_signals: HashMap<PodUid, Subscription>,
     /// Updated by evaluations. The log has the committed version.
@@ -204,6 +207,7 @@ impl Target {
             queue_meters: QueueMeters::default(),
             polled: Vec::new(),
             workload_selectors: Vec::new(),
+            cached_counts: BTreeMap::new(),
             watched_signals: HashMap::new(),
             state: DecisionState::default(),
             committed: None,

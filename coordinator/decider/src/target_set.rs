@@ -210,6 +210,7 @@ impl TargetSet {
     fn discard_polled_readings(&mut self) {
         for target in self.by_key.values_mut() {
             target.polled.fill(None);
+            target.cached_counts.clear();
         }
     }
 

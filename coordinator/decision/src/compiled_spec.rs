@@ -55,6 +55,8 @@ pub struct CompiledSpec {
     /// Replaces it at zero and at the idle count.
     pub polling_interval_at_zero: Option<Duration>,
     pub(crate) keda_ignores_polling_interval: bool,
+    /// The indexes of the triggers with `useCachedMetrics`.
+    pub(crate) cached_triggers: Vec<u32>,
     /// Whether the triggers are only read for HPAs.
     pub is_metrics_only: bool,
     /// The query of each trigger whose source is an adapter, by its index.
@@ -253,6 +255,10 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         trigger_errors,
         polling_interval: object.spec.polling_interval.and(Some(polling_interval)),
         keda_ignores_polling_interval: object.spec.keda_ignores_polling_interval(),
+        cached_triggers: (0..)
+            .zip(&object.spec.triggers)
+            .filter_map(|(index, trigger)| trigger.uses_cached_metrics().then_some(index))
+            .collect(),
         is_metrics_only: object.is_metrics_only(),
         adapter_queries: BTreeMap::new(),
         polling_interval_at_zero: annotations::POLLING_INTERVAL_AT_ZERO.get(&object.metadata),

@@ -35,6 +35,9 @@ pub struct PollingDefaults {
     pub fast_at_zero: Option<Duration>,
     /// For cheap queries to which a goal for the wait applies.
     pub fast_with_goal: Option<Duration>,
+    /// Whether a long `pollingInterval` slows the polls of a running target only with `useCachedMetrics`. If false, it
+    /// always does, and nothing else is cached.
+    pub as_in_keda: bool,
 }
 
 impl Default for PollingDefaults {
@@ -49,6 +52,7 @@ impl Default for PollingDefaults {
             observed_hpa: Duration::from_secs(15),
             fast_at_zero: Some(Duration::from_secs(1)),
             fast_with_goal: Some(Duration::from_secs(1)),
+            as_in_keda: true,
         }
     }
 }

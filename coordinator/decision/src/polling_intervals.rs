@@ -32,7 +32,7 @@ impl CompiledSpec {
         replicas: i32,
         since_last: Option<Duration>,
     ) -> Option<Duration> {
-        if matches!(&trigger.source, Source::Polled(source) if source.push_source().is_some()) {
+        if is_pushed(trigger) {
             return None;
         }
         let regular = self.regular_interval(defaults, trigger, replicas);
@@ -88,12 +88,42 @@ impl CompiledSpec {
             return self.polling_interval.unwrap_or(default);
         }
         let default = defaults.for_type(trigger.trigger_type, by_state(defaults, self, replicas));
+        let is_cached = self.is_cached(defaults, trigger);
+        let has_hpa = !is_at_zero(self, replicas) && !self.spec.pause.is_full();
         match own_interval(self, replicas) {
             // Such an object must not react later than with KEDA.
             Some(interval) if self.keda_ignores_polling_interval => interval.min(default),
+            // KEDA's HPA asks at each sync, whatever the interval.
+            Some(interval) if has_hpa && defaults.as_in_keda && !is_cached => {
+                interval.min(defaults.for_type(trigger.trigger_type, defaults.always_running))
+            }
+            // It gets the value of the operator's last poll.
+            None if has_hpa && is_cached => default.max(PollingDefaults::default().at_zero),
             interval => interval.unwrap_or(default),
         }
     }
+
+    /// Whether a trigger keeps its value for a whole `pollingInterval`.
+    pub fn is_cached(&self, defaults: &PollingDefaults, trigger: &BuiltTrigger) -> bool {
+        defaults.as_in_keda && self.cached_triggers.contains(&trigger.index)
+    }
+
+    /// Returns how long a trigger stays active after a poll has found it so. KEDA checks the activity only once per
+    /// `pollingInterval`, so the polls in between must not deactivate the target. The cooldown covers a part of that time.
+    pub fn activity_hold(&self, defaults: &PollingDefaults, trigger: &BuiltTrigger) -> Duration {
+        if self.keda_ignores_polling_interval || is_pushed(trigger) {
+            return Duration::ZERO;
+        }
+        let with_replicas = self.regular_interval(defaults, trigger, i32::MAX);
+        let longer = self.polling_interval.filter(|own| *own > with_replicas);
+        longer
+            .unwrap_or_default()
+            .saturating_sub(self.spec.cooldown)
+    }
+}
+
+fn is_pushed(trigger: &BuiltTrigger) -> bool {
+    matches!(&trigger.source, Source::Polled(source) if source.push_source().is_some())
 }
 
 /// Whether the driver of a trigger reports cheap commands. The poller needs no such list, because it sees them.
@@ -205,8 +235,8 @@ mod tests {
                 "kafka",
                 &json!({"pollingInterval": 30}),
                 &none,
-                [30, 30],
-                [30, 30],
+                [30, 15],
+                [30, 15],
             ),
             ("kafka", &none, &paused, [30, 10], [30, 10]),
             ("aws-sqs-queue", &none, &none, [30, 10], [30, 10]),
@@ -248,11 +278,35 @@ mod tests {
         let at_zero = json!({"neap.dev/polling-interval-at-zero": "2"});
         assert_eq!(
             seconds("datadog", json!({"pollingInterval": 60}), at_zero),
-            [2, 60, 12]
+            [2, 30, 12]
         );
         let as_by_default = json!({"pollingInterval": 30});
-        assert_eq!(seconds("kafka", as_by_default, json!({})), [30, 30, 10]);
+        assert_eq!(seconds("kafka", as_by_default, json!({})), [30, 15, 10]);
         let ignored_by_keda = json!({"pollingInterval": 300, "minReplicaCount": 1});
         assert_eq!(seconds("kafka", ignored_by_keda, json!({})), [30, 15, 15]);
+    }
+
+    #[test]
+    fn with_replicas_a_long_interval_applies_only_to_cached_triggers_or_on_request() {
+        for (interval, cached, expected) in [
+            (Some(300), vec![], [15, 300]),
+            (Some(300), vec![0], [300, 300]),
+            (Some(300), vec![1], [15, 300]),
+            (Some(12), vec![], [12, 12]),
+            (None, vec![0], [30, 10]),
+        ] {
+            let mut compiled = compiled("kafka", json!({"pollingInterval": interval}), json!({}));
+            compiled.cached_triggers = cached;
+            let seconds = [true, false].map(|as_in_keda| {
+                let defaults = PollingDefaults {
+                    as_in_keda,
+                    ..PollingDefaults::default()
+                };
+                compiled
+                    .regular_interval(&defaults, &compiled.triggers[0], 1)
+                    .as_secs()
+            });
+            assert_eq!(seconds, expected, "{interval:?}");
+        }
     }
 }

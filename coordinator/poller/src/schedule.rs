@@ -25,6 +25,9 @@ use crate::spec::{PollKey, PollSpec};
 const SLOW_POLL: Duration = Duration::from_secs(1);
 /// A query that keeps timing out is polled at least this often, or at its interval if that is longer.
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
+/// Queries with a longer interval are spread one poll later, so that a new object waits for all of its `pollingInterval`,
+/// as in KEDA.
+const LONG_INTERVAL: Duration = Duration::from_secs(30);
 /// Minimum time between the end of a poll and one that its event source asks for.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 
@@ -56,8 +59,8 @@ struct Query {
     due: BootTime,
     /// Whether the query waits for its due time. Otherwise it waits for a slot or is being polled.
     is_scheduled: bool,
-    /// Whether the query has been polled in this epoch.
-    was_polled: bool,
+    /// Number of regular polls in this epoch. It saturates.
+    polls: u8,
     /// The last result of this epoch.
     last_result: Option<PollResult>,
     /// Whether the last poll took [`SLOW_POLL`] or timed out.
@@ -212,7 +215,7 @@ impl Schedule {
                 subscribers: BTreeMap::from([(subscriber, spec)]),
                 due: now,
                 is_scheduled: true,
-                was_polled: false,
+                polls: 0,
                 last_result: None,
                 is_slow: false,
                 timeouts: 0,
@@ -279,7 +282,7 @@ impl Schedule {
         self.upcoming.clear();
         for (key, query) in &mut self.queries {
             query.due = now;
-            query.was_polled = false;
+            query.polls = 0;
             if query.is_scheduled {
                 self.upcoming.insert((now, *key));
             }
@@ -421,12 +424,12 @@ impl Schedule {
         }
         // A query from an earlier epoch is already due in this one.
         if is_current && poll.kind == PollKind::Regular {
-            let interval = if query.was_polled {
-                interval
-            } else {
+            let interval = if query.polls == u8::from(interval > LONG_INTERVAL) {
                 first_interval(key)
+            } else {
+                interval
             };
-            query.was_polled = true;
+            query.polls = query.polls.saturating_add(1);
             // Counted from the due time, so that the duration of polls does not extend the interval.
             query.due = (query.due + query.shortened_after_failure(interval)).max(now);
             query.polled_at = now;
@@ -518,7 +521,7 @@ impl Schedule {
     }
 }
 
-/// Returns the time between the first two polls of a query: between half an interval and a whole one,
+/// Returns the one shorter interval at the start of a query: between half an interval and a whole one,
 /// depending on the query. This distributes the queries, which a new leader polls all at once.
 fn first_interval(
     PollKey {

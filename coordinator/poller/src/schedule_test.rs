@@ -258,3 +258,19 @@ fn a_query_that_a_scaled_job_and_a_scaled_object_share_counts_once() {
         }
     }
 }
+
+#[test]
+fn a_long_interval_is_shortened_only_after_the_second_poll() {
+    let mut schedule = started_polling();
+    let slow = PollSpec {
+        interval: Duration::from_secs(80),
+        ..spec(0)
+    };
+    schedule.set_target(&ObjectKey::new("ns", "a"), vec![slow], START);
+    for second in [0, 80, 120, 200] {
+        let now = schedule.next_due().unwrap();
+        assert_eq!(now.since(START).as_secs(), second);
+        let poll = schedule.start_due(now).remove(0);
+        schedule.finish(&poll, now);
+    }
+}

@@ -283,3 +283,23 @@ async fn a_partial_answer_keeps_the_replicas_and_is_explained() {
     );
     coordinator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cached_count_of_pods_lasts_for_the_polling_interval() {
+    let coordinator = TestCoordinator::start().await;
+    coordinator.deployment("consumer", 1);
+    coordinator.pod("producer", 0);
+    let mut trigger = workload("app=producer");
+    trigger["useCachedMetrics"] = json!(true);
+    coordinator.scaled_object(
+        "consumer",
+        json!({"pollingInterval": 100, "triggers": [trigger]}),
+    );
+    coordinator.evaluate("consumer").await;
+    coordinator.pod("producer", 1);
+    coordinator.observe_for("consumer", 60).await;
+    assert_eq!(coordinator.scaler.writes(), []);
+    coordinator.observe_for("consumer", 60).await;
+    assert_eq!(coordinator.write(0).await.replicas, 2);
+    coordinator.stop().await;
+}

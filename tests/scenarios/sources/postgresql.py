@@ -64,5 +64,6 @@ def two_servers(target):
 @scenario()
 def push(target):
     table = Table(target)
-    target.create(table.rows(targetQueryValue=1, pushChannel=table.name), login=login(PRIMARY), pollingInterval=3600)
+    pushed = table.rows(targetQueryValue=1, pushChannel=table.name)
+    target.create(pushed | {"useCachedMetrics": True}, login=login(PRIMARY), pollingInterval=3600)
     target.is_pushed(table.add)

@@ -106,5 +106,5 @@ def rate(target, mode):
 def push(target):
     queue = Queue(target.name)
     pushed = trigger("rabbitmq", host=url("amqp"), queueName=queue.name, queueLength=1, pushExchange="amq.direct")
-    target.create(pushed, pollingInterval=3600)
+    target.create(pushed | {"useCachedMetrics": True}, pollingInterval=3600)
     target.is_pushed(queue.add)

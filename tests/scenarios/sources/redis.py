@@ -79,7 +79,7 @@ def pushed_length(target, deployment):
 
 @scenario(deployment=["single", "sentinel"])
 def push(target, deployment):
-    target.create(pushed_length(target, deployment), login=LOGIN, pollingInterval=3600)
+    target.create(pushed_length(target, deployment) | {"useCachedMetrics": True}, login=LOGIN, pollingInterval=3600)
     target.is_pushed(partial(append, SERVER, target.name))
 
 

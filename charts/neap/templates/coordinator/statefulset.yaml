@@ -175,7 +175,7 @@ spec:
             {{- range $name, $number := .Values.polling }}
             {{- if ne (toString $number) "auto" }}
             - name: NEAP_POLLING_{{ snakecase $name | upper }}
-              value: {{ int $number | quote }}
+              value: {{ kindIs "bool" $number | ternary $number (int $number) | quote }}
             {{- end }}
             {{- end }}
             {{- if .Values.otlp.endpoint }}

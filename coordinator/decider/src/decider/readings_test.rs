@@ -311,7 +311,7 @@ async fn a_fallback_is_served_only_for_an_object_with_a_companion() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_values_of_an_outdated_object_are_not_served() {
-    let mut queue = Queue::start(json!({"pollingInterval": 300})).await;
+    let mut queue = Queue::start(json!({})).await;
     queue.0.parts().store.trigger_values().enable();
     let now = queue.0.clock.boottime();
     let _watch = queue
@@ -321,7 +321,7 @@ async fn the_values_of_an_outdated_object_are_not_served() {
     queue.receive(Some(3));
     queue.run(1);
     assert_eq!(queue.served(), Some(MilliValue::from_units(3)));
-    queue.run(105);
+    queue.stay_at(3, 105);
     assert_eq!(queue.served(), None);
 }
 
@@ -355,4 +355,13 @@ async fn a_new_leader_takes_back_a_head_start_that_the_count_does_not_follow() {
     queue.fail_over(1);
     let taken_back = queue.stay_at(3, 60).map(|(_, to)| to);
     assert_eq!(taken_back, Some(3), "a window would keep them for 300 s");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_polls_within_a_long_interval_do_not_deactivate() {
+    let mut queue = Queue::start(json!({"pollingInterval": 75, "cooldownPeriod": 0})).await;
+    assert_eq!(queue.stay_at(3, 20), None);
+    assert_eq!(queue.0.target().polls[0].interval, Duration::from_secs(15));
+    let change = queue.stay_at(0, 100);
+    assert!(matches!(change, Some((75..=77, 0))), "{change:?}");
 }
