@@ -45,7 +45,6 @@ YAML
   check "a new authentication sends one" receives /own authentication.triggerauthentication.created triggerauthentication/login
   merge /api/v1/namespaces/objects/secrets/login '{"stringData": {"token": "3"}}'
   check "a rotated Secret applies long before the next poll" has_replicas_in_objects rotated 3
-  # An object has to exist for one comparison, or its deletion goes unnoticed. This Event follows one.
   merge /apis/keda.sh/v1alpha1/namespaces/objects/triggerauthentications/login '{"spec": {"podIdentity": {"provider": "none"}}}'
   check "a changed authentication sends one" receives /all authentication.triggerauthentication.updated triggerauthentication/login
   k -n objects delete scaledobject stored >/dev/null

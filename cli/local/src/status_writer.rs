@@ -39,6 +39,13 @@ impl StatusWriter for LocalStatusWriter {
 
     fn create_event<'a>(&'a self, event: &'a EventRecord) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
+            // These are for tools that know KEDA, and would only fill the screen.
+            if matches!(
+                &*event.reason,
+                "KEDAScalersStarted" | "KEDAScalersStopped" | "KEDAMetricSourceFailed"
+            ) {
+                return Ok(());
+            }
             self.reports.publish(Report::Event {
                 scaled_object: event.regarding.to_string(),
                 warning: event.severity == EventSeverity::Warning,

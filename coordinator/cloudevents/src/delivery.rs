@@ -189,13 +189,13 @@ impl Delivery {
                 types::ACTIVE,
                 status::TRUE,
                 "CloudEventSourceActive",
-                "Events are sent to the destination",
+                "Is configured to send events to the configured destination: Events are sent to the destination",
             ),
             Err(error) => Condition::new(
                 types::ACTIVE,
                 status::FALSE,
                 "CloudEventSourceFailed",
-                error,
+                format!("Failed to send events to the configured destination: {error}"),
             ),
         };
         let patch = json!({"status": {"conditions": [condition]}});

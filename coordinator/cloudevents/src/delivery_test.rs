@@ -210,7 +210,7 @@ async fn the_status_shows_a_panic() {
     let source = start_with(spec, |context| context.is_leader = Box::new(is_leader)).await;
     assert_eq!(
         source.api.last(STATUS).body["status"]["conditions"][0]["message"],
-        "a bug in Neap: CloudEventSource panicked: no lease; edit the object to try again"
+        "Failed to send events to the configured destination: a bug in Neap: CloudEventSource panicked: no lease; edit the object to try again"
     );
 }
 

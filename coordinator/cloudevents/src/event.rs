@@ -21,9 +21,19 @@ pub(crate) struct CloudEvent {
 impl CloudEvent {
     /// Returns `None` for an Event that KEDA does not send.
     pub(crate) fn new(kind: &str, event: &EventRecord, time: jiff::Timestamp) -> Option<Self> {
-        let (reason, event_type) = EVENT_TYPES
+        let reason = event.reason.as_str();
+        let listed_as = match reason {
+            "ScaledObjectUpdateFailed" => "ScaledObjectCheckFailed",
+            "ScaledJobUpdateFailed" => "ScaledJobCheckFailed",
+            // The update has another Event, with the reason of its own kind.
+            "ClusterTriggerAuthenticationUpdated" if kind == "TriggerAuthentication" => {
+                return None;
+            }
+            other => other,
+        };
+        let (_, event_type) = EVENT_TYPES
             .iter()
-            .find(|(reason, _)| *reason == event.reason)?;
+            .find(|(listed, _)| *listed == listed_as)?;
         let key = &event.regarding;
         Some(Self {
             id: fastrand::u128(..),

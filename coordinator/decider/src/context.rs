@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use super::decision_clock::{DecisionClock, LogOpenTime};
 use super::decision_table::DecisionTable;
 use super::evaluation_schedule::EvaluationSchedule;
+use super::failed_check::failed_check;
 use super::target::Target;
 use super::tasks::Tasks;
 
@@ -162,6 +163,8 @@ impl Context {
             owner: target.owner.clone(),
             hpa_kept_for: target.hpa_kept_for.clone(),
             hpa_removal_error: target.cleanup.error.clone(),
+            failed_check: failed_check(target),
+            scaler_info: compiled.and_then(|compiled| compiled.scaler_info.clone()),
             verdict,
             decided_at: now,
             replicas: scale.map(|scale| (scale.replicas, scale.status_replicas)),

@@ -48,6 +48,7 @@ mod decision_clock;
 mod decision_table;
 mod evaluation;
 mod evaluation_schedule;
+mod failed_check;
 mod failed_reading;
 #[cfg(test)]
 mod fake_cluster;

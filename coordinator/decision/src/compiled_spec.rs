@@ -46,6 +46,8 @@ pub struct CompiledSpec {
     pub queues: Vec<usize>,
     /// Problems that do not prevent scaling.
     pub warnings: Vec<String>,
+    /// See [`scaler_info`].
+    pub scaler_info: Option<Arc<str>>,
     /// Why some triggers cannot be built or measured. The others scale the target.
     pub trigger_errors: Option<InvalidSpec>,
     /// See [`References::hints`].
@@ -237,6 +239,7 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     warnings.extend(replica_schedule.warnings());
     Ok(CompiledSpec {
         hints: input.references.hints.clone(),
+        scaler_info: triggers.iter().find_map(scaler_info).map(Arc::from),
         replica_schedule,
         targets: Arc::new(MetricTargets::of(&spec)),
         spec: Arc::new(spec),
@@ -345,6 +348,12 @@ fn schedule_warning(trigger: &BuiltTrigger) -> Option<String> {
         trigger.index,
         times.warning()?
     ))
+}
+
+/// Returns the first warning of a trigger, as the message of KEDA's Event for it.
+pub fn scaler_info(trigger: &BuiltTrigger) -> Option<String> {
+    let warning = trigger.warnings.first()?;
+    Some(format!("scaler {} info: {warning}", trigger.trigger_type))
 }
 
 /// Whether the trigger measures the HTTP requests of a route.

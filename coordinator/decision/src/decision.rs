@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use neap_api::condition::reason;
+use neap_api::condition::{message, reason};
 use neap_cluster::CapacityBounds;
 use neap_engine::{
     ConditionStatus, ConditionType, DecisionState, Evaluation, Failure, HoldCause, Observation,
@@ -152,7 +152,11 @@ fn report_invalid_triggers(invalid: &InvalidSpec, evaluation: &mut Evaluation) {
     if let Some(ready) = conditions.find(|condition| condition.kind == ConditionType::Ready) {
         ready.status = ConditionStatus::Unknown;
         ready.reason = reason::PARTIAL_TRIGGER_ERROR.into();
-        ready.message = format!("The other triggers can only scale up: {invalid}").into();
+        ready.message = format!(
+            "{}. The other triggers can only scale up: {invalid}",
+            message::PARTIAL_TRIGGER_ERROR
+        )
+        .into();
     }
 }
 

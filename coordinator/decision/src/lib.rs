@@ -26,7 +26,7 @@ mod work_in_progress;
 
 pub use compiled_hpa::compile_hpa;
 pub use compiled_spec::{
-    CompileInput, CompiledSpec, compile, measures_requests, pause, spec_of_limits,
+    CompileInput, CompiledSpec, compile, measures_requests, pause, scaler_info, spec_of_limits,
 };
 pub use decision::{Circumstances, Decision, decide};
 pub use formula_resources::is_formula_input;

@@ -452,18 +452,16 @@ impl Runner {
             replaced.len(),
             cleanup::replaces_in_foreground(&object.spec),
         );
-        report.add_event(
-            "ScaledJobRolloutCleanupStarted",
-            format!("Deleting {count} jobs of previous generations"),
-        );
+        let note = |verb: &str| {
+            let of_keda = "jobs owned by the previous version of the scaledJob";
+            format!("{verb} {count} {of_keda}: {verb} {count} jobs of previous generations")
+        };
+        report.add_event("ScaledJobRolloutCleanupStarted", note("Deleting"));
         let deleted = self.delete(object, &replaced, in_foreground).await;
         deleted.map_err(|error| {
             NotReady::Request("ScaledJobRolloutCleanupFailed", error.to_string())
         })?;
-        report.add_event(
-            "ScaledJobRolloutCleanupCompleted",
-            format!("Deleted {count} jobs of previous generations"),
-        );
+        report.add_event("ScaledJobRolloutCleanupCompleted", note("Deleted"));
         jobs.retain(|job| in_foreground || !cleanup::is_replaced(object, job));
         Ok(())
     }

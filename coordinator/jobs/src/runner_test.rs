@@ -403,12 +403,30 @@ async fn pending_jobs_get_no_duplicates() {
 }
 
 #[tokio::test]
+async fn the_first_round_has_the_events_of_keda() {
+    let test = Test::new(json!({}));
+    test.round().await;
+    let sent = test.server.all(&Method::POST);
+    for (reason, start) in [
+        ("KEDAScalersStarted", "Scaler cron is built"),
+        ("KEDAScalersStarted", "Started scalers watch"),
+        ("ScaledJobReady", "ScaledJob is ready for scaling"),
+    ] {
+        let mut events = sent.iter().filter(|sent| sent.body["reason"] == reason);
+        assert!(
+            events.any(|sent| sent.body["note"].as_str().unwrap().starts_with(start)),
+            "{start}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_invalid_trigger_does_not_stop_the_others() {
     let mut test = Test::new(json!({}));
     let triggers = test.object["spec"]["triggers"].as_array_mut().unwrap();
     triggers.push(json!({"type": "cpu", "metricType": "Utilization", "metadata": {}}));
     assert_eq!(test.round().await, 3);
-    let expected = "spec.triggers[1]: metricType: \"Utilization\" is not allowed: the triggers of a ScaledJob have none";
+    let expected = "Some triggers defined in ScaledJob are not working correctly: spec.triggers[1]: metricType: \"Utilization\" is not allowed: the triggers of a ScaledJob have none";
     assert_eq!(test.condition("Ready")["message"], expected);
 }
 

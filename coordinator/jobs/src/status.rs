@@ -9,8 +9,9 @@ use neap_api::condition::{self, message, reason, types};
 use neap_api::{
     Condition, ScaledJob, ScaledJobStatus, TriggerActivityStatus, types_and_authentications,
 };
-use neap_cluster::{EventRecord, EventSeverity};
-use neap_outcomes::join_errors;
+use neap_cluster::{ApiError, EventRecord, EventSeverity};
+use neap_decision::scaler_info;
+use neap_outcomes::{join_errors, scaler_events};
 use neap_units::ObjectKey;
 use serde_json::{Value, json};
 
@@ -29,6 +30,8 @@ pub(crate) struct Report {
     written: ScaledJobStatus,
     status: ScaledJobStatus,
     events: Vec<EventRecord>,
+    /// The condition `Ready` for the overview, which has no room for KEDA's sentence.
+    shown_ready: Option<Condition>,
     /// `None` if the round has not come to a decision.
     pub(crate) round: Option<JobRound>,
 }
@@ -50,6 +53,7 @@ impl Report {
             written,
             status,
             events: Vec::new(),
+            shown_ready: None,
             round: None,
         }
     }
@@ -77,9 +81,21 @@ impl Report {
         condition::set(&mut self.status.conditions, new);
     }
 
+    /// Whether the triggers were in use before this round. The status shows that, so a new leader knows it too.
+    fn was_polled(&self) -> bool {
+        let reasons = [reason::SCALED_JOB_PAUSED, reason::SCALED_JOB_CHECK_FAILED];
+        let mut conditions = self.written.conditions.iter();
+        !self.written.external_metric_names.is_empty()
+            && !conditions.any(|known| reasons.contains(&known.reason.as_str()))
+    }
+
     pub(crate) fn set_paused(&mut self, cause: Option<&str>) {
         let was_paused = condition::find(&self.status.conditions, types::PAUSED)
             .is_some_and(|known| known.status == TRUE);
+        if cause.is_some() && self.was_polled() {
+            let (reason, note) = scaler_events::on_stop();
+            self.add_event(reason, note);
+        }
         let (status, reason, message) = match cause {
             Some(cause) => (TRUE, reason::SCALED_JOB_PAUSED, cause),
             None if was_paused => (FALSE, reason::SCALED_JOB_UNPAUSED, "ScaledJob is unpaused"),
@@ -92,6 +108,7 @@ impl Report {
     }
 
     pub(crate) fn set_ready(&mut self, outcome: Result<(), NotReady>) {
+        let start = outcome.as_ref().err().map_or("", NotReady::keda_sentence);
         let (status, reason, event, errors) = match outcome {
             Ok(()) => (
                 TRUE,
@@ -117,6 +134,8 @@ impl Report {
             Err(NotReady::Request(reason, error)) => (FALSE, reason, reason, vec![error]),
         };
         let message = join_errors(&errors);
+        self.shown_ready = Some(Condition::new(types::READY, status, reason, &message));
+        let message = format!("{start}{message}");
         self.set_condition(Condition::new(types::READY, status, reason, message), event);
     }
 
@@ -130,6 +149,15 @@ impl Report {
         });
         self.status.external_metric_names = activity.clone().map(|(name, _)| name).collect();
         self.status.triggers_activity = activity.collect();
+        if !self.was_polled()
+            || self.status.external_metric_names != self.written.external_metric_names
+        {
+            let kinds = polls.iter().map(|poll| poll.trigger.trigger_type);
+            let info = polls.iter().find_map(|poll| scaler_info(poll.trigger));
+            for (reason, note) in scaler_events::on_start(kinds, info.as_deref()) {
+                self.add_event(reason, note);
+            }
+        }
         if !is_active {
             let inactive = Condition::new(
                 types::ACTIVE,
@@ -161,15 +189,19 @@ impl Report {
 
     /// Shows the outcome of a round in the overview.
     pub(crate) fn show(&mut self) {
+        let mut conditions = self.status.conditions.clone();
+        if let Some(ready) = self.shown_ready.take() {
+            condition::set(&mut conditions, ready);
+        }
         let outcome = Outcome {
-            conditions: self.status.conditions.clone(),
+            conditions,
             round: self.round.take(),
         };
         self.context.show(&self.key, Some(outcome));
     }
 
     /// Writes what has changed. After a failure, the next round finds the same difference.
-    pub(crate) async fn publish(self) {
+    pub(crate) async fn publish(mut self) {
         let api = &self.context.api;
         if self.status != self.written {
             let mut status = json!(self.status);
@@ -178,8 +210,17 @@ impl Report {
                     status["triggersActivity"][metric] = Value::Null;
                 }
             }
-            if let Err(error) = api.merge_status::<ScaledJob>(&self.key, &status).await {
+            let written = api.merge_status::<ScaledJob>(&self.key, &status).await;
+            if let Err(error) = written {
                 tracing::warn!(scaled_job = %self.key, %error, "cannot write the status");
+                if matches!(error, ApiError::Refused(_))
+                    && self.status.conditions != self.written.conditions
+                {
+                    self.add_event(
+                        "ScaledJobUpdateFailed",
+                        format!("cannot write the status: {error}"),
+                    );
+                }
             }
         }
         for event in self.events {
@@ -209,4 +250,18 @@ pub(crate) enum NotReady {
     SomeTriggersFail(Vec<String>),
     /// A request to the API server failed. Has the reason and the message.
     Request(&'static str, String),
+}
+
+impl NotReady {
+    /// Returns how KEDA starts the message. Alerts and scripts match that.
+    fn keda_sentence(&self) -> &'static str {
+        match self {
+            Self::Invalid(_) => "Failed to ensure ScaledJob is correctly created: ",
+            Self::AllTriggersFail(_) => "Triggers defined in ScaledJob are not working correctly: ",
+            Self::SomeTriggersFail(_) => {
+                "Some triggers defined in ScaledJob are not working correctly: "
+            }
+            Self::Request(..) => "",
+        }
+    }
 }

@@ -288,6 +288,8 @@ impl ApiClient {
         kind: &str,
         record: &EventRecord,
     ) -> Result<(), ApiError> {
+        let reworded = crate::keda_wording::reworded(record);
+        let record = reworded.as_ref().unwrap_or(record);
         let event = NewEvent {
             regarding: Regarding {
                 api_version,

@@ -17,6 +17,7 @@ mod dynamic_watch;
 mod error_response;
 mod event;
 mod finalizer_remover;
+mod keda_wording;
 mod leader_labeler;
 mod lifecycle_events;
 mod metrics_request;

@@ -13,11 +13,12 @@ use tokio::sync::watch;
 
 use crate::{ApiClient, ScaledJobs};
 
-/// Time between two comparisons. An object that exists for a shorter time may get no Event.
-const INTERVAL: Duration = Duration::from_secs(5);
+/// Pause after a comparison, for each object that it covered. It bounds the share of time that comparisons take. An
+/// object that exists only during a pause gets no Event.
+const PAUSE_PER_OBJECT: Duration = Duration::from_micros(200);
 
 /// Maximum number of Events from one comparison for a namespace, so that a mass deletion does not delay other namespaces.
-const MAX_EVENTS: usize = 100;
+const MAX_EVENTS: usize = 200;
 
 /// Creates the Events while this replica leads and KEDA is not running.
 pub struct LifecycleEvents {
@@ -37,11 +38,18 @@ impl LifecycleEvents {
     /// Runs until it is dropped.
     pub async fn run(self) {
         self.cache.wait_until_synced().await;
+        let mut scaled_objects = self.cache.watch_route_objects();
+        let mut authentications = self.cache.watch_authentications();
+        let mut scaled_jobs = self.scaled_jobs.clone();
         let mut known = self.snapshot();
         loop {
-            self.clock
-                .sleep_until(self.clock.boottime() + INTERVAL)
-                .await;
+            let pause = PAUSE_PER_OBJECT * u32::try_from(known.0.len()).unwrap_or(u32::MAX);
+            self.clock.sleep_until(self.clock.boottime() + pause).await;
+            tokio::select! {
+                _ = scaled_objects.changed() => {}
+                _ = authentications.changed() => {}
+                Ok(()) = scaled_jobs.changed() => {}
+            }
             let former = std::mem::replace(&mut known, self.snapshot());
             let mut counts: HashMap<Arc<str>, usize> = HashMap::new();
             for (kind, event) in former.events_until(&known) {
@@ -141,11 +149,37 @@ impl Snapshot {
                     reason: format!("{kind}{change}"),
                     note: format!("{kind} was {}", change.to_lowercase()),
                 };
-                Some((kind, event))
+                let second = second_event(&event);
+                Some(
+                    [event]
+                        .into_iter()
+                        .chain(second)
+                        .map(move |event| (kind, event)),
+                )
             },
         );
-        events.collect()
+        events.flatten().collect()
     }
+}
+
+/// Returns the Event that KEDA creates for the same change under another reason.
+fn second_event(first: &EventRecord) -> Option<EventRecord> {
+    let (reason, note) = match first.reason.as_str() {
+        "ScaledObjectDeleted" | "ScaledJobDeleted" => {
+            ("KEDAScalersStopped", "Stopped scalers watch")
+        }
+        // KEDA uses this reason for both kinds.
+        "TriggerAuthenticationUpdated" => {
+            ("ClusterTriggerAuthenticationUpdated", first.note.as_str())
+        }
+        _ => return None,
+    };
+    Some(EventRecord {
+        severity: EventSeverity::Normal,
+        reason: reason.to_owned(),
+        note: note.to_owned(),
+        ..first.clone()
+    })
 }
 
 #[cfg(test)]
@@ -164,18 +198,24 @@ mod tests {
     #[test]
     fn replaced_objects_and_changed_authentications_get_an_event() {
         for (kind, uid, generation, expected) in [
-            ("ScaledObject", "first", 2, None),
-            ("ScaledObject", "second", 1, Some("ScaledObjectDeleted")),
-            ("TriggerAuthentication", "first", 1, None),
+            ("ScaledObject", "first", 2, ""),
+            (
+                "ScaledObject",
+                "second",
+                1,
+                "ScaledObjectDeleted KEDAScalersStopped",
+            ),
+            ("TriggerAuthentication", "first", 1, ""),
             (
                 "TriggerAuthentication",
                 "first",
                 2,
-                Some("TriggerAuthenticationUpdated"),
+                "TriggerAuthenticationUpdated ClusterTriggerAuthenticationUpdated",
             ),
         ] {
             let events = snapshot(kind, "first", 1).events_until(&snapshot(kind, uid, generation));
-            assert_eq!(events.first().map(|(_, event)| &*event.reason), expected);
+            let reasons: Vec<_> = events.iter().map(|(_, event)| &*event.reason).collect();
+            assert_eq!(reasons.join(" "), expected);
         }
     }
 }

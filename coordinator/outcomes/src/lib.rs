@@ -3,8 +3,9 @@
 mod error_list;
 pub mod health;
 mod report;
+pub mod scaler_events;
 mod sinks;
 
 pub use error_list::join_errors;
-pub use report::{FORMULA_METRIC, Report, Verdict};
+pub use report::{FORMULA_METRIC, FailedCheck, Report, Verdict};
 pub use sinks::{DecisionSink, JobSink, StatusSink};

@@ -30,12 +30,33 @@ pub struct Report {
     pub hpa_kept_for: Option<String>,
     /// Why an HPA that KEDA left behind could not be removed.
     pub hpa_removal_error: Option<String>,
+    /// Which part of an invalid object is at fault, if KEDA checks that part too.
+    pub failed_check: Option<FailedCheck>,
+    /// A fault that does not keep a trigger from being built.
+    pub scaler_info: Option<Arc<str>>,
     /// The result.
     pub verdict: Verdict,
     /// Time of the evaluation on the leader's decision clock, which is unrelated to the wall clock.
     pub decided_at: Timestamp,
     /// `spec.replicas` and `status.replicas` of the workload's scale subresource.
     pub replicas: Option<(i32, i32)>,
+}
+
+/// The causes of an invalid ScaledObject that KEDA's messages tell apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum FailedCheck {
+    /// The workload does not exist.
+    MissingTarget,
+    /// Its kind has no scale subresource.
+    UnscalableTarget,
+    /// It cannot be used for another reason.
+    Target,
+    /// The minimum, the maximum or the idle count.
+    ReplicaCounts,
+    /// The list of triggers.
+    Triggers,
+    /// No trigger can be built.
+    Scalers,
 }
 
 /// Result of a [`Report`].

@@ -5,6 +5,7 @@
 mod activation_burst;
 mod compat_series;
 mod hpa_table;
+mod keda_events;
 mod merge;
 pub mod metrics;
 mod status;

@@ -15,6 +15,8 @@ use neap_engine::{ConditionType, Evaluation, MetricSpec, ScalingSpec};
 use neap_outcomes::{FORMULA_METRIC, Report, Verdict};
 use neap_units::clock::Clock;
 
+use crate::keda_events::check_message;
+
 /// Condition type: another client keeps changing the replicas.
 const CONTESTED: &str = "Contested";
 /// Condition type: some pods are not measured.
@@ -76,7 +78,7 @@ pub(super) fn status(
     }
     match &report.verdict {
         Verdict::Invalid(fault) => {
-            let ready = check_failed(fault);
+            let ready = check_failed(&check_message(report, fault));
             condition::set(&mut conditions, ready);
             set_activity_unknown(&mut conditions);
         }
@@ -124,7 +126,12 @@ pub(super) fn status(
 }
 
 fn set_activity_unknown(conditions: &mut Vec<Condition>) {
-    let active = Condition::new(types::ACTIVE, state::UNKNOWN, reason::UNKNOWN_STATE, "");
+    let active = Condition::new(
+        types::ACTIVE,
+        state::UNKNOWN,
+        reason::UNKNOWN_STATE,
+        "ScaledObject check failed",
+    );
     condition::set(conditions, active);
 }
 
@@ -289,6 +296,7 @@ fn set_evaluated_conditions(
                         .is_some_and(|former| former.status == state::TRUE);
                 if !stays_ready {
                     ready = in_status(types::READY, given);
+                    ready.message = check_message(report, &ready.message);
                 }
                 continue;
             }
@@ -329,7 +337,17 @@ fn hpa_active(given: &neap_engine::Condition) -> Condition {
         _ if disabled => (state::TRUE, reason::SCALING_DISABLED),
         other => (other, given.reason.as_ref()),
     };
-    Condition::new(types::HPA_ACTIVE, status, why, given.message.as_ref())
+    let start = match (status, disabled) {
+        (_, true) => "",
+        (state::TRUE, _) => "HPA is actively scaling: ",
+        _ => "HPA is not actively scaling: ",
+    };
+    Condition::new(
+        types::HPA_ACTIVE,
+        status,
+        why,
+        format!("{start}{}", given.message),
+    )
 }
 
 /// Returns why Neap does not scale the workload, if somebody else manages it.

@@ -137,6 +137,9 @@ impl StatusReporter {
                 Some(Ok((write, result))) = status_writes.join_next() => {
                     let label = ResultLabel::new(result.is_ok());
                     self.metrics.status_writes.get_or_create(&label).inc();
+                    if let Some(event) = table.refusal_event(&write, &result) {
+                        self.record_event(event);
+                    }
                     table.finish(write, result, self.clock.boottime());
                 }
                 Some(result) = event_write.join_next() => {

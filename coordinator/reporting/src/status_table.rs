@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kube_core::ResourceExt;
 use neap_api::{ScaledObject, ScaledObjectStatus};
-use neap_cluster::{ApiError, Autoscaler, EventRecord, Owner};
+use neap_cluster::{ApiError, Autoscaler, EventRecord, EventSeverity, Owner};
 use neap_engine::{TriggerExplanation, TriggerOutcome};
 use neap_limits::Backoff;
 use neap_outcomes::{Report, Verdict};
@@ -16,6 +16,7 @@ use neap_units::clock::{BootTime, Clock};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::keda_events;
 use crate::merge::diff;
 use crate::status::{failure_while_ready, status, transitions};
 use crate::status_inputs::StatusInputs;
@@ -59,6 +60,8 @@ struct TargetStatus {
     retry_at: Option<BootTime>,
     write_in_flight: bool,
     failures: u32,
+    /// Whether the last report had a full pause. `None` if there was none with a spec.
+    is_stopped: Option<bool>,
     counts: StatusCounts,
 }
 
@@ -130,12 +133,18 @@ impl StatusTable {
         let former: ScaledObjectStatus = target.wanted.parse();
         let status = status(report, object, &former.conditions, clock);
         target.inputs = inputs;
-        if status == former {
+        let is_stopped = report.spec.as_ref().map(|spec| spec.pause.is_full());
+        let was_stopped = std::mem::replace(&mut target.is_stopped, is_stopped);
+        let of_scalers = keda_events::of_scalers(report, &former, &status, was_stopped);
+        if status == former && of_scalers.is_empty() {
             return Vec::new();
         }
         let events = transitions(&former.conditions, &status.conditions)
             .into_iter()
             .chain(failure_while_ready(&former, &status).filter(|_| object.spec.fallback.is_some()))
+            .flat_map(|event| [keda_events::cause_of(&event, report), Some(event)])
+            .flatten()
+            .chain(of_scalers)
             .map(|transition| EventRecord {
                 regarding: key.clone(),
                 uid: uid.clone().unwrap_or_default(),
@@ -216,6 +225,24 @@ impl StatusTable {
             }
         }
         (writes, None)
+    }
+
+    /// Returns the event for a write that the API server has refused, unless the one before it failed too.
+    pub(super) fn refusal_event(
+        &self,
+        write: &StatusWrite,
+        result: &Result<(), ApiError>,
+    ) -> Option<EventRecord> {
+        let Err(error @ ApiError::Refused(_)) = result else {
+            return None;
+        };
+        (self.targets.get(&write.key)?.failures == 0).then(|| EventRecord {
+            regarding: write.key.clone(),
+            uid: write.uid.clone().unwrap_or_default(),
+            severity: EventSeverity::Warning,
+            reason: "ScaledObjectUpdateFailed".to_owned(),
+            note: format!("cannot write the status: {error}"),
+        })
     }
 
     /// Records the result of a write, and queues the status again if the write failed or a newer status is wanted.
@@ -383,6 +410,8 @@ pub(crate) mod tests {
             owner: Owner::Neap,
             hpa_kept_for: None,
             hpa_removal_error: None,
+            failed_check: None,
+            scaler_info: None,
             verdict: Verdict::Invalid(fault.to_owned()),
             decided_at: Timestamp::default(),
             replicas: None,
@@ -494,5 +523,35 @@ pub(crate) mod tests {
         }
         table.update(&at_version("7", None), &SystemClock);
         assert!(!table.has_queued());
+    }
+
+    #[test]
+    fn a_series_of_refused_writes_causes_one_event() {
+        let mut table = StatusTable::default();
+        table.update(&report("u", "a"), &SystemClock);
+        let has_event = [0, 60].map(|seconds| {
+            let now = BootTime::from_micros(0) + Duration::from_secs(seconds);
+            let write = take_write(&mut table, now);
+            let result = Err(ApiError::Refused("no".into()));
+            let event = table.refusal_event(&write, &result);
+            table.finish(write, result, now);
+            event.is_some()
+        });
+        assert_eq!(has_event, [true, false]);
+    }
+
+    #[test]
+    fn a_missing_target_has_both_events_of_keda() {
+        let mut report = report("u", "own");
+        report.failed_check = Some(neap_outcomes::FailedCheck::MissingTarget);
+        let events = StatusTable::default().update(&report, &SystemClock);
+        let notes: Vec<_> = events.iter().map(|event| event.note.as_str()).collect();
+        assert_eq!(
+            notes,
+            [
+                "Target resource doesn't exist: own",
+                "ScaledObject doesn't have correct scaleTargetRef specification: own"
+            ]
+        );
     }
 }

@@ -280,6 +280,9 @@ async fn a_problem_of_the_target_is_reported() {
         message.contains("there is no Deployment \"lost\""),
         "{message}"
     );
+    assert!(
+        message.starts_with("ScaledObject doesn't have correct scaleTargetRef specification: ")
+    );
 
     // Once the target exists, it is scaled.
     coordinator.deployment("lost", 1);

@@ -303,3 +303,59 @@ async fn a_cached_count_of_pods_lasts_for_the_polling_interval() {
     assert_eq!(coordinator.write(0).await.replicas, 2);
     coordinator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn triggers_start_once_and_stop_with_a_pause() {
+    let coordinator = TestCoordinator::start().await;
+    let statuses = &coordinator.status_writer;
+    coordinator.deployment("web", 0);
+    let spec = json!({"triggers": [workload("app=a"), workload("app=b")]});
+    coordinator.scaled_object("web", spec.clone());
+    coordinator
+        .advance_until(statuses.event("KEDAScalersStarted"))
+        .await;
+    coordinator.pod("a", 0);
+    coordinator
+        .advance_until(statuses.condition("web", "Active", "True"))
+        .await;
+    let one_way = json!({"annotations": {"autoscaling.keda.sh/paused-scale-in": "true"}});
+    coordinator.apply("web", spec.clone(), one_way);
+    coordinator
+        .advance_until(statuses.event("ScaledObjectPaused"))
+        .await;
+    let paused = json!({"annotations": {"autoscaling.keda.sh/paused": "true"}});
+    coordinator.apply("web", spec, paused);
+    coordinator
+        .advance_until(statuses.event("KEDAScalersStopped"))
+        .await;
+    let started = statuses.events("KEDAScalersStarted");
+    let notes: Vec<_> = started.iter().map(|event| event.note.as_str()).collect();
+    assert_eq!(
+        notes,
+        [
+            "Scaler kubernetes-workload is built",
+            "Started scalers watch"
+        ]
+    );
+    coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_input_of_a_formula_has_both_reasons() {
+    let coordinator = TestCoordinator::start().await;
+    coordinator.deployment("web", 1);
+    let mut valid = workload("app=a");
+    valid["name"] = json!("a");
+    let invalid = json!({"type": "kubernetes-workload", "name": "b", "metadata": {}});
+    let formula = json!({"scalingModifiers": {"formula": "a + b", "target": "1"}});
+    coordinator.scaled_object(
+        "web",
+        json!({"advanced": formula, "triggers": [valid, invalid]}),
+    );
+    for reason in ["KEDAMetricSourceFailed", "KEDAScalerFailed"] {
+        coordinator
+            .advance_until(coordinator.status_writer.event(reason))
+            .await;
+    }
+    coordinator.stop().await;
+}

@@ -8,6 +8,7 @@ use kube_core::{Resource, ResourceExt};
 use neap_api::{AuthenticationKind, ClusterTriggerAuthentication, TriggerAuthentication, validate};
 use neap_units::ObjectKey;
 use serde::Serialize;
+use tokio::sync::watch;
 
 use super::{ClusterCache, State, unlisted};
 use crate::ChangeSet;
@@ -56,6 +57,11 @@ impl ClusterCache {
             .collect()
     }
 
+    /// Returns a receiver that is notified when an authentication of either kind may have changed.
+    pub fn watch_authentications(&self) -> watch::Receiver<()> {
+        self.authentications_changed.subscribe()
+    }
+
     /// Adds or replaces a TriggerAuthentication.
     pub fn apply_authentication(&self, object: TriggerAuthentication) {
         let Some(key) = super::key_of(&object) else {
@@ -64,6 +70,7 @@ impl ClusterCache {
         let current = check_size(object);
         let mut state = self.state.lock();
         let previous = state.authentications.insert(key.clone(), current.clone());
+        self.authentications_changed.send_replace(());
         if has_changed(previous, &current) {
             state.notify_users_of_authentication(&key);
         }
@@ -73,6 +80,7 @@ impl ClusterCache {
     pub fn remove_authentication(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         if state.authentications.remove(key).is_some() {
+            self.authentications_changed.send_replace(());
             state.notify_users_of_authentication(key);
         }
     }
@@ -96,6 +104,7 @@ impl ClusterCache {
         let mut state = self.state.lock();
         let authentications = &mut state.cluster_authentications;
         let previous = authentications.insert(name.clone(), current.clone());
+        self.authentications_changed.send_replace(());
         if has_changed(previous, &current) {
             state.notify_users_of_cluster_authentication(&name);
         }
@@ -105,6 +114,7 @@ impl ClusterCache {
     pub fn remove_cluster_authentication(&self, name: &str) {
         let mut state = self.state.lock();
         if state.cluster_authentications.remove(name).is_some() {
+            self.authentications_changed.send_replace(());
             state.notify_users_of_cluster_authentication(name);
         }
     }
@@ -120,6 +130,7 @@ impl ClusterCache {
             .collect();
         for name in removed {
             state.cluster_authentications.remove(&name);
+            self.authentications_changed.send_replace(());
             state.notify_users_of_cluster_authentication(&name);
         }
     }

@@ -91,6 +91,7 @@ pub struct ClusterCache {
     memory: Arc<MemoryPool>,
     /// Incremented when an HTTPScaledObject, an InterceptorRoute or a ScaledObject may have changed.
     route_objects_version: watch::Sender<u64>,
+    authentications_changed: watch::Sender<()>,
     pod_events: broadcast::Sender<Arc<PodInfo>>,
 }
 
@@ -165,6 +166,7 @@ impl ClusterCache {
             config_changes: ConfigChanges::default(),
             memory: Arc::default(),
             route_objects_version: watch::Sender::new(0),
+            authentications_changed: watch::Sender::new(()),
             pod_events: broadcast::Sender::new(pods::MAX_POD_EVENTS),
         }
     }

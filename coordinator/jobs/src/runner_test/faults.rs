@@ -150,6 +150,7 @@ async fn a_panic_makes_one_scaled_job_invalid_until_it_is_edited() {
         assert_eq!(ready["reason"], "ScaledJobCheckFailed");
         let message = ready["message"].as_str().unwrap();
         assert!(message.contains("panicked: no such column"), "{message}");
+        assert!(message.starts_with("Failed to ensure ScaledJob is correctly created: "));
         let mut sent = test.server.all(&Method::POST).into_iter();
         assert!(sent.any(|sent| sent.body["note"] == message && sent.body["type"] == "Warning"));
 

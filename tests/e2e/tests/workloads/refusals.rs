@@ -188,18 +188,17 @@ async fn errors_name_the_field_the_value_and_what_is_allowed() -> Result<()> {
                 "{name}: the condition does not name {word:?}: {message}"
             );
         }
-        let events = until(
+        let has_error = |text: &str| words.iter().all(|word| text.contains(word));
+        until(
             "an Event with the error",
             Duration::from_secs(20),
-            || async { ready_if(bed.events(ns, name).await?, |e| !e.is_empty()) },
+            || async {
+                ready_if(bed.events(ns, name).await?, |events| {
+                    events.iter().any(|(_, text)| has_error(text))
+                })
+            },
         )
         .await?;
-        ensure!(
-            events
-                .iter()
-                .any(|(_, m)| words.iter().all(|w| m.contains(w))),
-            "{name}: no Event has the error of the condition: {events:?}"
-        );
         bed.objects("keda.sh/v1alpha1", "ScaledObject", ns)?
             .delete(name, &kube::api::DeleteParams::default())
             .await?;

@@ -1,0 +1,35 @@
+//! Finds the part of an invalid object that is at fault.
+
+use neap_cluster::TargetProblem;
+use neap_decision::SpecFault;
+use neap_outcomes::FailedCheck;
+
+use super::target::{SpecState, Target};
+
+/// Returns the cause of the first error that the status of the target shows.
+pub(super) fn failed_check(target: &Target) -> Option<FailedCheck> {
+    match &target.spec {
+        _ if target.is_deleting() => None,
+        SpecState::Pending => None,
+        SpecState::Invalid(invalid) => of_spec(invalid.errors.first()?),
+        SpecState::Ready(_) => Some(match target.problem.as_deref()? {
+            TargetProblem::NotFound { .. } => FailedCheck::MissingTarget,
+            TargetProblem::NoScaleSubresource { .. } => FailedCheck::UnscalableTarget,
+            _ => FailedCheck::Target,
+        }),
+    }
+}
+
+fn of_spec(fault: &SpecFault) -> Option<FailedCheck> {
+    if matches!(fault, SpecFault::Trigger(..)) {
+        return Some(FailedCheck::Scalers);
+    }
+    match fault.field().split(['.', '[']).nth(1)? {
+        "scaleTargetRef" => Some(FailedCheck::Target),
+        "idleReplicaCount" | "minReplicaCount" | "maxReplicaCount" => {
+            Some(FailedCheck::ReplicaCounts)
+        }
+        "triggers" => Some(FailedCheck::Triggers),
+        _ => None,
+    }
+}
