@@ -334,9 +334,12 @@ impl Scrape {
             self.triggers(|target, trigger| {
                 // The formula has the index 0 too, but it is not polled.
                 trigger.kind.as_ref()?;
-                Some(ConstGauge::new(
-                    target.poll_durations.get(&trigger.index)?.as_secs_f64(),
-                ))
+                let polled = target.poll_durations.get(&trigger.index);
+                // A value without a poll was read from memory.
+                let seconds = polled
+                    .map(Duration::as_secs_f64)
+                    .or(trigger.value.and(Some(0.0)));
+                seconds.map(ConstGauge::new)
             }),
         )?;
         writer.family(
@@ -663,6 +666,7 @@ mod tests {
             "kube_horizontalpodautoscaler_status_desired_replicas{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\"} 3",
             "kube_horizontalpodautoscaler_status_condition{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\",condition=\"ScalingLimited\",status=\"false\"} 1",
             "kube_horizontalpodautoscaler_spec_target_metric{namespace=\"ns\",horizontalpodautoscaler=\"keda-hpa-web\",metric_name=\"s0-mysql\",metric_target_type=\"utilization\"} 50",
+            "keda_scaler_metrics_latency_seconds{namespace=\"ns\",metric=\"s0-mysql\"",
             "keda_trigger_registered_total{type=\"mysql\"} 1",
             "keda_scaled_object_paused{namespace=\"ns\",scaledObject=\"web\"} 0",
         ] {
