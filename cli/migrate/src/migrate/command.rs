@@ -11,6 +11,7 @@ use neap_console::error::CliError;
 
 use super::backup::Backup;
 use super::dependencies::dependencies;
+use super::differences;
 use super::findings::Findings;
 use super::namespace;
 use super::removal::Removal;
@@ -201,6 +202,7 @@ async fn check_cluster(
     out: &mut dyn Write,
 ) -> Result<Removal, CliError> {
     let coordinators = inventory::coordinators(client, |_| false).await?;
+    differences::write(&backup.objects, &coordinators, out)?;
     scaling::check_scaled_jobs(backup, &coordinators, findings);
     scaling::check_takeover(client, backup, &coordinators, findings).await?;
     let keda = Keda::find(client).await?;

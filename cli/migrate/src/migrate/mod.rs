@@ -3,6 +3,7 @@
 mod backup;
 mod command;
 mod dependencies;
+mod differences;
 mod findings;
 mod installer;
 mod namespace;
