@@ -12,7 +12,7 @@ const ZERO_BY_DEFAULT: [&str; 1] = ["openstack-metric"];
 /// Refuses a ScaledJob that could never create a Job. KEDA admits it, and creates none either.
 #[must_use]
 pub fn job_refusals(job: &ScaledJob) -> Vec<Refusal> {
-    if works_in_part(job) {
+    if is_admitted(job) {
         return Vec::new();
     }
     faults(job, Target::fault)
@@ -20,7 +20,7 @@ pub fn job_refusals(job: &ScaledJob) -> Vec<Refusal> {
 
 /// Returns the faults that [`job_refusals`] lets pass. [`crate::missing_fields`] warns of missing target values.
 pub(crate) fn job_warnings(job: &ScaledJob) -> Vec<String> {
-    if !works_in_part(job) {
+    if !is_admitted(job) {
         return Vec::new();
     }
     let faults = faults(job, Target::unusable);
@@ -36,6 +36,11 @@ fn faults<'a>(job: &'a ScaledJob, of_target: fn(&Target<'a>) -> Option<Refusal>)
             .or_else(|| of_target(&Target::without_formula(index, trigger)))
     });
     faults.collect()
+}
+
+/// KEDA admits a ScaledJob with only cpu and memory triggers, and its tests expect the Event that follows.
+fn is_admitted(job: &ScaledJob) -> bool {
+    works_in_part(job) || job.spec.triggers.iter().all(ScaleTrigger::is_cpu_or_memory)
 }
 
 fn works_in_part(job: &ScaledJob) -> bool {

@@ -273,6 +273,8 @@ fn every_type_asks_for_jobs_unless_the_webhook_refuses() {
                 built.is_ok(),
                 built.as_ref().is_ok_and(can_be_polled),
             ];
+            // These get a warning instead.
+            let expected = expected.map(|works| works || matches!(name, "cpu" | "memory"));
             let admitted = [(0, 0), (1, 0), (0, -1)].map(is_admitted);
             if admitted != expected {
                 faults.push(format!(
