@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{AutoscalerEntry, HorizontalScaling, TargetId};
+use crate::{AutoscalerEntry, Companion, HorizontalScaling, TargetId};
 
 /// The cached fields of a HorizontalPodAutoscaler.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,8 +19,8 @@ pub struct HpaInfo {
     pub target: TargetId,
     /// Name and UID of the ScaledObject in its owner references.
     pub scaled_object: Option<(Arc<str>, Arc<str>)>,
-    /// It has the label `neap.dev/companion: "true"`, and a ScaledObject in its owner references.
-    pub is_companion: bool,
+    /// Set if Neap keeps it for a ScaledObject. It then owns nothing.
+    pub companion: Option<Arc<Companion>>,
     /// The annotation `validations.keda.sh/hpa-ownership: "false"` is set, so the HPA does not count as an owner.
     pub ownership_ignored: bool,
     /// It has external metrics and receives their values (condition `ScalingActive`).
@@ -42,13 +42,13 @@ impl HpaInfo {
     }
 }
 
-/// An HPA that has to be deleted before Neap scales its target.
+/// A version of an HPA that is to be deleted, or replaced by a companion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemovableHpa {
     /// Name. The namespace is that of the ScaledObject.
     pub name: Arc<str>,
-    /// UID, as a precondition of the deletion.
+    /// UID, as a precondition.
     pub uid: Arc<str>,
-    /// Resource version, as a precondition of the deletion.
+    /// Resource version, as a precondition.
     pub resource_version: Arc<str>,
 }

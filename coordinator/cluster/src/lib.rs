@@ -14,6 +14,7 @@ mod cache;
 mod caller;
 mod capacity;
 mod changes;
+mod companion;
 mod config_changes;
 mod config_reader;
 mod expansion;
@@ -39,6 +40,7 @@ mod pod;
 mod pod_shape;
 mod pod_template;
 mod probe;
+mod replica_bounds;
 mod resize_record;
 mod resource_version;
 mod route;
@@ -73,6 +75,7 @@ pub use capacity::{
     PolicyStatusWriter, ScaleUpEvent, Shortage, WrittenBuffer,
 };
 pub use changes::{ChangeReceiver, ChangeSet};
+pub use companion::{Companion, CompanionDigest, CompanionManifest};
 pub use config_changes::{ConfigChanges, ConfigKey, ConfigKind};
 pub use config_reader::{ConfigData, ConfigReader, ReadError};
 pub use expansion::expand_references;
@@ -100,6 +103,7 @@ pub use pod::{
 pub use pod_shape::PodShape;
 pub use pod_template::{EnvVar, PodTemplate, TemplateContainer};
 pub use probe::Probe;
+pub use replica_bounds::ReplicaBounds;
 pub use resize_record::RESIZE_MANAGER;
 pub use resource_version::ResourceVersion;
 pub use route::{

@@ -59,8 +59,8 @@ pub enum Owner {
     Neap,
     /// KEDA. Neap writes neither to the target nor to the ScaledObject.
     Keda(KedaEvidence),
-    /// An HPA that has to be deleted first. Then the owner is Neap. Either KEDA created the HPA for this ScaledObject
-    /// and no longer runs, or an annotation of the ScaledObject transfers the ownership.
+    /// An HPA that has to be deleted first, or become a companion. Then the owner is Neap. Either KEDA created it for this
+    /// ScaledObject and no longer runs, or an annotation of the ScaledObject transfers the ownership.
     LeftoverHpa(RemovableHpa),
     /// An HPA: another one, or the plain HPA itself if Neap has not adopted it. Neap evaluates and does not scale.
     Hpa {
@@ -265,7 +265,7 @@ mod tests {
             resource_version: "7".into(),
             target: TargetId::from(&TargetRef::new("shop", "apps/v1", "Deployment", "web")),
             scaled_object: of.map(|of| (of.into(), format!("uid-{of}").into())),
-            is_companion: false,
+            companion: None,
             ownership_ignored: false,
             external_metrics_active: false,
             deleting: false,

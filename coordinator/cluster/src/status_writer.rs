@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use neap_units::ObjectKey;
 use serde_json::Value;
 
-use crate::{ApiError, RemovableHpa};
+use crate::{ApiError, CompanionManifest, RemovableHpa};
 
 /// Type of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -85,6 +85,20 @@ pub trait StatusWriter: Send + Sync {
     /// Returns the errors of [`check_deletion`](Self::check_deletion), and other [`ApiError`]s if the finalizer may
     /// still exist. The caller retries.
     fn remove_finalizer<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), ApiError>>;
+
+    /// Creates a companion in `namespace`, or writes it over `replaced`. The default refuses, for places without HPAs.
+    ///
+    /// # Errors
+    /// Returns [`ApiError::Refused`] if the name is taken or `replaced` has changed, and other [`ApiError`]s if the HPA
+    /// may not have been written.
+    fn write_companion<'a>(
+        &'a self,
+        _namespace: &'a str,
+        _companion: &'a CompanionManifest,
+        _replaced: Option<&'a RemovableHpa>,
+    ) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async { Err(ApiError::Refused("HPAs need a cluster".to_owned())) })
+    }
 
     /// Deletes an HPA in `namespace`, on condition that it has not changed since it was cached. Succeeds if the HPA
     /// does not exist.

@@ -18,7 +18,8 @@ use kube::{Client, Resource};
 use neap_api::ScaledObject;
 use neap_api::keys::FINALIZER;
 use neap_cluster::{
-    ApiError, EventRecord, EventSeverity, FIELD_MANAGER, RemovableHpa, StatusWriter,
+    ApiError, CompanionManifest, EventRecord, EventSeverity, FIELD_MANAGER, RemovableHpa,
+    StatusWriter,
 };
 use neap_units::clock::{BootTime, Clock};
 use neap_units::{AutoscalerKind, ObjectKey};
@@ -381,10 +382,7 @@ impl ApiClient {
     }
 
     async fn delete_hpa(&self, namespace: &str, hpa: &RemovableHpa) -> Result<(), ApiError> {
-        let path = format!(
-            "/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers/{}",
-            hpa.name
-        );
+        let path = format!("{}/{}", hpas_path(namespace), hpa.name);
         let options = json!({
             "apiVersion": "v1",
             "kind": "DeleteOptions",
@@ -393,6 +391,10 @@ impl ApiClient {
         let request = Request::delete(path).header(CONTENT_TYPE, JSON);
         ignore_not_found(self.send(request, Some(options)).await)
     }
+}
+
+fn hpas_path(namespace: &str) -> String {
+    format!("/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers")
 }
 
 /// Whether the object gets a status, a finalizer and CloudEvents from Neap. An HPA stays with its own controller.
@@ -447,6 +449,24 @@ impl StatusWriter for ApiClient {
             self.check_definition("scaledobjects.keda.sh").await?;
             self.remove_keda_finalizer(&object_path::<ScaledObject>(key))
                 .await
+        })
+    }
+
+    fn write_companion<'a>(
+        &'a self,
+        namespace: &'a str,
+        companion: &'a CompanionManifest,
+        replaced: Option<&'a RemovableHpa>,
+    ) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            let (hpas, object) = (hpas_path(namespace), companion.to_json(replaced));
+            let Some(RemovableHpa { name, .. }) = replaced else {
+                return self.create(&hpas, object).await.map(drop);
+            };
+            let timeout = TIMEOUT.as_secs();
+            let path = format!("{hpas}/{name}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
+            let request = Request::put(path).header(CONTENT_TYPE, JSON);
+            self.send(request, Some(object)).await.map(drop)
         })
     }
 

@@ -94,6 +94,7 @@ async fn the_list_shows_another_owner_and_the_replicas_that_neap_would_set() {
         resource_version: "1".into(),
         target: target_id("web"),
         scaled_object: None,
+        companion: None,
         ownership_ignored: false,
         external_metrics_active: false,
         deleting: false,

@@ -27,6 +27,7 @@ pub(crate) fn hpa(name: &str, of: Option<&str>) -> HpaInfo {
         resource_version: "1".into(),
         target: target_id("web"),
         scaled_object: of.map(|name| (name.into(), format!("so-{name}").into())),
+        companion: None,
         ownership_ignored: false,
         external_metrics_active: false,
         deleting: false,

@@ -84,7 +84,9 @@ impl State {
             }
         }
         // This comes first, so that the ScaledObjects are searched for at most one HPA of a target.
-        let mut hpas = self.hpas_of(&info.target);
+        let mut hpas = self
+            .hpas_of(&info.target)
+            .chain(self.orphans_of(&info.target));
         if let Some(other) = hpas.find(|other| other.name != info.name) {
             return Some(Obstacle::OtherHpa(&other.name));
         }

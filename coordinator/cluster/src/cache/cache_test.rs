@@ -67,6 +67,7 @@ fn hpa_of_web() -> HpaInfo {
         resource_version: "1".into(),
         target: TargetId::from(&deployment("web")),
         scaled_object: None,
+        companion: None,
         ownership_ignored: false,
         external_metrics_active: false,
         deleting: false,

@@ -1,4 +1,4 @@
-//! HPAs in the cache. All of them own their targets, and the plain ones are also targets of the decider.
+//! HPAs in the cache. All but companions own their targets, and the plain ones are also targets of the decider.
 
 use std::collections::HashSet;
 
@@ -62,11 +62,12 @@ impl ClusterCache {
 }
 
 impl State {
-    /// Returns the HPAs with this target, sorted by name.
+    /// Returns the HPAs with this target, sorted by name, without companions.
     pub(super) fn hpas_of(&self, id: &TargetId) -> impl Iterator<Item = &HpaInfo> {
         let keys = self.hpas_by_target.get(id).into_iter();
         keys.flat_map(SortedSet::iter)
             .filter_map(|key| self.hpas.get(key))
+            .filter(|hpa| hpa.companion.is_none())
     }
 
     /// Returns whether the referenced targets may have changed.
@@ -91,6 +92,7 @@ impl State {
         let targets_changed = self.set_plain_hpa(&key, hpa.plain.as_mut());
         let of_target = self.hpas_by_target.entry(target.clone()).or_default();
         of_target.insert(key.clone());
+        self.index_companion(&key, &hpa);
         self.hpas.insert(key, hpa);
         self.notify_target(&target, ChangeSet::OWNER);
         if let Some(previous) = previous.filter(|previous| previous.target != target) {
@@ -130,6 +132,7 @@ impl State {
     fn remove_hpa(&mut self, key: &ObjectKey) -> Option<HpaInfo> {
         let removed = self.hpas.remove(key)?;
         remove_from(&mut self.hpas_by_target, &removed.target, key);
+        self.unindex_companion(key, &removed);
         Some(removed)
     }
 }

@@ -107,6 +107,8 @@ struct State {
     pods: PodIndex<SelectorId>,
     hpas: HashMap<ObjectKey, HpaInfo>,
     hpas_by_target: HashMap<TargetId, SortedSet<ObjectKey>>,
+    /// The keys of the companions in `hpas`, by their ScaledObject.
+    companions: HashMap<ObjectKey, SortedSet<ObjectKey>>,
     /// Plain HPAs that are disabled in both directions and lack `neap.dev/adopt`, as they were received.
     disabled_hpas: HashMap<ObjectKey, AutoscalerEntry>,
     /// Only HPAs with `neap.dev/adopt` have an entry in `scaled_objects`.

@@ -1,11 +1,18 @@
 //! Converts HorizontalPodAutoscalers.
 
+use std::sync::Arc;
+
 use kube_core::ResourceExt;
 use neap_api::{annotations, keys};
+use neap_engine::hpa_spec::{HpaSpec, SelectPolicies};
+use serde::Deserialize;
 
 use super::PartialHpa;
 use super::plain_hpa::entry_of;
-use crate::{HorizontalScaling, HpaInfo, TargetId};
+use crate::{
+    AutoscalerEntry, Companion, CompanionDigest, HorizontalScaling, HpaInfo, ReplicaBounds,
+    TargetId,
+};
 
 /// Converts an HPA. Returns `None` if it lacks metadata that the API server always sets.
 pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
@@ -26,21 +33,60 @@ pub fn hpa_info(hpa: &PartialHpa) -> Option<HpaInfo> {
         .any(|metric| metric.type_ == "External");
     let is_scaling_active = hpa.status.is_true("ScalingActive");
     let is_explained = scaled_object.is_some() || hpa.labels().contains_key(keys::HANDED_BACK);
-    let label = hpa.labels().get(keys::COMPANION);
+    let owner = scaled_object.as_ref().map(|(name, _)| name);
+    let companion = companion_of(hpa, owner, &entry).map(Arc::new);
+    // The annotation is never ignored: with its disabled policies, nobody would scale the target or say why.
+    let is_plain = companion.is_none() && (!is_explained || !entry.object.is_observed());
     Some(HpaInfo {
         namespace: namespace.into(),
         name: meta.name.as_deref()?.into(),
         uid: meta.uid.as_deref()?.into(),
         resource_version: meta.resource_version.as_deref()?.into(),
         target: TargetId::from(&entry.target),
-        is_companion: scaled_object.is_some() && label.is_some_and(|value| value == "true"),
+        companion,
         scaled_object,
         ownership_ignored: annotations::HPA_OWNERSHIP_VALIDATION.get(meta) == Some(false),
         external_metrics_active: has_external_values && is_scaling_active,
         deleting: meta.deletion_timestamp.is_some(),
         scaling: HorizontalScaling::of(&entry),
-        // The annotation is never ignored: with its disabled policies, nobody would scale the target or say why.
-        plain: (!is_explained || !entry.object.is_observed()).then_some(entry),
+        plain: is_plain.then_some(entry),
+    })
+}
+
+/// `owner` is the ScaledObject in the owner references.
+fn companion_of(
+    hpa: &PartialHpa,
+    owner: Option<&Arc<str>>,
+    entry: &AutoscalerEntry,
+) -> Option<Companion> {
+    if hpa.labels().get(keys::COMPANION)? != "true" {
+        return None;
+    }
+    // Not the spec of `entry`, which lacks the metrics of a large HPA.
+    let spec = HpaSpec::deserialize(&hpa.spec).unwrap_or_default();
+    let is_disabled = spec.select_policies() == SelectPolicies::DISABLED;
+    let scaled_object = match owner {
+        Some(name) => name.clone(),
+        // A restore from a backup may drop owner references. As the owner of its target, this HPA would freeze it.
+        None if is_disabled && entry.object.is_observed() => {
+            hpa.labels().get(keys::SCALED_OBJECT_NAME)?.as_str().into()
+        }
+        None => return None,
+    };
+    let bounds = ReplicaBounds {
+        min: spec.min_replicas.unwrap_or(1),
+        max: spec.max_replicas,
+    };
+    Some(Companion {
+        name: hpa.metadata.name.as_deref()?.into(),
+        scaled_object,
+        target: TargetId::from(&entry.target),
+        bounds: if is_disabled {
+            bounds
+        } else {
+            ReplicaBounds::EMPTY
+        },
+        digest: CompanionDigest::of(&hpa.metadata, &spec),
     })
 }
 
