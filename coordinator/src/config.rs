@@ -145,6 +145,9 @@ pub struct Config {
     /// Explain all HPAs. If false, only those with the annotation neap.dev/adopt are evaluated.
     #[arg(long, env = "NEAP_OBSERVE_HPAS", default_value_t = true, action = clap::ArgAction::Set)]
     pub observe_hpas: bool,
+    /// Keep an HPA for each ScaledObject, as KEDA does. It shows metrics and replicas, and does not scale.
+    #[arg(long, env = "NEAP_HPAS_FOR_SCALED_OBJECTS", default_value_t = false, action = clap::ArgAction::Set)]
+    pub hpas_for_scaled_objects: bool,
     /// Default of pollingInterval, in seconds, while a target that can go to zero has replicas.
     #[arg(long, env = "NEAP_POLLING_ACTIVE", default_value = "10", value_parser = seconds_in(1..=u32::MAX))]
     pub polling_active: Duration,

@@ -438,6 +438,7 @@ fn service_config(config: &Config, pods: &BootstrapPods, identity: &Identity) ->
         decide: DeciderSettings {
             engine: config.engine(),
             polling: config.polling(),
+            keeps_companions: config.hpas_for_scaled_objects,
             ..DeciderSettings::default()
         },
         signals: SignalLimits {

@@ -9,7 +9,7 @@ pub(super) struct Restraints {
     pub(super) is_owned: bool,
     /// Whether it would be scaled down because a metrics server seems to have lost its data.
     pub(super) is_mass_scale_down: bool,
-    /// Until when the throttle of the target, or its adoption, delays this write.
+    /// Until when the throttle of the target, its adoption or its companion delays this write.
     pub(super) target_delay: Option<BootTime>,
     /// Until when the API server has asked to send no writes.
     pub(super) server_delay: Option<BootTime>,

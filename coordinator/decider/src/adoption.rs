@@ -12,7 +12,7 @@ use super::target::Target;
 
 /// Time from an adoption until Neap's first write. The controller may be in the middle of a sync with the former spec, and
 /// repeats its write after a conflict.
-const HANDOVER_TIME: Duration = Duration::from_secs(5);
+pub(super) const HANDOVER_TIME: Duration = Duration::from_secs(5);
 
 impl Target {
     /// Whether the object has its own controller, which scales the workload unless Neap has adopted it.

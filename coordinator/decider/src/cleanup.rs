@@ -11,6 +11,7 @@ use neap_units::TargetRef;
 use neap_units::clock::BootTime;
 use tokio_util::sync::CancellationToken;
 
+use super::companion;
 use super::context::Context;
 use super::readings::CollectedReadings;
 use super::scale_client::{ScaleClient, ScaleWrite};
@@ -110,7 +111,7 @@ pub(super) fn update_finalizer(
     }
 }
 
-/// Starts the deletion of an HPA that KEDA left behind, if each trigger has a value in this evaluation. Until then,
+/// Starts the deletion or conversion of an HPA that KEDA left behind, if each trigger has a value in this evaluation. Until then,
 /// the HPA is better than no autoscaler. Earlier values do not count, so a new leader needs no state for this.
 pub(super) fn remove_leftover_hpa(
     target: &mut Target,
@@ -125,9 +126,12 @@ pub(super) fn remove_leftover_hpa(
     let Owner::LeftoverHpa(hpa) = &target.owner else {
         return;
     };
-    let cleanup = Cleanup::DeleteHpa(hpa.clone());
     target.hpa_kept_for = target.missing_value(&readings.for_engine(), evaluation);
     if target.hpa_kept_for.is_none() {
+        let cleanup = match companion::conversion(target, hpa, &context.parts.settings) {
+            Some(manifest) => Cleanup::ConvertHpa(hpa.clone(), manifest.into()),
+            None => Cleanup::DeleteHpa(hpa.clone()),
+        };
         start(target, cleanup, client, leader, now, context);
     }
 }
@@ -144,10 +148,15 @@ fn start(
     if target.throttle.is_in_flight() || target.cleanup.in_progress {
         return;
     }
+    let restored = match &cleanup {
+        Cleanup::RemoveFinalizer { original_replicas } => *original_replicas,
+        _ => None,
+    };
+    let restores = restored.is_some();
+    let bounded_until = restored.and_then(|replicas| target.request_bounds(replicas, now));
     // A write that is applied late would replace the restored replicas.
-    let restores = matches!(&cleanup, Cleanup::RemoveFinalizer { original_replicas } if original_replicas.is_some());
     let writes_end = target.throttle.earlier_writes_end().filter(|_| restores);
-    let start_at = target.cleanup.next_at.max(writes_end);
+    let start_at = target.cleanup.next_at.max(writes_end).max(bounded_until);
     if let Some(start_at) = start_at.filter(|at| *at > now) {
         context.schedule.schedule_by(&target.key, start_at);
         return;
@@ -193,6 +202,10 @@ fn start(
                 };
                 complete_deletion.await
             }
+            Cleanup::ConvertHpa(hpa, manifest) => {
+                let writing = writer.write_companion(&key.namespace, manifest, Some(hpa));
+                writing.await.map_err(|error| error.to_string())
+            }
             Cleanup::DeleteHpa(hpa) => {
                 let removed = writer.remove_hpa(&key.namespace, hpa).await;
                 removed.map_err(|error| error.to_string())
@@ -223,6 +236,9 @@ pub(super) fn on_finished(
     context.schedule.schedule_by(&target.key, now);
     if result.is_ok() {
         tracing::info!(target = %target.key, "done: {cleanup}");
+        target.cleanup.failures = 0;
+    } else {
+        target.cleanup.failures += 1;
     }
     target.cleanup.error = result.err();
 }

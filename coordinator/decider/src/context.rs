@@ -42,7 +42,7 @@ pub struct DeciderParts {
     pub scaler: Arc<dyn Scaler>,
     /// Chooses the pods that scaling in removes. `None` if Neap may not annotate pods.
     pub deletion_costs: Option<Arc<dyn DeletionCostWriter>>,
-    /// Sets and removes finalizers, and removes the HPAs that KEDA has left behind.
+    /// Sets and removes finalizers, writes companions, and removes the HPAs that KEDA has left behind.
     pub status_writer: Arc<dyn StatusWriter>,
     /// Publishes status and events.
     pub status_reporter: Arc<dyn StatusSink>,
@@ -73,6 +73,8 @@ pub struct DeciderSettings {
     pub commit_interval: Duration,
     /// Maximum time between two log entries. Each entry carries the decision time.
     pub time_commit_interval: Duration,
+    /// Whether each ScaledObject has a [companion](neap_cluster::Companion). If not, existing ones are deleted.
+    pub keeps_companions: bool,
 }
 
 impl Default for DeciderSettings {
@@ -83,6 +85,7 @@ impl Default for DeciderSettings {
             coalesce: Duration::from_millis(20),
             commit_interval: Duration::from_secs(1),
             time_commit_interval: Duration::from_secs(10),
+            keeps_companions: false,
         }
     }
 }

@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod busy_pods_test;
 #[cfg(test)]
+mod companion_test;
+#[cfg(test)]
 mod compilation_test;
 #[cfg(test)]
 mod engine_inputs_test;
@@ -34,6 +36,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::commit::{Committer, RecordChange};
+use super::companion::{self, CompanionWriter};
 use super::compilation::Compiler;
 use super::context::{Context, DeciderParts, LeaderTerm, has_keda_metrics};
 use super::decision_table::TargetRecord;
@@ -69,6 +72,7 @@ pub struct Decider {
     evaluator: Evaluator,
     committer: Committer,
     writer: ScaleWriter,
+    companions: CompanionWriter,
     task_results: mpsc::Receiver<TaskResult>,
     stop: CancellationToken,
     /// A leader without a lease checks for one again at this time.
@@ -103,6 +107,7 @@ impl Decider {
             evaluator: Evaluator::new(client.clone()),
             committer: Committer::new(now),
             writer: ScaleWriter::new(client),
+            companions: CompanionWriter::new(),
             task_results,
             stop,
             next_lease_check: now,
@@ -300,6 +305,11 @@ impl Decider {
                     .usage_reads
                     .end_read(lane, key, targets, context);
             }
+            TaskResult::CompanionWritten { result, .. } => {
+                targets.update(TASK, key, context, |target, _, context| {
+                    companion::on_written(target, result, context);
+                });
+            }
             TaskResult::CleanupFinished {
                 cleanup, result, ..
             } => {
@@ -389,8 +399,12 @@ impl Decider {
         let (targets, committer, context) =
             (&mut self.targets, &mut self.committer, &mut self.context);
         let evaluated = neap_tasks::isolate("evaluation", || {
-            self.evaluator
-                .evaluate(key, term, now, targets, committer, context)
+            let write = self
+                .evaluator
+                .evaluate(key, term, now, targets, committer, context);
+            self.companions
+                .update(targets.get_mut(key)?, term.id, now, context);
+            write
         });
         evaluated.unwrap_or_else(|panic| {
             targets.on_evaluation_panicked(key, &panic, context);

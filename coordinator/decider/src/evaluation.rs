@@ -284,10 +284,15 @@ impl Evaluator {
         let scales_down = evaluation.desired < evaluation.explanation.current;
         let adoption_problem = target.adoption_problem(&context.parts.cache, now);
         let throttled_until = target.throttle.delayed_until(now, contested, scales_down);
+        let bounded_until = evaluation
+            .write
+            .and_then(|to| target.request_bounds(to, now));
         let restraints = Restraints {
             is_owned: target.owner.is_neap() && adoption_problem.is_none(),
             is_mass_scale_down: target.scale_down_held.is_some(),
-            target_delay: throttled_until.max(target.handover_end(now)),
+            target_delay: throttled_until
+                .max(bounded_until)
+                .max(target.handover_end(now)),
             server_delay: self.client.delayed_until(now),
         };
         let log = context.parts.decision_log.as_ref();

@@ -27,6 +27,7 @@
 //! |---|---|
 //! | `TargetSet` | keeps the targets up to date, and lets a panic cost one of them. Its `Compiler` puts specs in force |
 //! | `Evaluator` | gathers the inputs of a decision, and reports the result |
+//! | `CompanionWriter` | keeps the HPA of each ScaledObject, if that is turned on |
 //! | `Committer` | knows what the log does not have yet, and appends it |
 //! | `ScaleWriter` | starts writes. A `TargetThrottle` limits those of one target, the `ScaleClient` those of all |
 //!
@@ -40,6 +41,7 @@ mod busy_pods;
 mod cached_counts;
 mod cleanup;
 mod commit;
+mod companion;
 mod compilation;
 mod conflict_detector;
 mod context;

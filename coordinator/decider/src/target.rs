@@ -25,6 +25,7 @@ use super::adapter_metric::AdapterMetric;
 use super::api_usage::ApiUsage;
 use super::busy_pods::Removals;
 use super::cached_counts::CachedCount;
+use super::companion::CompanionState;
 use super::conflict_detector::ConflictDetector;
 use super::decision_clock::{DecisionClock, boottime_of_wall};
 use super::decision_table::TargetRecord;
@@ -81,6 +82,8 @@ pub(super) struct CleanupState {
     pub(super) restore: Option<DropGuard>,
     /// When the next cleanup may start.
     pub(super) next_at: Option<BootTime>,
+    /// Number of cleanups that have failed in a row.
+    pub(super) failures: u32,
     /// Why the last cleanup failed.
     pub(super) error: Option<String>,
 }
@@ -182,6 +185,7 @@ pub(super) struct Target {
     /// The writes since the last successful one whose outcome is unknown. The latest is at the end.
     pub(super) unconfirmed_writes: VecDeque<UnconfirmedWrite>,
     pub(super) cleanup: CleanupState,
+    pub(super) companion: CompanionState,
     /// The trigger without a value for which an HPA of KEDA was kept at the last evaluation, with the reason.
     pub(super) hpa_kept_for: Option<String>,
 }
@@ -225,6 +229,7 @@ impl Target {
             totals: Arc::default(),
             unconfirmed_writes: VecDeque::new(),
             cleanup: CleanupState::default(),
+            companion: CompanionState::default(),
             hpa_kept_for: None,
         }
     }

@@ -336,6 +336,7 @@ fn refresh_workload(target: &mut Target, committer: &Committer, context: &mut Co
     let leads = context.term.is_some();
     target.owner = context.parts.cache.owner(&target.key);
     target.follow_adoption(now);
+    target.observe_companions(&context.parts, now);
     target.capacity = context.parts.cache.capacity_bounds(&target.key);
     if target.is_deleting() || !target.owner.is_neap() {
         target.throttle.cancel_write();

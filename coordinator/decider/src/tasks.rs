@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use neap_api::ScaledObject;
 use neap_cluster::{
-    ApiError, MetricItem, MetricQuery, PodUsage, RemovableHpa, Scale, ScaleError, UpdatedScale,
-    UsageError,
+    ApiError, CompanionManifest, MetricItem, MetricQuery, PodUsage, RemovableHpa, Scale,
+    ScaleError, UpdatedScale, UsageError,
 };
 use neap_engine::Evaluation;
 use neap_tasks::{Panic, counted, isolate_future};
@@ -110,6 +110,11 @@ pub(super) enum TaskResult {
         lane: Lane,
         answer: Answer,
     },
+    /// A change of a companion ended.
+    CompanionWritten {
+        key: ObjectKey,
+        result: Result<(), String>,
+    },
     /// A cleanup ended.
     CleanupFinished {
         key: ObjectKey,
@@ -124,6 +129,7 @@ impl TaskResult {
             Self::ReferencesRead { key, .. }
             | Self::RetryReferences { key, .. }
             | Self::MetricsRead { key, .. }
+            | Self::CompanionWritten { key, .. }
             | Self::CleanupFinished { key, .. } => key,
             Self::WriteFinished(write) => &write.key,
         }
@@ -189,6 +195,8 @@ pub(super) enum Cleanup {
     RemoveFinalizer { original_replicas: Option<i32> },
     /// Deletes the HPA that KEDA created. Neap does not scale the target before it is gone.
     DeleteHpa(RemovableHpa),
+    /// Makes that HPA the companion, in place of deleting it.
+    ConvertHpa(RemovableHpa, Arc<CompanionManifest>),
 }
 
 impl fmt::Display for Cleanup {
@@ -197,6 +205,7 @@ impl fmt::Display for Cleanup {
             Self::SetFinalizer => f.write_str("set the finalizer"),
             Self::RemoveFinalizer { .. } => f.write_str("remove the finalizer"),
             Self::DeleteHpa(hpa) => write!(f, "delete the HPA {} of KEDA", hpa.name),
+            Self::ConvertHpa(hpa, _) => write!(f, "take over the HPA {}", hpa.name),
         }
     }
 }

@@ -53,7 +53,7 @@ table! {
     FORCE_ACTIVATION: bool = "autoscaling.keda.sh/force-activation", [ScaledObject], boolean, Assume("true");
     /// Lets Neap replace the HPA that `spec.advanced` names.
     TRANSFER_HPA_OWNERSHIP: bool = "scaledobject.keda.sh/transfer-hpa-ownership", [ScaledObject], exact_boolean, Ignore;
-    /// Names the labels that KEDA does not copy to its HPA. Neap does not read it.
+    /// Names the labels that [its HPA](hpa.md#the-hpa-of-a-scaledobject) does not get.
     HPA_EXCLUDED_LABELS: Vec<String> = "scaledobject.keda.sh/hpa-excluded-labels", [ScaledObject], list, Ignore;
     /// Never scales, and only [serves its triggers to HPAs](../operate/resource-metrics.md#external-metrics).
     METRICS_ONLY: bool = "neap.dev/metrics-only", [ScaledObject], boolean, RefuseAndAssume("true");

@@ -1,0 +1,77 @@
+//! Keeps the [companion](neap_cluster::Companion) of each ScaledObject, so that the HPA controller never scales.
+//!
+//! The controller enforces the bounds of a disabled HPA. A sync takes the HPA from its cache, and then reads the scale. So:
+//!
+//! * Before a write outside the bounds, they are widened or the HPA is deleted, and a running sync is waited out.
+//! * Bounds are narrowed only after the replicas are inside them.
+//!
+//! Every replica observes the bounds, so a new leader needs nothing from the log.
+
+mod enforced;
+mod manifest;
+mod plan;
+mod writer;
+
+use std::sync::Arc;
+
+use neap_api::Pause;
+use neap_cluster::{Companion, Owner, ReplicaBounds, TargetId};
+use neap_units::clock::BootTime;
+
+pub(crate) use self::plan::conversion;
+pub(crate) use self::writer::{CompanionWriter, on_written};
+use crate::context::DeciderParts;
+use crate::target::Target;
+
+/// What a target knows of its companion.
+#[derive(Debug, Default)]
+pub(crate) struct CompanionState {
+    /// Those of the ScaledObject and of its workload.
+    observed: Vec<Arc<Companion>>,
+    /// The workload has another HPA. Its controller would stop because of a second one.
+    has_other_hpa: bool,
+    enforced: enforced::EnforcedBounds,
+    wanted: Option<Box<manifest::Wanted>>,
+    /// The replicas that the current evaluation wants to write.
+    desired: Option<i32>,
+    attempts: Option<Box<writer::Attempts>>,
+    /// The ScaledObject has no companion until then, because its last one was in the way and could not be corrected.
+    suspended_until: Option<BootTime>,
+}
+
+impl Target {
+    /// Updates the companions from the cache.
+    pub(crate) fn observe_companions(&mut self, parts: &DeciderParts, now: BootTime) {
+        let state = &mut self.companion;
+        state.observed = parts.cache.companions(&self.key);
+        state.has_other_hpa = parts.settings.keeps_companions
+            && parts.cache.has_other_hpa(&TargetId::from(&self.reference));
+        // An HPA that becomes a companion may be in the middle of a sync with its former policies.
+        let is_converted =
+            parts.settings.keeps_companions && matches!(self.owner, Owner::LeftoverHpa(_));
+        let bounds = state
+            .observed
+            .iter()
+            .filter(|hpa| hpa.target == TargetId::from(&self.reference))
+            .map(|hpa| hpa.bounds)
+            .chain(is_converted.then_some(ReplicaBounds::EMPTY))
+            .reduce(ReplicaBounds::intersection);
+        state.enforced.observe(bounds, now);
+    }
+
+    /// Asks for bounds that allow `replicas`. Returns when to ask again, or `None` if they may be written now.
+    pub(crate) fn request_bounds(&mut self, replicas: i32, now: BootTime) -> Option<BootTime> {
+        self.companion.desired = Some(replicas);
+        // A request may be waiting for the first pod.
+        if self.replicas() == 0 && self.follows_triggers() {
+            return None;
+        }
+        self.companion.enforced.delay(replicas, now)
+    }
+
+    /// Whether this is a ScaledObject that is neither paused nor being deleted.
+    fn follows_triggers(&self) -> bool {
+        let object = self.object.scaled_object();
+        object.is_some_and(|object| object.pause() == Pause::None) && !self.is_deleting()
+    }
+}
