@@ -3,7 +3,7 @@
 # Each duration also takes a unit: 500ms, 3s, 1m30s, 2h or 7d. A number alone is seconds, except in http.timeout.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
-valuesVersion: 10
+valuesVersion: 11
 
 global:
   # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
@@ -244,6 +244,9 @@ hpas:
   # Whether Neap evaluates every plain HPA, to explain it. That changes nothing, but reads its custom and external
   # metrics (polling.observedHpa). HPAs with neap.dev/adopt are scaled in any case. See docs/guides/hpa.md.
   observe: true
+  # Whether each ScaledObject has an HPA, as with KEDA. It shows targets and replicas, and Neap still does the scaling.
+  # Lets Neap write HPAs, and creates a ValidatingAdmissionPolicy that limits it to these. See docs/reference/hpa.md.
+  forScaledObjects: false
 
 # The requests of containers. See docs/guides/size.md.
 size:

@@ -32,7 +32,7 @@ decision: {tolerance: 0.05, downscaleStabilizationSeconds: 60, reversalHoldSecon
 prometheusRule: {enabled: true, labels: {release: prometheus}, runbookUrl: "https://example.com/runbook.html"}
 podMonitor: {enabled: true, labels: {release: prometheus}, interval: 30s}
 dashboard: {enabled: true}
-hpas: {observe: false}
+hpas: {observe: false, forScaledObjects: true}
 size:
   vpa: true
   resize: true

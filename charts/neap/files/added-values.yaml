@@ -1,6 +1,6 @@
 # The defaults of all settings that the first release did not have, for templates/_defaults.tpl. Add each new setting here
 # too, and raise valuesVersion in both files. tests/chart/run compares this file with values.yaml.
-valuesVersion: 10
+valuesVersion: 11
 logLevel: info
 clusterDomain: cluster.local
 assignedUsers: false
@@ -46,7 +46,7 @@ otlp: {endpoint: '', protocol: http/protobuf}
 clusterName: kubernetes-default
 scaledJobs: {enabled: true}
 webhook: {enabled: true}
-hpas: {observe: true}
+hpas: {observe: true, forScaledObjects: false}
 size:
   enabled: true
   vpa: false

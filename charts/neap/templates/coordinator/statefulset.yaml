@@ -135,6 +135,10 @@ spec:
             {{- end }}
             - name: NEAP_CLUSTER_NAME
               value: {{ .Values.clusterName | quote }}
+            {{- if .Values.hpas.forScaledObjects }}
+            - name: NEAP_HPAS_FOR_SCALED_OBJECTS
+              value: "true"
+            {{- end }}
             {{- if not .Values.hpas.observe }}
             - name: NEAP_OBSERVE_HPAS
               value: "false"

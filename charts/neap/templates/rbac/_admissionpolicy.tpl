@@ -1,4 +1,4 @@
-{{/* A binding, and its policy for requests of the coordinators up to its first match condition: (dict "root" "group" "resource" "operations"). */}}
+{{/* A binding, and its policy for requests of the coordinators up to its first match condition: (dict "root" "group" "resource" "operations"), and "version" unless it is v1. */}}
 {{- define "neap.admissionPolicy" }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -28,7 +28,7 @@ spec:
   matchConstraints:
     resourceRules:
       - apiGroups: [{{ quote .group }}]
-        apiVersions: [v1]
+        apiVersions: [{{ .version | default "v1" }}]
         operations: [{{ .operations }}]
         resources: [{{ .resource }}]
   matchConditions:

@@ -162,6 +162,11 @@
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]
   verbs: [get, list, watch]
+{{- if .Values.hpas.forScaledObjects }}
+- apiGroups: [autoscaling]
+  resources: [horizontalpodautoscalers]
+  verbs: [create, update, delete]
+{{- end }}
 {{- if .Values.rbac.takeOver }}
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]

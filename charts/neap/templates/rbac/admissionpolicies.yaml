@@ -45,3 +45,32 @@
         object.metadata.name.split(".")[0] == object.metadata.labels["kubernetes.io/service-name"] + "-neap"
       message: Neap may only write the endpoints of Services whose names end in -bypass
 {{- end }}
+{{- if .Values.hpas.forScaledObjects }}
+{{- /* The API server converts requests for autoscaling/v1, so they match too. */}}
+{{- include "neap.admissionPolicy" (dict "root" $ "group" "autoscaling" "version" "v2" "resource" "horizontalpodautoscalers" "operations" "CREATE, UPDATE, DELETE") }}
+  validations:
+    - expression: >-
+        request.operation == "DELETE" ||
+        object.metadata.?labels[?"neap.dev/companion"].orValue("") == "true" &&
+        object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == "ScaledObject" && owner.apiVersion.startsWith("keda.sh/"))
+      message: Neap may only write HPAs that have the label neap.dev/companion and belong to a ScaledObject
+    - expression: >-
+        request.operation == "DELETE" ||
+        object.spec.?behavior.?scaleUp.?selectPolicy.orValue("") == "Disabled" &&
+        object.spec.?behavior.?scaleDown.?selectPolicy.orValue("") == "Disabled"
+      message: Neap may only write HPAs that are disabled in both directions
+    {{- $groups := list }}
+    {{- range .Values.rbac.scaleKinds }}{{ $groups = append $groups .apiGroup }}{{ end }}
+    {{- if not (has "*" $groups) }}
+    # The HPA controller enforces the bounds on any kind.
+    - expression: >-
+        request.operation == "DELETE" ||
+        [object.spec.scaleTargetRef.?apiVersion.orValue("")].all(version,
+        (version.contains("/") ? version.split("/")[0] : "") in {{ toJson (uniq $groups) }})
+      message: Neap may only write HPAs for the API groups in rbac.scaleKinds
+    {{- end }}
+    {{- if not .Values.rbac.takeOver }}
+    - expression: request.operation == "CREATE" || oldObject.metadata.?labels[?"neap.dev/companion"].orValue("") == "true"
+      message: Without rbac.takeOver, Neap may only change or delete HPAs that have the label neap.dev/companion
+    {{- end }}
+{{- end }}

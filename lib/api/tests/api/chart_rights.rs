@@ -227,8 +227,10 @@ fn expand(rule: &Rule, when: &str, settings: &[&str]) -> Vec<Rule> {
             return vec![];
         }
         "capacity.namespace" | "capacity.deletionCost" | "capacity.protectNodes" => false,
-        "size.vpa" | "size.resize" if value(when).is_none() => return vec![],
-        "size.vpa" | "size.resize" => false,
+        "size.vpa" | "size.resize" | "hpas.forScaledObjects" if value(when).is_none() => {
+            return vec![];
+        }
+        "size.vpa" | "size.resize" | "hpas.forScaledObjects" => false,
         "any metrics API" if settings.iter().any(|s| s.ends_with("Metrics.enabled=true")) => false,
         "any metrics API" | "externalMetrics.enabled or hpas.forScaledObjects"
             if serves_external =>

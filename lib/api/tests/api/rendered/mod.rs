@@ -91,6 +91,7 @@ pub(crate) const MATRIX: &[&[&str]] = &[
     &["agent.profile=restricted", "rbac.watchSecrets=false"],
     &["customMetrics.enabled=true", "hpas.observe=false"],
     &["externalMetrics.enabled=true", "watchNamespaces={shop}"],
+    &["hpas.forScaledObjects=true", "externalMetrics.enabled=true"],
     &["size.vpa=true", "watchNamespaces={shop}"],
     &[
         "size.vpa=true",
