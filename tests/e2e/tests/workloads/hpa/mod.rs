@@ -2,6 +2,7 @@
 
 mod adopted;
 mod app;
+mod companions;
 mod outages;
 mod served;
 mod speed;
