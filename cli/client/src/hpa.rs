@@ -5,7 +5,7 @@ use k8s_openapi::api::autoscaling::v2::{
 };
 use kube::{Client, ResourceExt};
 use neap_api::annotations::ADOPT;
-use neap_api::keys::{COMPANION, HANDED_BACK};
+use neap_api::keys::{COMPANION, HANDED_BACK, SCALED_OBJECT_NAME};
 use neap_cluster::flagger;
 use neap_console::error::CliError;
 use neap_engine::SelectPolicy;
@@ -41,18 +41,25 @@ pub fn full_name(object: &impl ResourceExt) -> String {
     format!("{namespace}/{}", object.name_any())
 }
 
-/// If the HPA is a companion, returns the UID of the ScaledObject for which Neap keeps it.
-pub fn companion_of(hpa: &impl ResourceExt) -> Option<&str> {
+/// If the HPA is a companion, returns the name of the ScaledObject for which Neap keeps it.
+pub fn companion_of(hpa: &Hpa) -> Option<&str> {
+    if hpa.labels().get(COMPANION)? != "true" {
+        return None;
+    }
     let mut owners = hpa.owner_references().iter();
-    let owner = owners.find(|owner| owner.kind == "ScaledObject")?;
-    (hpa.labels().get(COMPANION)? == "true").then_some(owner.uid.as_str())
+    if let Some(owner) = owners.find(|owner| owner.kind == "ScaledObject") {
+        return Some(&owner.name);
+    }
+    // A restore from a backup may drop owner references.
+    let name = hpa.labels().get(SCALED_OBJECT_NAME)?;
+    (policies(hpa) == SelectPolicies::DISABLED && !has_annotation(hpa)).then_some(name.as_str())
 }
 
 /// Returns who has created the HPA for a ScaledObject. `None` for a plain HPA.
 pub fn creator(hpa: &impl ResourceExt) -> Option<&'static str> {
     let mut owners = hpa.owner_references().iter();
     if owners.any(|owner| owner.kind == "ScaledObject") {
-        return Some(companion_of(hpa).map_or("KEDA", |_| "Neap"));
+        return Some(hpa.labels().get(COMPANION).map_or("KEDA", |_| "Neap"));
     }
     hpa.labels().get(HANDED_BACK).map(|_| "neap handback")
 }

@@ -112,24 +112,27 @@ ConfigMap neap/neap-ca: deleted
 #[tokio::test]
 async fn of_all_hpas_only_companions_are_deleted() {
     let (server, client) = ApiServer::new();
-    let labels = json!({"neap.dev/companion": "true"});
+    let labels = json!({"neap.dev/companion": "true", "scaledobject.keda.sh/name": "web"});
     let owners = json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "u"}]);
     let hpas = [
-        object(
-            "shop",
-            "own",
-            json!({"labels": labels, "ownerReferences": owners}),
-        ),
-        object("shop", "of-keda", json!({"ownerReferences": owners})),
-        object("shop", "copy", json!({"labels": labels})),
-    ];
+        ("own", "Disabled", &labels, &owners),
+        ("restored", "Disabled", &labels, &json!([])),
+        ("of-keda", "Max", &json!({}), &owners),
+        ("copy", "Max", &labels, &json!([])),
+    ]
+    .map(|(name, policy, labels, owners)| {
+        let mut one = hpa(name, None, [policy; 2]);
+        one["metadata"]["labels"] = labels.clone();
+        one["metadata"]["ownerReferences"] = owners.clone();
+        one
+    });
     server.get(
         "/apis/autoscaling/v2/horizontalpodautoscalers",
         list(json!(hpas)),
     );
-    let expected = "HorizontalPodAutoscaler shop/own: deleted\n".to_owned();
+    let expected = "HorizontalPodAutoscaler shop/own: deleted\nHorizontalPodAutoscaler shop/restored: deleted\n".to_owned();
     assert_eq!(run(&client, None, false).await, (expected, String::new()));
-    assert_eq!(changes(&server), 1);
+    assert_eq!(changes(&server), 2);
 }
 
 #[tokio::test]

@@ -2,12 +2,14 @@
 
 use std::fmt;
 
-use kube::api::{ApiResource, DynamicObject};
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use neap_api::annotations::WAITS_FOR_PROVISIONING;
 use neap_api::keys::{FINALIZER, SCALED_JOB_NAME};
-use neap_client::inventory::{Keda, OPTIONAL_API_SERVICES, list_metadata, metadata_api, resource};
+use neap_client::inventory::{
+    Keda, OPTIONAL_API_SERVICES, list_if_served, list_metadata, metadata_api, resource, typed_api,
+};
 use neap_client::{from_api, hpa};
 use neap_cluster::{PROTECTED_LABEL, PROTECTION_ANNOTATIONS, ScalingPauses};
 use neap_console::error::CliError;
@@ -226,11 +228,13 @@ impl Leftovers {
     /// handing them back can change replicas.
     async fn find_hpas(&mut self, client: &Client) -> Result<(), CliError> {
         let hpas = resource("autoscaling/v2", "HorizontalPodAutoscaler");
-        let all = list_metadata(client, &hpas, None).await?.into_iter();
+        let all = list_if_served(&typed_api::<hpa::Hpa>(client, None), None)
+            .await?
+            .into_iter();
         let (companions, others): (Vec<_>, Vec<_>) =
             all.partition(|one| hpa::companion_of(one).is_some());
         for companion in companions {
-            self.add(&hpas, companion, Action::Delete);
+            self.add(&hpas, with_metadata(companion.metadata), Action::Delete);
         }
         for adopted in others.iter().filter(|one| hpa::has_annotation(*one)) {
             self.problems.push(format!(
@@ -257,12 +261,7 @@ impl Leftovers {
             if service["name"] == "neap-coordinator"
                 && namespace.is_none_or(|named| service["namespace"] == named)
             {
-                let object = PartialObjectMeta {
-                    types: None,
-                    metadata: found.metadata,
-                    _phantom: std::marker::PhantomData,
-                };
-                self.add(&resource, object, Action::Delete);
+                self.add(&resource, with_metadata(found.metadata), Action::Delete);
             }
         }
         Ok(())
@@ -307,5 +306,13 @@ impl Leftovers {
             }
         }
         Ok(())
+    }
+}
+
+fn with_metadata(metadata: ObjectMeta) -> PartialObjectMeta {
+    PartialObjectMeta {
+        types: None,
+        metadata,
+        _phantom: std::marker::PhantomData,
     }
 }

@@ -347,8 +347,8 @@ async fn a_missing_target_does_not_affect_the_others() {
     assert!(output.contains("keda-hpa-web created"), "{output}");
 }
 
-/// Returns a cluster in which the Deployment `web` has the companion of the ScaledObject with this UID.
-fn with_companion(name: &str, owner_uid: &str) -> FakeCluster {
+/// Returns a cluster in which the Deployment `web` has the companion of the ScaledObject `owner`.
+fn with_companion(name: &str, owner: &str) -> FakeCluster {
     let server = FakeCluster::with(&[("web", cpu(), 3)]);
     let disabled = json!({"selectPolicy": "Disabled"});
     let companion = json!({
@@ -356,7 +356,7 @@ fn with_companion(name: &str, owner_uid: &str) -> FakeCluster {
         "metadata": {
             "name": name, "namespace": "shop", "uid": "companion", "resourceVersion": "1",
             "labels": {"neap.dev/companion": "true"},
-            "ownerReferences": [{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": owner_uid}],
+            "ownerReferences": [{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": owner, "uid": format!("u-{owner}")}],
         },
         "spec": {
             "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
@@ -369,7 +369,7 @@ fn with_companion(name: &str, owner_uid: &str) -> FakeCluster {
 
 #[tokio::test]
 async fn a_companion_becomes_the_plain_hpa() {
-    let server = with_companion("keda-hpa-web", "u-web");
+    let server = with_companion("keda-hpa-web", "web");
     let (output, result) = run_handback(&server, Mode::default()).await;
     result.unwrap();
     assert_eq!(
@@ -387,7 +387,7 @@ async fn a_companion_becomes_the_plain_hpa() {
 
 #[tokio::test]
 async fn a_companion_with_another_name_is_deleted() {
-    let server = with_companion("former", "u-web");
+    let server = with_companion("former", "web");
     run_handback(&server, Mode::default()).await.1.unwrap();
     assert_eq!(
         server.writes(),
@@ -397,7 +397,7 @@ async fn a_companion_with_another_name_is_deleted() {
 
 #[tokio::test]
 async fn the_companion_of_another_object_is_not_changed() {
-    let server = with_companion("keda-hpa-web", "u-older");
+    let server = with_companion("keda-hpa-web", "older");
     let error = run_handback(&server, Mode::default()).await.1.unwrap_err();
     assert!(error.to_string().contains("already scales the target"));
     assert!(server.writes().is_empty());

@@ -204,10 +204,10 @@ async fn create_hpas(
     let mut printed = Vec::new();
     for object in &objects {
         let label = full_name(object);
-        let uid = object.uid().unwrap_or_default();
+        let name = object.name_any();
         let of_target = hpas.of_target(object, &convert::target(object)).into_iter();
         let (companions, others): (Vec<_>, Vec<_>) =
-            of_target.partition(|hpa| companion_of(*hpa) == Some(uid.as_str()));
+            of_target.partition(|hpa| companion_of(hpa) == Some(name.as_str()));
         let hpa = match next_action(&mut server, object, others.first().copied(), now).await {
             Ok(Action::Unchanged(message)) => {
                 writeln!(out, "{message}")?;
