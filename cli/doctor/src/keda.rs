@@ -73,7 +73,7 @@ pub(crate) fn check(keda: &Checked<Option<Keda>>) -> Checked {
         );
     }
     let message = format!(
-        "KEDA {state} in namespace {namespace}; while its operator runs, Neap only observes"
+        "KEDA {state} in namespace {namespace}; while its operator runs, Neap only observes what KEDA scales"
     );
     Ok(Outcome::warning(message, remedy))
 }
