@@ -29,8 +29,8 @@ const REACH_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause of a request whose pod must not be dialled, and whose route names no Service. Soon a connection is free, a coordinator
 /// is back, or the request joins those that wait.
 const UNVOUCHED_PAUSE: Duration = Duration::from_millis(50);
-/// Time for which a request may wait for a drained fallback. No drain lasts longer.
-const DRAIN_WAIT: Duration = Duration::from_secs(10);
+/// Time for which a request may wait for an endpoint of the fallback, as in the add-on. No drain lasts longer.
+const FALLBACK_START: Duration = Duration::from_secs(60);
 
 /// A request on its way to an endpoint.
 pub(super) struct Forwarding<'a> {
@@ -110,7 +110,7 @@ impl<'a> Forwarding<'a> {
         visit: &mut Visit,
         wanted: Wanted,
     ) -> Result<Connection, Failure> {
-        let end = self.wait_deadline.max(Instant::now() + DRAIN_WAIT);
+        let end = self.wait_deadline.max(Instant::now() + FALLBACK_START);
         let extended = Self {
             wait_deadline: self.deadline.map_or(end, |deadline| deadline.min(end)),
             ..*self

@@ -229,8 +229,9 @@ impl Proxy {
                 let Some(backend) = route.fallback().filter(|_| falls_back) else {
                     return Err(failure);
                 };
-                let admission = match admission {
-                    Admission::Uncounted => Admission::Uncounted,
+                let admission = match (admission, &failure) {
+                    (Admission::Uncounted, _) => Admission::Uncounted,
+                    (Admission::Wait, Failure::NotReady) => Admission::Wait,
                     _ => Admission::WaitIfDrained,
                 };
                 let fallback = fallback.insert(Visit::new(backend.clone(), admission, bytes));

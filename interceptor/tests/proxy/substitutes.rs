@@ -140,11 +140,32 @@ async fn a_request_counts_for_its_route_and_for_the_fallback() {
 }
 
 #[tokio::test]
-async fn a_fallback_without_pods_is_woken_but_not_waited_for() {
-    let mut web = impatient(&Pod::start().await);
+async fn a_request_waits_for_the_first_pod_of_the_fallback() {
+    let pod = Pod::start().await;
+    let mut web = impatient(&pod);
     web.fallback = Some(Box::default());
     let (interceptor, _coordinator, mut stream) = with_route(web, &[]).await;
-    assert_eq!(interceptor.get("web", "/").await.status, 504);
+    let waiting = tokio::spawn(get(interceptor.proxy, "web", "/"));
+    stream
+        .wait_for_load(&fallback(), |load| load.held == 1)
+        .await;
+    stream.send_routes(false, vec![impatient(&pod)]);
+    assert_eq!(waiting.await.unwrap().status, 200);
+}
+
+#[tokio::test]
+async fn a_request_beyond_the_limit_wakes_the_fallback_but_does_not_wait_for_it() {
+    let web = Route {
+        max_held: 1,
+        overflow: Overflow::Fallback.into(),
+        fallback: Some(Box::default()),
+        ..route("web", vec![])
+    };
+    let (interceptor, _coordinator, mut stream) = with_route(web.clone(), &[]).await;
+    let waiting = tokio::spawn(get(interceptor.proxy, "web", "/"));
+    stream.wait_for_load(&web, |load| load.held == 1).await;
+    assert_eq!(interceptor.get("web", "/").await.status, 503);
+    waiting.abort();
     // If the request had waited, its first report would say so.
     let load = stream
         .wait_for_load(&fallback(), |load| load.received == 1)
