@@ -14,6 +14,8 @@ use super::partial_count::{RECHECK_INTERVAL, start_of_interval};
 /// Interval at which a target with requests in flight is evaluated. The log then has the time of its last activity, and a
 /// new leader can continue its cooldown.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Time for which the first request of a target counts even without a cooldown, because its evaluation may be late.
+const MIN_LOOKBACK: Duration = Duration::from_secs(10);
 /// Maximum number of ports of one pod for whose listeners an agent waits.
 const MAX_WATCHED_PORTS: usize = 4;
 
@@ -51,14 +53,24 @@ pub(super) fn measure(
     })
 }
 
-/// Returns whether the requests activate the target: one is in flight, or was since the target was last `active`. So even a
-/// short request counts, whatever the metric is.
+/// Returns the time after which a request activates the target. A new target also sees earlier requests of its route, which
+/// count only until their cooldown ends.
+pub(super) fn counts_since(
+    last_active: Option<Timestamp>,
+    cooldown: Duration,
+    now: Timestamp,
+) -> Timestamp {
+    last_active.unwrap_or_else(|| now - cooldown.max(MIN_LOOKBACK))
+}
+
+/// Returns whether the requests activate the target: one is in flight, or was after `since`. So even a short request
+/// counts, whatever the metric is.
 pub(super) fn is_active(
     reading: &RequestReading,
     last_request: Option<Timestamp>,
-    active: Option<Timestamp>,
+    since: Timestamp,
 ) -> bool {
-    reading.in_flight > 0 || last_request > active
+    reading.in_flight > 0 || last_request > Some(since)
 }
 
 /// Returns when the target has to be evaluated again although no request arrives or ends.
@@ -125,16 +137,29 @@ mod tests {
 
     #[test]
     fn a_request_counts_until_it_has_activated_the_target() {
-        let at = |millis| Some(Timestamp::from_millis(millis));
+        let at = Timestamp::from_millis;
         let idle = RequestReading::default();
-        assert!(!is_active(&idle, None, None));
-        assert!(is_active(&idle, at(5), None));
-        assert!(is_active(&idle, at(5), at(4)));
-        assert!(!is_active(&idle, at(5), at(5)));
+        assert!(!is_active(&idle, None, at(0)));
+        assert!(is_active(&idle, Some(at(5)), at(4)));
+        assert!(!is_active(&idle, Some(at(5)), at(5)));
         let busy = RequestReading {
             in_flight: 1,
             ..idle
         };
-        assert!(is_active(&busy, at(5), at(5)));
+        assert!(is_active(&busy, Some(at(5)), at(5)));
+    }
+
+    #[test]
+    fn a_request_whose_cooldown_has_ended_does_not_wake_a_new_target() {
+        let now = Timestamp::from_millis(1_000_000);
+        let ago = |seconds| Some(now - Duration::from_secs(seconds));
+        let wakes = |last_request, last_active, cooldown| {
+            let since = counts_since(last_active, Duration::from_secs(cooldown), now);
+            is_active(&RequestReading::default(), last_request, since)
+        };
+        assert!(!wakes(ago(31), None, 30));
+        assert!(wakes(ago(29), None, 30));
+        assert!(wakes(ago(1), None, 0), "there is no cooldown");
+        assert!(wakes(ago(31), ago(60), 30), "the target is not new");
     }
 }

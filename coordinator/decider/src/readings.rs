@@ -402,8 +402,12 @@ pub(super) fn collect_readings(
             Source::Requests(source) => {
                 let reading = sources.store.requests().read(&source.route, sources.now);
                 let last_request = reading.last_request.map(|at| sources.decision_clock.at(at));
-                let last_active = target.state.last_active();
-                let is_active = http_requests::is_active(&reading, last_request, last_active);
+                let since = http_requests::counts_since(
+                    target.state.last_active(),
+                    compiled.spec.cooldown,
+                    now,
+                );
+                let is_active = http_requests::is_active(&reading, last_request, since);
                 collected.last_request = collected.last_request.max(last_request);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
