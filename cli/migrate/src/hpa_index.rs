@@ -21,6 +21,8 @@ type TargetKey = [String; 4];
 pub(crate) struct HpaIndex {
     by_name: BTreeMap<String, Hpa>,
     by_target: BTreeMap<TargetKey, Vec<String>>,
+    /// Companions by the full name of their ScaledObject.
+    companions: BTreeMap<String, Vec<String>>,
     unknown_fields: BTreeMap<String, String>,
 }
 
@@ -43,6 +45,14 @@ impl HpaIndex {
                 .entry(target)
                 .or_default()
                 .push(name.clone());
+            if let Some(owner) = hpa::companion_of(&hpa) {
+                let owner = format!("{}/{owner}", hpa.namespace().unwrap_or_default());
+                index
+                    .companions
+                    .entry(owner)
+                    .or_default()
+                    .push(name.clone());
+            }
             index.by_name.insert(name, hpa);
         }
         Ok(index)
@@ -55,6 +65,16 @@ impl HpaIndex {
         target: &CrossVersionObjectReference,
     ) -> Vec<&Hpa> {
         let names = self.by_target.get(&target_key(object, target));
+        names
+            .into_iter()
+            .flatten()
+            .map(|name| &self.by_name[name])
+            .collect()
+    }
+
+    /// Returns the companions of a ScaledObject, also those that still have a former name or target.
+    pub(crate) fn companions(&self, object: &impl ResourceExt) -> Vec<&Hpa> {
+        let names = self.companions.get(&full_name(object));
         names
             .into_iter()
             .flatten()

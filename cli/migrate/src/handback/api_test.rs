@@ -402,3 +402,25 @@ async fn the_companion_of_another_object_is_not_changed() {
     assert!(error.to_string().contains("already scales the target"));
     assert!(server.writes().is_empty());
 }
+
+#[tokio::test]
+async fn a_companion_with_a_former_target_gets_the_current_one() {
+    let server = with_companion("keda-hpa-web", "web");
+    let mut companion = server.hpa("keda-hpa-web").unwrap();
+    companion["spec"]["scaleTargetRef"]["name"] = json!("former");
+    server.put(&format!("{HPAS}/keda-hpa-web"), companion);
+    run_handback(&server, Mode::default()).await.1.unwrap();
+    let hpa = server.hpa("keda-hpa-web").unwrap();
+    assert_eq!(hpa["spec"]["scaleTargetRef"]["name"], "web");
+}
+
+#[tokio::test]
+async fn the_companion_of_a_paused_object_is_deleted() {
+    let server = with_companion("keda-hpa-web", "web");
+    let path = "/apis/keda.sh/v1alpha1/namespaces/shop/scaledobjects/web";
+    let mut object = server.0.lock().unwrap().by_path[path].clone();
+    object["metadata"]["annotations"] = json!({"autoscaling.keda.sh/paused": "true"});
+    server.put(path, object);
+    run_handback(&server, Mode::default()).await.1.unwrap();
+    assert_eq!(server.writes(), [format!("DELETE {HPAS}/keda-hpa-web")]);
+}

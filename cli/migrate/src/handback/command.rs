@@ -5,7 +5,7 @@ use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{Client, ResourceExt};
 use neap_answers::Status;
 use neap_api::ScaledObject;
-use neap_client::hpa::{companion_of, full_name};
+use neap_client::hpa::full_name;
 use neap_client::{
     Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags,
     block_on, no_resources,
@@ -204,11 +204,10 @@ async fn create_hpas(
     let mut printed = Vec::new();
     for object in &objects {
         let label = full_name(object);
-        let name = object.name_any();
-        let of_target = hpas.of_target(object, &convert::target(object)).into_iter();
-        let (companions, others): (Vec<_>, Vec<_>) =
-            of_target.partition(|hpa| companion_of(hpa) == Some(name.as_str()));
-        let hpa = match next_action(&mut server, object, others.first().copied(), now).await {
+        let companions = hpas.companions(object);
+        let mut of_target = hpas.of_target(object, &convert::target(object)).into_iter();
+        let other = of_target.find(|hpa| !companions.contains(hpa));
+        let hpa = match next_action(&mut server, object, other, now).await {
             Ok(Action::Unchanged(message)) => {
                 writeln!(out, "{message}")?;
                 None
@@ -222,7 +221,7 @@ async fn create_hpas(
             }
             Ok(Action::Skip(reason)) => {
                 eprintln!("Warning: {label} {reason}");
-                continue;
+                None
             }
             Err(fault) => {
                 faults.push(format!("{label}: {fault}"));
@@ -255,8 +254,8 @@ async fn create_hpas(
     CliError::unless_empty(faults).map(|()| true)
 }
 
-/// Writes `hpa` over the companion of its name, or creates it. Deletes companions with other names, because the controller
-/// ignores the metrics of two HPAs for the same pods.
+/// Writes `hpa` over the companion of its name, or creates it. Deletes the other companions: they would enforce their
+/// bounds, and the controller ignores the metrics of two HPAs for the same pods.
 async fn write_hpa(
     server: &ApiClient,
     hpa: Option<&HorizontalPodAutoscaler>,
