@@ -211,7 +211,8 @@ async fn connections_that_send_one_byte_keep_neither_agents_nor_coordinators_out
 async fn the_http_port_shows_no_workloads_without_a_token() -> Result<()> {
     let fleet = Fleet::start().await?;
     for ordinal in 0..REPLICAS {
-        until("the ScaledObject", LIMIT, || async {
+        until("readiness and the ScaledObject", LIMIT, || async {
+            fleet.coordinators.get(ordinal, "/readyz").await?;
             let targets = fleet.coordinators.get(ordinal, "/api/v1/targets").await?;
             ready_if(targets, |targets| targets.contains(SECRET))
         })
