@@ -43,7 +43,7 @@ pub struct CompanionDigest(Arc<[u64]>);
 impl CompanionDigest {
     pub(crate) fn of(metadata: &ObjectMeta, spec: &HpaSpec) -> Self {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        // As triggers, because the API server may change the notation of a quantity.
+        // Metrics are hashed as parsed triggers, because the API server may change the notation of a quantity.
         let metrics: Vec<_> = spec.metrics.iter().map(HpaMetric::to_trigger).collect();
         let owner = metadata.owner_references.iter().flatten().next();
         let fields = format!("{:?}", (&spec.scale_target_ref, metrics, owner));

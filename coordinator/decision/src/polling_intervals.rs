@@ -97,7 +97,7 @@ impl CompiledSpec {
             Some(interval) if has_hpa && defaults.as_in_keda && !is_cached => {
                 interval.min(defaults.for_type(trigger.trigger_type, defaults.always_running))
             }
-            // It gets the value of the operator's last poll.
+            // With cached metrics, KEDA's HPA gets the value of the operator's last poll.
             None if has_hpa && is_cached => default.max(PollingDefaults::default().at_zero),
             interval => interval.unwrap_or(default),
         }

@@ -158,7 +158,7 @@ pub(super) async fn adopt(
         if let Some(note) = note(hpa, terms.policies) {
             eprintln!("Warning: {label}: {note}");
         }
-        // Such a window looks like that of a standby, so no check would notice its return.
+        // Such a window looks like that of a standby, so no check would notice if a deploy restored it.
         if terms.standby && !hpa::asks_for_standby(hpa) && hpa::up_window(hpa) >= STANDBY_SECONDS {
             eprintln!(
                 "Warning: {label}: its window for scaling up is long already, and grows by {STANDBY_SECONDS} s; if a deploy restores it, Neap waits that much less than you want"

@@ -14,7 +14,7 @@ pub(super) struct EnforcedBounds {
     observed: Option<ReplicaBounds>,
     /// Those of the write in progress.
     sent: Option<ReplicaBounds>,
-    /// Those that a running sync may use, each with the time at which that has ended.
+    /// Earlier bounds that a running sync may still use, each with the time at which they expire.
     former: Vec<(ReplicaBounds, BootTime)>,
 }
 

@@ -16,9 +16,9 @@ use crate::tasks::TaskResult;
 
 /// Maximum number of concurrent requests. At most one for each target waits.
 const SLOTS: usize = 8;
-/// It also follows a success, because a webhook or another controller may undo the change.
+/// The delay also applies after a success, because a webhook or another controller may undo the change.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(120));
-/// A change that was not needed for this time after its backoff has lasted.
+/// The backoff starts over if the same change is not needed for this long after its delay.
 const SETTLED_AFTER: Duration = Duration::from_secs(30);
 /// Fewer attempts may be conflicts with the HPA controller, which writes the status.
 const PERSISTENT_ATTEMPTS: u32 = 5;

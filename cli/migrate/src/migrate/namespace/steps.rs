@@ -45,7 +45,7 @@ pub(in crate::migrate) async fn to_neap(
     let scaled = backup
         .of_kind("ScaledObject")
         .chain(backup.of_kind("ScaledJob"));
-    // KEDA sends these the events of all namespaces.
+    // A CloudEventSource receives KEDA's events from all namespaces.
     let sources = backup.of_kind("CloudEventSource");
     let in_use: BTreeSet<String> = scaled
         .chain(sources)
