@@ -20,18 +20,27 @@ use crate::interceptor::servers::ORIGIN_PORT;
 use crate::interceptor::{COLD_HOSTS, ROUTES, host};
 
 pub(crate) const ADDRESS: &str = "127.0.0.1:19700";
+/// The latency goal of each route, so that the interceptor times all requests.
+const MAX_LATENCY_US: u64 = 300_000;
 
-/// Starts the coordinator, and writes the files `ca.crt` and `token` to `folder`. Returns the number of requests that the
-/// interceptor reports to be in flight.
-pub(crate) async fn start(folder: &Path) -> Result<watch::Receiver<u32>> {
+/// Numbers of requests that the interceptor has reported, over all routes.
+#[derive(Default)]
+pub(crate) struct Reported {
+    pub(crate) in_flight: u32,
+    /// Those that have counted for a latency goal.
+    pub(crate) timed: u64,
+}
+
+/// Starts the coordinator, and writes the files `ca.crt` and `token` to `folder`.
+pub(crate) async fn start(folder: &Path) -> Result<watch::Receiver<Reported>> {
     let signed = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
     std::fs::write(folder.join("ca.crt"), signed.cert.pem())?;
     std::fs::write(folder.join("token"), "load")?;
     let identity = Identity::from_pem(signed.cert.pem(), signed.signing_key.serialize_pem());
-    let (in_flight, receiver) = watch::channel(0);
+    let (reported, receiver) = watch::channel(Reported::default());
     let server = Server::builder()
         .tls_config(ServerTlsConfig::new().identity(identity))?
-        .add_service(InterceptorServiceServer::new(Service { in_flight }));
+        .add_service(InterceptorServiceServer::new(Service { reported }));
     let incoming = TcpListenerStream::new(TcpListener::bind(ADDRESS).await?);
     tokio::spawn(server.serve_with_incoming(incoming));
     Ok(receiver)
@@ -47,6 +56,7 @@ fn routes() -> Vec<Route> {
             ..Rule::default()
         }],
         endpoints,
+        max_latency_us: MAX_LATENCY_US,
         ..Route::default()
     };
     let origin = Endpoint {
@@ -60,7 +70,7 @@ fn routes() -> Vec<Route> {
 }
 
 struct Service {
-    in_flight: watch::Sender<u32>,
+    reported: watch::Sender<Reported>,
 }
 
 #[tonic::async_trait]
@@ -71,7 +81,7 @@ impl InterceptorService for Service {
         &self,
         request: Request<Streaming<InterceptorMessage>>,
     ) -> Result<Response<Self::ConnectStream>, Status> {
-        tokio::spawn(count_requests(request.into_inner(), self.in_flight.clone()));
+        tokio::spawn(count_requests(request.into_inner(), self.reported.clone()));
         let leader = ToInterceptor::Leader(LeaderHint {
             is_leader: true,
             leader_address: ADDRESS.into(),
@@ -90,13 +100,19 @@ impl InterceptorService for Service {
     }
 }
 
-async fn count_requests(mut messages: Streaming<InterceptorMessage>, total: watch::Sender<u32>) {
-    let mut in_flight = HashMap::new();
+async fn count_requests(
+    mut messages: Streaming<InterceptorMessage>,
+    total: watch::Sender<Reported>,
+) {
+    let (mut in_flight, mut timed) = (HashMap::new(), 0);
     while let Ok(Some(message)) = messages.message().await {
         if let Some(FromInterceptor::Load(load)) = message.message {
-            let routes = load.routes.into_iter();
-            in_flight.extend(routes.map(|load| (load.route, load.in_flight)));
-            total.send_replace(in_flight.values().sum());
+            for load in load.routes {
+                timed += load.latencies.map_or(0, |latencies| latencies.finished);
+                in_flight.insert(load.route, load.in_flight);
+            }
+            let in_flight = in_flight.values().sum();
+            total.send_replace(Reported { in_flight, timed });
         }
     }
 }

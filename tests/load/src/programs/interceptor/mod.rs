@@ -3,7 +3,8 @@
 //!
 //! `load interceptor INTERCEPTOR [ADD_ON NODE_IP]` is run by tests/load/interceptor, in its own network namespace. Each
 //! proxy is a process with one thread for requests and with 200 routes. All of them forward to the same nginx. They take
-//! turns in short rounds, so that noise of the machine affects them alike.
+//! turns in short rounds, so that noise of the machine affects them alike. `interceptor_vs_nginx` is the median of five
+//! such pairs of rounds. The interceptor's routes have a latency goal.
 
 mod client;
 mod coordinator;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use client::Client;
+use coordinator::Reported;
 use futures::future::try_join_all;
 use neap_load::{figure, install_tls_provider, percentile};
 use servers::Server;
@@ -30,6 +32,8 @@ const ROUND: Duration = Duration::from_secs(2);
 const CONNECTIONS: usize = 50;
 /// Time between two requests whose latency is measured.
 const LATENCY_INTERVAL: Duration = Duration::from_millis(1);
+/// Maximum time until the interceptor has reported its requests.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn host(index: usize) -> String {
     format!("web-{}.example", index % ROUTES)
@@ -40,6 +44,8 @@ fn host(index: usize) -> String {
 struct Totals {
     requests: u32,
     cpu: Duration,
+    /// Requests per CPU-second in each round.
+    rounds: Vec<f64>,
     latencies_ms: Vec<f64>,
 }
 
@@ -61,7 +67,7 @@ pub(crate) async fn main() -> Result<()> {
         bail!("usage: load interceptor INTERCEPTOR [ADD_ON NODE_IP]");
     };
     let folder = tempfile::tempdir()?;
-    let in_flight = coordinator::start(folder.path()).await?;
+    let mut reported = coordinator::start(folder.path()).await?;
     let origin = Server::origin(folder.path()).await?;
     let mut proxies = vec![
         Server::interceptor(program, folder.path()).await?,
@@ -80,14 +86,31 @@ pub(crate) async fn main() -> Result<()> {
             measure_latency(proxy, totals).await?;
         }
     }
+    check_all_timed(&totals[0], &mut reported).await?;
     for (proxy, totals) in proxies.iter().zip(&totals) {
         print_figures(proxy.name, totals, &direct);
     }
     for (other, of_other) in proxies.iter().zip(&totals).skip(1) {
-        let ratio = totals[0].per_cpu_second() / of_other.per_cpu_second();
-        figure(&format!("interceptor_vs_{}", other.name), ratio, "times");
+        print_comparison(other.name, &totals[0], of_other);
     }
-    measure_memory(&proxies[0], in_flight).await
+    measure_memory(&proxies[0], reported).await
+}
+
+/// Fails unless the interceptor has counted each request for the latency goal.
+async fn check_all_timed(totals: &Totals, reported: &mut watch::Receiver<Reported>) -> Result<()> {
+    let sent = u64::from(totals.requests) + totals.latencies_ms.len() as u64;
+    let all_timed = reported.wait_for(|reported| reported.timed >= sent);
+    let all_timed = tokio::time::timeout(REPORT_TIMEOUT, all_timed).await;
+    all_timed.with_context(|| format!("the interceptor has not timed all {sent} requests"))??;
+    Ok(())
+}
+
+fn print_comparison(other: &str, of_interceptor: &Totals, of_other: &Totals) {
+    let pairs = of_interceptor.rounds.iter().zip(&of_other.rounds);
+    let ratios: Vec<f64> = pairs.map(|(ours, theirs)| ours / theirs).collect();
+    println!("pairs with {other}: {ratios:.3?}");
+    let median = percentile(&ratios, 0.5).unwrap_or(f64::NAN);
+    figure(&format!("interceptor_vs_{other}"), median, "times");
 }
 
 fn print_figures(proxy: &str, totals: &Totals, direct: &Totals) {
@@ -114,8 +137,11 @@ async fn measure_throughput(server: &Server, totals: &mut Totals) -> Result<()> 
         }
         anyhow::Ok(count)
     }));
-    totals.requests += counts.await?.iter().sum::<u32>();
-    totals.cpu += server.usage()?.cpu - before.cpu;
+    let requests: u32 = counts.await?.iter().sum();
+    let cpu = server.usage()?.cpu - before.cpu;
+    totals.requests += requests;
+    totals.cpu += cpu;
+    totals.rounds.push(f64::from(requests) / cpu.as_secs_f64());
     Ok(())
 }
 
@@ -132,7 +158,10 @@ async fn measure_latency(server: &Server, totals: &mut Totals) -> Result<()> {
     Ok(())
 }
 
-async fn measure_memory(interceptor: &Server, mut in_flight: watch::Receiver<u32>) -> Result<()> {
+async fn measure_memory(
+    interceptor: &Server,
+    mut reported: watch::Receiver<Reported>,
+) -> Result<()> {
     let rss = || anyhow::Ok(interceptor.usage()?.rss as f64 / f64::from(1 << 20));
     figure("interceptor_rss", rss()?, "MiB");
     let mut clients = Vec::new();
@@ -141,8 +170,8 @@ async fn measure_memory(interceptor: &Server, mut in_flight: watch::Receiver<u32
         client.send(host).await?;
         clients.push(client);
     }
-    let all_held = in_flight.wait_for(|count| *count as usize == HELD_REQUESTS);
-    let all_held = tokio::time::timeout(Duration::from_secs(60), all_held).await;
+    let all_held = reported.wait_for(|reported| reported.in_flight as usize == HELD_REQUESTS);
+    let all_held = tokio::time::timeout(REPORT_TIMEOUT, all_held).await;
     all_held.context("the interceptor does not hold all requests")??;
     figure("interceptor_held_rss", rss()?, "MiB");
     Ok(())
