@@ -11,7 +11,6 @@ use neap_outcomes::{Report, Verdict};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
-use crate::status::LATENCY_PROBLEMS;
 use crate::status_table::StatusCounts;
 
 /// Interval at which a lasting problem is reported again. By default, the API server deletes an Event after an hour.
@@ -218,9 +217,7 @@ fn latency_problem(entry: &AutoscalerEntry, report: &Report) -> Option<(&'static
     };
     let status = evaluation.explanation.latency.as_ref()?.status;
     let (_, reason, message) = status.condition();
-    LATENCY_PROBLEMS
-        .contains(&status)
-        .then(|| (reason, message.to_owned()))
+    status.is_problem().then(|| (reason, message.to_owned()))
 }
 
 /// Returns the reason and the text of each failure in a report.

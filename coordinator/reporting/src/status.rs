@@ -31,15 +31,6 @@ const WAIT_GOAL: &str = "WaitGoal";
 /// Condition type: enough requests finish within `neap.dev/max-latency`.
 const LATENCY_GOAL: &str = "LatencyGoal";
 
-/// The states of that goal that are worth an Event, because the user has to act.
-pub(super) const LATENCY_PROBLEMS: [LatencyStatus; 5] = [
-    LatencyStatus::Limited,
-    LatencyStatus::PodsDoNotHelp,
-    LatencyStatus::NoHistogram,
-    LatencyStatus::CoarseBuckets,
-    LatencyStatus::NoLoadTrigger,
-];
-
 /// `lastActiveTime` is rounded down to a multiple of this, to save status writes.
 const LAST_ACTIVE_RESOLUTION: Duration = Duration::from_secs(30);
 
@@ -214,7 +205,7 @@ fn set_latency_goal(report: &Report, evaluation: &Evaluation, conditions: &mut V
 }
 
 fn is_latency_problem(reason: &str) -> bool {
-    LATENCY_PROBLEMS
+    LatencyStatus::PROBLEMS
         .iter()
         .any(|one| one.condition().1 == reason)
 }

@@ -1,8 +1,8 @@
 //! What a decision amounts to.
 
 use neap_engine::{
-    Bound, ConditionStatus, Explanation, LatencyExplanation, LatencyStatus, Step,
-    TriggerExplanation, TriggerOutcome,
+    Bound, ConditionStatus, Explanation, LatencyExplanation, Step, TriggerExplanation,
+    TriggerOutcome,
 };
 use neap_units::FailureKind;
 
@@ -67,15 +67,11 @@ pub(crate) fn missed_goal(why: &Explanation) -> Option<&'static str> {
     (status == ConditionStatus::False).then_some(message)
 }
 
-/// Returns the goal for the latency if the user has to act on its status. The other statuses usually pass by themselves.
+/// Returns the goal for the latency if the user has to act on its status.
 pub(crate) fn hindered_latency_goal(why: &Explanation) -> Option<&LatencyExplanation> {
-    use LatencyStatus::{CoarseBuckets, Limited, NoHistogram, NoLoadTrigger, PodsDoNotHelp};
-    why.latency.as_deref().filter(|goal| {
-        matches!(
-            goal.status,
-            Limited | PodsDoNotHelp | NoHistogram | CoarseBuckets | NoLoadTrigger
-        )
-    })
+    why.latency
+        .as_deref()
+        .filter(|goal| goal.status.is_problem())
 }
 
 /// Returns the replicas that the triggers ask for, and the index of the leading one unless that is the formula.

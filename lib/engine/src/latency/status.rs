@@ -29,3 +29,20 @@ pub enum LatencyStatus {
     #[serde(other)]
     Other,
 }
+
+impl LatencyStatus {
+    /// The statuses on which the user has to act. The others usually pass by themselves.
+    pub const PROBLEMS: [Self; 5] = [
+        Self::Limited,
+        Self::PodsDoNotHelp,
+        Self::NoHistogram,
+        Self::CoarseBuckets,
+        Self::NoLoadTrigger,
+    ];
+
+    /// Whether it is one of [`Self::PROBLEMS`].
+    #[must_use]
+    pub fn is_problem(self) -> bool {
+        Self::PROBLEMS.contains(&self)
+    }
+}
