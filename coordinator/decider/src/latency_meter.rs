@@ -5,7 +5,7 @@ use std::time::Duration;
 use neap_api::annotations::LatencyAnnotations;
 use neap_cluster::ClusterCache;
 use neap_engine::{LatencyEstimate, LatencyGap, LatencyMeter, LatencySource, RequestCounts};
-use neap_signals::requests::{LatencyCounts, Uncounted};
+use neap_signals::requests::Uncounted;
 use neap_signals::scrapes::HistogramReader;
 use neap_triggers::Source;
 
@@ -27,7 +27,7 @@ pub(super) struct RequestMeter {
 #[derive(Debug)]
 enum Counter {
     /// With the totals of the last reading.
-    Interceptors(Option<LatencyCounts>),
+    Interceptors(Option<RequestCounts>),
     Pods(Box<PodHistograms>),
 }
 
@@ -143,11 +143,11 @@ impl Target {
 
 /// Returns the growth of the interceptors' totals since the `last` ones, and replaces those.
 fn count_since(
-    last: &mut Option<LatencyCounts>,
-    totals: Result<LatencyCounts, Uncounted>,
+    last: &mut Option<RequestCounts>,
+    totals: Result<RequestCounts, Uncounted>,
 ) -> Counted {
     let before = std::mem::replace(last, totals.as_ref().ok().copied());
-    let growth = |totals: LatencyCounts| {
+    let growth = |totals: RequestCounts| {
         let before = before.unwrap_or(totals);
         RequestCounts {
             finished: totals.finished.saturating_sub(before.finished),
@@ -173,7 +173,7 @@ mod tests {
                 .counts
                 .map(|new| (new.finished, new.late))
         };
-        let totals = |finished, late| Ok(LatencyCounts { finished, late });
+        let totals = |finished, late| Ok(RequestCounts { finished, late });
         assert_eq!(count(totals(500, 50)), Ok((0, 0)));
         assert_eq!(count(totals(600, 51)), Ok((100, 1)));
         assert_eq!(count(totals(600, 51)), Ok((0, 0)));

@@ -12,7 +12,7 @@ use neap_signals::ingest::{
     IngestParts, StreamSlot, StreamSlots, StreamToken, TokenEnd, check_protocol, receive_hello,
 };
 use neap_signals::requests::{
-    BackendId, InterceptorWriter, LatencyCounts, LatencyReport, RequestError, RouteReport,
+    BackendId, InterceptorWriter, LatencyReport, RequestCounts, RequestError, RouteReport,
 };
 use neap_units::PodUid;
 use neap_units::clock::BootTime;
@@ -224,7 +224,7 @@ impl Session {
                 received: route.received,
                 latencies: route.latencies.map(|latencies| LatencyReport {
                     max_latency: Duration::from_micros(latencies.max_latency_us),
-                    counts: LatencyCounts {
+                    counts: RequestCounts {
                         finished: latencies.finished,
                         late: latencies.late,
                     },

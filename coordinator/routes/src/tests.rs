@@ -13,7 +13,7 @@ use neap_proto::http::interceptor_service_client::InterceptorServiceClient;
 use neap_proto::http::{
     CoordinatorMessage, Hello, InterceptorMessage, Latencies, Load, Route, RouteLoad, Routes, Via,
 };
-use neap_signals::requests::{InterceptorPod, LatencyCounts};
+use neap_signals::requests::{InterceptorPod, RequestCounts};
 use neap_triggers::{RequestMetric, Requests};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootClock, Clock};
@@ -266,7 +266,7 @@ async fn a_latency_goal_reaches_the_interceptor_and_its_counts_come_back() {
     };
     interceptor.send(FromInterceptor::Load(load)).await;
     let counted = async {
-        while store.read_latencies(&target, now) != Ok(LatencyCounts { finished, late }) {
+        while store.read_latencies(&target, now) != Ok(RequestCounts { finished, late }) {
             tokio::task::yield_now().await;
         }
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use neap_engine::{LatencyExplanation, LatencySource};
 use neap_signals::requests::{
-    BackendId, InterceptorWriter, LatencyCounts, LatencyReport, RouteReport,
+    BackendId, InterceptorWriter, LatencyReport, RequestCounts, RouteReport,
 };
 use neap_triggers::{RouteId, RouteKind};
 use neap_units::clock::BootClock;
@@ -117,7 +117,7 @@ async fn the_late_share_is_that_which_the_interceptors_report() {
             received: step * 1_000,
             latencies: Some(LatencyReport {
                 max_latency: Duration::from_millis(300),
-                counts: LatencyCounts {
+                counts: RequestCounts {
                     finished: 1_000,
                     late: 2,
                 },

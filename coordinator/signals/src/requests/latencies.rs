@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use neap_engine::RequestCounts;
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 use tokio::sync::watch;
@@ -15,22 +16,13 @@ const DELIVERY_TIME: Duration = Duration::from_secs(5);
 /// Time for which the counts are incomplete after a request that was not compared with the goal.
 const UNCOUNTED_FOR: Duration = Duration::from_secs(30);
 
-/// Requests that have ended.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct LatencyCounts {
-    /// All that count for the goal.
-    pub finished: u64,
-    /// Those that took longer than the goal, or failed.
-    pub late: u64,
-}
-
 /// The requests that have ended at one interceptor since its previous report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LatencyReport {
     /// The goal with which they were compared.
     pub max_latency: Duration,
     /// Their numbers.
-    pub counts: LatencyCounts,
+    pub counts: RequestCounts,
 }
 
 /// Why the counts of the interceptors do not show whether a target meets its goal.
@@ -41,14 +33,16 @@ pub enum Uncounted {
     Incomplete(Incompleteness),
     /// The interceptor in this pod reports requests, but does not compare them with the goal.
     #[error(
-        "the interceptor {0} does not count late requests: its version or its routes are older"
+        "the interceptor {0} does not count late requests: it runs an older version of Neap, or has not received the goal"
     )]
     Interceptor(String),
     /// The interceptors get requests only while the pods are cold or overloaded.
     #[error("requests bypass the interceptors: name a histogram in neap.dev/latency-metric")]
     Bypassed,
     /// A route is counted for one goal only.
-    #[error("another object scales on the same route with a shorter goal, {0:?}: use the same")]
+    #[error(
+        "another object scales on the same route with a shorter goal, {0:?}: give both objects the same neap.dev/max-latency"
+    )]
     ShorterGoal(Duration),
 }
 
@@ -56,7 +50,7 @@ pub enum Uncounted {
 #[derive(Debug)]
 pub(super) struct CountedGoal {
     max_latency: Duration,
-    counts: LatencyCounts,
+    counts: RequestCounts,
     /// When the goal, the routes or the leader last changed.
     pub(super) since: BootTime,
     /// The last interceptor that did not compare a request with the goal.
@@ -75,7 +69,7 @@ impl RequestStore {
         if let Some(max_latency) = max {
             let goal = CountedGoal {
                 max_latency,
-                counts: LatencyCounts::default(),
+                counts: RequestCounts::default(),
                 since: now,
                 uncounted: None,
             };
@@ -96,10 +90,10 @@ impl RequestStore {
         &self,
         target: &ObjectKey,
         now: BootTime,
-    ) -> Result<LatencyCounts, Uncounted> {
+    ) -> Result<RequestCounts, Uncounted> {
         let state = self.state.lock();
         let Some(goal) = state.goals.get(target) else {
-            return Ok(LatencyCounts::default());
+            return Ok(RequestCounts::default());
         };
         for name in state.routes_of(target) {
             if state.routes.get(&name).is_some_and(|one| one.at_pods > 0) {
@@ -155,7 +149,7 @@ impl State {
             };
             match report {
                 Some(report) if report.max_latency == goal.max_latency => {
-                    let LatencyCounts { finished, late } = report.counts;
+                    let RequestCounts { finished, late } = report.counts;
                     goal.counts.finished = goal.counts.finished.saturating_add(finished);
                     goal.counts.late = goal.counts.late.saturating_add(late.min(finished));
                 }

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::*;
 use crate::requests::{
-    ClusterFollower, Drain, InterceptorWriter, LatencyCounts, LatencyReport, RequestError,
+    ClusterFollower, Drain, InterceptorWriter, LatencyReport, RequestCounts, RequestError,
     RouteReport, Uncounted,
 };
 
@@ -495,7 +495,7 @@ fn timed(name: &str, seconds: u32, finished: u64, late: u64) -> (BackendId, Rout
     let (id, mut report) = report(name, 0, finished);
     report.latencies = Some(LatencyReport {
         max_latency: seconds * SECOND,
-        counts: LatencyCounts { finished, late },
+        counts: RequestCounts { finished, late },
     });
     (id, report)
 }
