@@ -1,7 +1,7 @@
 # Runs a load program on one bed, first with KEDA and a real Prometheus, then with Neap. Sourced by a script with "set -e".
 #
-# Both are in their default settings. They take turns because Neap writes nothing while KEDA runs. AUTOSCALERS=neap or
-# AUTOSCALERS=keda leaves out the other one.
+# Both have their default settings, and Prometheus scrapes every 15 s. After tune_keda, it does so every second. They take
+# turns because Neap writes nothing while KEDA runs. AUTOSCALERS=neap or AUTOSCALERS=keda leaves out the other one.
 # shellcheck shell=bash disable=SC2154  # tests/build.sh sets neap_bin
 # shellcheck source=tests/suites/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../suites/lib.sh"
@@ -26,11 +26,13 @@ list_pods() {
 }
 
 start_prometheus() {
+  local interval=15s
+  [ -z "$is_tuned" ] || interval=1s
   export PROMETHEUS
   PROMETHEUS=http://$(host_address):9090
   mkdir "$BED/prometheus"
   cat >"$BED/prometheus/config.yaml" <<YAML
-global: {scrape_interval: 15s}
+global: {scrape_interval: $interval}
 scrape_configs: [{job_name: pods, file_sd_configs: [{files: [pods.json], refresh_interval: 5s}]}]
 YAML
   in_background list_pods
@@ -40,12 +42,10 @@ YAML
 }
 
 start_keda() {
-  load_keda >/dev/null
   "$bed_tools/image" "$BED/workload.tar" localhost/neap-workload:test /neap-workload "$neap_bin/neap-workload"
   "$bed_tools/load" "$bed_name" "$BED/workload.tar" >/dev/null
   start_prometheus
-  "$bed_tools/helm" "$bed_name" install keda "$keda_chart" --namespace keda --create-namespace --set image.pullPolicy=Never \
-    --set webhooks.enabled=false --wait >/dev/null
+  install_compared_keda
 }
 
 stop_keda() {
@@ -74,7 +74,7 @@ take_turns() {
   need_packages jq:jq prometheus:prometheus
   [ "$autoscalers" = neap ] || find_keda
   build_programs --bins
-  use_own_bed "$1"
+  use_own_bed "$1" "${keda_bed[@]}"
   at_exit 'stop_background || true'
   if [ "$autoscalers" != neap ]; then
     start_keda

@@ -40,3 +40,21 @@ keda-adapter keda-metrics-apiserver
 keda-admission-webhooks keda-admission-webhooks
 LIST
 }
+
+# For comparisons: the arguments of the bed and of KEDA's chart, and whether tune_keda has changed them.
+keda_bed=() keda_values=() is_tuned=
+
+# tune_keda: selects an HPA controller that syncs every second, and lifts the limits that would then slow KEDA down.
+# shellcheck disable=SC2034  # the comparisons read the variables
+tune_keda() {
+  is_tuned=1
+  keda_bed=(--arg kube-controller-manager=--horizontal-pod-autoscaler-sync-period=1s)
+  keda_values=(--set=extraArgs.{keda,metricsAdapter}.kube-api-{qps,burst}=300)
+}
+
+# install_compared_keda: installs the operator and the metrics adapter.
+install_compared_keda() {
+  load_keda >/dev/null &&
+    "$bed_tools/helm" "$bed_name" install keda "$keda_chart" --namespace keda --create-namespace --set image.pullPolicy=Never \
+      --set webhooks.enabled=false "${keda_values[@]}" --wait >/dev/null
+}

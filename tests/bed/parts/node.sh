@@ -74,6 +74,8 @@ import_image() { node_ctr "$1" images import --digests=false "$2"; }
 
 start_kubelet() {
   local index=$1 node=node$1
+  local -a more
+  mapfile -t more < <(extra_args kubelet)
   mkdir -p "$BED/$node/manifests"
   cat >"$BED/$node/kubelet.yaml" <<YAML
 apiVersion: kubelet.config.k8s.io/v1beta1
@@ -114,5 +116,5 @@ YAML
   fi
   start_service "$node" kubelet env "PATH=$BED_BIN:/usr/sbin:/usr/bin:/sbin:/bin" "$BED_BIN/kubelet" \
     --config "$BED/$node/kubelet.yaml" --kubeconfig "$BED/certs/$node.kubeconfig" \
-    --hostname-override "$node" --node-ip "$(node_ip "$index")"
+    --hostname-override "$node" --node-ip "$(node_ip "$index")" ${more[@]+"${more[@]}"}
 }

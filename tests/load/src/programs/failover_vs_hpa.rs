@@ -1,6 +1,6 @@
 //! Compares Neap with kube-controller-manager's HPA controller: when the leader is killed and more replicas are needed
-//! at that moment, how long does the next leader take to request them? Both run on the same test bed with their default
-//! leader election. tests/load/failover-vs-hpa runs the comparison.
+//! at that moment, how long does the next leader take to request them? Both run on the same test bed.
+//! tests/load/failover-vs-hpa runs the comparison.
 //!
 //! More replicas are requested by a higher minimum, so that no metrics adapter is involved.
 
@@ -19,6 +19,8 @@ const NAMESPACE: &str = "failover-vs-hpa";
 const NEAP_TARGET: &str = "neap";
 const HPA_TARGET: &str = "hpa";
 const MINUTE: Duration = Duration::from_secs(60);
+/// For the start of the standby controller, which would otherwise count as part of a short failover.
+const STANDBY_START: Duration = Duration::from_secs(10);
 const CONTROLLERS: [&str; 2] = ["kube-controller-manager", "kube-controller-manager-2"];
 
 #[tokio::main]
@@ -46,6 +48,7 @@ pub(crate) async fn main() -> Result<()> {
     let (mut neap_ms, mut hpa_ms) = (Vec::new(), Vec::new());
     for round in 1..=ROUNDS {
         wanted += 1;
+        tokio::time::sleep(STANDBY_START).await;
         let coordinators = bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
         let killed_at = Timestamp::now();
         bed.kill(&coordinators[0].pod, COORDINATOR)?;

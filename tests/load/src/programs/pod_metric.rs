@@ -1,7 +1,7 @@
 //! Measures the time from a step in a pod's own metric to the arrival of the scale write at the API server.
 //!
-//! `load pod-metric keda|neap` is run by tests/load/pod-metric. A few fake LLM servers have a gauge and a counter for each
-//! object. The pods of the targets are never scheduled, so they cost nothing and do not change the metrics.
+//! `load pod-metric keda|neap [--tuned]` is run by tests/load/pod-metric. A few fake LLM servers have a gauge and a counter
+//! for each object. The pods of the targets are never scheduled, so they cost nothing and do not change the metrics.
 
 use std::time::Duration;
 
@@ -17,7 +17,9 @@ use tokio::time::{Instant, sleep_until};
 const SERVERS: usize = 4;
 /// Objects that scale on a gauge, and as many that scale on a rate.
 const OBJECTS: usize = 32;
-/// The interval of Prometheus' scrapes and of the HPA.
+/// With more of them, HPAs that sync every second would wait for the CPU of a small machine.
+const TUNED_OBJECTS: usize = 8;
+/// The longest interval of Prometheus' scrapes and of the HPA.
 const PERIOD: Duration = Duration::from_secs(15);
 /// What the first values need. Targets start with one replica, so the first write shows that the metric arrives.
 const FIRST_REPLICAS: i64 = 2;
@@ -61,6 +63,8 @@ impl Metric {
 struct Run {
     bed: Bed,
     autoscaler: Autoscaler,
+    /// Whether Prometheus scrapes and the HPA syncs every second.
+    is_tuned: bool,
     namespace: &'static str,
     http: reqwest::Client,
     /// Addresses of the servers.
@@ -70,8 +74,9 @@ struct Run {
 #[tokio::main]
 pub(crate) async fn main() -> Result<()> {
     let name = crate::arguments().next().unwrap_or_default();
-    let run = Run::start(Autoscaler::named(&name)?).await?;
-    for index in 0..OBJECTS {
+    let is_tuned = crate::arguments().any(|word| word == "--tuned");
+    let run = Run::start(Autoscaler::named(&name)?, is_tuned).await?;
+    for index in 0..run.objects() {
         run.set(Metric::Gauge, index, FIRST_REPLICAS).await?;
         run.set(Metric::Rate, index, RATE).await?;
     }
@@ -93,7 +98,7 @@ pub(crate) async fn main() -> Result<()> {
 }
 
 impl Run {
-    async fn start(autoscaler: Autoscaler) -> Result<Self> {
+    async fn start(autoscaler: Autoscaler, is_tuned: bool) -> Result<Self> {
         let (bed, namespace) = (Bed::connect().await?, autoscaler.name());
         bed.namespace(namespace).await?;
         let mut servers = Vec::new();
@@ -108,17 +113,26 @@ impl Run {
         Ok(Self {
             bed,
             autoscaler,
+            is_tuned,
             namespace,
             http: http.build()?,
             servers,
         })
     }
 
+    fn objects(&self) -> usize {
+        if self.is_tuned {
+            TUNED_OBJECTS
+        } else {
+            OBJECTS
+        }
+    }
+
     /// Returns the window of the rate. Prometheus needs several scrapes in it.
     fn window(&self) -> &'static str {
         match self.autoscaler {
-            Autoscaler::Keda(_) => "1m",
-            Autoscaler::Neap => "5s",
+            Autoscaler::Keda(_) if !self.is_tuned => "1m",
+            Autoscaler::Keda(_) | Autoscaler::Neap => "5s",
         }
     }
 
@@ -135,9 +149,9 @@ impl Run {
     /// An HPA keeps the phase of its creation, so KEDA's objects are created evenly over one period.
     async fn add_objects(&self, metric: Metric) -> Result<()> {
         let began = Instant::now();
-        for index in 0..OBJECTS {
+        for index in 0..self.objects() {
             if self.autoscaler != Autoscaler::Neap {
-                sleep_until(began + PERIOD.mul_f64(index as f64 / OBJECTS as f64)).await;
+                sleep_until(began + PERIOD.mul_f64(index as f64 / self.objects() as f64)).await;
             }
             let name = metric.object(index);
             let mut target = Workload {
@@ -175,7 +189,7 @@ impl Run {
     }
 
     async fn await_first_replicas(&self, metric: Metric) -> Result<()> {
-        for index in 0..OBJECTS {
+        for index in 0..self.objects() {
             let name = metric.object(index);
             let is_first = |replicas| replicas == FIRST_REPLICAS;
             self.bed
@@ -187,7 +201,7 @@ impl Run {
 
     /// Raises the metric of one object after the other, `rounds` times, evenly over `time`.
     async fn make_steps(&self, metric: Metric, rounds: usize, time: Duration) -> Result<Vec<Step>> {
-        let count = rounds * OBJECTS;
+        let count = rounds * self.objects();
         eprintln!(
             "{}: {count} steps of a {} in {time:?}",
             self.namespace,
@@ -197,8 +211,8 @@ impl Run {
         let mut steps = Vec::new();
         for step in 0..count {
             sleep_until(began + time.mul_f64(step as f64 / count as f64)).await;
-            let index = step % OBJECTS;
-            let replicas = FIRST_REPLICAS + 1 + i64::try_from(step / OBJECTS)?;
+            let index = step % self.objects();
+            let replicas = FIRST_REPLICAS + 1 + i64::try_from(step / self.objects())?;
             let value = match metric {
                 Metric::Gauge => replicas,
                 Metric::Rate => 2 * RATE,
@@ -216,7 +230,7 @@ impl Run {
     /// Waits for the writes that follow `steps`, and prints their delays.
     async fn report(&self, name: &str, steps: &[Step]) -> Result<()> {
         // The audit log is large. Reading it while writes are due would delay them.
-        for step in steps.iter().rev().take(OBJECTS) {
+        for step in steps.iter().rev().take(self.objects()) {
             let is_enough = |replicas| replicas >= step.replicas;
             self.bed
                 .await_replicas(

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use neap_simulator::{Period, Scenario, prepare, simulate};
+use neap_simulator::{Pace, Period, Scenario, prepare, simulate};
 
 use super::loads::{BASE_RATE, Shape, WARM_UP};
 
@@ -11,6 +11,15 @@ use super::loads::{BASE_RATE, Shape, WARM_UP};
 const TARGET_RATE: f64 = 14.0;
 const SYNC_PERIOD: Duration = Duration::from_secs(15);
 const CPU: &str = "{type: cpu, metricType: Utilization, metadata: {value: '70'}}";
+
+/// Returns the periods of the HPA's sync and of metrics-server, which accepts no less than 10 s.
+pub(super) fn hpa_periods(is_tuned: bool) -> [Duration; 2] {
+    if is_tuned {
+        [1, 10].map(Duration::from_secs)
+    } else {
+        [SYNC_PERIOD; 2]
+    }
+}
 
 pub(super) struct Signal {
     pub(super) name: &'static str,
@@ -102,6 +111,8 @@ pub(super) struct Case<'a> {
     pub(super) signal: &'a Signal,
     pub(super) shape: &'a Shape,
     pub(super) start_seconds: u32,
+    /// Whether the HPA and metrics-server have the short periods. Neap is the same either way.
+    pub(super) is_tuned: bool,
 }
 
 /// What one autoscaler achieved after the warm-up.
@@ -118,9 +129,14 @@ impl Case<'_> {
     /// Returns the scores of Neap and of the HPA.
     pub(super) fn run(&self, seed: u32, seeds: u32) -> Result<[Score; 2]> {
         let load = self.shape.load(seed, seeds)?;
+        let [sync, scrape] = hpa_periods(self.is_tuned);
         let flags = format!(
-            "--against-hpa --replicas 15 --requests time=500ms,concurrency=10,spacing=random,seed={seed} --pods ready={}s,{} {}",
-            self.start_seconds, self.signal.pods, self.signal.flags
+            "--against-hpa --hpa-timing scrape={}s --replicas 15 \
+             --requests time=500ms,concurrency=10,spacing=random,seed={seed} --pods ready={}s,{} {}",
+            scrape.as_secs(),
+            self.start_seconds,
+            self.signal.pods,
+            self.signal.flags
         );
         let experiments =
             prepare(&self.signal.manifest(), &flags, &load).map_err(|error| anyhow!("{error}"))?;
@@ -130,18 +146,22 @@ impl Case<'_> {
         });
 
         // Over all seeds, each phase covers the period evenly. Shuffling makes them independent of each other.
-        let phase = |rank: u32| SYNC_PERIOD * (2 * rank + 1) / (2 * seeds);
-        let [measured, age] = [1, 2].map(|order| {
+        let phase = |period: Duration, rank: u32| period * (2 * rank + 1) / (2 * seeds);
+        let is_on_cpu = self.signal.trigger == CPU;
+        let measuring = if is_on_cpu { scrape } else { sync };
+        let [measured, age] = [(1, measuring), (2, sync)].map(|(order, period)| {
             let mut ranks: Vec<u32> = (0..seeds).collect();
             fastrand::Rng::with_seed(order).shuffle(&mut ranks);
-            phase(ranks[seed as usize])
+            phase(period, ranks[seed as usize])
         });
         // Polls every 10 s repeat after two periods. An even number of seeds covers both.
         let is_in_second_period = seeds.is_multiple_of(2) && !seed.is_multiple_of(2);
-        neap.environment.phase = phase(seed) + SYNC_PERIOD * u32::from(is_in_second_period);
+        neap.environment.phase =
+            phase(SYNC_PERIOD, seed) + SYNC_PERIOD * u32::from(is_in_second_period);
+        hpa.pace = Pace::Every(sync);
         hpa.environment.uses_reference_hpa = true;
         hpa.environment.phase = measured;
-        if self.signal.trigger == CPU {
+        if is_on_cpu {
             hpa.environment.phase += age;
             hpa.environment.scrape_age = Some(age);
         }

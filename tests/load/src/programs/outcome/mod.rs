@@ -11,15 +11,15 @@ use neap_console::table::Table;
 use neap_load::{install_tls_provider, percentile};
 use neap_simulator::map_in_parallel;
 
-use case::{Case, SIGNALS, Score};
+use case::{Case, SIGNALS, Score, hpa_periods};
 use loads::Shape;
 
 const START_SECONDS: [u32; 3] = [5, 30, 180];
 const METHOD: &str = "\
 Poisson requests, 200 a second before a step or spike, and in the mean of a trace. A pod serves ten at once, for 500 ms
 each. The target is 70 % of that, with 2 to 400 replicas. A request is late if it waits over 1 s. The first 6 minutes do
-not count; steps last 10 minutes more, and other loads up to an hour in all. The HPA syncs every 15 s.
-  cpu        no limit; metrics-server scrapes every 15 s
+not count; steps last 10 minutes more, and other loads up to an hour in all.
+  cpu        no limit
   gauge      the requests of the last second, which Neap reads every second
   polled     the same, every 10 s
   http       the requests in flight, including those that wait, every 100 ms
@@ -67,7 +67,11 @@ impl Row<'_> {
 
 pub(crate) fn main() -> Result<()> {
     install_tls_provider()?;
-    let (seeds, words) = arguments()?;
+    let Options {
+        seeds,
+        is_tuned,
+        words,
+    } = options()?;
     let traces = std::env::var_os("NEAP_TRACES")
         .filter(|folder| !folder.is_empty())
         .map(PathBuf::from);
@@ -80,6 +84,7 @@ pub(crate) fn main() -> Result<()> {
                 signal,
                 shape,
                 start_seconds,
+                is_tuned,
             }));
         }
     }
@@ -102,7 +107,9 @@ pub(crate) fn main() -> Result<()> {
     let rows = cases.iter().zip(scores.chunks(seeds as usize));
     let rows: Vec<Row<'_>> = rows.map(|(case, scores)| Row { case, scores }).collect();
 
-    println!("{METHOD} Each number is the mean of {seeds} seeds.\n");
+    let [sync, scrape] = hpa_periods(is_tuned).map(|period| period.as_secs());
+    println!("{METHOD} Each number is the mean of {seeds} seeds.");
+    println!("The HPA syncs every {sync} s, and metrics-server scrapes every {scrape} s.\n");
     let mut table = Table::new();
     table.row(["CASE", "PODS", "LATE, %", "WRITES", "ENOUGH"]);
     for row in &rows {
@@ -127,8 +134,15 @@ pub(crate) fn main() -> Result<()> {
     Ok(())
 }
 
-fn arguments() -> Result<(u32, Vec<String>)> {
-    let (mut seeds, mut words) = (10, Vec::new());
+struct Options {
+    seeds: u32,
+    is_tuned: bool,
+    /// What the name of a case must contain.
+    words: Vec<String>,
+}
+
+fn options() -> Result<Options> {
+    let (mut seeds, mut is_tuned, mut words) = (10, false, Vec::new());
     let mut arguments = crate::arguments();
     while let Some(word) = arguments.next() {
         if word == "--seeds" {
@@ -139,15 +153,21 @@ fn arguments() -> Result<(u32, Vec<String>)> {
                 .filter(|number| (1..=1_000).contains(number));
             seeds = number
                 .with_context(|| format!("--seeds is {text:?}; it must be from 1 to 1000"))?;
+        } else if word == "--tuned" {
+            is_tuned = true;
         } else {
             ensure!(
                 !word.starts_with("--"),
-                "{word} is not an option; usage: outcome [--seeds N] [WORD...]"
+                "{word} is not an option; usage: outcome [--tuned] [--seeds N] [WORD...]"
             );
             words.push(word);
         }
     }
-    Ok((seeds, words))
+    Ok(Options {
+        seeds,
+        is_tuned,
+        words,
+    })
 }
 
 fn figures(rows: &[Row<'_>], has_traces: bool) -> [(&'static str, Option<f64>); 8] {
