@@ -2,7 +2,7 @@
 
 use neap_api::annotations::LatencyAnnotations;
 use neap_engine::{LatencyGap, LatencySource, RequestCounts};
-use neap_signals::scrapes::{HistogramCounts, HistogramGap, HistogramGoal, HistogramReader};
+use neap_signals::scrapes::{HistogramGap, HistogramGoal, HistogramReader};
 
 use super::reading_sources::ReadingSources;
 use super::target::Target;
@@ -37,7 +37,7 @@ impl PodHistograms {
         });
         let pods = target.pods.iter().map(|pod| &pod.info);
         let (counts, detail) = match reader.read(pods, sources.now) {
-            Ok(HistogramCounts { finished, late }) => (Ok(RequestCounts { finished, late }), None),
+            Ok(counts) => (Ok(counts), None),
             Err((pod, gap)) => {
                 let (gap, text) = describe(gap);
                 (Err(gap), Some(format!("pod {pod} {text}")))

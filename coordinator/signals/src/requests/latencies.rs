@@ -149,9 +149,7 @@ impl State {
             };
             match report {
                 Some(report) if report.max_latency == goal.max_latency => {
-                    let RequestCounts { finished, late } = report.counts;
-                    goal.counts.finished = goal.counts.finished.saturating_add(finished);
-                    goal.counts.late = goal.counts.late.saturating_add(late.min(finished));
+                    goal.counts.include(report.counts);
                 }
                 Some(report) if report.counts.finished == 0 => {}
                 _ if now.since(goal.since) >= DELIVERY_TIME => {

@@ -17,8 +17,7 @@ mod store;
 mod writer;
 
 pub use histogram::{
-    HistogramCounts, HistogramGap, HistogramGoal, HistogramReader, HistogramReading,
-    HistogramSource,
+    HistogramGap, HistogramGoal, HistogramReader, HistogramReading, HistogramSource,
 };
 pub use node::guest_key;
 pub use page::{UNKNOWN_PORT, metrics_port};

@@ -20,6 +20,14 @@ pub struct RequestCounts {
     pub late: u64,
 }
 
+impl RequestCounts {
+    /// Adds `other`, of which no more can be late than have finished.
+    pub fn include(&mut self, other: Self) {
+        self.finished = self.finished.saturating_add(other.finished);
+        self.late = self.late.saturating_add(other.late.min(other.finished));
+    }
+}
+
 /// Why requests cannot be counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LatencyGap {

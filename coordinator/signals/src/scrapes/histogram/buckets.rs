@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use neap_engine::RequestCounts;
 use neap_exposition::{Scrape, Series};
 
 use super::queries::HistogramGoal;
@@ -11,22 +12,6 @@ use super::queries::HistogramGoal;
 const MAX_TOTAL: f64 = 9e15;
 /// Maximum number of absent series that are remembered of one pod. Others count from 0 if they return.
 const MAX_ABSENT: usize = 64;
-
-/// A number of requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HistogramCounts {
-    /// Those that have ended.
-    pub finished: u64,
-    /// Those of them that have failed, or are not in the goal's bucket.
-    pub late: u64,
-}
-
-impl HistogramCounts {
-    pub(super) fn include(&mut self, other: Self) {
-        self.finished = self.finished.saturating_add(other.finished);
-        self.late = self.late.saturating_add(other.late);
-    }
-}
 
 /// Why a scrape has no totals.
 pub(super) enum Unusable {
@@ -44,9 +29,9 @@ pub(super) struct Totals {
     /// The lowest bound in use. `None` if all requests have failed.
     pub(super) bound: Option<Duration>,
     /// By the digest of the labels, because series can appear, expire and restart one by one.
-    by_labels: BTreeMap<u64, HistogramCounts>,
+    by_labels: BTreeMap<u64, RequestCounts>,
     /// The last totals of series that the scrape lacks.
-    absent: BTreeMap<u64, HistogramCounts>,
+    absent: BTreeMap<u64, RequestCounts>,
 }
 
 impl Totals {
@@ -88,14 +73,14 @@ impl Totals {
             }
             totals
                 .by_labels
-                .insert(labels, HistogramCounts { finished, late });
+                .insert(labels, RequestCounts { finished, late });
         }
         Ok(totals)
     }
 
     /// Returns the requests since `before`, or `None` if a total has fallen. A new series began at 0.
-    pub(super) fn follow(&mut self, mut before: Self) -> Option<HistogramCounts> {
-        let mut sum = HistogramCounts::default();
+    pub(super) fn follow(&mut self, mut before: Self) -> Option<RequestCounts> {
+        let mut sum = RequestCounts::default();
         for (labels, new) in &self.by_labels {
             let returned = before.absent.remove(labels);
             let returned = returned.filter(|old| old.finished <= new.finished);
@@ -105,8 +90,8 @@ impl Totals {
                 .or(returned)
                 .unwrap_or_default();
             let finished = new.finished.checked_sub(old.finished)?;
-            let late = new.late.saturating_sub(old.late).min(finished);
-            sum.include(HistogramCounts { finished, late });
+            let late = new.late.saturating_sub(old.late);
+            sum.include(RequestCounts { finished, late });
         }
         let absent = before.by_labels.into_iter().chain(before.absent);
         self.absent = absent.take(MAX_ABSENT).collect();

@@ -8,7 +8,6 @@ mod pod;
 mod queries;
 mod reader;
 
-pub use buckets::HistogramCounts;
 pub use pod::HistogramGap;
 pub use queries::HistogramGoal;
 pub use reader::{HistogramReader, HistogramReading, HistogramSource};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use neap_engine::RequestCounts;
 use neap_units::clock::BootTime;
 
-use super::buckets::{HistogramCounts, Totals, Unusable, bound_of};
+use super::buckets::{Totals, Unusable, bound_of};
 use super::queries::{Histogram, HistogramGoal, Purpose};
 use crate::scrapes::page::{Page, UNKNOWN_PORT};
 use crate::scrapes::reading::{LastScrape, NoScrape};
@@ -70,7 +71,7 @@ impl PodHistogram {
         histograms: &[Histogram],
         fetch: &mut Fetch<'_>,
         now: BootTime,
-    ) -> Result<HistogramCounts, HistogramGap> {
+    ) -> Result<RequestCounts, HistogramGap> {
         self.counted.take_if(|(_, at)| now.since(*at) > MAX_GAP);
         let (index, page) = self.choose(histograms.len(), fetch, now)?;
         let (page, unit) = (&self.pages[page], histograms[index].unit);
@@ -105,7 +106,7 @@ impl PodHistogram {
     }
 
     /// Returns the growth of the totals, if they can be compared with the last ones.
-    fn advance(&mut self, mut totals: Totals, now: BootTime) -> Option<HistogramCounts> {
+    fn advance(&mut self, mut totals: Totals, now: BootTime) -> Option<RequestCounts> {
         // An agent that connects again replays older scrapes, which would look like a restart.
         if matches!(&self.counted, Some((before, _)) if totals.at_ms <= before.at_ms) {
             return None;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{PodInfo, Readiness};
+use neap_engine::RequestCounts;
 use neap_promql::{Query, QueryError};
 use neap_triggers::PodMetric;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 
-use super::buckets::HistogramCounts;
 use super::pod::{HistogramGap, PodHistogram};
 use super::queries::{Histogram, HistogramGoal, Purpose};
 use crate::scrapes::node::guest_key;
@@ -35,7 +35,7 @@ struct Mark {
 type Wanted = BTreeMap<(Page, Purpose), (Arc<PodMetric>, Vec<Arc<PodInfo>>)>;
 
 /// The requests since the last reading, or the name of a pod with why they are unknown.
-pub type HistogramReading = Result<HistogramCounts, (Box<str>, HistogramGap)>;
+pub type HistogramReading = Result<RequestCounts, (Box<str>, HistogramGap)>;
 
 /// Where requests are counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,10 +105,10 @@ impl HistogramReader {
         if let Some((last, at)) = &self.last
             && now.since(*at) < Self::INTERVAL
         {
-            return last.clone().and(Ok(HistogramCounts::default()));
+            return last.clone().and(Ok(RequestCounts::default()));
         }
         let (mut former, mut wanted) = (std::mem::take(&mut self.pods), Wanted::new());
-        let (mut sum, mut counted, mut gaps) = (HistogramCounts::default(), 0_u32, Vec::new());
+        let (mut sum, mut counted, mut gaps) = (RequestCounts::default(), 0_u32, Vec::new());
         let present = Mark {
             at: now,
             requests_per_pod: self.requests_per_pod,
@@ -172,7 +172,7 @@ impl HistogramReader {
         state: &mut PodHistogram,
         wanted: &mut Wanted,
         now: BootTime,
-    ) -> Result<HistogramCounts, HistogramGap> {
+    ) -> Result<RequestCounts, HistogramGap> {
         let mut fetch = |page: &Page, purpose: Purpose| -> LastScrape {
             let query = self.queries.entry(purpose);
             let query = query.or_insert_with(|| self.goal.query(purpose)).clone();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use neap_cluster::testing::pod;
 use neap_cluster::{Container, ContainerRole, PodInfo, Readiness};
+use neap_engine::RequestCounts;
 use neap_exposition::{Filter, MatchOp, Matcher, Reader, Selection};
 use neap_proto::node::label_matcher::Op;
 use neap_proto::node::{LabelMatcher, Scrape, ScrapeDirective, ScrapedSeries, Scrapes};
@@ -61,7 +62,7 @@ fn otel(fast: u64, all: u64) -> String {
 }
 
 fn counts(finished: u64, late: u64) -> HistogramReading {
-    Ok(HistogramCounts { finished, late })
+    Ok(RequestCounts { finished, late })
 }
 
 fn select(directive: &ScrapeDirective, page: &str) -> Option<Scrape> {
