@@ -21,6 +21,9 @@ pub mod http {
     /// Version of this contract. The rules of `node.proto` state when to raise it.
     pub const PROTOCOL_VERSION: u32 = 1;
 
+    /// The codes of gRPC with which a request counts as failed in [`Latencies`]. They correspond to 429 and 5xx.
+    pub const GRPC_FAILURES: [&str; 7] = ["2", "4", "8", "12", "13", "14", "15"];
+
     pub use crate::generated::http::v1::*;
 }
 

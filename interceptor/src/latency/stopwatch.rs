@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, Response, StatusCode, header};
 use hyper::body::Body;
-use neap_proto::http::Latencies;
+use neap_proto::http::{GRPC_FAILURES, Latencies};
 use tokio::time::Instant;
 
 use super::transfer::{Polled, Transfer, Upload};
@@ -17,8 +17,6 @@ const STREAM_TYPES: [&str; 3] = [
     "application/connect+",
 ];
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
-/// The codes that correspond to the statuses 429 and 5xx.
-const GRPC_FAILURES: [&str; 7] = ["2", "4", "8", "12", "13", "14", "15"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_promql::{Query, QueryError};
+use neap_proto::http::GRPC_FAILURES;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -20,6 +21,7 @@ const FAILED: &str = "5..|429";
 struct Labels {
     routes: &'static [&'static str],
     statuses: &'static [&'static str],
+    grpc_codes: &'static [&'static str],
     /// Further matchers for the requests that count, each after a comma.
     counted: &'static str,
     /// The same for those that have succeeded, as alternatives.
@@ -29,21 +31,23 @@ struct Labels {
 const NONE: Labels = Labels {
     routes: &[],
     statuses: &[],
+    grpc_codes: &[],
     counted: "",
     succeeded: &[""],
 };
 const ISTIO: Labels = Labels {
     routes: &[],
     statuses: &["response_code"],
+    grpc_codes: &["grpc_response_status"],
     // With `source`, a sidecar counts the pod's own calls.
     counted: r#",reporter="destination""#,
-    // The codes of gRPC that correspond to 5xx and 429.
-    succeeded: &[r#",reporter="destination",grpc_response_status!~"[248]|1[2-5]""#],
+    succeeded: &[r#",reporter="destination""#],
 };
 const OTEL: Labels = Labels {
     // Prometheus's client for Ruby has the same name, with `path`.
     routes: &["http_route", "path"],
     statuses: &["http_response_status_code"],
+    grpc_codes: &[],
     counted: "",
     // ASP.NET Core also names an exception that a handler has turned into a client error.
     succeeded: &[
@@ -128,8 +132,9 @@ impl Histogram {
     fn succeeded(&self, bounds: &str) -> String {
         let name = &self.name;
         let statuses = matchers(self.labels.statuses, "!~", FAILED);
+        let codes = matchers(self.labels.grpc_codes, "!~", &GRPC_FAILURES.join("|"));
         let selectors = self.labels.succeeded.iter().map(|succeeded| {
-            format!(r#"{{__name__="{name}_bucket",le=~"{bounds}"{succeeded}{statuses}}}"#)
+            format!(r#"{{__name__="{name}_bucket",le=~"{bounds}"{succeeded}{codes}{statuses}}}"#)
         });
         selectors.collect::<Vec<_>>().join(" or ")
     }
