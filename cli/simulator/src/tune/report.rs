@@ -124,6 +124,12 @@ impl Report<'_> {
         for trial in self.rows().into_iter().chain(&self.with_neap) {
             self.write_steering(trial, out)?;
         }
+        if self.subject.keeps_goal() {
+            writeln!(
+                out,
+                "The object keeps its goal, so only settings with max-latency are candidates."
+            )?;
+        }
         writeln!(out, "{}", self.choice())?;
         let is_new = self.is_new();
         if is_new {
@@ -217,13 +223,16 @@ impl Report<'_> {
             .goal
             .map(|goal| format!("{} {}", self.goal_name(), duration::format(goal)));
         let threshold = self.subject.field.as_ref().zip(setting.threshold);
-        let threshold = threshold.map(|(field, value)| format!("{} {value}", field.name));
+        let is_named = goal.is_none() || setting.threshold != self.subject.today.threshold;
+        let threshold = threshold
+            .filter(|_| is_named)
+            .map(|(field, value)| format!("{} {value}", field.name));
         let window = setting
             .down_window
             .map_or("default window".to_owned(), |window| {
                 format!("window {}", duration::format(window))
             });
-        let parts: Vec<String> = goal.or(threshold).into_iter().chain([window]).collect();
+        let parts: Vec<String> = goal.into_iter().chain(threshold).chain([window]).collect();
         parts.join(", ")
     }
 

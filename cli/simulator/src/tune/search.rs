@@ -107,7 +107,15 @@ impl Search<'_> {
                 ..centre
             })
         });
-        trials.extend(subject.try_all("Refining", &distinct(near, &settings), self.part));
+        // Today's threshold may be further from a good one than the goal can move it.
+        let steered = centre.filter(|_| subject.keeps_goal()).and_then(|centre| {
+            self.plain_goal(None).map(|goal| Setting {
+                threshold: centre.threshold,
+                ..goal
+            })
+        });
+        let refined = distinct(near.chain(steered), &settings);
+        trials.extend(subject.try_all("Refining", &refined, self.part));
         trials
     }
 
@@ -212,7 +220,8 @@ impl Search<'_> {
     }
 
     pub(super) fn best<'t>(&self, trials: &'t [Trial]) -> Option<&'t Trial> {
-        let best = cheapest_within(trials.iter(), self.wanted(trials))?;
+        let may_win = |trial: &&Trial| trial.setting.goal.is_some() || !self.subject.keeps_goal();
+        let best = cheapest_within(trials.iter().filter(may_win), self.wanted(trials))?;
         let stays = |today: &&Trial| {
             let is_good = self.limit.is_none_or(|limit| shortfall(today) <= limit);
             is_good && best.cost() >= today.cost() * WORTH_A_CHANGE

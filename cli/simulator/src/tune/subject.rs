@@ -87,6 +87,12 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Whether the object has a goal for the latency. A fixed threshold never replaces that: it wins only with hindsight,
+    /// and in a model whose requests always cost the same.
+    pub(super) fn keeps_goal(&self) -> bool {
+        self.service.is_some() && self.today.goal.is_some()
+    }
+
     /// Returns the manifest with `setting`.
     pub(super) fn changed(&self, setting: Setting) -> Value {
         let mut changed = self.manifest.original.clone();
@@ -113,10 +119,6 @@ impl<'a> Subject<'a> {
             let text = |time: Duration| Value::from(format!("{}s", time.as_secs_f64()));
             let annotations = &mut changed["metadata"]["annotations"];
             set(annotations, self.goal_key(), setting.goal.map(text));
-            if self.service.is_some() && setting.goal.is_none() {
-                set(annotations, annotations::LATENCY_PERCENTILE.key, None);
-                set(annotations, annotations::LATENCY_METRIC.key, None);
-            }
             if let Some((replay, source)) = self.queue.filter(|_| setting.goal.is_some())
                 && !source.has_counters
             {

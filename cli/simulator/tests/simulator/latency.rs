@@ -112,6 +112,15 @@ fn tune_judges_by_late_requests_and_tries_the_goal() {
 }
 
 #[test]
+fn tune_keeps_a_goal_and_moves_the_target_from_which_it_starts() {
+    let result = json(&with_goal(on_cpu("20"), "1s"), &format!("tune {SHORT}"));
+    let best = &result["searched"]["best"];
+    assert_eq!(best["maxLatency"], 1.0);
+    assert!(number(&best["threshold"]) > 30.0, "{best}");
+    assert!(!result["patch"].to_string().contains(GOAL), "{result}");
+}
+
+#[test]
 fn keda_gets_no_goal_but_learns_what_one_would_give() {
     let text = run(
         &on_cpu("30"),
