@@ -161,6 +161,11 @@ fn conditions(latest: &Decision, out: &mut dyn Write) -> Result<(), CliError> {
             },
         ]);
     }
+    if let Some(goal) = &latest.evaluation.why.latency {
+        // Its own section has the message.
+        let (status, reason, _) = goal.status.condition();
+        table.row(["  LatencyGoal", status.name(), reason, ""]);
+    }
     table.write(out)?;
     Ok(())
 }
@@ -311,6 +316,11 @@ mod tests {
             "  Status      The goal is met.",
             "  Counted     in a b",
             "  Pod-hours   none saved or added yet",
+            "",
+            "Conditions:",
+            "  TYPE          STATUS   REASON                MESSAGE",
+            "  AbleToScale   True     ScaleDownStabilized",
+            "  LatencyGoal   True     GoalMet",
         ];
         assert!(text.contains(&expected.join("\n")), "{text}");
     }
