@@ -4,6 +4,7 @@
 
 pub mod adopt;
 pub mod cleanup;
+mod goals;
 pub mod handback;
 mod hpa_edit;
 mod hpa_index;

@@ -18,6 +18,7 @@ use neap_units::AutoscalerKind;
 use super::api::{ApiClient, is_handed_back};
 use super::convert::{self, Plan};
 use super::{adopted, resized};
+use crate::goals;
 use crate::hpa_edit::Mode;
 use crate::hpa_index::HpaIndex;
 
@@ -156,6 +157,11 @@ pub(super) async fn hand_back(
     };
     if of_hpas {
         hpas = Box::pin(adopted::hand_back(&client, scope, mode, &mut handed, out)).await;
+        for hpa in &handed {
+            for warning in goals::warnings(&hpa.metadata, "the HPA controller") {
+                eprintln!("Warning: {}: {warning}", full_name(hpa));
+            }
+        }
     }
     if of_objects {
         objects = Box::pin(create_hpas(

@@ -12,6 +12,8 @@ use neap_api::{Pause, ScaleTrigger, ScaledObject, keys};
 use neap_triggers::{ResourceTarget, TargetValue, TriggerConfig, TriggerContext};
 use neap_units::Quantity;
 
+use crate::goals;
+
 /// CPU target of an HPA without other metrics. It equals the default of the API server, but is set explicitly.
 const DEFAULT_CPU_PERCENT: i32 = 80;
 
@@ -52,7 +54,7 @@ pub(super) fn plan(object: &ScaledObject, current: i32, at: jiff::Timestamp) -> 
             ));
         }
     }
-    let mut notes = Vec::new();
+    let mut notes = goals::warnings(&object.metadata, "an HPA");
     let mut metrics = Vec::new();
     let mut others = Vec::new();
     for (index, trigger) in object.spec.triggers.iter().enumerate() {
@@ -337,6 +339,20 @@ mod tests {
                 .iter()
                 .any(|note| note.contains("kubectl scale statefulset/front --replicas=1")),
             "{notes:?}"
+        );
+    }
+
+    #[test]
+    fn a_note_says_that_a_goal_ends() {
+        let cpu = json!({"type": "cpu", "metricType": "Utilization", "metadata": {"value": "70"}});
+        let given = object(
+            json!({"triggers": [cpu]}),
+            json!({"neap.dev/max-latency": "1s"}),
+        );
+        let notes = created(&given, 5).1.concat();
+        assert!(
+            notes.contains("neap.dev/max-latency stops applying"),
+            "{notes}"
         );
     }
 

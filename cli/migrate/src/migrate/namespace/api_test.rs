@@ -155,6 +155,21 @@ async fn each_step_back_follows_the_one_before() {
 }
 
 #[tokio::test]
+async fn the_way_back_names_the_goals_that_end() {
+    let (server, client) = cluster(true, "keda", "keda");
+    let object = json!({"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "spec": {},
+        "metadata": {"namespace": "shop", "name": "web", "annotations": {"neap.dev/max-latency": "1s"}}});
+    serve(&server, "/apis/keda.sh/v1alpha1/scaledobjects", &[object]);
+    let mut out = Vec::new();
+    Box::pin(to_keda(&client, "shop", &mut out)).await.unwrap();
+    let out = String::from_utf8(out).unwrap();
+    assert!(
+        out.contains("web: the goal neap.dev/max-latency stops applying"),
+        "{out}"
+    );
+}
+
+#[tokio::test]
 async fn namespaces_that_keda_has_never_watched_are_checked_too() {
     let (_server, client) = cluster(false, "shop", "shop");
     let error = there(&client, "shop", "keda").await.unwrap_err();

@@ -14,6 +14,7 @@ use neap_console::error::CliError;
 
 use super::obstacles;
 use super::operator::Operator;
+use crate::goals;
 use crate::migrate::backup::Backup;
 use crate::migrate::findings::Findings;
 use crate::migrate::release::ReleaseName;
@@ -133,6 +134,9 @@ pub(in crate::migrate) async fn to_keda(
                 "Warning: KEDA will not scale {}: it lacks the trigger type {own:?}.",
                 object.name_any()
             )?;
+        }
+        for warning in goals::warnings(&object.metadata, "KEDA") {
+            writeln!(out, "Warning: {}: {warning}.", object.name_any())?;
         }
     }
     let wider = operator
