@@ -14,13 +14,6 @@ use super::polled_reading::PolledReading;
 use super::reading_sources::ReadingSources;
 use super::target::Target;
 
-/// The labels by which Deployments, StatefulSets and Argo's Rollouts tell the templates of their pods apart.
-const REVISION_LABELS: [&str; 3] = [
-    "pod-template-hash",
-    "controller-revision-hash",
-    "rollouts-pod-template-hash",
-];
-
 /// The CPU usage from which the rate of a pod can be estimated.
 const POD_CPU: ResourceSource = ResourceSource {
     resource: ResourceKind::Cpu,
@@ -237,8 +230,7 @@ fn sample(pod: &PodInfo, source: &Source, sources: &ReadingSources<'_>) -> Optio
 
 /// Returns a number for the template of a pod. It is stored, so it must not depend on the release.
 pub(super) fn revision(pod: &PodInfo) -> Option<u32> {
-    let mut labels = REVISION_LABELS.iter();
-    let bytes = labels.find_map(|name| pod.labels.get(name))?.bytes();
+    let bytes = pod.revision()?.bytes();
     Some(bytes.fold(0, |sum: u32, byte| {
         sum.wrapping_mul(31).wrapping_add(byte.into())
     }))
