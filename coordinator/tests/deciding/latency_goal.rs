@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_engine::{LatencyExplanation, LatencySource};
+use neap_engine::{LatencyExplanation, LatencySource, LatencyStatus};
+use neap_proto::node::{Scrape, ScrapeDirective, ScrapedSeries, Scrapes};
 use neap_signals::requests::{
     BackendId, InterceptorWriter, LatencyReport, RequestCounts, RouteReport,
 };
 use neap_triggers::{RouteId, RouteKind};
-use neap_units::clock::BootClock;
+use neap_units::clock::{BootClock, Clock};
 use neap_units::{NodeName, ObjectKey, PodUid};
 use serde_json::{Value, from_value, json};
 
 use crate::hpa_cluster::{BOTH, adopted, hpa};
-use crate::test_coordinator::{NODE, NS, TestCoordinator, key, pod};
+use crate::test_coordinator::{NODE, NS, TestCoordinator, key, pod, wall};
 
 const GOAL: &str = "neap.dev/max-latency";
 
@@ -68,6 +69,87 @@ fn goal_of_interceptors(coordinator: &TestCoordinator) -> Option<u128> {
     goals.borrow().get(&key("web")).map(Duration::as_millis)
 }
 
+fn roll_out(coordinator: &TestCoordinator, revision: &str) {
+    for n in 0..4 {
+        let mut pod = pod("web", n);
+        pod.labels = [("app", "web"), ("pod-template-hash", revision)]
+            .into_iter()
+            .collect();
+        pod.ips = [[10, 0, 0, 7].into()].into();
+        coordinator.cache.apply_pod(Arc::new(pod));
+    }
+}
+
+/// An interceptor whose requests keep four pods at their written target.
+struct Traffic<'a> {
+    coordinator: &'a TestCoordinator,
+    interceptor: InterceptorWriter,
+    received: u64,
+    /// Of 1,000 requests.
+    late: u64,
+}
+
+impl<'a> Traffic<'a> {
+    async fn start(coordinator: &'a TestCoordinator, of_route: Value) -> Self {
+        coordinator.scaler.set("web", 4, 1);
+        roll_out(coordinator, "first");
+        apply_route(coordinator, of_route);
+        let trigger = json!({"type": "external-push", "metadata": {"interceptorRoute": "web"}});
+        coordinator.scaled_object("web", json!({"minReplicaCount": 1, "triggers": [trigger]}));
+        await_goal(coordinator, &key("web"), Some(300)).await;
+        let (store, now) = (
+            coordinator.store.requests().clone(),
+            coordinator.clock.boottime(),
+        );
+        let uid = PodUid::new("interceptor").unwrap();
+        Self {
+            coordinator,
+            interceptor: InterceptorWriter::connect(store, uid, "interceptor", "1", now).unwrap(),
+            received: 0,
+            late: 0,
+        }
+    }
+
+    /// Serves 1,000 requests in two seconds.
+    async fn step(&mut self) -> LatencyExplanation {
+        self.coordinator.advance(Duration::from_secs(2));
+        self.received += 1_000;
+        let report = RouteReport {
+            in_flight: 20,
+            held: 0,
+            received: self.received,
+            latencies: Some(LatencyReport {
+                max_latency: Duration::from_millis(300),
+                counts: RequestCounts {
+                    finished: 1_000,
+                    late: self.late,
+                },
+            }),
+        };
+        let route = BackendId::Route(RouteId::new(RouteKind::InterceptorRoute, key("web")));
+        let now = self.coordinator.clock.boottime();
+        self.interceptor
+            .write(true, &[(route, report)], now)
+            .unwrap();
+        self.coordinator.evaluate("web").await;
+        *explained(self.coordinator, &key("web")).unwrap()
+    }
+
+    /// Takes steps for up to half an hour, so that the pace of the rule does not matter.
+    async fn until(
+        &mut self,
+        mut holds: impl FnMut(&LatencyExplanation) -> bool,
+    ) -> LatencyExplanation {
+        for _ in 0..900 {
+            let goal = self.step().await;
+            if holds(&goal) {
+                return goal;
+            }
+        }
+        panic!("{:?}", explained(self.coordinator, &key("web")));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_object_has_its_own_goal_or_that_of_its_route() {
     let coordinator = start().await;
@@ -102,32 +184,12 @@ async fn an_object_has_its_own_goal_or_that_of_its_route() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_late_share_is_that_which_the_interceptors_report() {
-    let coordinator = start().await;
-    let (store, uid) = (
-        coordinator.store.requests().clone(),
-        PodUid::new("interceptor").unwrap(),
-    );
-    let now = || coordinator.clock.boottime();
-    let interceptor = InterceptorWriter::connect(store, uid, "interceptor", "1", now()).unwrap();
-    for step in 1..=60 {
-        coordinator.advance(Duration::from_secs(2));
-        let report = RouteReport {
-            in_flight: 10,
-            held: 0,
-            received: step * 1_000,
-            latencies: Some(LatencyReport {
-                max_latency: Duration::from_millis(300),
-                counts: RequestCounts {
-                    finished: 1_000,
-                    late: 2,
-                },
-            }),
-        };
-        let route = BackendId::Route(RouteId::new(RouteKind::InterceptorRoute, key("web")));
-        interceptor.write(true, &[(route, report)], now()).unwrap();
-        coordinator.evaluate("web").await;
-    }
-    let goal = explained(&coordinator, &key("web")).unwrap();
+    let coordinator = TestCoordinator::start().await;
+    let mut traffic = Traffic::start(&coordinator, json!({GOAL: "300ms"})).await;
+    traffic.late = 2;
+    let goal = traffic
+        .until(|goal| goal.status == LatencyStatus::Met)
+        .await;
     assert_eq!(goal.source, Some(LatencySource::Interceptors));
     assert!((goal.late_share.unwrap() - 0.002).abs() < 2e-4, "{goal:?}");
     let met = coordinator
@@ -207,4 +269,91 @@ async fn an_hpa_has_its_goal_while_it_is_adopted() {
         coordinator.apply_hpa(&hpa);
         await_goal(&coordinator, &ObjectKey::of_hpa(NS, "web"), millis).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_next_leader_continues_with_the_learnt_target() {
+    let first = TestCoordinator::start().await;
+    let learnt = {
+        let mut traffic = Traffic::start(&first, json!({GOAL: "300ms"})).await;
+        let learnt = traffic.until(|goal| goal.factor > 1.02).await.factor;
+        // By the next rise, this one has been committed.
+        traffic.until(|goal| goal.factor > learnt).await;
+        learnt
+    };
+    let seconds = first.clock.wall().as_second() + 1 - wall(0).as_second();
+
+    // As after a failover, it has only the log, and another boot clock.
+    let next = TestCoordinator::start_at(first.stop().await, 20, seconds).await;
+    let mut traffic = Traffic::start(&next, json!({GOAL: "300ms"})).await;
+    let resumed = traffic.step().await;
+    assert!(resumed.factor >= learnt, "{learnt}: {resumed:?}");
+    traffic.until(|goal| goal.factor > resumed.factor).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollout_lowers_a_raised_target_until_it_is_proven_again() {
+    let coordinator = TestCoordinator::start().await;
+    let mut traffic = Traffic::start(&coordinator, json!({GOAL: "300ms"})).await;
+    let learnt = traffic.until(|goal| goal.factor > 1.08).await.factor;
+    roll_out(&coordinator, "second");
+    // No request is late, so nothing else lowers it.
+    let doubted = traffic.until(|goal| goal.factor < learnt).await.factor;
+    traffic.until(|goal| goal.factor > doubted).await;
+}
+
+/// Answers for a pod that finishes a request in each millisecond. One in 200 takes more than 250 ms.
+fn histogram(directive: ScrapeDirective, millis: u64) -> Scrape {
+    let buckets = [(0, "+Inf", millis), (1, "0.25", millis - millis / 200)];
+    // The search for the histogram has only the first selector.
+    let selected = buckets.into_iter().take(directive.selectors.len());
+    let (series, values) = selected
+        .map(|(selector, bound, count)| {
+            let series = ScrapedSeries {
+                selector,
+                labels: vec![bound.to_owned()],
+                ..ScrapedSeries::default()
+            };
+            (series, count as f64)
+        })
+        .unzip();
+    Scrape {
+        pod_uid: directive.pod_uid,
+        id: directive.id,
+        boottime_ms: millis,
+        series,
+        values,
+        ..Scrape::default()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_late_share_is_that_of_the_histogram_of_the_pods() {
+    let coordinator = TestCoordinator::start().await;
+    let annotations = json!({GOAL: "300ms", "neap.dev/latency-metric": "work_seconds"});
+    let mut traffic = Traffic::start(&coordinator, annotations).await;
+    let mut agent = coordinator
+        .store
+        .scrapes()
+        .connect(&NodeName::new(NODE).unwrap(), true);
+    let scrape_until_met = |goal: &LatencyExplanation| {
+        let now = coordinator.clock.boottime();
+        let micros = now.as_micros().unsigned_abs();
+        let directives = agent.directives().into_iter();
+        let message = Scrapes {
+            boottime_ns: micros * 1_000,
+            scrapes: directives
+                .map(|one| histogram(one, micros / 1_000))
+                .collect(),
+        };
+        agent.write(message, now);
+        goal.status == LatencyStatus::Met
+    };
+    let goal = traffic.until(scrape_until_met).await;
+    assert!((goal.late_share.unwrap() - 0.005).abs() < 1e-3, "{goal:?}");
+    let source = LatencySource::Histogram {
+        metric: "work_seconds".into(),
+        bucket: Some(Duration::from_millis(250)),
+    };
+    assert_eq!(goal.source, Some(source));
 }

@@ -339,6 +339,29 @@ mod tests {
     }
 
     #[test]
+    fn earlier_releases_read_what_a_latency_goal_has_learnt_as_a_rate() {
+        for (triggers, has_room) in [(MAX_TRIGGERS - 1, true), (MAX_TRIGGERS, false)] {
+            let plain = DecisionState {
+                rates: (0..triggers).map(|n| (n.to_string(), Vec::new())).collect(),
+                ..DecisionState::default()
+            };
+            let state = DecisionState {
+                latency: Some(Box::default()),
+                ..plain.clone()
+            };
+            let bytes = state.encode();
+            // They refuse another version, trailing bytes and more rates. They drop a rate that has no trigger.
+            let (mut read, rest) = postcard::take_from_bytes::<DecisionState>(&bytes[1..]).unwrap();
+            assert_eq!(
+                (bytes[0], rest.len(), read.rates.len()),
+                (2, 0, MAX_TRIGGERS)
+            );
+            assert_eq!(read.rates.remove(latency_entry::KEY).is_some(), has_room);
+            assert_eq!(read, plain);
+        }
+    }
+
+    #[test]
     fn a_restored_change_keeps_the_result_of_a_later_sync() {
         let synced = |seconds, replicas, decided| DecisionState {
             last_sync: Some(at(seconds)),
