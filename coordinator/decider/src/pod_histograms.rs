@@ -43,13 +43,9 @@ impl PodHistograms {
                 (Err(gap), Some(format!("pod {pod} {text}")))
             }
         };
-        let source = reader.source().map(|source| LatencySource::Histogram {
-            metric: source.metric.clone(),
-            bucket: source.bucket,
-        });
         Counted {
             counts,
-            source,
+            source: reader.source().cloned(),
             detail,
         }
     }

@@ -10,7 +10,7 @@ mod reader;
 
 pub use pod::HistogramGap;
 pub use queries::HistogramGoal;
-pub use reader::{HistogramReader, HistogramReading, HistogramSource};
+pub use reader::{HistogramReader, HistogramReading};
 
 #[cfg(test)]
 mod reader_test;

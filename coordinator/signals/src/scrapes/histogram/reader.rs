@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{PodInfo, Readiness};
-use neap_engine::RequestCounts;
+use neap_engine::{LatencySource, RequestCounts};
 use neap_promql::{Query, QueryError};
 use neap_triggers::PodMetric;
 use neap_units::clock::BootTime;
@@ -37,15 +37,6 @@ type Wanted = BTreeMap<(Page, Purpose), (Arc<PodMetric>, Vec<Arc<PodInfo>>)>;
 /// The requests since the last reading, or the name of a pod with why they are unknown.
 pub type HistogramReading = Result<RequestCounts, (Box<str>, HistogramGap)>;
 
-/// Where requests are counted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HistogramSource {
-    /// The name of the histogram.
-    pub metric: Arc<str>,
-    /// The bound of the bucket that stands for the goal.
-    pub bucket: Option<Duration>,
-}
-
 /// Counts the requests of one object, as a guest of the store. Agents read its pods until it is dropped.
 #[derive(Debug)]
 pub struct HistogramReader {
@@ -57,7 +48,7 @@ pub struct HistogramReader {
     pods: HashMap<PodUid, (PodHistogram, Mark)>,
     /// Grows by the mean of each reading.
     requests_per_pod: f64,
-    source: Option<HistogramSource>,
+    source: Option<LatencySource>,
     last: Option<(HistogramReading, BootTime)>,
 }
 
@@ -89,7 +80,7 @@ impl HistogramReader {
     }
 
     /// Returns the histogram that was last found.
-    pub fn source(&self) -> Option<&HistogramSource> {
+    pub fn source(&self) -> Option<&LatencySource> {
         self.source.as_ref()
     }
 
@@ -197,7 +188,7 @@ impl HistogramReader {
         let best = sources.min_by_key(|&(index, bucket)| (bucket.is_none(), index, bucket));
         if let Some((index, bucket)) = best {
             let metric = self.histograms[index].name.clone();
-            self.source = Some(HistogramSource { metric, bucket });
+            self.source = Some(LatencySource::Histogram { metric, bucket });
         }
     }
 }

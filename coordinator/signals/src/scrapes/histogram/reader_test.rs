@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use neap_cluster::testing::pod;
 use neap_cluster::{Container, ContainerRole, PodInfo, Readiness};
-use neap_engine::RequestCounts;
+use neap_engine::{LatencySource, RequestCounts};
 use neap_exposition::{Filter, MatchOp, Matcher, Reader, Selection};
 use neap_proto::node::label_matcher::Op;
 use neap_proto::node::{LabelMatcher, Scrape, ScrapeDirective, ScrapedSeries, Scrapes};
@@ -170,6 +170,12 @@ impl Test {
         }
     }
 
+    fn assert_source(&self, metric: &str, micros: u64) {
+        let (metric, bucket) = (metric.into(), Some(Duration::from_micros(micros)));
+        let expected = LatencySource::Histogram { metric, bucket };
+        assert_eq!(self.reader.source(), Some(&expected));
+    }
+
     fn gap(&mut self, seconds: u64) -> HistogramGap {
         self.run(seconds).unwrap_err().1
     }
@@ -184,11 +190,7 @@ fn each_request_counts_once_by_the_last_bucket_within_the_goal() {
     let now = test.now();
     assert_eq!(test.reader.read(test.pods.iter(), now), counts(0, 0));
     assert_eq!(test.run(1), counts(0, 0));
-    let source = test.reader.source().unwrap();
-    assert_eq!(
-        (&*source.metric, source.bucket),
-        (OTEL, Some(Duration::from_millis(250)))
-    );
+    test.assert_source(OTEL, 250_000);
 }
 
 #[test]
