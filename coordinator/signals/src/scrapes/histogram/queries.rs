@@ -41,7 +41,8 @@ const ISTIO: Labels = Labels {
     grpc_codes: &["grpc_response_status"],
     // With `source`, a sidecar counts the pod's own calls.
     counted: r#",reporter="destination""#,
-    succeeded: &[r#",reporter="destination""#],
+    // A response that breaks keeps its status, and gets a flag.
+    succeeded: &[r#",reporter="destination",response_flags!~".*U(?:[CRT]|PE).*""#],
 };
 const OTEL: Labels = Labels {
     // Prometheus's client for Ruby has the same name, with `path`.
@@ -63,6 +64,11 @@ const OLD_OTEL: Labels = Labels {
 const MICROMETER: Labels = Labels {
     routes: &["uri"],
     statuses: &["status"],
+    // A response that breaks keeps its status. The listed exceptions mean that the client has left.
+    succeeded: &[
+        r#",status=~"2..",exception=~"(?:[Nn]one|(?:IO|EOF|Eof|Aborted|ClientAbort|AsyncRequestNotUsable)Exception)?""#,
+        r#",status!~"2..""#,
+    ],
     ..NONE
 };
 const OTHER: Labels = Labels {

@@ -227,6 +227,17 @@ fn failures_are_late_and_streams_probes_and_own_calls_do_not_count() {
         ("http_server_duration_milliseconds", "250", "", fast),
         (MICROMETER, "0.268435456", "status='429'", late),
         (MICROMETER, "0.3", "uri='/actuator/prometheus'", ignored),
+        (MICROMETER, "0.3", "status='200',exception='none'", fast),
+        (MICROMETER, "0.3", "status='200',exception='None'", fast),
+        (MICROMETER, "0.3", "status='200'", fast),
+        (MICROMETER, "0.3", "status='200',exception='Bug'", late),
+        (MICROMETER, "0.3", "status='400',exception='Invalid'", fast),
+        (
+            MICROMETER,
+            "0.3",
+            "status='200',exception='IOException'",
+            fast,
+        ),
         (ISTIO, "250", "reporter='source'", ignored),
         (
             ISTIO,
@@ -262,6 +273,31 @@ fn failures_are_late_and_streams_probes_and_own_calls_do_not_count() {
             counts(expected.0, expected.1),
             "{name} {labels}"
         );
+    }
+}
+
+/// The labels are those of Istio's filter `istio_stats`, and the bounds are Envoy's defaults.
+#[test]
+fn a_fake_sidecar_shows_broken_responses_by_their_flags() {
+    let bounds = "0.5 1 5 10 25 50 100 250 500 1000 2500 5000 10000 30000 60000 300000 600000 1800000 3600000 +Inf";
+    for (code, flags, late) in [
+        (200, "-", 0),
+        (0, "DC", 0),
+        (403, "UAEX", 0),
+        (200, "UC", 1),
+        (200, "UR", 1),
+        (200, "UPE", 1),
+        (200, "UT,DI", 1),
+    ] {
+        let labels = format!(
+            r#"reporter="destination",response_code="{code}",grpc_response_status="",response_flags="{flags}""#
+        );
+        let mut test = Test::new(300, None);
+        for (total, seconds, expected) in [(1, 3, counts(0, 0)), (2, 1, counts(1, late))] {
+            let all: Vec<_> = bounds.split(' ').map(|le| (le, total)).collect();
+            test.serve("a", buckets(ISTIO, &labels, &all));
+            assert_eq!(test.run(seconds), expected, "{flags}");
+        }
     }
 }
 
