@@ -72,7 +72,7 @@ fn describe(gap: HistogramGap) -> (LatencyGap, String) {
             (NoHistogram, format!("has no readable metrics: {reason}"))
         }
         HistogramGap::NoHistogram => {
-            let text = "has metrics, but no buckets of such a histogram; they may appear with its first request";
+            let text = "has metrics, but no buckets of such a histogram; they may appear with its first request. Spring Boot needs the property management.metrics.distribution.slo.http.server.requests";
             (NoHistogram, text.to_owned())
         }
     }
