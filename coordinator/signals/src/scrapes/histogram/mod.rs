@@ -14,3 +14,5 @@ pub use reader::{HistogramReader, HistogramReading};
 
 #[cfg(test)]
 mod reader_test;
+#[cfg(test)]
+mod servers_test;

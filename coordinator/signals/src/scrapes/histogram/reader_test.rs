@@ -15,12 +15,12 @@ use super::*;
 use crate::scrapes::ScrapeWriter;
 use crate::{SignalLimits, SignalStore};
 
-const OTEL: &str = "http_server_request_duration_seconds";
+pub(super) const OTEL: &str = "http_server_request_duration_seconds";
 const ISTIO: &str = "istio_request_duration_milliseconds";
-const MICROMETER: &str = "http_server_requests_seconds";
+pub(super) const MICROMETER: &str = "http_server_requests_seconds";
 
 /// A leader, and an agent that reads written pages with the real parser.
-struct Test {
+pub(super) struct Test {
     store: Arc<SignalStore>,
     agent: ScrapeWriter,
     reader: HistogramReader,
@@ -61,7 +61,7 @@ fn otel(fast: u64, all: u64) -> String {
     buckets(OTEL, r#"http_response_status_code="200""#, &counts)
 }
 
-fn counts(finished: u64, late: u64) -> HistogramReading {
+pub(super) fn counts(finished: u64, late: u64) -> HistogramReading {
     Ok(RequestCounts { finished, late })
 }
 
@@ -101,7 +101,7 @@ fn select(directive: &ScrapeDirective, page: &str) -> Option<Scrape> {
 }
 
 impl Test {
-    fn new(millis: u64, metric: Option<&str>) -> Self {
+    pub(super) fn new(millis: u64, metric: Option<&str>) -> Self {
         let store = SignalStore::new(SignalLimits::default());
         let goal = HistogramGoal {
             max_latency: Duration::from_millis(millis),
@@ -132,7 +132,7 @@ impl Test {
         test
     }
 
-    fn serve(&mut self, pod: &str, page: String) {
+    pub(super) fn serve(&mut self, pod: &str, page: String) {
         self.pages.insert(format!("{pod}:80/metrics"), page);
     }
 
@@ -141,7 +141,7 @@ impl Test {
     }
 
     /// Scrapes and reads once a second, and returns the last reading.
-    fn run(&mut self, seconds: u64) -> HistogramReading {
+    pub(super) fn run(&mut self, seconds: u64) -> HistogramReading {
         self.second += 1;
         let answer = |one: ScrapeDirective| {
             let page = self
@@ -170,13 +170,13 @@ impl Test {
         }
     }
 
-    fn assert_source(&self, metric: &str, micros: u64) {
+    pub(super) fn assert_source(&self, metric: &str, micros: u64) {
         let (metric, bucket) = (metric.into(), Some(Duration::from_micros(micros)));
         let expected = LatencySource::Histogram { metric, bucket };
         assert_eq!(self.reader.source(), Some(&expected));
     }
 
-    fn gap(&mut self, seconds: u64) -> HistogramGap {
+    pub(super) fn gap(&mut self, seconds: u64) -> HistogramGap {
         self.run(seconds).unwrap_err().1
     }
 }
