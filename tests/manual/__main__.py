@@ -39,6 +39,14 @@ WRONG_LINES = [
         "  triggers: [{type: redis, metadata: {address: 'a.b:1', listName: a, absent: a}}]\n```"
     ),
 ]
+# The same for the code of conditions.
+WRONG_CODE = [
+    'Condition::new(READY, FALSE, "Absent", "")',
+    '/// Names no condition.\nconst ABSENT: &str = "Absent";',
+    '/// `Ready=False` of a Widget: an unknown kind.\nconst ABSENT: &str = "Absent";',
+    'Condition::new(OVERLAPPING, FALSE, reason::SELECTED_TWICE, "")',
+    'Condition::new(READY, TRUE, reason::SELECTED_TWICE, "")',
+]
 
 
 def faults(selected: list[pages.Page], root: Path, neap: Path) -> list[str]:
@@ -51,20 +59,18 @@ def faults(selected: list[pages.Page], root: Path, neap: Path) -> list[str]:
 def check(root: Path, neap: Path) -> list[str]:
     everything = pages.all_pages(root)
     found = faults(everything, root, neap) if everything else ["there is no page"]
-    return [*found, *links.printed_faults(root), *links.summary_faults(root), *conditions.faults(pages.read(root / conditions.PAGE), root)]
+    found += [*conditions.unlisted_files(root), *conditions.faults(root, conditions.source(root))]
+    return [*found, *links.printed_faults(root), *links.summary_faults(root)]
 
 
 def itself(root: Path, neap: Path) -> list[str]:
     wrong = [pages.Page(root / "README.md", line) for line in WRONG_LINES]
     found = [f"not exactly one fault in {page.text!r}" for page in wrong if len(faults([page], root, neap)) != 1]
-    right = pages.read(root / conditions.PAGE)
-    renamed = pages.Page(right.path, right.text.replace("`HostInUse`", "`Absent`"))
-    if len(set(conditions.faults(renamed, root)) - set(conditions.faults(right, root))) != 2:
-        found.append("a renamed reason is not reported as both missing and unknown")
-    for condition in ("`Overlapping=False`", "`Ready=True`"):
-        moved = pages.Page(right.path, right.text.replace("`Overlapping=True`", condition))
-        if not any("SelectedTwice" in fault for fault in conditions.faults(moved, root)):
-            found.append(f"a reason that is wrongly listed under {condition} is not reported")
+    code = conditions.source(root)
+    known = set(conditions.faults(root, code))
+    for line in WRONG_CODE:
+        if len(set(conditions.faults(root, f"{code}\n{line}")) - known) != 1:
+            found.append(f"not exactly one fault in {line!r}")
     return found
 
 

@@ -1,7 +1,6 @@
 """The parts of pages that are generated. Each stands between the lines BEGIN and END."""
 
 import re
-import textwrap
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -20,7 +19,7 @@ def expected_pages(root: Path, neap: Path) -> Iterator[pages.Page]:
     parts[root / "docs/SUMMARY.md"] = "- [All types](triggers/README.md)\n" + "".join(f"  - [{path.stem}](triggers/{path.name})\n" for path in triggers)
     parts[root / "docs/reference/commands.md"] = "\n".join(command_sections(neap, ()))
     parts[root / "docs/reference/values.md"] = value_sections((root / "charts/neap/values.yaml").read_text())
-    parts[root / conditions.PAGE] = condition_sections(root)
+    parts[root / "docs/reference/conditions.md"] = "\n".join(condition_sections(conditions.source(root)))
     parts[root / "docs/reference/annotations.md"] = "\n".join(annotation_sections(root))
     for path, part in parts.items():
         before, _, rest = path.read_text().partition(BEGIN)
@@ -63,25 +62,20 @@ def value_sections(values: str) -> str:
     return "\n".join(f"## {key}\n\n```yaml\n{text}```\n" for key, text in settings)
 
 
-def condition_sections(root: Path) -> str:
-    api = (root / "lib/api/src/condition.rs").read_text()
-    modules = dict(re.findall(r"^pub mod (\w+) \{\n(.*?)^\}", api, re.MULTILINE | re.DOTALL))
-    types = constants(modules["types"], "") + constants((root / "coordinator/reporting/src/status.rs").read_text(), "Condition type: ")
-    reasons = constants(modules["reason"], "")
-    resizing = ([f"`{name}`", meaning] for name, meaning in conditions.resizing_reasons(root).items())
-    return (
-        f"## Types\n\n{table(['type', 'if it is true'], types)}\n"
-        f"## Reasons\n\n{table(['reason', 'meaning'], reasons)}\n"
-        f"## Reasons of right-sizing\n\n{table(['reason', 'meaning'], resizing)}"
-    )
+def condition_sections(code: str) -> Iterator[str]:
+    """The types, and the reasons for each kind of object."""
+    types = conditions.types(code)
+    yield f"## Types\n\n{table(['type', 'if it is true'], ([f'`{name}`', sentence(text)] for name, text in types.items()))}"
+    order = {name: place for place, name in enumerate([*types, *conditions.STATUSES])}
+    reasons = sorted(conditions.reasons(code), key=lambda reason: (order.get(reason.type, 0), order.get(reason.status, 0)))
+    for kind, title in conditions.KINDS.items():
+        rows = ([f"`{reason.type}={reason.status}`", f"`{reason.name}`", sentence(reason.meaning)] for reason in reasons if reason.kind == kind)
+        yield f"## {title}\n\n{table(['condition', 'reason', 'meaning'], rows)}"
 
 
-def constants(code: str, prefix: str) -> list[list[str]]:
-    """The string constants whose comment begins with the prefix, each with the rest of its comment."""
-    found = re.findall(rf'^/// {prefix}(.*(?:\n///.*)*)\n(?:pub )?const \w+: &str =\s+"(\w+)";', textwrap.dedent(code), re.MULTILINE)
-    if not found:
-        raise SystemExit(f"the conditions have moved: no constant has a comment that begins with {prefix!r}")
-    return [[f"`{name}`", comment[0].upper() + comment[1:].replace("\n///", "")] for comment, name in found]
+def sentence(text: str) -> str:
+    """Adds a full stop, and a capital unless the text begins with the name of a field."""
+    return re.sub(r"^\[?[a-z]+[] ]", lambda word: word[0].title(), text) + "."
 
 
 def annotation_sections(root: Path) -> Iterator[str]:

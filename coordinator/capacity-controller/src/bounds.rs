@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::condition::reason;
 use neap_api::{LimitReplicas, ScaledObject, condition};
 use neap_cluster::{CapacityBounds, Shortage};
 use neap_units::ObjectKey;
@@ -16,6 +17,8 @@ use crate::policy_plan::PolicyPlan;
 const MAX_WAIT: Duration = Duration::from_secs(600);
 /// So many pods may always wait for a node, so that the node autoscaler keeps trying.
 const MIN_WAITING_PODS: u32 = 5;
+/// `CapacityShort=True` of a ScaledObject or a CapacityPolicy: there is no free room, and `limitReplicas` is
+/// `ToCapacity`.
 const NODES_FULL: &str = "NodesFull";
 
 /// Sets the bounds of the targets of `plan`. `minimums` are those of the planner.
@@ -73,7 +76,7 @@ fn shortage(context: &Context, plan: &PolicyPlan, target: &CoveredTarget) -> Opt
         pod.name
     );
     Some(Shortage {
-        reason: "NoNodeAdded".to_owned(),
+        reason: reason::NO_NODE_ADDED.to_owned(),
         message,
     })
 }

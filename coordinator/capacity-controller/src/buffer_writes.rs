@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use neap_api::condition::reason;
 use neap_cluster::{
     ApiError, BufferId, BufferKind, BufferState, BufferWriter, PodShape, WrittenBuffer,
 };
@@ -123,12 +124,12 @@ impl BufferWrites {
             .of_policy(policy)
             .find_map(|(_, known)| known.error.as_ref());
         if let Some(error) = error.or(self.list_error.as_ref()) {
-            return Some(("BufferNotWritten", error.to_string()));
+            return Some((reason::BUFFER_NOT_WRITTEN, error.to_string()));
         }
         let refusal = self
             .of_policy(policy)
             .find_map(|(_, known)| known.refusal.clone());
-        refusal.map(|message| ("BufferRefused", message))
+        refusal.map(|message| (reason::BUFFER_REFUSED, message))
     }
 
     fn of_policy(&self, policy: &Arc<str>) -> impl Iterator<Item = (&BufferId, &Known)> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube_core::ResourceExt;
+use neap_api::condition::reason;
 use neap_api::{CapacityBackend, CapacityPolicy};
 use neap_capacity::{Pace, Planner, Settings, TargetObservation};
 use neap_cluster::{BufferId, BufferKind};
@@ -109,7 +110,7 @@ impl Planning {
                 }
                 Err(CoverageError::Unread(_)) => {}
                 Err(error) => {
-                    plan.problem = Some(("InvalidPolicy", error.to_string()));
+                    plan.problem = Some((reason::INVALID_POLICY, error.to_string()));
                     state.plan = Some(Arc::new(plan));
                 }
             }

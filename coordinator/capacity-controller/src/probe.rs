@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::CapacityBackend;
+use neap_api::condition::reason;
 use neap_cluster::{ApiError, BufferId, BufferKind, BufferState, BufferWriter, PodShape};
 use neap_units::clock::BootTime;
 
@@ -76,7 +77,7 @@ impl Worker for Probe {
             Ok(None) => {}
             // A full quota refuses the probe too. That is no reason to give up buffers that work.
             Err(ApiError::Refused(message)) if !matches!(*support, Support::Yes) => {
-                *support = Support::No(("ProbeRefused", message));
+                *support = Support::No((reason::PROBE_REFUSED, message));
             }
             Err(error) => tracing::warn!(%error, "cannot probe for CapacityBuffers; retrying"),
         }
@@ -93,7 +94,7 @@ impl Probe {
             self.next_probe = now;
             let message =
                 "the definition of CapacityBuffer is missing, or lacks the version v1beta1";
-            return Ok(Some(Support::No(("NotServed", message.to_owned()))));
+            return Ok(Some(Support::No((reason::NOT_SERVED, message.to_owned()))));
         }
         if now >= self.next_probe {
             // The probe of a former leader may have an old condition.
@@ -123,14 +124,14 @@ impl Probe {
             _ if now < deadline => return Ok(None),
             BufferState::Refused(cause) => {
                 let message = format!("the node autoscaler refuses a CapacityBuffer: {cause}");
-                Support::No(("ProbeRefused", message))
+                Support::No((reason::PROBE_REFUSED, message))
             }
             BufferState::Written => {
                 let message = format!(
                     "a CapacityBuffer did not become ReadyForProvisioning within {} s; enable them in the node autoscaler",
                     TIMEOUT.as_secs()
                 );
-                Support::No(("ProbeTimedOut", message))
+                Support::No((reason::PROBE_TIMED_OUT, message))
             }
         };
         writer.delete(&id).await?;

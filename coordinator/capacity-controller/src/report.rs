@@ -1,5 +1,6 @@
 //! The status of a CapacityPolicy.
 
+use neap_api::condition::reason;
 use neap_api::condition::status::{FALSE, TRUE, UNKNOWN};
 use neap_api::condition::types::{
     CAPACITY_BUFFER_SUPPORTED, CAPACITY_READY, CAPACITY_SHORT, OVERLAPPING, READY,
@@ -42,7 +43,12 @@ pub(crate) fn status(context: &Context, plan: &PolicyPlan) -> CapacityPolicyStat
         let message = format!(
             "ScaledObject {object} belongs to CapacityPolicy {policy}, which comes first by name"
         );
-        conditions.push(Condition::new(OVERLAPPING, TRUE, "SelectedTwice", message));
+        conditions.push(Condition::new(
+            OVERLAPPING,
+            TRUE,
+            reason::SELECTED_TWICE,
+            message,
+        ));
     }
     let protected = found.filter(|_| context.parts.node_protector.is_some());
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
@@ -65,12 +71,14 @@ fn ready(context: &Context, plan: &PolicyPlan) -> Condition {
         .or_else(|| annotation_error(context, plan));
     match (problem, plan.backend) {
         (Some((reason, message)), _) => Condition::new(READY, FALSE, reason, message),
-        (None, CapacityBackend::Auto) => Condition::new(READY, UNKNOWN, "DetectingBackend", ""),
+        (None, CapacityBackend::Auto) => {
+            Condition::new(READY, UNKNOWN, reason::DETECTING_BACKEND, "")
+        }
         (None, CapacityBackend::None) => {
             let message = "the buffers are only computed; no room is requested";
-            Condition::new(READY, TRUE, "BuffersPublished", message)
+            Condition::new(READY, TRUE, reason::BUFFERS_PUBLISHED, message)
         }
-        (None, _) => Condition::new(READY, TRUE, "BuffersRequested", ""),
+        (None, _) => Condition::new(READY, TRUE, reason::BUFFERS_REQUESTED, ""),
     }
 }
 
@@ -83,7 +91,7 @@ fn outdated_definition(plan: &PolicyPlan) -> Option<Problem> {
     status
         .backend
         .is_none()
-        .then(|| ("DefinitionOutdated", message.to_owned()))
+        .then(|| (reason::DEFINITION_OUTDATED, message.to_owned()))
 }
 
 fn missing_setting(context: &Context, plan: &PolicyPlan) -> Option<Problem> {
@@ -98,7 +106,7 @@ fn missing_setting(context: &Context, plan: &PolicyPlan) -> Option<Problem> {
         return None;
     };
     let message = format!("spec.{field}; allowed only with capacity.{setting} in Neap's chart");
-    Some(("NotEnabled", message))
+    Some((reason::NOT_ENABLED, message))
 }
 
 fn annotation_error(context: &Context, plan: &PolicyPlan) -> Option<Problem> {
@@ -106,10 +114,10 @@ fn annotation_error(context: &Context, plan: &PolicyPlan) -> Option<Problem> {
     if plan.policy.spec.sets_deletion_cost()
         && let Some(error) = latest.deletion_cost_errors.lock().get(&plan.uid)
     {
-        return Some(("DeletionCostNotWritten", error.to_string()));
+        return Some((reason::DELETION_COST_NOT_WRITTEN, error.to_string()));
     }
     let error = latest.protection_error.lock().clone()?;
-    protects_nodes(plan).then(|| ("NodeNotProtected", error.to_string()))
+    protects_nodes(plan).then(|| (reason::NODE_NOT_PROTECTED, error.to_string()))
 }
 
 fn protects_nodes(plan: &PolicyPlan) -> bool {
@@ -119,9 +127,9 @@ fn protects_nodes(plan: &PolicyPlan) -> bool {
 fn capacity_ready(classes: &[CapacityClassStatus]) -> Condition {
     let pressures: Option<Vec<u32>> = classes.iter().map(CapacityClassStatus::pressure).collect();
     let (status, reason) = match pressures {
-        None => (UNKNOWN, "NodesNotRead"),
-        Some(pressures) if pressures.iter().all(|pods| *pods == 0) => (TRUE, "PodsFit"),
-        Some(_) => (FALSE, "NodesNeeded"),
+        None => (UNKNOWN, reason::NODES_NOT_READ),
+        Some(pressures) if pressures.iter().all(|pods| *pods == 0) => (TRUE, reason::PODS_FIT),
+        Some(_) => (FALSE, reason::NODES_NEEDED),
     };
     Condition::new(CAPACITY_READY, status, reason, "")
 }
@@ -137,13 +145,13 @@ fn capacity_short(plan: &PolicyPlan) -> Condition {
             message,
         ))
     });
-    short.unwrap_or_else(|| Condition::new(CAPACITY_SHORT, FALSE, "NoShortage", ""))
+    short.unwrap_or_else(|| Condition::new(CAPACITY_SHORT, FALSE, reason::NO_SHORTAGE, ""))
 }
 
 fn buffer_support(context: &Context, plan: &PolicyPlan) -> Option<Condition> {
     let (status, (reason, message)) = match context.latest.support.lock().clone() {
         Support::Unknown => return None,
-        Support::Yes => (TRUE, ("ProbeReady", String::new())),
+        Support::Yes => (TRUE, (reason::PROBE_READY, String::new())),
         Support::No(problem) => (FALSE, problem),
     };
     let is_detected = plan.policy.spec.backend() == CapacityBackend::Auto;

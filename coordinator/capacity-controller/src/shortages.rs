@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::condition::reason;
 use neap_cluster::{AutoscalerStatus, ScaleUpEvent, Shortage};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
@@ -96,17 +97,17 @@ fn shortage(
     // Events come first: the status may be left from a Cluster Autoscaler that Karpenter has replaced.
     let (reason, message) = match (event, stopped_at, backoff) {
         (Some(ScaleUpEvent::NodeClaimFailed(claim)), ..) => (
-            "NodeClaimFailed",
+            reason::NODE_CLAIM_FAILED,
             format!("NodeClaim {claim} does not become a node"),
         ),
-        (Some(ScaleUpEvent::Refused(message)), ..) => ("ScaleUpRefused", message),
+        (Some(ScaleUpEvent::Refused(message)), ..) => (reason::SCALE_UP_REFUSED, message),
         (Some(ScaleUpEvent::Nominated), ..) | (_, None, None) => return None,
         (_, Some(time), _) => (
-            "AutoscalerDown",
+            reason::AUTOSCALER_DOWN,
             format!("Cluster Autoscaler has not updated its status since {time:.0}"),
         ),
         (_, None, Some(group)) => (
-            "AutoscalerBackoff",
+            reason::AUTOSCALER_BACKOFF,
             format!("Cluster Autoscaler backs off from node group {group}"),
         ),
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::cloud_event_source::{CloudEventSource, CloudEventSourceSpec};
-use neap_api::condition::{status, types};
+use neap_api::condition::{reason, status, types};
 use neap_api::{Condition, ScaleTrigger};
 use neap_kube::ApiClient;
 use neap_poller::{AuthContext, ConfigDigests, TriggerId, resolve};
@@ -188,13 +188,13 @@ impl Delivery {
             Ok(()) => Condition::new(
                 types::ACTIVE,
                 status::TRUE,
-                "CloudEventSourceActive",
+                reason::CLOUD_EVENT_SOURCE_ACTIVE,
                 "Is configured to send events to the configured destination: Events are sent to the destination",
             ),
             Err(error) => Condition::new(
                 types::ACTIVE,
                 status::FALSE,
-                "CloudEventSourceFailed",
+                reason::CLOUD_EVENT_SOURCE_FAILED,
                 format!("Failed to send events to the configured destination: {error}"),
             ),
         };

@@ -29,7 +29,7 @@ pub(super) fn while_pending(
     Some(Condition {
         kind: ConditionType::Ready,
         status: ConditionStatus::Unknown,
-        reason: "TriggersNotRead".into(),
+        reason: reason::TRIGGERS_NOT_READ.into(),
         message: "what the triggers refer to has not been read yet".into(),
     })
 }

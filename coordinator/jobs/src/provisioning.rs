@@ -5,6 +5,7 @@
 
 use jiff::SignedDuration;
 use kube_core::ResourceExt;
+use neap_api::condition::reason;
 use neap_api::condition::status::{FALSE, TRUE};
 use neap_api::{
     CapacityBackend, CapacityPolicy, Condition, ScaledJob, Selector, annotations, condition,
@@ -16,10 +17,10 @@ use serde_json::{Value, json};
 use crate::context::JobContext;
 use crate::job::{Job, Status, jobs_path};
 
-/// Condition of the ScaledJob: the outcome of its last request.
+/// Condition type: the last Job of a ScaledJob started with reserved room.
 const PROVISIONED: &str = "Provisioned";
 
-/// Its reason if no node autoscaler reads the requests.
+/// `Provisioned=False` of a ScaledJob: no node autoscaler reads the requests for room.
 const NOT_SUPPORTED: &str = "NotSupported";
 
 /// Adds all nodes or none.
@@ -98,16 +99,16 @@ impl Request<'_> {
         let (reason, cause) = match self.status().await {
             Ok((status, _)) if status.condition("Provisioned").is_some() => {
                 self.start_job(true).await?;
-                return Ok(Some(Condition::new(PROVISIONED, TRUE, "Provisioned", format!("Job {name} has room for all its pods"))));
+                return Ok(Some(Condition::new(PROVISIONED, TRUE, reason::PROVISIONED, format!("Job {name} has room for all its pods"))));
             }
-            Ok((status, _)) if status.condition("Failed").is_some() => ("Failed", "the node autoscaler cannot add the nodes".into()),
+            Ok((status, _)) if status.condition("Failed").is_some() => (reason::FAILED, "the node autoscaler cannot add the nodes".into()),
             Ok((status, age)) if status.conditions.is_empty() && age > ACCEPT_TIME => {
                 (NOT_SUPPORTED, "no node autoscaler reads ProvisioningRequests; Cluster Autoscaler needs --enable-provisioning-requests".into())
             }
-            Ok((_, age)) if age > MAX_WAIT => ("TimedOut", format!("there was none after {MAX_WAIT:#}")),
+            Ok((_, age)) if age > MAX_WAIT => (reason::TIMED_OUT, format!("there was none after {MAX_WAIT:#}")),
             Ok(_) => return Ok(None),
             Err(ApiError::NotFound) => (NOT_SUPPORTED, "the cluster has no definition of ProvisioningRequest".into()),
-            Err(ApiError::Refused(message)) => ("Refused", message),
+            Err(ApiError::Refused(message)) => (reason::REFUSED, message),
             Err(error) => return Err(error),
         };
         // The pending pods ask for nodes from now on. Together with the request, they would get them twice.

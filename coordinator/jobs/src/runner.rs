@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_answers::jobs::JobRound;
+use neap_api::condition::reason;
 use neap_api::{ScaledJob, annotations, keys, validate};
 use neap_cluster::ApiError;
 use neap_engine::jobs::JobDecision;
@@ -367,7 +368,7 @@ impl Runner {
             .await;
         listed.map_err(|error| {
             NotReady::Request(
-                "JobListFailed",
+                reason::JOB_LIST_FAILED,
                 format!("No Jobs are created, because the existing ones are unknown: {error}"),
             )
         })
@@ -410,7 +411,7 @@ impl Runner {
                     self.context.metrics.scale_writes_failing.inc();
                 }
                 result = Err(NotReady::Request(
-                    "KEDAJobCreateFailed",
+                    reason::KEDA_JOB_CREATE_FAILED,
                     format!("Failed to create a Job: {error}"),
                 ));
                 break;
@@ -459,7 +460,7 @@ impl Runner {
         report.add_event("ScaledJobRolloutCleanupStarted", note("Deleting"));
         let deleted = self.delete(object, &replaced, in_foreground).await;
         deleted.map_err(|error| {
-            NotReady::Request("ScaledJobRolloutCleanupFailed", error.to_string())
+            NotReady::Request(reason::SCALED_JOB_ROLLOUT_CLEANUP_FAILED, error.to_string())
         })?;
         report.add_event("ScaledJobRolloutCleanupCompleted", note("Deleted"));
         jobs.retain(|job| in_foreground || !cleanup::is_replaced(object, job));
@@ -470,7 +471,7 @@ impl Runner {
         let mut finished = cleanup::beyond_history(&object.spec, jobs);
         finished.truncate(MAX_DELETIONS);
         let deleted = self.delete(object, &finished, false).await;
-        deleted.map_err(|error| NotReady::Request("JobCleanupFailed", error.to_string()))
+        deleted.map_err(|error| NotReady::Request(reason::JOB_CLEANUP_FAILED, error.to_string()))
     }
 
     /// Records the last number, which only these Jobs may show, and deletes them.

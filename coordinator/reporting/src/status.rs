@@ -23,10 +23,10 @@ const CONTESTED: &str = "Contested";
 const AGENTS_MISSING: &str = "AgentsMissing";
 /// Condition type: a query has stopped returning data.
 const DATA_MISSING: &str = "DataMissing";
-/// Condition type: the target is not scaled down, because its event source seems to have lost its data.
+/// Condition type: the workload is not scaled down, because its event source seems to have lost its data.
 const SCALE_DOWN_HELD: &str = "ScaleDownHeld";
 
-/// Condition type: nothing keeps the target from meeting `neap.dev/max-wait`.
+/// Condition type: nothing keeps the workload from meeting `neap.dev/max-wait`.
 const WAIT_GOAL: &str = "WaitGoal";
 /// Condition type: enough requests finish within `neap.dev/max-latency`.
 const LATENCY_GOAL: &str = "LatencyGoal";
@@ -106,13 +106,13 @@ pub(super) fn status(
             set_wait_goal(report, evaluation, &mut conditions);
             set_latency_goal(report, evaluation, &mut conditions);
             set_own_condition(&mut conditions, CONTESTED, contested.as_ref().map(|manager| {
-                ("ReplicasReset", format!("{manager} keeps changing spec.replicas of the target; Neap writes it at most once in 15 s"))
+                (reason::REPLICAS_RESET, format!("{manager} keeps changing spec.replicas of the target; Neap writes it at most once in 15 s"))
             }));
             let reason = scale_down_held.as_ref();
             set_own_condition(
                 &mut conditions,
                 SCALE_DOWN_HELD,
-                reason.map(|reason| ("SourceLostData", reason.to_string())),
+                reason.map(|reason| (reason::SOURCE_LOST_DATA, reason.to_string())),
             );
             let shortage = capacity
                 .as_ref()
@@ -123,11 +123,13 @@ pub(super) fn status(
                 shortage.map(|shortage| (&*shortage.reason, shortage.message.clone())),
             );
             set_own_condition(&mut conditions, AGENTS_MISSING, (*without_agent > 0).then(|| {
-                ("NoAgentOnNode", format!("{without_agent} pods run on nodes without a reporting agent; their metrics count as missing"))
+                (reason::NO_AGENT_ON_NODE, format!("{without_agent} pods run on nodes without a reporting agent; their metrics count as missing"))
             }));
-            let incomplete = incomplete.clone().map(|text| ("IncompleteResult", text));
+            let incomplete = incomplete
+                .clone()
+                .map(|text| (reason::INCOMPLETE_RESULT, text));
             let empty = (!without_data.is_empty()).then(|| {
-                ("EmptyResult", format!("the query of {} returned data before and returns none now; the target is not scaled down for one stabilization window", without_data.join(", ")))
+                (reason::EMPTY_RESULT, format!("the query of {} returned data before and returns none now; the target is not scaled down for one stabilization window", without_data.join(", ")))
             });
             set_own_condition(&mut conditions, DATA_MISSING, incomplete.or(empty));
         }
@@ -160,7 +162,10 @@ fn set_own_condition(
             );
         }
         None if condition::find(conditions, type_).is_some() => {
-            condition::set(conditions, Condition::new(type_, state::FALSE, "Over", ""));
+            condition::set(
+                conditions,
+                Condition::new(type_, state::FALSE, reason::OVER, ""),
+            );
         }
         None => {}
     }
@@ -183,7 +188,7 @@ fn set_wait_goal(report: &Report, evaluation: &Evaluation, conditions: &mut Vec<
         let message = "the goal applies to no queue that can be read";
         condition::set(
             conditions,
-            Condition::new(WAIT_GOAL, state::UNKNOWN, "NoQueue", message),
+            Condition::new(WAIT_GOAL, state::UNKNOWN, reason::NO_QUEUE, message),
         );
     }
 }

@@ -8,6 +8,7 @@
 //! by evicting the replacements too.
 
 use jiff::{SignedDuration, Timestamp};
+use neap_api::condition::reason;
 use neap_api::validate::is_object_name;
 use neap_cluster::partial::REMOVED_BY_AUTOSCALER;
 use neap_cluster::{Container, PodInfo, PodOwner};
@@ -19,6 +20,8 @@ use crate::fields::items;
 use crate::status::{Condition, SHRINKING_STOPPED};
 use crate::vpa::Vpa;
 
+/// `ShrinkingStopped=True` of a VerticalPodAutoscaler: [shrunken pods were evicted](size.md#with-a-node-autoscaler).
+///
 /// A new leader reads this reason from the status.
 const NODE_AUTOSCALER: &str = "NodeAutoscaler";
 
@@ -112,7 +115,7 @@ impl Evictions {
                 Some(Condition::new(
                     SHRINKING_STOPPED,
                     true,
-                    "NodeUnreadable",
+                    reason::NODE_UNREADABLE,
                     &message,
                 ))
             }

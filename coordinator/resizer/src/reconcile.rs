@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::condition::reason;
 use neap_cluster::{ApiError, EventSeverity, PodInfo, PodPhase};
 use neap_recommender::WorkloadKey;
 use neap_size::answers::VpaVerdict;
@@ -165,7 +166,7 @@ impl Reconciliation<'_> {
         // A mistake in the spec does not cost the last recommendation.
         self.status.containers.clone_from(&vpa.status.containers);
         if let Some(error) = &vpa.error {
-            return Err(("InvalidSpec", error.clone()));
+            return Err((reason::INVALID_SPEC, error.clone()));
         }
         if let Some(message) = context.recommender.shortage() {
             self.conclude(&Reason::Paused.to_string(), message, None);
@@ -173,7 +174,7 @@ impl Reconciliation<'_> {
             return Ok(());
         }
         let pods = self.memory.target.pods(context, vpa).await;
-        let pods = pods.map_err(|error| ("InvalidTarget", error))?;
+        let pods = pods.map_err(|error| (reason::INVALID_TARGET, error))?;
         self.outcome.pods = pods.len();
         if self
             .memory
@@ -225,7 +226,7 @@ impl Reconciliation<'_> {
             .filter_map(|workload| context.watches.objects.lock().governor(workload));
         if let Some(older) = governors.find(|governor| governor.key != vpa.key) {
             return Err((
-                "Superseded",
+                reason::SUPERSEDED,
                 format!(
                     "the older VerticalPodAutoscaler {} has the same pods",
                     older.key.name
@@ -343,7 +344,7 @@ impl Reconciliation<'_> {
             Condition::new(
                 PROVIDED,
                 false,
-                "NoData",
+                reason::NO_DATA,
                 "no agent has measured a controlled container yet",
             )
         } else {

@@ -8,12 +8,24 @@ use serde_json::{Value, json};
 
 use crate::fields::{items, shorten};
 
+/// Condition type: the status has a recommendation. The condition then has no reason.
 pub(crate) const PROVIDED: &str = "RecommendationProvided";
+/// Condition type: no resize is needed.
 pub(crate) const APPLIED: &str = "RecommendationApplied";
+/// Condition type: there is no pod to measure.
+///
+/// `NoPodsMatched=True` of a VerticalPodAutoscaler: the workload has no pods, or is not their topmost owner.
 pub(crate) const NO_PODS: &str = "NoPodsMatched";
+/// Condition type: Neap cannot serve the VerticalPodAutoscaler.
 pub(crate) const UNSUPPORTED: &str = "ConfigUnsupported";
+/// Condition type: the VPA would have recreated a pod, which Neap never does. The reasons are those of
+/// `RecommendationApplied=False`.
 pub(crate) const RECREATION_SKIPPED: &str = "RecreationSkipped";
+/// Condition type: Neap has stopped shrinking the workload's pods.
 pub(crate) const SHRINKING_STOPPED: &str = "ShrinkingStopped";
+/// Condition type: a part of the spec has no effect.
+///
+/// `FieldsIgnored=True` of a VerticalPodAutoscaler: the spec has alpha fields that Neap does not apply.
 pub(crate) const FIELDS_IGNORED: &str = "FieldsIgnored";
 
 pub(crate) const MAX_CONTAINERS: usize = 64;

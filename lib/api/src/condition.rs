@@ -1,5 +1,7 @@
 //! Status conditions with KEDA's types, reasons and messages.
 
+pub mod reason;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -69,9 +71,9 @@ pub mod types {
     pub const ACTIVE: &str = "Active";
     /// The fallback replaces the value of at least one trigger.
     pub const FALLBACK: &str = "Fallback";
-    /// Scaling is paused by annotation.
+    /// Scaling is paused by an annotation, or by `neap pause`.
     pub const PAUSED: &str = "Paused";
-    /// What the condition `ScalingActive` of an HPA would show.
+    /// The metrics give a number of replicas, or the workload is at zero.
     pub const HPA_ACTIVE: &str = "HPAActive";
     /// Pods lack nodes, and none are coming.
     pub const CAPACITY_SHORT: &str = "CapacityShort";
@@ -91,40 +93,6 @@ pub mod status {
     pub const FALSE: &str = "False";
     /// The state of the condition is unknown.
     pub const UNKNOWN: &str = "Unknown";
-}
-
-/// KEDA's condition reasons.
-pub mod reason {
-    /// Ready=True of a ScaledObject.
-    pub const SCALED_OBJECT_READY: &str = "ScaledObjectReady";
-    /// Ready=True of a ScaledJob.
-    pub const SCALED_JOB_READY: &str = "ScaledJobReady";
-    /// Ready=False: the spec is invalid, or the target cannot be scaled.
-    pub const SCALED_OBJECT_CHECK_FAILED: &str = "ScaledObjectCheckFailed";
-    /// Ready=False of a ScaledJob.
-    pub const SCALED_JOB_CHECK_FAILED: &str = "ScaledJobCheckFailed";
-    /// Ready=False: a trigger fails, none is active, and there is no fallback. Of a ScaledJob: every trigger fails.
-    pub const TRIGGER_ERROR: &str = "TriggerError";
-    /// Ready=Unknown: some triggers fail.
-    pub const PARTIAL_TRIGGER_ERROR: &str = "PartialTriggerError";
-    /// Ready=Unknown: no trigger failed, and some have not been read yet.
-    pub const TRIGGERS_NOT_READ: &str = "TriggersNotRead";
-    /// Active=True.
-    pub const SCALER_ACTIVE: &str = "ScalerActive";
-    /// Active=False.
-    pub const SCALER_NOT_ACTIVE: &str = "ScalerNotActive";
-    /// Active=Unknown while the object is not ready.
-    pub const UNKNOWN_STATE: &str = "UnknownState";
-    /// Paused=True of a ScaledObject.
-    pub const SCALED_OBJECT_PAUSED: &str = "ScaledObjectPaused";
-    /// Paused=True of a ScaledJob.
-    pub const SCALED_JOB_PAUSED: &str = "ScaledJobPaused";
-    /// Paused=False of a ScaledJob.
-    pub const SCALED_JOB_UNPAUSED: &str = "ScaledJobUnpaused";
-    /// HPAActive=True: the target is scaled by the values of its triggers.
-    pub const HPA_ACTIVE: &str = "HPAActive";
-    /// HPAActive=True: the target has zero replicas, so metrics are not evaluated.
-    pub const SCALING_DISABLED: &str = "ScalingDisabled";
 }
 
 /// Condition messages on which other tools rely.

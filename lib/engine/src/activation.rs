@@ -14,6 +14,7 @@ use crate::observation::Observation;
 use crate::pacing::Counts;
 use crate::queue::QueueEstimate;
 use crate::rate_limits;
+use crate::reason;
 use crate::replica_calculator::total;
 use crate::spec::{FirstStep, MetricSpec, ScalingSpec};
 use crate::trigger_input::TriggerInput;
@@ -130,13 +131,13 @@ fn set_fallback_condition(
     let (status, reason, message) = if activity.fallback {
         (
             ConditionStatus::True,
-            "FallbackExists",
+            reason::FALLBACK_EXISTS,
             "At least one trigger is falling back on this scaled object",
         )
     } else {
         (
             ConditionStatus::False,
-            "NoFallbackFound",
+            reason::NO_FALLBACK_FOUND,
             "No fallbacks are active on this scaled object",
         )
     };
@@ -170,7 +171,7 @@ fn set_active_condition(builder: &mut EvaluationBuilder<'_>, activity: Activity)
         builder.set_condition(
             ConditionType::Active,
             ConditionStatus::False,
-            "ScalerNotActive",
+            reason::SCALER_NOT_ACTIVE,
             "Scaling is not performed because triggers are not active",
         );
         return;
@@ -183,7 +184,7 @@ fn set_active_condition(builder: &mut EvaluationBuilder<'_>, activity: Activity)
     builder.set_condition(
         ConditionType::Active,
         ConditionStatus::True,
-        "ScalerActive",
+        reason::SCALER_ACTIVE,
         message,
     );
 }
@@ -192,7 +193,7 @@ fn set_ready(builder: &mut EvaluationBuilder<'_>) {
     builder.set_condition(
         ConditionType::Ready,
         ConditionStatus::True,
-        "ScaledObjectReady",
+        reason::SCALED_OBJECT_READY,
         "ScaledObject is defined correctly and is ready for scaling",
     );
 }
@@ -221,7 +222,7 @@ fn set_not_ready(
         builder.set_condition(
             ConditionType::Ready,
             ConditionStatus::Unknown,
-            "TriggersNotRead",
+            reason::TRIGGERS_NOT_READ,
             "Some triggers defined in ScaledObject have not been read yet",
         );
     }
@@ -256,7 +257,7 @@ fn decide_active(
             builder,
             inputs,
             ConditionStatus::Unknown,
-            "PartialTriggerError",
+            reason::PARTIAL_TRIGGER_ERROR,
             "Some triggers defined in ScaledObject are not working correctly",
         );
     } else {
@@ -346,7 +347,7 @@ fn decide_inactive(
             builder,
             inputs,
             ConditionStatus::False,
-            "TriggerError",
+            reason::TRIGGER_ERROR,
             "Triggers defined in ScaledObject are not working correctly",
         );
     } else {
@@ -425,7 +426,7 @@ fn keep_current(builder: &mut EvaluationBuilder<'_>, inputs: &TriggerInputs<'_, 
     builder.set_condition(
         ConditionType::AbleToScale,
         ConditionStatus::True,
-        "SucceededGetScale",
+        reason::SUCCEEDED_GET_SCALE,
         "the HPA controller was able to get the target's current scale",
     );
     hpa::report_scaling_disabled(builder, inputs);
@@ -456,7 +457,7 @@ fn deactivate(
         builder.set_condition(
             ConditionType::Active,
             ConditionStatus::False,
-            "ScalerCooldown",
+            reason::SCALER_COOLDOWN,
             "Scaler cooling down because triggers are not active",
         );
         // The cooldown includes its last millisecond.

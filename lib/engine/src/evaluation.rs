@@ -5,6 +5,7 @@ use neap_units::{MilliValue, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::explanation::{Direction, Explanation, HoldCause, Step};
+use crate::reason;
 use crate::state::DecisionState;
 
 /// The result of one evaluation of a target.
@@ -213,7 +214,7 @@ impl Evaluation {
         for condition in &mut conditions {
             if condition.kind == ConditionType::AbleToScale {
                 condition.status = ConditionStatus::False;
-                condition.reason = "FailedUpdateScale".into();
+                condition.reason = reason::FAILED_UPDATE_SCALE.into();
                 condition.message =
                     format!("the HPA controller was unable to update the target scale: {error}")
                         .into();
@@ -243,7 +244,7 @@ impl Evaluation {
         for condition in &mut self.conditions {
             if condition.kind == ConditionType::AbleToScale {
                 condition.status = ConditionStatus::False;
-                condition.reason = "ScaleDownBlocked".into();
+                condition.reason = reason::SCALE_DOWN_BLOCKED.into();
                 condition.message = format!("no scale down to {}: {message}", self.desired).into();
             }
         }
@@ -310,7 +311,7 @@ impl Evaluation {
         self.conditions.push(Condition {
             kind: limited,
             status: ConditionStatus::True,
-            reason: "ScaleDownLimit".into(),
+            reason: reason::SCALE_DOWN_LIMIT.into(),
             message: format!("no scale down to {wanted}: {message}").into(),
         });
         self.events.retain(|event| event.kind == EventKind::Warning);

@@ -16,6 +16,7 @@ use crate::observation::Observation;
 use crate::pacing::Counts;
 use crate::queue_explanation::{QueueExplanation, note_limits};
 use crate::rate_limits;
+use crate::reason;
 use crate::spec::ScalingSpec;
 use crate::state::{DecisionState, LastChange};
 
@@ -202,7 +203,7 @@ impl<'a> EvaluationBuilder<'a> {
             self.set_condition(
                 ConditionType::AbleToScale,
                 ConditionStatus::True,
-                "SucceededRescale",
+                reason::SUCCEEDED_RESCALE,
                 rescale_message(desired),
             );
             let hpa_from = match decision.rules {

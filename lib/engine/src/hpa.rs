@@ -10,6 +10,7 @@ use crate::metrics::{
     CombinedProposal, Replicas, TriggerInputs, combine, not_computed, single_value,
 };
 use crate::observation::SelectorError;
+use crate::reason;
 use crate::spec::{MetricSpec, ZeroHandling};
 use crate::{hpa_count, normalize};
 
@@ -28,7 +29,7 @@ pub(crate) fn decide(
     builder.set_condition(
         ConditionType::AbleToScale,
         ConditionStatus::True,
-        "SucceededGetScale",
+        reason::SUCCEEDED_GET_SCALE,
         "the HPA controller was able to get the target's current scale",
     );
     normalize::record_initial(builder, current);
@@ -121,7 +122,7 @@ pub(crate) fn combined_proposal(
             builder.set_condition(
                 ConditionType::ScalingActive,
                 ConditionStatus::True,
-                "ValidMetricFound",
+                reason::VALID_METRIC_FOUND,
                 message,
             );
             Some(proposal)
@@ -155,12 +156,12 @@ fn report_selector_error(
     let (event_reason, condition_reason, message) = match error {
         SelectorError::Missing => (
             "SelectorRequired",
-            "InvalidSelector",
+            reason::INVALID_SELECTOR,
             "selector is required".to_owned(),
         ),
         SelectorError::Invalid(error) => (
-            "InvalidSelector",
-            "InvalidSelector",
+            reason::INVALID_SELECTOR,
+            reason::INVALID_SELECTOR,
             format!(
                 "couldn't convert selector into a corresponding internal selector object: {error}"
             ),
@@ -169,8 +170,8 @@ fn report_selector_error(
             selector,
             autoscalers,
         } => (
-            "AmbiguousSelector",
-            "AmbiguousSelector",
+            reason::AMBIGUOUS_SELECTOR,
+            reason::AMBIGUOUS_SELECTOR,
             format!("pods by selector {selector} are controlled by multiple HPAs: {autoscalers}"),
         ),
     };
@@ -264,7 +265,7 @@ pub(crate) fn report_scaling_disabled(
     builder.set_condition(
         ConditionType::ScalingActive,
         ConditionStatus::False,
-        "ScalingDisabled",
+        reason::SCALING_DISABLED,
         "scaling is disabled since the replica count of the target is zero",
     );
     if builder.spec.zero != ZeroHandling::HpaScaleToZero {

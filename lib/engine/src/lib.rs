@@ -53,6 +53,7 @@ mod pods;
 mod queue;
 mod queue_explanation;
 mod rate_limits;
+mod reason;
 pub mod replica_calculator;
 mod reversal;
 mod scaling_modifiers;

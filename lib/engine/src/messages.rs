@@ -4,6 +4,7 @@ use neap_units::{Diagnosis, FailureKind};
 
 use crate::error::CalculationError;
 use crate::observation::{Failure, FailureCause};
+use crate::reason;
 use crate::spec::{MetricSpec, ResourceTarget, TriggerSpec, ValueTarget};
 
 /// KEDA's name for the metric that a formula computes.
@@ -203,26 +204,26 @@ fn add_outer_context(trigger: &TriggerSpec, inner_context: &str, message: String
             container: None,
             ..
         } => (
-            "FailedGetResourceMetric",
+            reason::FAILED_GET_RESOURCE_METRIC,
             format!("failed to get {} resource metric value", resource.name()),
         ),
         MetricSpec::Resource {
             container: Some(container),
             ..
         } => (
-            "FailedGetContainerResourceMetric",
+            reason::FAILED_GET_CONTAINER_RESOURCE_METRIC,
             format!("failed to get {container} container metric value"),
         ),
         MetricSpec::Pods { .. } => (
-            "FailedGetPodsMetric",
+            reason::FAILED_GET_PODS_METRIC,
             "failed to get pods metric value".to_owned(),
         ),
         MetricSpec::Object { .. } => (
-            "FailedGetObjectMetric",
+            reason::FAILED_GET_OBJECT_METRIC,
             "failed to get object metric value".to_owned(),
         ),
         MetricSpec::External { .. } => (
-            "FailedGetExternalMetric",
+            reason::FAILED_GET_EXTERNAL_METRIC,
             format!(
                 "failed to get {} external metric value",
                 trigger.metric_name
@@ -250,7 +251,7 @@ pub(crate) fn composite_calculation_error(error: &CalculationError) -> MetricErr
 
 fn composite_metric_error(message: String) -> MetricError {
     MetricError {
-        reason: "FailedGetExternalMetric",
+        reason: reason::FAILED_GET_EXTERNAL_METRIC,
         wrapped: format!("failed to get {COMPOSITE_NAME} external metric value: {message}"),
         message,
         diagnosis: Diagnosis::default(),

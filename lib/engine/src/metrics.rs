@@ -15,6 +15,7 @@ use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{Step, TriggerExplanation};
 use crate::messages::{self, MetricError};
 use crate::pause::effective_behavior;
+use crate::reason;
 use crate::replica_calculator::Tolerances;
 use crate::scaling_modifiers::CompositeMetric;
 use crate::spec::{MetricSpec, ScalingSpec, TriggerSpec};
@@ -172,7 +173,8 @@ fn select(
             of: total,
             proposal: results.largest.map(|(replicas, _)| replicas),
         });
-        let no_metrics = || MetricError::new("FailedGetExternalMetric", "no metrics".to_owned());
+        let no_metrics =
+            || MetricError::new(reason::FAILED_GET_EXTERNAL_METRIC, "no metrics".to_owned());
         return Err(results.first_error.unwrap_or_else(no_metrics));
     }
     builder.steps.push(Step::Aggregated { replicas, trigger });

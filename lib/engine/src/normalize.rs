@@ -9,6 +9,7 @@ use crate::explanation::{Bound, Direction, NextCause, Step, direction_of};
 use crate::pacing::Counts;
 use crate::pause::effective_behavior;
 use crate::rate_limits;
+use crate::reason;
 use crate::stabilization::{self, Stabilized, Windows};
 
 /// Starts the history of a new target with its current replicas, as the HPA does.
@@ -67,14 +68,17 @@ fn report_stabilization(
     is_scale_up: bool,
 ) {
     let (reason, message) = match (stabilized.replicas == recommendation, is_scale_up) {
-        (true, _) => ("ReadyForNewScale", "recommended size matches current size"),
+        (true, _) => (
+            reason::READY_FOR_NEW_SCALE,
+            "recommended size matches current size",
+        ),
         (false, true) => (
-            "ScaleUpStabilized",
+            reason::SCALE_UP_STABILIZED,
             "recent recommendations were lower than current one, applying the lowest recent \
              recommendation",
         ),
         (false, false) => (
-            "ScaleDownStabilized",
+            reason::SCALE_DOWN_STABILIZED,
             "recent recommendations were higher than current one, applying the highest recent \
              recommendation",
         ),
@@ -239,7 +243,7 @@ fn report_within_range(builder: &mut EvaluationBuilder<'_>) {
     builder.set_condition(
         ConditionType::ScalingLimited,
         ConditionStatus::False,
-        "DesiredWithinRange",
+        reason::DESIRED_WITHIN_RANGE,
         "the desired count is within the acceptable range",
     );
 }
@@ -248,11 +252,11 @@ fn report_clamped(builder: &mut EvaluationBuilder<'_>, from: i32, to: i32, side:
     builder.steps.push(Step::Clamped { from, to, side });
     let (reason, message) = match side {
         Bound::Max => (
-            "TooManyReplicas",
+            reason::TOO_MANY_REPLICAS,
             "the desired replica count is more than the maximum replica count",
         ),
         Bound::Min => (
-            "TooFewReplicas",
+            reason::TOO_FEW_REPLICAS,
             "the desired replica count is less than the minimum replica count",
         ),
     };
@@ -267,11 +271,11 @@ fn report_clamped(builder: &mut EvaluationBuilder<'_>, from: i32, to: i32, side:
 fn report_rate_limit(builder: &mut EvaluationBuilder<'_>, direction: Direction) {
     let (reason, message) = match direction {
         Direction::Up => (
-            "ScaleUpLimit",
+            reason::SCALE_UP_LIMIT,
             "the desired replica count is increasing faster than the maximum scale rate",
         ),
         Direction::Down => (
-            "ScaleDownLimit",
+            reason::SCALE_DOWN_LIMIT,
             "the desired replica count is decreasing faster than the maximum scale rate",
         ),
     };

@@ -6,6 +6,7 @@ use crate::behavior::{Behavior, SelectPolicy};
 use crate::evaluation::{ConditionStatus, ConditionType};
 use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
 use crate::explanation::Step;
+use crate::reason;
 use crate::spec::ScalingSpec;
 
 /// Returns the scaling behavior with paused directions disabled.
@@ -37,14 +38,14 @@ pub(crate) fn decide(builder: &mut EvaluationBuilder<'_>) -> Option<Decision> {
         builder.set_condition(
             ConditionType::Paused,
             ConditionStatus::True,
-            "ScaledObjectPaused",
+            reason::SCALED_OBJECT_PAUSED,
             "ScaledObject is paused",
         );
     } else {
         builder.set_condition(
             ConditionType::Paused,
             ConditionStatus::False,
-            "ScaledObjectUnpaused",
+            reason::SCALED_OBJECT_UNPAUSED,
             "ScaledObject is not paused",
         );
     }

@@ -90,9 +90,10 @@ impl Version {
 impl RouteEntry {
     /// Type of the condition that shows whether a route works.
     pub const READY: &str = "Ready";
-    /// Its reason if the object has errors.
+    /// `Ready=False` of a route: the spec [has an error](http.md#invalid-routes), or Neap may not write the route's
+    /// ScaledObject.
     pub const INVALID: &str = "Invalid";
-    /// Its reason if a host belongs to another namespace.
+    /// `Ready=False` of a route: [another namespace owns a host](http.md#hosts-have-owners).
     pub const HOST_IN_USE: &str = "HostInUse";
 
     /// Reads an object, as if it fitted into the budget.

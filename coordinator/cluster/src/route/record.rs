@@ -25,7 +25,7 @@ pub struct RouteRecord {
 }
 
 impl RouteRecord {
-    /// Type of the condition.
+    /// Condition type: a version of the route is in effect.
     pub const CONDITION: &str = "Recorded";
     /// The API server accepts no longer message.
     pub(super) const MAX_BYTES: usize = 32_768;

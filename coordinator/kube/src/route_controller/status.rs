@@ -2,11 +2,14 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use neap_api::annotations::SHARE_HOSTS_WITH;
+use neap_api::condition::reason;
 use neap_api::http::RouteId;
 use neap_cluster::{ClusterCache, RouteEntry, RouteHosts, RouteRecord};
 
-/// Reason of the condition Ready if there is nothing to report.
+/// `Ready=True` of a route: the interceptors forward its requests.
 pub(super) const ACCEPTED: &str = "Accepted";
+/// `Ready=True`, `Ready=False` of a route: it exceeds a [budget](limits.md#budgets-of-a-namespace). With the status
+/// `True`, that is only a warning.
 const OVER_BUDGET: &str = "OverBudget";
 /// Maximum number of errors in a message.
 const MAX_SHOWN: usize = 10;
@@ -36,8 +39,12 @@ impl StatusSources<'_> {
     /// Returns the condition with the [`RouteRecord`].
     pub(super) fn recorded(&self) -> Condition {
         let (is_recorded, reason, message) = match self.entry.record(&self.hosts.owned) {
-            Some(record) => (true, "VersionInEffect", record.into_message()),
-            None => (false, "NotServed", "No version is in effect".to_owned()),
+            Some(record) => (true, reason::VERSION_IN_EFFECT, record.into_message()),
+            None => (
+                false,
+                reason::NOT_SERVED,
+                "No version is in effect".to_owned(),
+            ),
         };
         self.condition(RouteRecord::CONDITION, is_recorded, reason, message)
     }
@@ -65,7 +72,7 @@ impl StatusSources<'_> {
         let namespace = &self.id.object.namespace;
         let mut services = [&route.service].into_iter().chain(&route.fallback);
         let error = services.find_map(|service| self.cache.endpoints(namespace, service).err());
-        error.map(|error| ("InvalidService", error))
+        error.map(|error| (reason::INVALID_SERVICE, error))
     }
 
     fn condition(&self, type_: &str, is_true: bool, reason: &str, message: String) -> Condition {

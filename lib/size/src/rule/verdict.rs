@@ -80,13 +80,13 @@ impl Verdict {
 pub enum Reason {
     /// The node can never apply the resize.
     Infeasible,
-    /// The kubelet fails to apply it, or takes too long.
+    /// The kubelet fails to apply the resize, or takes too long.
     Stuck,
-    /// A ResourceQuota has no room for it.
+    /// A ResourceQuota has no room for the resize.
     QuotaExceeded,
     /// The cluster, the node or the pod cannot resize.
     ResizeUnsupported,
-    /// The API server refused it for another reason.
+    /// The API server refused the resize for another reason.
     Refused,
     /// The node has no room now.
     Deferred,
@@ -94,7 +94,7 @@ pub enum Reason {
     NotRunning,
     /// Pods are being resized.
     InProgress,
-    /// The target scales out first.
+    /// The workload scales out first.
     NotSettled,
     /// The QoS class would change.
     QosClass,
@@ -104,25 +104,25 @@ pub enum Reason {
     MemoryLimit,
     /// A node autoscaler would underestimate the room that the pod's replacement needs.
     NodeAutoscaler,
-    /// A LimitRange forbids it.
+    /// A LimitRange forbids the resize.
     LimitRange,
     /// There is too little history, or no current reading.
     NotEnoughData,
-    /// It would change when the target scales out.
+    /// The resize would change the load at which the workload scales out.
     HorizontalAutoscaler,
     /// The container needs its memory.
     MemoryInUse,
     /// The container needs its CPU.
     CpuInUse,
-    /// `spec.resourcePolicy` forbids it.
+    /// `spec.resourcePolicy` forbids the resize.
     ResourcePolicy,
-    /// `spec.updatePolicy` forbids it.
+    /// `spec.updatePolicy` forbids the resize.
     UpdatePolicy,
     /// No pod runs.
     NoPods,
     /// The mode is `Off`.
     ModeOff,
-    /// The operator has not enabled resizing. The caller decides this.
+    /// The chart value `size.resize` is off. The caller decides this.
     ResizingDisabled,
     /// Neap is paused. The caller decides this.
     Paused,
