@@ -49,7 +49,7 @@ table! {
     PAUSED_SCALE_IN: bool = "autoscaling.keda.sh/paused-scale-in", [ScaledObject], boolean, Assume("true");
     /// Pauses scaling up, also from zero.
     PAUSED_SCALE_OUT: bool = "autoscaling.keda.sh/paused-scale-out", [ScaledObject], boolean, Assume("true");
-    /// Makes the target active, whatever its triggers say.
+    /// Makes the workload active, whatever its triggers say.
     FORCE_ACTIVATION: bool = "autoscaling.keda.sh/force-activation", [ScaledObject], boolean, Assume("true");
     /// Lets Neap replace the HPA that `spec.advanced` names.
     TRANSFER_HPA_OWNERSHIP: bool = "scaledobject.keda.sh/transfer-hpa-ownership", [ScaledObject], exact_boolean, Ignore;
@@ -103,7 +103,7 @@ table! {
     /// `scaleUp=Max,scaleDown=Max`. Append `,standby` for [a standby](../guides/hpa.md#keep-a-standby).
     /// With any other form, the adoption is refused.
     ADOPT: String = "neap.dev/adopt", [Hpa], text, Refuse;
-    /// With `"false"`, the HPA does not count as the owner of its target. KEDA copies it from a ScaledObject to its HPA.
+    /// With `"false"`, the HPA does not count as the owner of its workload. KEDA copies it from a ScaledObject to its HPA.
     HPA_OWNERSHIP_VALIDATION: bool = "validations.keda.sh/hpa-ownership", [Hpa, ScaledObject], exact_boolean, Ignore;
     /// Sends its credentials [only to these hosts](triggers.md#credentials-for-certain-hosts-only).
     ALLOWED_HOSTS: String = "neap.dev/allowed-hosts", [Authentication], text, Ignore;
