@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::http::HttpScaledObject;
 use neap_api::{ScaledObject, annotations};
 use neap_decision::{
     ADAPTER_INTERVAL, CompiledSpec, ReplicaSchedule, compile_hpa, hpa_latency_goal,
@@ -111,7 +112,18 @@ pub(super) fn object_in(
     args: &ScenarioArgs,
 ) -> Result<SimulatedObject, CliError> {
     let wanted = args.name.as_deref();
-    let objects: Vec<_> = selected(documents, args).collect();
+    let mut objects: Vec<_> = selected(documents, args).collect();
+    if objects.is_empty() {
+        let routes = (0..documents.len()).filter(|&index| {
+            let document = &documents[index];
+            is_http_scaled_object(document)
+                && wanted.is_none_or(|name| document.head.name() == name)
+                && !document
+                    .parse::<HttpScaledObject>()
+                    .is_ok_and(|route| route.skips_scaled_object())
+        });
+        objects.extend(routes.map(|index| (index, AutoscalerKind::ScaledObject)));
+    }
     let file = path.display();
     let named = wanted
         .map(|name| format!(" named {name:?}"))
@@ -189,6 +201,11 @@ pub(crate) fn selected(
     })
 }
 
+/// Such a route stands for the ScaledObject that Neap creates from it.
+fn is_http_scaled_object(document: &Document) -> bool {
+    document.is("http.keda.sh", "HTTPScaledObject")
+}
+
 fn settings(pace: PaceArg, args: &ScenarioArgs) -> Settings {
     let settings = Settings {
         cpu_window: args.cpu_window,
@@ -210,9 +227,14 @@ fn scaled_object(
     documents: &[Document],
     args: &ScenarioArgs,
 ) -> Result<SimulatedObject, CliError> {
-    let mut object: ScaledObject = document
-        .parse()
-        .map_err(|error| CliError::client(error.to_string()))?;
+    let object = if is_http_scaled_object(document) {
+        document
+            .parse::<HttpScaledObject>()
+            .map(|route| route.scaled_object())
+    } else {
+        document.parse::<ScaledObject>()
+    };
+    let mut object = object.map_err(|error| CliError::client(error.to_string()))?;
     let pace = args.pace.unwrap_or(PaceArg::Events);
     let several = |faults: Vec<String>| all_in(document, &faults);
     let neighbours = Neighbours::new(documents, Coverage::Excerpt);

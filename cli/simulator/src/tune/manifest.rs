@@ -28,7 +28,7 @@ impl Manifest {
         let documents = neap_manifest::read(&args.filename).map_err(client_error)?;
         let object = object_in(&documents, &args.filename, args)?;
         let (index, kind) = selected(&documents, args).next().ok_or_else(|| {
-            CliError::client(format!("{}: must be a document of its own", object.label))
+            CliError::client(format!("{}: an HTTPScaledObject cannot be tuned; estimate its goal or target with neap simulate", object.label))
         })?;
         let original = documents[index].parse().map_err(client_error)?;
         let mut manifest = Self {

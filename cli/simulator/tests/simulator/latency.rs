@@ -87,6 +87,14 @@ fn the_goal_of_a_route_applies() {
 }
 
 #[test]
+fn an_http_scaled_object_alone_is_simulated_but_not_tuned() {
+    let route = with_goal(http_route().1, "1s");
+    let latency = &figures(&route, SHORT)["latency"];
+    assert_eq!(latency["targets"][0]["written"], 7.0);
+    assert_fails(&route, &format!("tune {SHORT}"), "with neap simulate");
+}
+
+#[test]
 fn without_a_goal_or_without_requests_nothing_is_added() {
     assert_eq!(figures(&on_cpu("50"), SHORT).get("latency"), None);
     let usage = "--load generate:step,from=9,to=2,at=2m,for=10m --pods cpu=1";
