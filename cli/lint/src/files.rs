@@ -230,7 +230,10 @@ fn is_template(text: &str) -> bool {
     text.lines().any(|line| {
         let before_quotes = line.split(['"', '\'', '#']).next().unwrap_or_default();
         let has_quotes_inside = line.contains("\"{{") && line.matches('"').count() > 2;
-        has_placeholder(before_quotes) || before_quotes.contains("{%") || has_quotes_inside
+        // Kubernetes expands $(NAME) itself. It breaks YAML only at the start of a line, where a pipeline inserts a block.
+        let has_variable = line.trim_start().starts_with("$(")
+            || has_placeholder(&before_quotes.replace("$(", ""));
+        has_variable || before_quotes.contains("{%") || has_quotes_inside
     })
 }
 

@@ -501,6 +501,12 @@ fn a_json_patch_is_no_invalid_object() {
 }
 
 #[test]
+fn a_variable_of_a_container_does_not_excuse_invalid_yaml() {
+    let text = "apiVersion: v1\nargs: [$(PORT)]\nmetadata:\n\tname: web\n";
+    assert_finds(text, "Error syntax 4", "nothing in this file was checked");
+}
+
+#[test]
 fn a_template_of_a_list_is_named_as_not_checked() {
     let list = "kind: List\nitems:\n- kind: ScaledObject\n  metadata:\n    name: {{ .name }}\n";
     assert_finds(list, "Unchecked template 0", "helm template");
