@@ -65,17 +65,17 @@ pub fn set(conditions: &mut Vec<Condition>, condition: Condition) -> bool {
 
 /// Condition types.
 pub mod types {
-    /// The spec is valid and the triggers work.
+    /// The spec is valid, and the triggers work or have a fallback.
     pub const READY: &str = "Ready";
     /// At least one trigger is active.
     pub const ACTIVE: &str = "Active";
     /// The fallback replaces the value of at least one trigger.
     pub const FALLBACK: &str = "Fallback";
-    /// Scaling is paused by an annotation, or by `neap pause`.
+    /// Scaling is paused.
     pub const PAUSED: &str = "Paused";
     /// The metrics give a number of replicas, or the workload is at zero.
     pub const HPA_ACTIVE: &str = "HPAActive";
-    /// Pods lack nodes, and none are coming.
+    /// Pods fit on no node, and no node is being added.
     pub const CAPACITY_SHORT: &str = "CapacityShort";
     /// The replicas and buffers of a CapacityPolicy fit on the existing nodes.
     pub const CAPACITY_READY: &str = "CapacityReady";

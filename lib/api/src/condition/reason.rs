@@ -13,7 +13,7 @@ pub const SCALED_OBJECT_CHECK_FAILED: &str = "ScaledObjectCheckFailed";
 /// `Ready=False` of a ScaledJob: every trigger fails.
 pub const TRIGGER_ERROR: &str = "TriggerError";
 
-/// `Ready=Unknown` of a ScaledObject: a trigger fails while another one is active.
+/// `Ready=Unknown` of a ScaledObject: some triggers are invalid, or one fails while another is active.
 ///
 /// `Ready=Unknown` of a ScaledJob: some triggers fail.
 pub const PARTIAL_TRIGGER_ERROR: &str = "PartialTriggerError";
@@ -30,7 +30,8 @@ pub const SCALER_NOT_ACTIVE: &str = "ScalerNotActive";
 /// `Active=Unknown` of a ScaledObject: the object is not ready.
 pub const UNKNOWN_STATE: &str = "UnknownState";
 
-/// `Paused=True` of a ScaledObject: an annotation or `neap pause` pauses it.
+/// `Paused=True` of a ScaledObject: an annotation or `neap pause` pauses it, or Neap may not list the objects of its
+/// namespace.
 pub const SCALED_OBJECT_PAUSED: &str = "ScaledObjectPaused";
 
 /// `HPAActive=True` of a ScaledObject: the workload is scaled by the values of its triggers.

@@ -124,7 +124,7 @@ pub enum Reason {
     ModeOff,
     /// The chart value `size.resize` is off. The caller decides this.
     ResizingDisabled,
-    /// Neap is paused. The caller decides this.
+    /// Neap is paused, or short of memory. The caller decides this.
     Paused,
     /// No resize is due.
     Applied,
