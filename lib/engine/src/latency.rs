@@ -4,8 +4,8 @@
 //! inputs: a factor on the targets, and the defaults for window and tolerance.
 //!
 //! A [`LatencyMeter`] adds up requests. Once per sync, those since the last one form a `period`, from which `learnt` is
-//! updated. In it, `steering` moves the factor, `brake` checks that added pods help, `ceiling` holds back triggers that a slow
-//! dependency inflates, and `savings` follows the count of the written targets.
+//! updated. In it, `steering` moves the factor and the `window` at the pace of the `search`, `brake` checks that added pods
+//! help, `ceiling` holds back triggers that a slow dependency inflates, and `savings` follows the count of the written targets.
 //!
 //! These modules know neither spec nor decision. [`crate::latency_goal`] connects them to an evaluation.
 
@@ -16,8 +16,10 @@ mod learnt;
 mod meter;
 mod period;
 mod savings;
+mod search;
 mod status;
 mod steering;
+mod window;
 
 pub use goal::LatencyGoal;
 pub(crate) use goal::MAX_FACTOR;

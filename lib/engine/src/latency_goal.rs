@@ -43,7 +43,10 @@ pub(crate) fn evaluate(
         let mut down_window = None;
         if factor.is_some() && targets.are_all() {
             let settings = &mut steered.settings;
-            let window = learnt.steering.window(settings.downscale_stabilization);
+            let window = learnt
+                .steering
+                .window
+                .length(settings.downscale_stabilization);
             settings.tolerance = settings.tolerance.min(TOLERANCE);
             settings.downscale_stabilization = window;
             down_window = written_window(spec).is_none().then_some(window);

@@ -55,6 +55,8 @@ pub(crate) fn pods_of(
         written_recommendation: recommend(spec, written_count, counted_load, floor),
         written_window: written_window(spec).unwrap_or(spec.settings.downscale_stabilization),
         highest_factor: highest_factor(written),
+        utilization: matches!(written, MetricValue::Utilization(_))
+            .then(|| number(written) / 100.0),
         may_count_waiting: may_count_waiting(spec, trigger),
         floor: floor.into(),
         is_limited: why.current >= spec.max_replicas || why.steps.iter().any(holds_back),

@@ -10,7 +10,7 @@ use crate::metrics::ceiling::is_steered;
 use crate::spec::{MetricSpec, ResourceTarget, ScalingSpec, ValueTarget};
 
 /// No utilization is raised beyond this percentage. Pods whose limit is their request could not show an overload.
-const MAX_UTILIZATION: i32 = 90;
+const MAX_UTILIZATION: i32 = 88;
 
 /// The written targets that a goal steers.
 pub(crate) struct Targets {

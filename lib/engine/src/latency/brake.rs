@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::goal::MIN_FACTOR;
 use super::period::{Period, Pods};
-use super::steering::{AIM, Steering};
+use super::steering::{AIM, INCIDENT, Steering};
 
 /// A target that has fallen to this part has to show an effect.
 const TRIAL_DEPTH: f64 = 0.75;
@@ -12,10 +12,12 @@ const TRIAL_DEPTH: f64 = 0.75;
 const ARRIVED: f64 = 1.1;
 /// Lateness has changed when it falls to this part, or rises by the inverse of its square.
 const CHANGE: f64 = 0.55;
+/// Lateness above this part of the worst shows no effect at all.
+const UNCHANGED: f64 = 0.9;
 /// The weight of the periods that a verdict needs. That takes at least 90 s, in which queues drain.
 const VERDICT_WEIGHT: f64 = 3.0;
-/// Lateness that rises beyond this begins a trial of its own.
-const INCIDENT: f64 = 8.0;
+/// The relief that stays on a raised level. Without it, a lack of pods could hide that the fault has ended.
+const KEPT_RELIEF: f64 = 0.04;
 /// After this many seconds, more pods get another trial.
 const RETRY_SECONDS: f64 = 7200.0;
 
@@ -88,6 +90,10 @@ impl Brake {
                     || (has_arrived && (is_lower || is_exhausted))
                 {
                     trial.weight += steering.weight(period);
+                    // Many incidents end before the verdict. Until then, the relief keeps the pods.
+                    if period.lateness() > INCIDENT.max(trial.worst_lateness * UNCHANGED) {
+                        (steering.level, trial.factor) = (trial.level, trial.level.exp());
+                    }
                 }
                 if trial.weight < VERDICT_WEIGHT {
                     return;
@@ -95,7 +101,8 @@ impl Brake {
                 if recent < trial.worst_lateness * CHANGE {
                     *self = Self::Off;
                 } else {
-                    (steering.level, steering.relief) = (trial.level, 0.0);
+                    steering.level = trial.level;
+                    steering.relief = trial.level.clamp(0.0, KEPT_RELIEF);
                     *self = Self::On {
                         lateness: recent,
                         seconds: 0.0,

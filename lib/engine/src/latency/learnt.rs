@@ -185,19 +185,25 @@ impl Learnt {
             return;
         }
         match &pods {
-            Some(pods) => self.steer(&period, pods),
+            Some(pods) => self.steer(goal, &period, pods),
             None => self.ceiling = Ceiling::default(),
         }
         self.status = Some(self.judge(goal, pods.is_none_or(|pods| pods.is_limited)));
     }
 
-    fn steer(&mut self, period: &Period, pods: &Pods) {
+    fn steer(&mut self, goal: &LatencyGoal, period: &Period, pods: &Pods) {
         let is_capped = self.ceiling.holds_back(pods, self.steering.factor());
         self.steering.observe(period, pods);
+        let allowed = self.finished * goal.allowed_share();
+        if self.steering.recover(period) && self.late > allowed {
+            // An incident would need most of an hour to fade from the late share.
+            self.late = allowed * self.steering.lateness;
+        }
         self.brake
             .check(&mut self.steering, period, pods, is_capped);
         if !self.brake.is_on() {
-            self.steering.steer(period, pods, is_capped);
+            self.steering
+                .steer(period, pods, is_capped, self.late / allowed);
         }
         self.ceiling
             .follow(period, pods, &self.steering, self.brake.is_on());

@@ -4,6 +4,13 @@ use std::time::Duration;
 
 use super::goal::MIN_FACTOR;
 
+/// With many requests, lateness beyond this is a burst.
+const BURST: f64 = 1.3;
+/// The part of one pod that a utilization leaves spare.
+const SPARE: f64 = 0.85;
+/// A utilization may rise this far in any case.
+const SAFE_UTILIZATION: f64 = 0.75;
+
 /// The requests between two syncs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Period {
@@ -18,6 +25,11 @@ impl Period {
     pub(crate) fn lateness(&self) -> f64 {
         self.late / self.allowed.max(f64::MIN_POSITIVE)
     }
+
+    /// Returns them as a multiple of those that make a burst. They come in clusters, so a few too many are none.
+    pub(crate) fn burst(&self) -> f64 {
+        self.late / (BURST * self.allowed + 2.0 * self.allowed.sqrt() + 2.0)
+    }
 }
 
 /// The pods at the end of a period.
@@ -31,6 +43,8 @@ pub(crate) struct Pods {
     pub(crate) load: f64,
     /// The upper bound of that trigger's target.
     pub(crate) highest_factor: f64,
+    /// That target as a share of what a pod requests, if it is a utilization.
+    pub(crate) utilization: Option<f64>,
     /// Whether that trigger may rise with requests that only wait.
     pub(crate) may_count_waiting: bool,
     /// What the minimum and the other triggers ask for.
@@ -43,6 +57,16 @@ pub(crate) struct Pods {
 }
 
 impl Pods {
+    /// Returns the highest factor that leaves most of a pod spare at `load`. Few pods go from no late requests to an overload
+    /// without warning.
+    pub(crate) fn highest_factor_at(&self, load: f64) -> f64 {
+        self.utilization.map_or(self.highest_factor, |written| {
+            let busy = load * written;
+            let highest = (busy / (busy + SPARE)).max(SAFE_UTILIZATION);
+            (highest / written).clamp(1.0, self.highest_factor)
+        })
+    }
+
     /// Whether even the lowest target would ask for no more than the ready pods.
     pub(crate) fn are_ample(&self) -> bool {
         self.load_per_pod() < MIN_FACTOR

@@ -1,6 +1,6 @@
 //! A Service in a closed loop with the engine, in steps of one second.
 //!
-//! Requests arrive at random times, and each goes to a random ready pod. A pod has one core, which is also its limit, and
+//! Requests arrive at random times, and each goes to a ready pod. A pod has one core, which is also its limit, and
 //! works off its own queue in order. Pods cost from the moment they are requested. A removed pod finishes its queue for free.
 
 #![allow(dead_code, reason = "the tests and the benchmark each use a part")]
@@ -36,6 +36,15 @@ struct Server {
     busy: [f64; PERIOD],
 }
 
+/// Which ready pod gets a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Balancing {
+    /// As behind a Service.
+    Random,
+    /// The one with the shortest queue, much as behind an interceptor.
+    LeastBusy,
+}
+
 /// What happened during some time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Outcome {
@@ -58,6 +67,9 @@ pub(crate) struct Service {
     /// Seconds that each request then waits for a dependency, without CPU.
     pub(crate) dependency: f64,
     pub(crate) failing_share: f64,
+    pub(crate) balancing: Balancing,
+    /// The CPU usage of a pod that is always busy, in millicores. It requests 1,000.
+    pub(crate) full_usage: f64,
     pub(crate) start_seconds: i64,
     pub(crate) revision: u32,
     pub(crate) gap: Option<LatencyGap>,
@@ -104,6 +116,8 @@ impl Service {
             work_varies: false,
             dependency: 0.0,
             failing_share: 0.0,
+            balancing: Balancing::Random,
+            full_usage: 1000.0,
             start_seconds: 30,
             revision: 1,
             gap: None,
@@ -207,7 +221,13 @@ impl Service {
             } else {
                 1.0
             };
-            let server = &mut self.servers[(draw(2) * ready) >> 16];
+            let server = match self.balancing {
+                Balancing::Random => &mut self.servers[(draw(2) * ready) >> 16],
+                Balancing::LeastBusy => self.servers[..ready]
+                    .iter_mut()
+                    .min_by(|a, b| a.free_at.total_cmp(&b.free_at))
+                    .unwrap(),
+            };
             let mut end = time + TIMEOUT;
             if server.free_at < end {
                 server.free_at = server.free_at.max(time) + size * self.work;
@@ -245,7 +265,7 @@ impl Service {
             let busy: f64 = (now - seconds..now)
                 .map(|second| server.busy[second % PERIOD])
                 .sum();
-            MilliValue::new((busy * 1000.0 / seconds as f64 + 0.5) as i64)
+            MilliValue::new((busy * self.full_usage / seconds as f64 + 0.5) as i64)
         })
     }
 
@@ -315,7 +335,7 @@ impl Service {
         self.last = Some(evaluation);
     }
 
-    fn scale_to(&mut self, replicas: usize) {
+    pub(crate) fn scale_to(&mut self, replicas: usize) {
         let ready_at = self.now + self.start_seconds;
         self.servers.resize(
             replicas,

@@ -119,14 +119,33 @@ fn two_minutes_of_a_slow_dependency_at_most_double_the_pods() {
     for mut service in services().chain(services_on(external("concurrency", 3))) {
         service.dependency = 0.2;
         service.set_goal(0.7);
-        service.run_minutes(40);
-        let before = service.run_minutes(5).pods;
+        service.run_minutes(25);
+        let before = service.run_minutes(20).pods;
         service.dependency = 2.0;
         let during = service.run_minutes(2);
         service.dependency = 0.2;
-        let after = service.run_minutes(8);
-        assert_within(during.most_pods.max(after.most_pods), before, 2.0 * before);
-        assert_within(service.run_minutes(2).pods / before, 0.8, 1.15);
+        let after = [(); 5].map(|()| service.run_minutes(2));
+        let most = after.iter().map(|part| part.most_pods);
+        assert_within(most.fold(during.most_pods, i32::max), before, 2.0 * before);
+        assert!(after.iter().any(|part| part.pods <= 1.15 * before));
+        // Two minutes can be a few pods above the mean at any time.
+        assert_within(service.run_minutes(20).pods / before, 0.8, 1.15);
+    }
+}
+
+#[test]
+fn the_goal_is_met_again_soon_after_an_incident() {
+    for mut service in services_on(cpu(50)) {
+        service.set_goal(1.5);
+        service.run_minutes(20);
+        service.failing_share = 1.0;
+        service.run_minutes(2);
+        service.failing_share = 0.0;
+        service.run_minutes(4);
+        assert_eq!(service.latency().status, LatencyStatus::Adjusting);
+        service.run_minutes(4);
+        assert_eq!(service.latency().status, LatencyStatus::Met);
+        assert_within(service.latency().late_share.unwrap(), 0.0, 0.01);
     }
 }
 

@@ -16,7 +16,7 @@ use crate::support::{cpu, external, fallback, units};
 fn the_target_stays_within_its_bounds() {
     for (trigger, highest) in [
         (cpu(20), MetricValue::Utilization(40)),
-        (cpu(60), MetricValue::Utilization(90)),
+        (cpu(60), MetricValue::Utilization(88)),
         (external("rate", 5), MetricValue::Average(units(10))),
     ] {
         for mut service in services_on(trigger) {

@@ -1,6 +1,7 @@
 //! Properties of a goal for the latency, in a closed loop. Each holds for several seeds, starts and kinds of trigger.
 
 mod faults;
+mod few_pods;
 mod limits;
 mod steering;
 

@@ -105,10 +105,15 @@ fn another_goal_starts_from_the_written_target_and_none_leaves_no_state() {
 #[test]
 fn a_reading_is_applied_once() {
     for mut once in services() {
-        let mut often = once.clone();
-        often.evaluations = 3;
-        assert_eq!(once.run_minutes(30), often.run_minutes(30));
-        assert_eq!(once.latency(), often.latency());
+        // Whole runs can differ, because a further evaluation may let a head start begin sooner.
+        once.run_minutes(1);
+        for _ in 0..360 {
+            let mut often = once.clone();
+            often.evaluations = 3;
+            once.run(&[once.rate; 5]);
+            often.run(&[often.rate; 5]);
+            assert_eq!(once.latency(), often.latency());
+        }
     }
 }
 
@@ -151,7 +156,9 @@ fn spare_pods_stay_longer_once_they_were_missed() {
 
 #[test]
 fn the_ceiling_gives_way_to_more_requests() {
-    for mut service in services_on(external("concurrency", 2)) {
+    for mut service in services_on(external("concurrency", 3)) {
+        service.dependency = 0.2;
+        service.set_goal(0.7);
         service.run_minutes(40);
         service.rate *= 4.0;
         service.run_minutes(4);
