@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::slice;
 use std::time::Duration;
 
+use neap_api::annotations::MAX_LATENCY;
 use neap_engine::{LatencyGoal, ScalingSpec};
 
 use super::args::{Format, TuneArgs};
@@ -41,6 +42,7 @@ pub fn tune(args: &TuneArgs, clock: &CommandClock, out: &mut dyn Write) -> Resul
         eprintln!("Warning: {}: {warning}", object.label);
     }
     let service = find_service(args, &object)?;
+    check_goal_of_route(scenario, &manifest, &object)?;
     let with_load: Vec<usize> = object.triggers_with_threshold().collect();
     if with_load.is_empty() {
         let fault = format!("{}: no trigger has a threshold to tune", object.label);
@@ -189,6 +191,25 @@ fn find_service(
         ));
     }
     Ok(Some(service))
+}
+
+/// A goal that is patched into the object would replace that of its route, with the percentile and the histogram.
+fn check_goal_of_route(
+    args: &ScenarioArgs,
+    manifest: &Manifest,
+    object: &SimulatedObject,
+) -> Result<(), CliError> {
+    if object.neap_scales
+        && manifest.original["metadata"]["annotations"][MAX_LATENCY.key].is_null()
+        && let Some((wanted, goal)) = args.max_latency.zip(object.spec.latency_goal.as_ref())
+        && wanted != goal.max_latency
+    {
+        let [wanted, written] = [wanted, goal.max_latency].map(duration::format);
+        return Err(CliError::client(format!(
+            "--max-latency: {wanted} is not allowed: the object has the goal of its route, {written}; change it on the route"
+        )));
+    }
+    Ok(())
 }
 
 fn allowed_late_share(spec: &ScalingSpec) -> f64 {

@@ -84,6 +84,11 @@ fn the_goal_of_a_route_applies() {
         figures(&file, SHORT)["latency"]["targets"][0]["written"],
         7.0
     );
+    assert_fails(
+        &file,
+        &format!("tune {SHORT} --max-latency 2s"),
+        "change it on the route",
+    );
 }
 
 #[test]
