@@ -45,7 +45,7 @@ pub fn headers(input: &[u8]) {
     };
     let mut response = request.headers().clone();
     prepare_response(&mut response, false);
-    assert!(HOP_BY_HOP.iter().all(|name| !response.contains_key(name)));
+    assert!(HOP_BY_HOP.iter().all(|name| !response.contains_key(*name)));
     check_length(request.headers(), &response);
 
     let (Ok(target), Ok(origin)) = (

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use http::header::{self, Entry, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use http::uri::Scheme;
 use http::{Uri, Version};
@@ -15,16 +15,16 @@ const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host")
 const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
 /// Headers that concern one connection only.
-pub(super) static HOP_BY_HOP: [HeaderName; 9] = [
-    header::CONNECTION,
-    HeaderName::from_static("keep-alive"),
-    HeaderName::from_static("proxy-connection"),
-    HeaderName::from_static("http2-settings"),
-    header::PROXY_AUTHENTICATE,
-    header::PROXY_AUTHORIZATION,
-    header::TE,
-    header::TRANSFER_ENCODING,
-    header::UPGRADE,
+pub(super) const HOP_BY_HOP: [&str; 9] = [
+    "connection",
+    "keep-alive",
+    "proxy-connection",
+    "http2-settings",
+    "proxy-authenticate",
+    "proxy-authorization",
+    "te",
+    "transfer-encoding",
+    "upgrade",
 ];
 
 /// What all requests of a connection have in `X-Forwarded-For` and `X-Forwarded-Proto`.
@@ -54,12 +54,12 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
 ///
 /// HTTP/2 does not count: requests inside of it would reach the endpoint without being routed.
 pub(super) fn requested_upgrade(request: &Parts) -> Option<HeaderValue> {
+    let protocol = request.headers.get(header::UPGRADE)?;
     let wants_upgrade = request.version == Version::HTTP_11
         && tokens(&request.headers, &header::CONNECTION)
             .any(|token| token.eq_ignore_ascii_case("upgrade"));
     let mut protocols = tokens(&request.headers, &header::UPGRADE);
     let is_http2 = protocols.any(|protocol| protocol.to_ascii_lowercase().starts_with("h2"));
-    let protocol = request.headers.get(header::UPGRADE)?;
     (wants_upgrade && !is_http2).then(|| protocol.clone())
 }
 
@@ -72,13 +72,19 @@ pub(super) fn prepare_request(
     upgrade: Option<HeaderValue>,
 ) -> Result<(), http::Error> {
     let headers = &mut request.headers;
-    let accepts_trailers =
-        tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case("trailers"));
-    remove_hop_by_hop(headers);
-    // The interceptor has answered it, or will when it reads the body.
-    headers.remove(header::EXPECT);
-    if accepts_trailers {
-        headers.insert(header::TE, HeaderValue::from_static("trailers"));
+    // Comparing the few names is quicker than looking up each of these.
+    if headers
+        .keys()
+        .any(|name| is_hop_by_hop(name) || name == header::EXPECT)
+    {
+        let accepts_trailers =
+            tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case("trailers"));
+        remove_hop_by_hop(headers);
+        // The interceptor has answered it, or will when it reads the body.
+        headers.remove(header::EXPECT);
+        if accepts_trailers {
+            headers.insert(header::TE, HeaderValue::from_static("trailers"));
+        }
     }
     join_cookies(headers);
     let host = match headers.get(header::HOST) {
@@ -120,9 +126,9 @@ pub(super) fn prepare_request(
 /// Turns the headers of an endpoint's response into those for the client. The response `is_upgrade` if both switch to
 /// another protocol.
 pub(super) fn prepare_response(headers: &mut HeaderMap, is_upgrade: bool) {
-    let protocol = headers.get(header::UPGRADE).cloned();
+    let protocol = is_upgrade.then(|| headers.get(header::UPGRADE).cloned());
     remove_hop_by_hop(headers);
-    if let Some(protocol) = protocol.filter(|_| is_upgrade) {
+    if let Some(protocol) = protocol.flatten() {
         set_upgrade(headers, protocol);
     }
 }
@@ -132,27 +138,25 @@ fn set_upgrade(headers: &mut HeaderMap, protocol: HeaderValue) {
     headers.insert(header::UPGRADE, protocol);
 }
 
+fn is_hop_by_hop(name: &HeaderName) -> bool {
+    HOP_BY_HOP.contains(&name.as_str())
+}
+
 fn remove_hop_by_hop(headers: &mut HeaderMap) {
-    // Comparing the few names is quicker than hashing those of the list.
-    let is_present = HOP_BY_HOP
-        .each_ref()
-        .map(|listed| headers.keys().any(|name| name == listed));
-    if !is_present.contains(&true) {
-        return;
+    let mut names = Vec::new();
+    for (name, value) in headers.iter().filter(|(name, _)| is_hop_by_hop(name)) {
+        names.push(name.clone());
+        // The usual value names a header that is removed anyway.
+        if name == header::CONNECTION && value != "keep-alive" {
+            let named = elements(value).filter(|token| headers.contains_key(*token));
+            names.extend(named.filter_map(|token| token.parse::<HeaderName>().ok()));
+        }
+        // The body was read by its encoding. The next recipient must not take part of it for another message.
+        if name == header::TRANSFER_ENCODING {
+            names.push(header::CONTENT_LENGTH);
+        }
     }
-    let named: Vec<HeaderName> = tokens(headers, &header::CONNECTION)
-        .filter(|token| headers.contains_key(*token))
-        .filter_map(|token| token.parse().ok())
-        .collect();
-    // The body was read by its encoding. The next recipient must not take part of it for another message.
-    if headers.contains_key(header::TRANSFER_ENCODING) {
-        headers.remove(header::CONTENT_LENGTH);
-    }
-    let listed = HOP_BY_HOP
-        .iter()
-        .zip(is_present)
-        .filter_map(|(name, is_present)| is_present.then_some(name));
-    for name in named.iter().chain(listed) {
+    for name in &names {
         headers.remove(name);
     }
 }
@@ -177,18 +181,17 @@ fn add_forwarded(
     host: &HeaderValue,
     origin: &Origin,
 ) -> Result<(), http::Error> {
-    let mut addresses: Vec<u8> = Vec::new();
-    for value in headers.get_all(X_FORWARDED_FOR) {
-        addresses.extend_from_slice(value.as_bytes());
-        addresses.extend_from_slice(b", ");
+    match headers.entry(X_FORWARDED_FOR) {
+        Entry::Vacant(entry) => {
+            entry.insert(origin.address.clone());
+        }
+        Entry::Occupied(mut entry) => {
+            let all = entry.iter().chain([&origin.address]);
+            let addresses: Vec<&[u8]> = all.map(HeaderValue::as_bytes).collect();
+            let joined = HeaderValue::from_bytes(&addresses.join(&b", "[..]))?;
+            entry.insert(joined);
+        }
     }
-    let addresses = if addresses.is_empty() {
-        origin.address.clone()
-    } else {
-        addresses.extend_from_slice(origin.address.as_bytes());
-        HeaderValue::from_bytes(&addresses)?
-    };
-    headers.insert(X_FORWARDED_FOR, addresses);
     headers
         .entry(X_FORWARDED_HOST)
         .or_insert_with(|| host.clone());
@@ -200,9 +203,12 @@ fn add_forwarded(
 
 /// Returns the elements of a header with a list.
 fn tokens<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
-    let values = headers.get_all(name).into_iter();
-    values
-        .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
+    headers.get_all(name).into_iter().flat_map(elements)
+}
+
+fn elements(list: &HeaderValue) -> impl Iterator<Item = &str> {
+    list.as_bytes()
+        .split(|byte| *byte == b',')
         // Invalid UTF-8 must not hide the rest of the list, because the recipient may skip those bytes.
         .flat_map(<[u8]>::utf8_chunks)
         .map(|chunk| chunk.valid())
