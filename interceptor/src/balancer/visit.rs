@@ -69,6 +69,11 @@ impl Visit {
         }
     }
 
+    /// Returns the endpoint, if the request has one and may use it.
+    pub(crate) fn reserved_endpoint(&self) -> Option<Arc<Endpoint>> {
+        self.endpoint.clone().filter(|_| self.namespace_has_room)
+    }
+
     /// Waits until an endpoint is ready and has room, and reserves it. Dropping the future ends the wait.
     pub(crate) async fn reserve_endpoint(&mut self) -> Result<Arc<Endpoint>, Refusal> {
         if !self.namespace_has_room {

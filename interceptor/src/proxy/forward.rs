@@ -1,4 +1,6 @@
 //! Finds an endpoint for a request, sends the request to it and waits for the answer.
+//!
+//! The future of a request is copied as a whole. So the futures that most requests do not need are boxed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,18 +63,12 @@ impl<'a> Forwarding<'a> {
 
     /// Waits for `work`, as long as the request may wait for an endpoint.
     async fn wait_for<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
-        // Lazy, so that a request that does not wait touches no timer.
-        let give_up = async {
-            tokio::select! {
-                () = sleep_until(self.wait_deadline) => Failure::NotReady,
-                () = self.client.closed() => Failure::ClientClosed,
-                () = self.proxy.stop_waiting.cancelled() => Failure::Stopping,
-            }
-        };
         tokio::select! {
             biased;
             done = work => Ok(done),
-            failure = give_up => Err(failure),
+            () = sleep_until(self.wait_deadline) => Err(Failure::NotReady),
+            () = self.client.closed() => Err(Failure::ClientClosed),
+            () = self.proxy.stop_waiting.cancelled() => Err(Failure::Stopping),
         }
     }
 
@@ -83,7 +79,10 @@ impl<'a> Forwarding<'a> {
         wanted: Wanted,
     ) -> Result<Connection, Failure> {
         loop {
-            let endpoint = self.wait_for(visit.reserve_endpoint()).await??;
+            let endpoint = match visit.reserved_endpoint() {
+                Some(endpoint) => endpoint,
+                None => Box::pin(self.wait_for(visit.reserve_endpoint())).await??,
+            };
             let connected = tokio::select! {
                 biased;
                 connected = connect_to(&endpoint, visit, wanted) => connected,
@@ -94,7 +93,7 @@ impl<'a> Forwarding<'a> {
                 Err(error @ ConnectError::Tls(_)) => return Err(Failure::Connect(error)),
                 Err(ConnectError::Unvouched) => {
                     visit.release_endpoint(false);
-                    self.wait_for(sleep(UNVOUCHED_PAUSE)).await?;
+                    Box::pin(self.wait_for(sleep(UNVOUCHED_PAUSE))).await?;
                 }
                 Err(error) => {
                     tracing::debug!(address = %endpoint.address, %error, "trying another endpoint");
@@ -123,10 +122,10 @@ impl<'a> Forwarding<'a> {
         &self,
         visit: &mut Visit,
         mut connection: Connection,
-        mut request: Request<RequestBody>,
+        mut request: Box<Request<RequestBody>>,
     ) -> Result<Sent, Failure> {
         let sent = request.body().sent();
-        let mut wanted = Wanted::by(&request);
+        let mut wanted = Wanted::by(&*request);
         let mut retries = 0;
         loop {
             let is_reused = connection.is_reused;
@@ -143,7 +142,7 @@ impl<'a> Forwarding<'a> {
                     if !is_reused {
                         visit.release_endpoint(true);
                     }
-                    request = *unsent;
+                    request = unsent;
                     connection = Box::pin(self.connect(visit, wanted)).await?;
                     continue;
                 }
@@ -176,7 +175,7 @@ impl<'a> Forwarding<'a> {
         watched: Option<&Endpoint>,
     ) -> Failure {
         if let Some(sent) = sent {
-            sent.run_until_cancelled(expiry(self.deadline)).await;
+            Box::pin(sent.run_until_cancelled(expiry(self.deadline))).await;
         }
         let now = Instant::now();
         let header_deadline = self
@@ -220,11 +219,11 @@ async fn expiry(deadline: Option<Instant>) {
 }
 
 /// Returns a copy of a request that may be sent twice.
-fn copy_if_repeatable(request: &Request<RequestBody>) -> Option<Request<RequestBody>> {
+fn copy_if_repeatable(request: &Request<RequestBody>) -> Option<Box<Request<RequestBody>>> {
     if !is_repeatable(request) {
         return None;
     }
-    let mut copy = Request::new(RequestBody::default());
+    let mut copy = Box::<Request<RequestBody>>::default();
     *copy.method_mut() = request.method().clone();
     *copy.uri_mut() = request.uri().clone();
     *copy.version_mut() = request.version();

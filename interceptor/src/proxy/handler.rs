@@ -28,7 +28,7 @@ use crate::latency::Stopwatch;
 use crate::metrics::Metrics;
 use crate::routes::{Routes, ServedRoute};
 use crate::static_response::StaticResponse;
-use crate::upstream::{InUse, Protocol, RequestBody, Sent, Wanted};
+use crate::upstream::{InUse, Protocol, RequestBody, Sent, Transport, Wanted};
 
 /// Says whether a request had to wait for an endpoint to become ready.
 const COLD_START: HeaderName = HeaderName::from_static("x-keda-http-cold-start");
@@ -67,7 +67,7 @@ pub(crate) struct Proxy {
 #[derive(Debug)]
 pub(crate) struct InFlight {
     pub(super) observation: Observation,
-    reserved: Reserved,
+    reserved: Box<Reserved>,
 }
 
 impl InFlight {
@@ -88,24 +88,23 @@ struct Reserved {
 /// The answer of an endpoint.
 struct Forwarded {
     response: Response<Incoming>,
-    reserved: Reserved,
+    reserved: Box<Reserved>,
     deadline: Option<Instant>,
     /// The client's connection, if it has to switch to another protocol.
     upgrade: Option<OnUpgrade>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
 enum Answer {
     Forwarded(Forwarded),
     Static(Response<Bytes>),
 }
 
 impl Proxy {
-    /// Returns the response to a request.
+    /// Returns the response to a request. That is boxed, because each async function on its way would keep two copies of it.
     pub(super) async fn handle(
         &self,
         client: &Client,
-        request: Request<Incoming>,
+        request: Box<Request<Incoming>>,
     ) -> Response<ResponseBody> {
         let (version, is_grpc) = (request.version(), is_grpc(request.headers()));
         let is_head = request.method() == Method::HEAD;
@@ -168,7 +167,7 @@ impl Proxy {
     async fn answer(
         &self,
         client: &Client,
-        request: Request<Incoming>,
+        request: Box<Request<Incoming>>,
         target: &Target,
         route: &ServedRoute,
         arrival: Instant,
@@ -213,7 +212,7 @@ impl Proxy {
     async fn forward(
         &self,
         forwarding: &Forwarding<'_>,
-        request: Request<Incoming>,
+        request: Box<Request<Incoming>>,
         target: &Target,
         route: &ServedRoute,
         admission: Admission,
@@ -221,7 +220,7 @@ impl Proxy {
         let bytes = buffered_bytes(&request, target);
         let mut visit = Visit::new(route.backend.clone(), admission, bytes);
         let mut fallback = None;
-        let wanted = Wanted::by(&request);
+        let wanted = Wanted::by(&*request);
         let connection = match forwarding.connect(&mut visit, wanted).await {
             Ok(connection) => connection,
             Err(failure) => {
@@ -251,21 +250,54 @@ impl Proxy {
             }
         };
 
-        let (mut head, body) = request.into_parts();
         let transport = &connection.endpoint.transport;
+        let (request, upgrade) =
+            self.prepare(forwarding.client, *request, target, transport, &mut visit)?;
+        let serving = fallback.as_mut().unwrap_or(&mut visit);
+        let Sent {
+            response,
+            connection,
+        } = forwarding
+            .send(serving, connection, request)
+            .await
+            .inspect_err(|failure| record_failure(&mut visit, failure))?;
+        if let Some(stopwatch) = &mut visit.stopwatch {
+            stopwatch.on_response(&response);
+        }
+        let upgrade = match response.status() {
+            StatusCode::SWITCHING_PROTOCOLS => Some(upgrade.ok_or(Failure::UnexpectedUpgrade)?),
+            _ => None,
+        };
+        let reserved = Box::new(Reserved {
+            _connection: connection,
+            visit,
+            fallback,
+        });
+        Ok(Forwarded {
+            response,
+            reserved,
+            deadline: forwarding.deadline,
+            upgrade,
+        })
+    }
+
+    /// Returns the request for the endpoint, and the client's connection if that may switch to another protocol.
+    fn prepare(
+        &self,
+        client: &Client,
+        request: Request<Incoming>,
+        target: &Target,
+        transport: &Transport,
+        visit: &mut Visit,
+    ) -> Result<(Box<Request<RequestBody>>, Option<OnUpgrade>), Failure> {
+        let (mut head, body) = request.into_parts();
         let is_http1 = transport.protocol == Protocol::Http1;
         let protocol = requested_upgrade(&head).filter(|_| is_http1);
         let upgrade = head
             .extensions
             .remove::<OnUpgrade>()
             .filter(|_| protocol.is_some());
-        prepare_request(
-            &mut head,
-            target,
-            forwarding.client.origin(),
-            transport,
-            protocol,
-        )?;
+        prepare_request(&mut head, target, client.origin(), transport, protocol)?;
         let is_grpc = is_grpc(&head.headers);
         // The streams of gRPC may pause for any time.
         let max_pause = (is_http1 || !is_grpc).then_some(self.options.client_timeout);
@@ -277,32 +309,7 @@ impl Proxy {
             let chunked = HeaderValue::from_static("chunked");
             head.headers.insert(header::TRANSFER_ENCODING, chunked);
         }
-        let serving = fallback.as_mut().unwrap_or(&mut visit);
-        let Sent {
-            response,
-            connection,
-        } = forwarding
-            .send(serving, connection, Request::from_parts(head, body))
-            .await
-            .inspect_err(|failure| record_failure(&mut visit, failure))?;
-        if let Some(stopwatch) = &mut visit.stopwatch {
-            stopwatch.on_response(&response);
-        }
-        let upgrade = match response.status() {
-            StatusCode::SWITCHING_PROTOCOLS => Some(upgrade.ok_or(Failure::UnexpectedUpgrade)?),
-            _ => None,
-        };
-        let reserved = Reserved {
-            _connection: connection,
-            visit,
-            fallback,
-        };
-        Ok(Forwarded {
-            response,
-            reserved,
-            deadline: forwarding.deadline,
-            upgrade,
-        })
+        Ok((Box::new(Request::from_parts(head, body)), upgrade))
     }
 
     /// Passes the answer of an endpoint on to the client.

@@ -138,7 +138,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WithInformational<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_unwritten(context))?;
-        self.unwritten = self.waiting.take(context.waker()).into();
+        let waiting = self.waiting.take(context.waker());
+        if !waiting.is_empty() {
+            self.unwritten = waiting.into();
+        }
         ready!(self.poll_unwritten(context))?.poll_flush(context)
     }
 

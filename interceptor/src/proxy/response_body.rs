@@ -20,7 +20,6 @@ pub(crate) enum BodyError {
 
 /// The body of a response: a text of the interceptor, or what the endpoint sends.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
 pub(crate) enum ResponseBody {
     Text(Option<Bytes>),
     Forwarded {

@@ -208,6 +208,7 @@ async fn serve(
         if request.version() == Version::HTTP_11 {
             shared.informational.forward_for(&mut request);
         }
+        let request = Box::new(request);
         async move {
             let response = shared.proxy.handle(&shared.client, request).await;
             shared.informational.finish().await;

@@ -82,10 +82,13 @@ pub(crate) enum SendError {
 
 impl Connection {
     /// Sends a request. Dropping the future cancels it. The connection is used again after the response.
-    pub(crate) async fn send(mut self, request: Request<RequestBody>) -> Result<Sent, SendError> {
+    pub(crate) async fn send(
+        mut self,
+        request: Box<Request<RequestBody>>,
+    ) -> Result<Sent, SendError> {
         let response = match &mut self.sender {
-            Sender::Http1(sender) => sender.try_send_request(request).await?,
-            Sender::Http2(sender, _) => sender.try_send_request(request).await?,
+            Sender::Http1(sender) => sender.try_send_request(*request).await?,
+            Sender::Http2(sender, _) => sender.try_send_request(*request).await?,
         };
         self.reuse.on_response(response.headers(), Instant::now());
         Ok(Sent {

@@ -14,7 +14,7 @@ use crate::latency::Upload;
 
 /// The body that a client sends, read only as fast as the endpoint accepts it. Empty by default.
 #[derive(Debug, Default)]
-pub(crate) struct RequestBody(Option<Unsent>);
+pub(crate) struct RequestBody(Option<Box<Unsent>>);
 
 #[derive(Debug)]
 struct Unsent {
@@ -44,12 +44,14 @@ impl Unsent {
 impl RequestBody {
     /// The body fails if the client sends nothing for `max_pause`.
     pub(crate) fn new(body: Incoming, max_pause: Option<Duration>, upload: Option<Upload>) -> Self {
-        Self((!body.is_end_stream()).then(|| Unsent {
-            body,
-            max_pause,
-            pause: None,
-            sent: CancellationToken::new().drop_guard(),
-            upload,
+        Self((!body.is_end_stream()).then(|| {
+            Box::new(Unsent {
+                body,
+                max_pause,
+                pause: None,
+                sent: CancellationToken::new().drop_guard(),
+                upload,
+            })
         }))
     }
 
