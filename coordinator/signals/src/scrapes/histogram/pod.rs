@@ -13,7 +13,7 @@ use crate::scrapes::reading::{LastScrape, NoScrape};
 /// Time for which the search continues after the first match. Envoy updates its histograms only every 5 s.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 /// The requests of a longer gap are dropped, because they say nothing about the present.
-const MAX_GAP: Duration = Duration::from_secs(60);
+pub(super) const MAX_GAP: Duration = Duration::from_secs(60);
 
 /// Why the requests of a pod cannot be counted. The most specific cause comes first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

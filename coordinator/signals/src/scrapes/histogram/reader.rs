@@ -11,7 +11,7 @@ use neap_triggers::PodMetric;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 
-use super::pod::{HistogramGap, PodHistogram};
+use super::pod::{HistogramGap, MAX_GAP, PodHistogram};
 use super::queries::{Histogram, HistogramGoal, Purpose};
 use crate::scrapes::node::guest_key;
 use crate::scrapes::page::Page;
@@ -50,6 +50,9 @@ pub struct HistogramReader {
     requests_per_pod: f64,
     source: Option<LatencySource>,
     last: Option<(HistogramReading, BootTime)>,
+    /// The requests that have not been returned, and when the last ones were.
+    withheld: RequestCounts,
+    returned_at: BootTime,
 }
 
 impl HistogramReader {
@@ -71,6 +74,8 @@ impl HistogramReader {
             requests_per_pod: 0.0,
             source: None,
             last: None,
+            withheld: RequestCounts::default(),
+            returned_at: BootTime::default(),
         }
     }
 
@@ -84,7 +89,8 @@ impl HistogramReader {
         self.source.as_ref()
     }
 
-    /// Returns the requests that `pods` have finished since the last call.
+    /// Returns the requests that `pods` have finished since the last call. Those of a short gap come with the second
+    /// reading after it.
     ///
     /// # Errors
     /// Returns an error if those of a pod that has started are unknown.
@@ -143,6 +149,10 @@ impl HistogramReader {
             }
             _ => Some((gap, pod)),
         });
+        if now.since(self.returned_at) + GRACE > MAX_GAP {
+            self.withheld = RequestCounts::default();
+        }
+        self.withheld.include(sum);
         let reading = match gaps.min() {
             Some((_, pod)) if self.store.is_refused(&self.key) => {
                 let reason = format!(
@@ -151,7 +161,12 @@ impl HistogramReader {
                 Err((pod.clone(), HistogramGap::Unread(reason)))
             }
             Some((gap, pod)) => Err((pod.clone(), gap)),
-            None => Ok(sum),
+            // The meter ignores the first counts after a gap, and these may show the overload that caused it.
+            None if matches!(self.last, Some((Err(_), _))) => Ok(RequestCounts::default()),
+            None => {
+                self.returned_at = now;
+                Ok(std::mem::take(&mut self.withheld))
+            }
         };
         self.last = Some((reading.clone(), now));
         reading

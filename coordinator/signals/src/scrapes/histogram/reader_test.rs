@@ -424,7 +424,22 @@ fn missed_scrapes_are_made_up_for_and_a_long_gap_is_reported() {
     Arc::make_mut(&mut test.pods[1]).ready = Readiness::False;
     assert!(test.run(50).is_err(), "it may be overloaded");
     test.serve("b", otel(90, 900));
-    assert_eq!(test.run(1), counts(0, 0), "they are too old");
+    assert_eq!(test.run(2), counts(0, 0), "they are too old");
+}
+
+#[test]
+fn the_requests_of_a_short_gap_follow_the_reading_that_ends_it() {
+    for (seconds, expected) in [(20, counts(70, 50)), (50, counts(0, 0))] {
+        let mut test = Test::counting();
+        test.pages.remove("b:80/metrics");
+        assert!(test.run(15).is_err());
+        test.serve("a", otel(110, 120));
+        assert!(test.run(seconds).is_err());
+        test.serve("b", otel(90, 150));
+        assert_eq!(test.run(1), counts(0, 0));
+        assert_eq!(test.run(1), expected);
+        assert_eq!(test.run(1), counts(0, 0));
+    }
 }
 
 #[test]
@@ -435,7 +450,7 @@ fn a_bad_page_is_unread_and_does_not_look_like_a_restart() {
         test.serve("b", page);
         assert!(matches!(test.gap(15), HistogramGap::Unread(_)));
         test.serve("b", otel(91, 101));
-        assert_eq!(test.run(1), counts(1, 0));
+        assert_eq!(test.run(2), counts(1, 0));
     }
 }
 
