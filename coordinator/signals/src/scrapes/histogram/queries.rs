@@ -47,7 +47,8 @@ const ISTIO: Labels = Labels {
 const OTEL: Labels = Labels {
     // Prometheus's client for Ruby has the same name, with `path`.
     routes: &["http_route", "path"],
-    statuses: &["http_response_status_code"],
+    // Histograms that are written by hand have this name too.
+    statuses: &["code", "http_response_status_code", "status", "status_code"],
     grpc_codes: &[],
     counted: "",
     // ASP.NET Core also names an exception that a handler has turned into a client error.

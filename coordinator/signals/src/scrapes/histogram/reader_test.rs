@@ -211,6 +211,7 @@ fn failures_are_late_and_streams_probes_and_own_calls_do_not_count() {
             "error_type='Busy',http_response_status_code='429'",
             late,
         ),
+        (OTEL, "0.25", "code='500'", late),
         (OTEL, "0.25", "path='/metrics'", ignored),
         (MICROMETER, "0.3", "status='UNKNOWN'", fast),
         (OTEL, "0.25", "error_type='timeout'", late),
