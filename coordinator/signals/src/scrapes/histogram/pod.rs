@@ -44,6 +44,8 @@ pub(super) struct PodHistogram {
     search_until: BootTime,
     /// Whether the page has ceased to have that histogram.
     is_lost: bool,
+    /// Whether another pod has a better one, which this pod's search may have missed.
+    is_behind: bool,
     /// What has been counted, and when.
     counted: Option<(Totals, BootTime)>,
     /// The last two times at which a total fell, the earlier first. One fall is a restart.
@@ -62,6 +64,11 @@ impl PodHistogram {
     pub(super) fn source(&self) -> Option<(usize, Option<Duration>)> {
         let bound = self.counted.as_ref().and_then(|(totals, _)| totals.bound);
         self.found.map(|(histogram, _)| (histogram, bound))
+    }
+
+    /// Keeps the search going while the `best` histogram of all pods is better than its own.
+    pub(super) fn compare_with(&mut self, best: usize) {
+        self.is_behind = self.found.is_some_and(|(own, _)| best < own);
     }
 
     /// Returns the requests since the last call that succeeded. The first scrape only marks a beginning.
@@ -127,6 +134,7 @@ impl PodHistogram {
     ) -> Result<(usize, usize), HistogramGap> {
         if let Some(found) = self.found
             && !self.is_lost
+            && !self.is_behind
             && now >= self.search_until
         {
             return Ok(found);

@@ -204,6 +204,9 @@ impl HistogramReader {
         if let Some((index, bucket)) = best {
             let metric = self.histograms[index].name.clone();
             self.source = Some(LatencySource::Histogram { metric, bucket });
+            for (state, _) in self.pods.values_mut() {
+                state.compare_with(index);
+            }
         }
     }
 }

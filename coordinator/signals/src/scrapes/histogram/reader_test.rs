@@ -509,3 +509,22 @@ fn only_the_best_histogram_is_read_until_the_reader_is_dropped() {
     drop(test.reader);
     assert!(test.agent.directives().is_empty());
 }
+
+#[test]
+fn a_pod_is_searched_while_another_has_a_better_histogram() {
+    let vllm = |all| {
+        buckets(
+            "vllm:time_to_first_token_seconds",
+            "",
+            &[("0.25", 0), ("+Inf", all)],
+        )
+    };
+    let mut test = Test::counting();
+    test.serve("a", vllm(1));
+    assert_eq!(test.run(30), counts(0, 0));
+    test.serve("b", otel(90, 100) + &vllm(1));
+    assert_eq!(test.run(15), counts(0, 0));
+    test.serve("b", otel(90, 100) + &vllm(3));
+    assert_eq!(test.run(1), counts(2, 2));
+    assert_eq!(test.agent.directives().len(), 2);
+}
