@@ -39,7 +39,7 @@ impl PodHistograms {
         let (counts, detail) = match reader.read(pods, sources.now) {
             Ok(counts) => (Ok(counts), None),
             Err((pod, gap)) => {
-                let (gap, text) = describe(gap);
+                let (gap, text) = describe(gap, reader.goal().metric.as_deref());
                 (Err(gap), Some(format!("pod {pod} {text}")))
             }
         };
@@ -51,7 +51,7 @@ impl PodHistograms {
     }
 }
 
-fn describe(gap: HistogramGap) -> (LatencyGap, String) {
+fn describe(gap: HistogramGap, metric: Option<&str>) -> (LatencyGap, String) {
     use LatencyGap::{CoarseBuckets, NoHistogram, NoReadings};
     match gap {
         HistogramGap::Coarse { below, above } => {
@@ -72,8 +72,14 @@ fn describe(gap: HistogramGap) -> (LatencyGap, String) {
             (NoHistogram, format!("has no readable metrics: {reason}"))
         }
         HistogramGap::NoHistogram => {
-            let text = "has metrics, but no buckets of such a histogram; they may appear with its first request. Spring Boot needs the property management.metrics.distribution.slo.http.server.requests";
-            (NoHistogram, text.to_owned())
+            let name = metric.unwrap_or("a usual histogram");
+            let mut text = format!(
+                "has metrics, but no buckets of {name}; they may appear with its first request"
+            );
+            if metric.is_none() {
+                text += ". Spring Boot needs the property management.metrics.distribution.slo.http.server.requests";
+            }
+            (NoHistogram, text)
         }
     }
 }
@@ -85,9 +91,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_missing_histogram_is_named_if_the_user_has_named_it() {
+        let text = |metric| describe(HistogramGap::NoHistogram, metric).1;
+        assert!(text(Some("own")).ends_with("of own; they may appear with its first request"));
+        assert!(text(None).contains("Spring Boot needs"));
+    }
+
+    #[test]
     fn the_nearest_bounds_are_written_as_goals_are() {
         let [below, above] = [500, 2_500].map(|millis| Some(Duration::from_millis(millis)));
-        let (gap, text) = describe(HistogramGap::Coarse { below, above });
+        let (gap, text) = describe(HistogramGap::Coarse { below, above }, None);
         assert_eq!(gap, LatencyGap::CoarseBuckets);
         assert!(
             text.ends_with("the nearest end at 500ms and 2.5s"),
