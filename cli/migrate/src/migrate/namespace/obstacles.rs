@@ -52,7 +52,20 @@ pub(super) fn of_operator(
             "KEDA {version} cannot watch a list of namespaces; that needs 2.14 or later"
         ));
     }
+    let chart = operator.deployment.labels().get("helm.sh/chart");
+    problems.extend(chart.and_then(|chart| of_chart(chart)));
     problems
+}
+
+/// Some charts render the RoleBinding of KEDA's own namespace twice if the list has it, which makes Helm's upgrade fail.
+/// With any list, those of 2.16 also drop a permission without which the operator exits.
+fn of_chart(label: &str) -> Option<String> {
+    let version = label.strip_prefix("keda-")?;
+    let patch: u32 = version.split(['.', '-', '_']).nth(2)?.parse().ok()?;
+    let is_faulty = ((15, 2)..(18, 3)).contains(&(minor_of(version)?, patch));
+    is_faulty.then(|| {
+        format!("KEDA's chart {version} has wrong RBAC objects for a list of namespaces; upgrade it to 2.18.3 or later, or move the whole cluster")
+    })
 }
 
 fn minor_of(version: &str) -> Option<u32> {
@@ -130,4 +143,20 @@ pub(super) async fn hpas_of_users(
         format!("HorizontalPodAutoscaler {namespace}/{} would lose the external metrics of KEDA; replace it by a ScaledObject", hpa.name_any())
     });
     Ok(problems.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::of_chart;
+
+    #[test]
+    fn charts_that_break_on_a_list_of_namespaces_are_refused() {
+        for label in ["keda-2.15.2", "keda-2.16.1_build.5", "keda-2.18.2"] {
+            let problem = of_chart(label).unwrap();
+            assert!(problem.contains("upgrade it to 2.18.3"), "{problem}");
+        }
+        for label in ["keda-2.15.1", "keda-2.18.3", "keda-3.16.0", "other-2.16.0"] {
+            assert_eq!(of_chart(label), None, "{label}");
+        }
+    }
 }
