@@ -9,7 +9,7 @@ use neap_api::{ScaledObject, ScaledObjectStatus};
 use neap_cluster::{ApiError, Autoscaler, EventRecord, EventSeverity, Owner};
 use neap_engine::{TriggerExplanation, TriggerOutcome};
 use neap_limits::Backoff;
-use neap_outcomes::{Report, Verdict};
+use neap_outcomes::{FailedCheck, Report, Verdict};
 use neap_tasks::isolate;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
@@ -288,7 +288,8 @@ impl StatusTable {
 }
 
 impl StatusCounts {
-    /// Returns the counts of one target. A target that is not evaluated has none.
+    /// Returns the counts of one target. One that is not evaluated counts only if its triggers cannot be built, as when
+    /// their credentials are gone.
     pub(super) fn of(report: &Report) -> Self {
         let Verdict::Evaluated {
             without_agent,
@@ -298,7 +299,11 @@ impl StatusCounts {
             ..
         } = &report.verdict
         else {
-            return Self::default();
+            let has_no_trigger = matches!(report.failed_check, Some(FailedCheck::Scalers));
+            return Self {
+                with_failed_trigger: usize::from(has_no_trigger),
+                ..Self::default()
+            };
         };
         let has_failed_trigger = evaluation.explanation.triggers.iter().any(has_failed);
         Self {
@@ -423,6 +428,15 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn an_object_whose_triggers_cannot_be_built_counts_as_without_a_signal() {
+        for (check, expected) in [(FailedCheck::Scalers, 1), (FailedCheck::MissingTarget, 0)] {
+            let mut report = report("1", "not found");
+            report.failed_check = Some(check);
+            assert_eq!(StatusCounts::of(&report).with_failed_trigger, expected);
+        }
+    }
+
+    #[test]
     fn a_status_that_changes_back_during_a_write_is_written_again() {
         let mut table = StatusTable::default();
         let start = BootTime::from_micros(0);
@@ -543,7 +557,7 @@ pub(crate) mod tests {
     #[test]
     fn a_missing_target_has_both_events_of_keda() {
         let mut report = report("u", "own");
-        report.failed_check = Some(neap_outcomes::FailedCheck::MissingTarget);
+        report.failed_check = Some(FailedCheck::MissingTarget);
         let events = StatusTable::default().update(&report, &SystemClock);
         let notes: Vec<_> = events.iter().map(|event| event.note.as_str()).collect();
         assert_eq!(
