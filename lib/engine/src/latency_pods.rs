@@ -10,7 +10,7 @@ use crate::metrics::tolerances;
 use crate::observation::Observation;
 use crate::spec::ScalingSpec;
 
-/// Returns `None` if the decision did not follow from complete measurements. `written_count` is the count without the goal.
+/// Returns `None` if the decision did not follow from a measured load. `written_count` is the count without the goal.
 pub(crate) fn pods_of(
     spec: &ScalingSpec,
     targets: &Targets,
@@ -18,13 +18,19 @@ pub(crate) fn pods_of(
     why: &Explanation,
     written_count: f64,
 ) -> Option<Pods> {
-    if why.triggers.iter().any(|trigger| {
-        trigger.diagnosis.is_some() || trigger.outcome == TriggerOutcome::Formula { value: None }
-    }) {
-        return None;
+    let (mut floor, mut loads) = (spec.hpa_min(), Vec::new());
+    for (index, trigger) in why.triggers.iter().enumerate() {
+        if trigger.diagnosis.is_some()
+            || trigger.outcome == (TriggerOutcome::Formula { value: None })
+        {
+            if spec.scaling_modifiers.is_some() || targets.written(Some(index)).is_some() {
+                return None;
+            }
+            // Another trigger's failure only keeps the pods.
+            floor = floor.max(why.current);
+        }
     }
     let ready = f64::from(observation.latency?.workers.ready);
-    let (mut floor, mut loads) = (spec.hpa_min(), Vec::new());
     for (trigger, replicas) in proposals(why) {
         match targets.written(trigger) {
             Some(written) => {

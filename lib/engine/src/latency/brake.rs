@@ -89,9 +89,16 @@ impl Brake {
                 if (is_capped && pods.ready >= pods.replicas)
                     || (has_arrived && (is_lower || is_exhausted))
                 {
-                    trial.weight += steering.weight(period);
+                    // A rate does not show that requests have become more work. Only the written target rules that out.
+                    let may_be_overload =
+                        pods.may_count_waiting && !is_capped && recent >= INCIDENT && factor > 1.0;
+                    if !may_be_overload {
+                        trial.weight += steering.weight(period);
+                    }
                     // Many incidents end before the verdict. Until then, the relief keeps the pods.
-                    if period.lateness() > INCIDENT.max(trial.worst_lateness * UNCHANGED) {
+                    if !steering.is_lasting()
+                        && period.lateness() > INCIDENT.max(trial.worst_lateness * UNCHANGED)
+                    {
                         (steering.level, trial.factor) = (trial.level, trial.level.exp());
                     }
                 }
@@ -103,6 +110,7 @@ impl Brake {
                 } else {
                     steering.level = trial.level;
                     steering.relief = trial.level.clamp(0.0, KEPT_RELIEF);
+                    steering.window = steering.window.without_recent_pods();
                     *self = Self::On {
                         lateness: recent,
                         seconds: 0.0,

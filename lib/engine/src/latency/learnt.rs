@@ -184,6 +184,8 @@ impl Learnt {
             self.forget_incident();
             return;
         }
+        self.steering
+            .observe(&period, pods.map_or(0.0, |pods| pods.load));
         match &pods {
             Some(pods) => self.steer(goal, &period, pods),
             None => self.ceiling = Ceiling::default(),
@@ -193,9 +195,8 @@ impl Learnt {
 
     fn steer(&mut self, goal: &LatencyGoal, period: &Period, pods: &Pods) {
         let is_capped = self.ceiling.holds_back(pods, self.steering.factor());
-        self.steering.observe(period, pods);
         let allowed = self.finished * goal.allowed_share();
-        if self.steering.recover(period) && self.late > allowed {
+        if self.steering.recover(period) && self.late > allowed * self.steering.lateness.max(1.0) {
             // An incident would need most of an hour to fade from the late share.
             self.late = allowed * self.steering.lateness;
         }

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use super::fading;
 
 /// Rise of the level per hour without late requests.
-const SLOW_PACE: f64 = 0.15;
+const SLOW_PACE: f64 = 0.16;
 /// What the search adds to that.
 const SEARCH_PACE: f64 = 1.8;
 /// The search is slower if fewer requests per second are allowed to be late.
 const SEARCH_TRAFFIC: f64 = 0.2;
 /// Lateness beyond this ends the search.
-const NEAR: f64 = 0.25;
+const NEAR: f64 = 0.4;
 /// The sum of that excess over the seconds, with which the search fades.
 const SEARCH_BUDGET: f64 = 200.0;
 /// The search is back at full pace after this many seconds without lateness.

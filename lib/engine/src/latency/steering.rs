@@ -13,7 +13,7 @@ use super::search::Search;
 use super::window::Window;
 
 /// The lateness at which the level rests. The remainder is a reserve for surprises.
-pub(crate) const AIM: f64 = 0.78;
+pub(crate) const AIM: f64 = 0.8;
 /// The recent lateness is a mean over about this many late requests.
 const SAMPLE: f64 = 30.0;
 /// Time constant of the peak load, and of the mean traffic, in seconds.
@@ -25,7 +25,7 @@ pub(crate) const INCIDENT: f64 = 8.0;
 const ONSET_SECONDS: f64 = 60.0;
 /// After this time, queues have drained. If the incident goes on, the level is wrong.
 const LASTING_SECONDS: f64 = 180.0;
-/// It is over after this many seconds within the goal.
+/// It is over after this many seconds below that lateness.
 const RECOVERY_SECONDS: f64 = 300.0;
 
 /// Largest fall of the level in one period.
@@ -82,6 +82,10 @@ impl Steering {
         self.factor() < MIN_FACTOR * 1.01
     }
 
+    pub(crate) fn is_lasting(&self) -> bool {
+        self.incident_seconds > LASTING_SECONDS
+    }
+
     /// Gives up half of a raised level, and searches again.
     pub(crate) fn doubt(&mut self) {
         self.level = self.level.min(self.level / 2.0);
@@ -110,7 +114,7 @@ impl Steering {
     }
 
     /// Updates the means.
-    pub(crate) fn observe(&mut self, period: &Period, pods: &Pods) {
+    pub(crate) fn observe(&mut self, period: &Period, load: f64) {
         self.lateness += (period.lateness() - self.lateness) * self.weight(period);
         if self.lateness >= INCIDENT {
             self.incident_seconds += period.seconds;
@@ -120,16 +124,16 @@ impl Steering {
         }
         let kept = fading(period.seconds, LOAD_MEMORY);
         let traffic = period.allowed / period.seconds;
-        self.peak_load = pods.load.max(self.peak_load * kept);
+        self.peak_load = load.max(self.peak_load * kept);
         self.traffic = (traffic + (self.traffic - traffic) * kept).max(traffic / 2.0);
     }
 
-    /// Counts a period within the goal towards the end of an incident. Returns whether it is the last one.
+    /// Counts a period towards the end of an incident. Returns whether it is the last one.
     pub(crate) fn recover(&mut self, period: &Period) -> bool {
-        if self.aftermath <= 0.0 || self.lateness > 1.0 {
+        if self.aftermath <= 0.0 || self.lateness >= INCIDENT {
             return false;
         }
-        self.aftermath -= period.seconds / RECOVERY_SECONDS;
+        self.aftermath = self.aftermath.min(1.0) - period.seconds / RECOVERY_SECONDS;
         self.aftermath <= 0.0
     }
 
@@ -141,7 +145,7 @@ impl Steering {
         let relief = self.wanted_relief(period, pods, reported);
         if relief <= 0.0 || !can_add {
             self.relief *= fading(period.seconds, RELIEF_MEMORY);
-        } else if pods.replicas <= serving * COMING {
+        } else if pods.replicas <= serving * COMING || self.is_lasting() {
             self.relief = (self.relief + relief).min(MAX_RELIEF);
         }
         if pods.may_count_waiting && self.aftermath > 0.0 {
@@ -204,7 +208,7 @@ impl Steering {
 
     /// Returns the relief beyond the usual one, if requests are late although its pods have arrived.
     fn excess_relief(&self, period: &Period, pods: &Pods) -> f64 {
-        let may_pass = self.incident_seconds > 0.0 && self.incident_seconds <= LASTING_SECONDS;
+        let may_pass = self.incident_seconds > 0.0 && !self.is_lasting();
         if may_pass || period.lateness() <= 1.0 || pods.ready < pods.replicas {
             return 0.0;
         }
@@ -221,8 +225,9 @@ impl Steering {
             can_add && !pods.are_ample()
         };
         if may_move {
-            let highest = pods.highest_factor_at(self.peak_load);
-            self.level = (self.level + step).clamp(MIN_FACTOR.ln(), highest.ln());
+            self.level += step;
         }
+        let highest = pods.highest_factor_at(self.peak_load);
+        self.level = self.level.clamp(MIN_FACTOR.ln(), highest.ln());
     }
 }

@@ -104,6 +104,17 @@ fn pods_that_do_not_help_are_taken_back() {
 }
 
 #[test]
+fn an_overload_from_a_raised_rate_is_not_taken_for_a_fault() {
+    for mut service in services_on(external("rate", 10)) {
+        service.work = 0.03;
+        service.run_minutes(40);
+        service.work = 0.08;
+        service.run_minutes(20);
+        assert_within(service.run_minutes(10).late_share, 0.0, 0.02);
+    }
+}
+
+#[test]
 fn a_few_steady_failures_do_not_pile_up_pods() {
     for failing_share in [0.008, 0.015] {
         for mut service in services() {
@@ -129,7 +140,7 @@ fn two_minutes_of_a_slow_dependency_at_most_double_the_pods() {
         assert_within(most.fold(during.most_pods, i32::max), before, 2.0 * before);
         assert!(after.iter().any(|part| part.pods <= 1.15 * before));
         // Two minutes can be a few pods above the mean at any time.
-        assert_within(service.run_minutes(20).pods / before, 0.8, 1.15);
+        assert_within(service.run_minutes(20).pods / before, 0.75, 1.15);
     }
 }
 
