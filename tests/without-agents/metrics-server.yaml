@@ -18,6 +18,8 @@ spec:
     - name: main
       image: localhost/metrics-server:test
       imagePullPolicy: Never
+      # As in its own manifest. Without a request, its scrapes time out on a busy machine.
+      resources: {requests: {cpu: 100m}}
       args:
         - --cert-dir=/tmp
         - --secure-port=10250
