@@ -14,6 +14,7 @@
 
 mod admin;
 mod balancer;
+mod batched;
 mod config;
 mod executor;
 mod latency;
@@ -31,6 +32,7 @@ mod static_response;
 mod tls;
 mod upstream;
 
+pub use batched::runtime;
 pub use config::Config;
 #[cfg(feature = "fuzzing")]
 pub use proxy::fuzzing;

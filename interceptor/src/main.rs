@@ -8,11 +8,12 @@ use neap_interceptor::Config;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-#[tokio::main]
-async fn main() -> anyhow::Result<()> {
+fn main() -> anyhow::Result<()> {
     neap_units::build_info::init(option_env!("NEAP_VERSION"), option_env!("NEAP_COMMIT"));
     let config = Config::parse();
-    let shutdown = neap_process::init(config.log_format)?;
-    neap_interceptor::run(config, shutdown).await?;
-    Ok(())
+    neap_interceptor::runtime()?.block_on(async {
+        let shutdown = neap_process::init(config.log_format)?;
+        neap_interceptor::run(config, shutdown).await?;
+        Ok(())
+    })
 }

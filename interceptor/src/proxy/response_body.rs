@@ -8,6 +8,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::{Instant, Sleep};
 
 use super::handler::InFlight;
+use crate::batched::yield_turn;
 
 /// Why a response ended early.
 #[derive(Debug, thiserror::Error)]
@@ -28,6 +29,8 @@ pub(crate) enum ResponseBody {
         /// Ends with the body.
         in_flight: InFlight,
     },
+    /// The server drops its unwritten output when a body fails. So the error waits for one turn, as a batched write does.
+    Failed(Option<BodyError>),
 }
 
 impl ResponseBody {
@@ -53,10 +56,11 @@ impl Body for ResponseBody {
     type Error = BodyError;
 
     fn poll_frame(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        match self.get_mut() {
+        match &mut *self {
+            Self::Failed(error) => Poll::Ready(error.take().map(Err)),
             Self::Text(text) => Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
             Self::Forwarded {
                 body,
@@ -78,6 +82,10 @@ impl Body for ResponseBody {
                 if let Poll::Ready(Some(Ok(frame))) = &frame {
                     in_flight.observation.bytes += frame.data_ref().map_or(0, Bytes::len);
                 }
+                if let Poll::Ready(Some(Err(error))) = frame {
+                    *self = Self::Failed(Some(error.into()));
+                    return yield_turn(context);
+                }
                 frame.map_err(BodyError::Endpoint)
             }
         }
@@ -87,6 +95,7 @@ impl Body for ResponseBody {
         match self {
             Self::Text(text) => text.is_none(),
             Self::Forwarded { body, .. } => body.is_end_stream(),
+            Self::Failed(_) => false,
         }
     }
 
@@ -96,6 +105,7 @@ impl Body for ResponseBody {
                 SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
             }
             Self::Forwarded { body, .. } => body.size_hint(),
+            Self::Failed(_) => SizeHint::default(),
         }
     }
 }

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::Client;
 use super::handler::Proxy;
 use super::informational::Informational;
+use crate::batched::Batched;
 use crate::executor::Executor;
 use crate::tls::Tls;
 
@@ -215,7 +216,7 @@ async fn serve(
             Ok::<_, Infallible>(response)
         }
     });
-    let stream = shared.informational.insert_into(stream);
+    let stream = shared.informational.insert_into(Batched::new(stream));
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     // The connection wakes this task several times for each request. A set polls only the futures that were woken.

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 
 use super::connection::{Protocol, Sender};
 use super::service_name::{Resolver, ServiceName};
+use crate::batched::Batched;
 use crate::executor::Executor;
 use crate::socket;
 use crate::tls::Tls;
@@ -159,7 +160,7 @@ async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     protocol: Protocol,
 ) -> hyper::Result<Sender> {
-    let stream = TokioIo::new(stream);
+    let stream = TokioIo::new(Batched::new(stream));
     match protocol {
         Protocol::Http1 => {
             let (sender, connection) = http1::Builder::new()

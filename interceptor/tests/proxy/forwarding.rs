@@ -11,7 +11,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use neap_proto::http::{Route, Timeouts, UpstreamProtocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -225,4 +225,22 @@ async fn a_pod_that_closes_idle_connections_costs_no_request() {
             );
         }
     }
+}
+
+#[tokio::test]
+async fn the_client_receives_the_beginning_of_a_response_that_breaks_off() {
+    let listener = TcpListener::bind(free_address()).await.unwrap();
+    let endpoints = vec![endpoint(listener.local_addr().unwrap(), true)];
+    let fixture = with_pod(|web| web.endpoints = endpoints).await;
+    let mut client = TcpStream::connect(fixture.interceptor.proxy).await.unwrap();
+    let get = b"GET / HTTP/1.1\r\nhost: web\r\n\r\n";
+    client.write_all(get).await.unwrap();
+    let (mut pod, _) = listener.accept().await.unwrap();
+    pod.read_u8().await.unwrap();
+    let beginning = b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf";
+    pod.write_all(beginning).await.unwrap();
+    pod.shutdown().await.unwrap();
+    let mut received = String::new();
+    client.read_to_string(&mut received).await.unwrap();
+    assert!(received.ends_with("\r\n\r\nhalf"), "{received}");
 }
