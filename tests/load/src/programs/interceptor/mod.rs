@@ -47,6 +47,8 @@ struct Totals {
     /// Requests per CPU-second in each round.
     rounds: Vec<f64>,
     latencies_ms: Vec<f64>,
+    /// Latencies while all connections send without a pause.
+    busy_latencies_ms: Vec<f64>,
 }
 
 impl Totals {
@@ -120,6 +122,8 @@ fn print_figures(proxy: &str, totals: &Totals, direct: &Totals) {
     print("requests", rate, "per_s");
     print("efficiency", totals.per_cpu_second(), "per_cpu_second");
     print("p99", totals.latency_ms(0.99), "ms");
+    let busy_p99 = percentile(&totals.busy_latencies_ms, 0.99);
+    print("busy_p99", busy_p99.unwrap_or(f64::NAN), "ms");
     print("added_p50", added(0.5), "ms");
     print("added_p99", added(0.99), "ms");
 }
@@ -128,19 +132,24 @@ fn print_figures(proxy: &str, totals: &Totals, direct: &Totals) {
 async fn measure_throughput(server: &Server, totals: &mut Totals) -> Result<()> {
     let before = server.usage()?;
     let end = Instant::now() + ROUND;
-    let counts = try_join_all((0..CONNECTIONS).map(async |index| {
+    let latencies = try_join_all((0..CONNECTIONS).map(async |index| {
         let mut client = Client::connect(server.port).await?;
-        let (host, mut count) = (host(index), 0);
-        while Instant::now() < end {
+        let (host, mut latencies) = (host(index), Vec::new());
+        let mut sent = Instant::now();
+        while sent < end {
             client.get(&host).await?;
-            count += 1;
+            let answered = Instant::now();
+            latencies.push((answered - sent).as_secs_f64() * 1e3);
+            sent = answered;
         }
-        anyhow::Ok(count)
+        anyhow::Ok(latencies)
     }));
-    let requests: u32 = counts.await?.iter().sum();
+    let latencies = latencies.await?.concat();
+    let requests = u32::try_from(latencies.len())?;
     let cpu = server.usage()?.cpu - before.cpu;
     totals.requests += requests;
     totals.cpu += cpu;
+    totals.busy_latencies_ms.extend(latencies);
     totals.rounds.push(f64::from(requests) / cpu.as_secs_f64());
     Ok(())
 }
