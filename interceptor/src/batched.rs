@@ -2,13 +2,20 @@
 //!
 //! A connection yields after it reads and before it writes. A busy thread then reads from all of its connections, handles
 //! all messages, and writes to all connections. That takes less CPU time than alternating between the kernel's code and its own.
+//!
+//! To hyper and tokio, a yield looks like an empty or full socket. They may then use the other direction, fail there, and drop
+//! what was delayed. So only exchanges in which the two sides strictly take turns are batched: see [`Batching`].
 
 use std::cell::Cell;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
+use http::{Method, Request, Version, header};
+use hyper::body::Body;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::{Builder, Runtime};
 
@@ -16,8 +23,6 @@ use tokio::runtime::{Builder, Runtime};
 const MAX_BYTES: usize = 4 << 10;
 /// Number of reads in a row that make a thread busy. Other threads do not yield, because that wakes the idle ones.
 const BUSY_READS: u32 = 8;
-/// Maximum number of tasks that a thread polls before it looks for new events. These would mix with the current batch.
-const EVENT_INTERVAL: u32 = 256;
 
 thread_local! {
     /// Number of reads since the thread last ran out of work.
@@ -33,7 +38,6 @@ thread_local! {
 pub fn runtime() -> io::Result<Runtime> {
     Builder::new_multi_thread()
         .enable_all()
-        .event_interval(EVENT_INTERVAL)
         .on_thread_park(on_out_of_work)
         .build()
 }
@@ -42,27 +46,54 @@ fn on_out_of_work() {
     WAS_BUSY.set(READS.take() >= BUSY_READS);
 }
 
-/// Whether a read or write of this length joins a batch.
-fn is_batched(length: usize) -> bool {
-    (1..=MAX_BYTES).contains(&length) && (WAS_BUSY.get() || READS.get() >= BUSY_READS)
+/// Says whether the current request of a connection may be batched.
+#[derive(Debug, Default)]
+pub(crate) struct Batching {
+    is_allowed: AtomicBool,
+    /// hyper remembers even an upgrade that was declined, and then ends the connection without waiting for a write.
+    had_upgrade: AtomicBool,
 }
 
-/// A stream that lets the other tasks of a busy thread run once after each small read, and before each small write.
+impl Batching {
+    /// Allows batches for a request of HTTP/1 without a body, unless the connection was ever asked for an upgrade.
+    pub(crate) fn on_request(&self, request: &Request<impl Body>) {
+        if request.headers().contains_key(header::UPGRADE) || request.method() == Method::CONNECT {
+            self.had_upgrade.store(true, Ordering::Relaxed);
+        }
+        let is_allowed = request.version() <= Version::HTTP_11
+            && request.body().is_end_stream()
+            && !self.had_upgrade.load(Ordering::Relaxed);
+        self.is_allowed.store(is_allowed, Ordering::Relaxed);
+    }
+
+    /// Whether a read or write of this length joins a batch.
+    fn applies_to(&self, length: usize) -> bool {
+        let is_busy = WAS_BUSY.get() || READS.get() >= BUSY_READS;
+        is_busy && (1..=MAX_BYTES).contains(&length) && self.is_allowed.load(Ordering::Relaxed)
+    }
+}
+
+/// A stream that lets the other tasks of a busy thread run once before a write, and once after the read that follows it.
 #[derive(Debug)]
 pub(crate) struct Batched<S> {
     stream: S,
+    batching: Arc<Batching>,
     /// Read from the stream, and not yet returned.
     received: Bytes,
     /// Whether the next write has had its delay.
     may_write: bool,
+    /// Whether a complete write came last. Other reads are not delayed: hyper has to see stray bytes on an idle connection.
+    expects_reply: bool,
 }
 
 impl<S> Batched<S> {
-    pub(crate) fn new(stream: S) -> Self {
+    pub(crate) fn new(stream: S, batching: Arc<Batching>) -> Self {
         Self {
             stream,
+            batching,
             received: Bytes::new(),
             may_write: false,
+            expects_reply: false,
         }
     }
 }
@@ -88,7 +119,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Batched<S> {
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         let read = &buffer.filled()[start..];
         READS.set(READS.get().saturating_add(1));
-        if !is_batched(read.len()) {
+        let is_reply = std::mem::take(&mut self.expects_reply);
+        if !is_reply || !self.batching.applies_to(read.len()) {
             return Poll::Ready(Ok(()));
         }
         self.received = Bytes::copy_from_slice(read);
@@ -103,15 +135,18 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Batched<S> {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if !self.may_write && is_batched(buffer.len()) {
+        self.expects_reply = false;
+        if !self.may_write && self.batching.applies_to(buffer.len()) {
             self.may_write = true;
             return yield_turn(context);
         }
-        let written = ready!(Pin::new(&mut self.stream).poll_write(context, buffer));
+        let written = ready!(Pin::new(&mut self.stream).poll_write(context, buffer))?;
         self.may_write = false;
-        Poll::Ready(written)
+        self.expects_reply = written == buffer.len();
+        Poll::Ready(Ok(written))
     }
 
+    /// Only HTTP/2 writes this way.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -134,44 +169,5 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Batched<S> {
 }
 
 #[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_delayed_read_loses_nothing() {
-        WAS_BUSY.set(true);
-        let mut stream = Batched::new(&b"abcdef"[..]);
-        assert!(stream.read(&mut [0; 4]).now_or_never().is_none());
-        assert_eq!(stream.stream, b"ef");
-        assert_eq!(stream.read_u8().await.unwrap(), b'a');
-        let mut rest = String::new();
-        stream.read_to_string(&mut rest).await.unwrap();
-        assert_eq!(rest, "bcdef");
-    }
-
-    #[test]
-    fn each_small_write_is_delayed_once() {
-        WAS_BUSY.set(true);
-        let mut stream = Batched::new(Vec::new());
-        let lengths = [1, 1, MAX_BYTES + 1, 1, 1];
-        let written =
-            lengths.map(|length| stream.write_all(&vec![0; length]).now_or_never().is_some());
-        assert_eq!(written, [false, true, true, false, true]);
-        assert_eq!(stream.stream.len(), MAX_BYTES + 3);
-    }
-
-    #[test]
-    fn only_a_busy_thread_yields() {
-        let yields = || Batched::new(&b"a"[..]).read_u8().now_or_never().is_none();
-        READS.set(0);
-        on_out_of_work();
-        assert_eq!((1..100).find(|_| yields()), Some(BUSY_READS));
-        on_out_of_work();
-        assert!(yields());
-        on_out_of_work();
-        assert!(!yields());
-    }
-}
+#[path = "batched_test.rs"]
+mod tests;

@@ -73,7 +73,8 @@ impl Body for ResponseBody {
                     if let Some(stopwatch) = in_flight.stopwatch() {
                         stopwatch.fail();
                     }
-                    return Poll::Ready(Some(Err(BodyError::Timeout)));
+                    *self = Self::Failed(Some(BodyError::Timeout));
+                    return yield_turn(context);
                 }
                 let frame = Pin::new(&mut *body).poll_frame(context);
                 if let Some(stopwatch) = in_flight.stopwatch() {

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::Client;
 use super::handler::Proxy;
 use super::informational::Informational;
-use crate::batched::Batched;
+use crate::batched::{Batched, Batching};
 use crate::executor::Executor;
 use crate::tls::Tls;
 
@@ -200,7 +200,10 @@ async fn serve(
         is_http2: false.into(),
         informational: Informational::default(),
     });
+    let batching = Arc::new(Batching::default());
+    let stream = Batched::new(stream, batching.clone());
     let service = service_fn(|mut request| {
+        batching.on_request(&request);
         let shared = shared.clone();
         shared.is_used.store(true, Ordering::Relaxed);
         shared
@@ -216,7 +219,7 @@ async fn serve(
             Ok::<_, Infallible>(response)
         }
     });
-    let stream = shared.informational.insert_into(Batched::new(stream));
+    let stream = shared.informational.insert_into(stream);
     let mut connection =
         pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     // The connection wakes this task several times for each request. A set polls only the futures that were woken.

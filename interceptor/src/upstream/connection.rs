@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::endpoint::Endpoint;
 use super::request_body::RequestBody;
 use super::reuse::Reuse;
+use crate::batched::Batching;
 
 /// The protocol of an endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,9 +44,15 @@ pub(crate) struct Connection {
 
 #[derive(Debug)]
 pub(super) enum Sender {
-    Http1(http1::SendRequest<RequestBody>),
+    Http1(Http1Sender),
     /// The references to the `Arc` count the streams of the connection.
     Http2(http2::SendRequest<RequestBody>, Arc<()>),
+}
+
+#[derive(Debug)]
+pub(super) struct Http1Sender {
+    pub(super) requests: http1::SendRequest<RequestBody>,
+    pub(super) batching: Arc<Batching>,
 }
 
 /// The answer of an endpoint.
@@ -87,7 +94,10 @@ impl Connection {
         request: Box<Request<RequestBody>>,
     ) -> Result<Sent, SendError> {
         let response = match &mut self.sender {
-            Sender::Http1(sender) => sender.try_send_request(*request).await?,
+            Sender::Http1(sender) => {
+                sender.batching.on_request(&*request);
+                sender.requests.try_send_request(*request).await?
+            }
             Sender::Http2(sender, _) => sender.try_send_request(*request).await?,
         };
         self.reuse.on_response(response.headers(), Instant::now());

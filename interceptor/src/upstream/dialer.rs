@@ -13,9 +13,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
-use super::connection::{Protocol, Sender};
+use super::connection::{Http1Sender, Protocol, Sender};
 use super::service_name::{Resolver, ServiceName};
-use crate::batched::Batched;
+use crate::batched::{Batched, Batching};
 use crate::executor::Executor;
 use crate::socket;
 use crate::tls::Tls;
@@ -160,18 +160,18 @@ async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     protocol: Protocol,
 ) -> hyper::Result<Sender> {
-    let stream = TokioIo::new(Batched::new(stream));
     match protocol {
         Protocol::Http1 => {
-            let (sender, connection) = http1::Builder::new()
+            let batching = Arc::new(Batching::default());
+            let (requests, connection) = http1::Builder::new()
                 .writev(false)
-                .handshake(stream)
+                .handshake(TokioIo::new(Batched::new(stream, batching.clone())))
                 .await?;
             neap_tasks::spawn("connection to a pod", connection.with_upgrades());
-            Ok(Sender::Http1(sender))
+            Ok(Sender::Http1(Http1Sender { requests, batching }))
         }
         Protocol::Http2 => {
-            let (sender, connection) = http2::handshake(Executor, stream).await?;
+            let (sender, connection) = http2::handshake(Executor, TokioIo::new(stream)).await?;
             neap_tasks::spawn("connection to a pod", connection);
             Ok(Sender::Http2(sender, Arc::default()))
         }

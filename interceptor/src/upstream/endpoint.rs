@@ -4,12 +4,12 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http2;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
-use super::connection::{Connection, Sender};
+use super::connection::{Connection, Http1Sender, Sender};
 use super::dialer::{Address, ConnectError, Dialer, Transport};
 use super::request_body::RequestBody;
 use super::reuse::{Reuse, Wanted};
@@ -43,7 +43,7 @@ struct Connections {
 
 #[derive(Debug)]
 struct Idle {
-    sender: http1::SendRequest<RequestBody>,
+    sender: Http1Sender,
     reuse: Reuse,
     _permit: OwnedSemaphorePermit,
 }
@@ -106,7 +106,7 @@ impl Endpoint {
     pub(crate) async fn prepare_connection(self: &Arc<Self>) -> Result<(), ConnectError> {
         let connection = self.connect().await?;
         if let Sender::Http1(mut sender) = connection.sender {
-            sender.ready().await?;
+            sender.requests.ready().await?;
             self.keep(sender, connection.reuse);
         }
         Ok(())
@@ -164,7 +164,7 @@ impl Endpoint {
     }
 
     /// Keeps an unused connection, or closes it if there are too many.
-    fn keep(&self, sender: http1::SendRequest<RequestBody>, reuse: Reuse) {
+    fn keep(&self, sender: Http1Sender, reuse: Reuse) {
         let mut connections = self.connections.lock();
         if connections.idle.len() >= self.dialer.max_idle_per_endpoint {
             return;
@@ -179,16 +179,12 @@ impl Endpoint {
     }
 
     /// Keeps a connection once its response is complete.
-    pub(super) fn keep_when_ready(
-        self: Arc<Self>,
-        mut sender: http1::SendRequest<RequestBody>,
-        reuse: Reuse,
-    ) {
-        if sender.is_ready() {
+    pub(super) fn keep_when_ready(self: Arc<Self>, mut sender: Http1Sender, reuse: Reuse) {
+        if sender.requests.is_ready() {
             return self.keep(sender, reuse);
         }
         neap_tasks::spawn("connection to a pod", async move {
-            if sender.ready().await.is_ok() {
+            if sender.requests.ready().await.is_ok() {
                 self.keep(sender, reuse);
             }
         });
@@ -227,7 +223,7 @@ impl Connections {
 
 impl Idle {
     fn is_usable(&self, now: Instant) -> bool {
-        self.sender.is_ready() && self.reuse.allows(Wanted::Any, now)
+        self.sender.requests.is_ready() && self.reuse.allows(Wanted::Any, now)
     }
 }
 

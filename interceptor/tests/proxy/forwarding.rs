@@ -244,3 +244,23 @@ async fn the_client_receives_the_beginning_of_a_response_that_breaks_off() {
     client.read_to_string(&mut received).await.unwrap();
     assert!(received.ends_with("\r\n\r\nhalf"), "{received}");
 }
+
+#[test]
+fn each_client_gets_its_own_answer_on_quiet_and_busy_threads() {
+    neap_interceptor::runtime().unwrap().block_on(async {
+        let fixture = with_pod(|_| {}).await;
+        let proxy = fixture.interceptor.proxy;
+        for clients in [1, 50, 50, 1] {
+            let answers = (0..clients).map(|index| {
+                request(
+                    proxy,
+                    Request::get(format!("/?{index}")).header("host", "web"),
+                )
+            });
+            for (index, answer) in futures::future::join_all(answers).await.iter().enumerate() {
+                let expected = format!("HTTP/1.1 GET /?{index}\n");
+                assert!(answer.body.starts_with(&expected), "{}", answer.body);
+            }
+        }
+    });
+}

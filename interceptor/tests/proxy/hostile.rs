@@ -226,3 +226,18 @@ async fn informational_responses_precede_the_final_one_and_only_reach_clients_th
     let answer = exchange(&interceptor, b"GET / HTTP/1.0\r\nHost: web\r\n\r\n").await;
     assert!(answer.starts_with("HTTP/1.0 204 "), "{answer}");
 }
+
+#[tokio::test]
+async fn the_last_answer_arrives_after_a_declined_upgrade() {
+    let pod = Pod::start().await;
+    let web = route("web", vec![endpoint(pod.address, true)]);
+    let (interceptor, _coordinator, _stream) = with_route(web, &[]).await;
+    let requests = [
+        "GET / HTTP/1.1\r\nHost: web\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n",
+        "GET / HTTP/1.1\r\nHost: web\r\n\r\n",
+        "GET / HTTP/1.1\r\nno header\r\n\r\n",
+    ];
+    let answers = exchange(&interceptor, requests.concat().as_bytes()).await;
+    assert_eq!(answers.matches("HTTP/1.1 200").count(), 2, "{answers}");
+    assert!(answers.contains("HTTP/1.1 400"), "{answers}");
+}
