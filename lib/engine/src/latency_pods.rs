@@ -26,7 +26,7 @@ pub(crate) fn pods_of(
             if spec.scaling_modifiers.is_some() || targets.written(Some(index)).is_some() {
                 return None;
             }
-            // Another trigger's failure only keeps the pods.
+            // The failure of a trigger that is not steered only prevents scaling down.
             floor = floor.max(why.current);
         }
     }

@@ -26,7 +26,7 @@ impl Period {
         self.late / self.allowed.max(f64::MIN_POSITIVE)
     }
 
-    /// Returns them as a multiple of those that make a burst. They come in clusters, so a few too many are none.
+    /// Returns the late requests as a multiple of the threshold for a burst. That has a margin, because they come in clusters.
     pub(crate) fn burst(&self) -> f64 {
         self.late / (BURST * self.allowed + 2.0 * self.allowed.sqrt() + 2.0)
     }

@@ -12,7 +12,7 @@ const SEARCH_PACE: f64 = 1.8;
 const SEARCH_TRAFFIC: f64 = 0.2;
 /// Lateness beyond this ends the search.
 const NEAR: f64 = 0.4;
-/// The sum of that excess over the seconds, with which the search fades.
+/// The search fades by a factor of e for this much lateness above [`NEAR`], multiplied by its duration in seconds.
 const SEARCH_BUDGET: f64 = 200.0;
 /// The search is back at full pace after this many seconds without lateness.
 const SEARCH_RETURN: f64 = 7200.0;
@@ -20,7 +20,7 @@ const SEARCH_RETURN: f64 = 7200.0;
 /// The progress of the search for the level. The default is its beginning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Search {
-    /// From 0 to 1 when the level has been found. From there to 2, late requests have to be made up for first.
+    /// 0 at the start, and 1 once the level is found. Further late requests raise it up to 2, which delays the next search.
     certainty: f64,
 }
 

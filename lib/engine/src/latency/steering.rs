@@ -25,14 +25,14 @@ pub(crate) const INCIDENT: f64 = 8.0;
 const ONSET_SECONDS: f64 = 60.0;
 /// After this time, queues have drained. If the incident goes on, the level is wrong.
 const LASTING_SECONDS: f64 = 180.0;
-/// It is over after this many seconds below that lateness.
+/// An incident is over once the lateness has been below [`INCIDENT`] for this many seconds.
 const RECOVERY_SECONDS: f64 = 300.0;
 
 /// Largest fall of the level in one period.
 const MAX_FALL: f64 = 0.09;
 /// Pods are overloaded beyond this multiple of the level's target.
 const OVERLOAD: f64 = 1.07;
-/// Unless they are, only this much lateness counts. A spike that hardly shows in the load can cause that much.
+/// The most lateness that counts while the pods are not overloaded. A spike that hardly shows in the load can cause that much.
 const SPIKE: f64 = 45.0;
 /// The level rises only while the load at its target would fill this part of the pods, less one.
 const PROVEN: f64 = 0.85;
@@ -43,7 +43,7 @@ const RELIEF_GAIN: f64 = 0.08;
 const MAX_RELIEF: f64 = 0.32;
 /// Time constant of the relief, in seconds.
 const RELIEF_MEMORY: f64 = 90.0;
-/// The relief waits while the replicas exceed the serving pods by this factor. Further pods would come after the need.
+/// The relief waits while the replicas exceed the serving pods by this factor. Further pods would arrive too late.
 const COMING: f64 = 1.25;
 /// More relief than this hides a level that is too high.
 const USUAL_RELIEF: f64 = 0.12;

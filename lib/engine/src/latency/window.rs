@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The shortest window, as a part of the default.
 const MIN_WINDOW: f64 = 0.4;
-/// The shortening after pods were missed. It keeps the full window for hours.
+/// The shortening after a scale-down has left too few pods. It keeps the full window for hours.
 const REGRET: f64 = -3.0;
 /// Pods have just been removed if less than this part of those of the last [`RECENT_SECONDS`] is left.
 const REMOVED: f64 = 0.8;

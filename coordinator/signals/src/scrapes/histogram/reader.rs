@@ -50,8 +50,9 @@ pub struct HistogramReader {
     requests_per_pod: f64,
     source: Option<LatencySource>,
     last: Option<(HistogramReading, BootTime)>,
-    /// The requests that have not been returned, and when the last ones were.
+    /// Requests that were counted during a gap, and not yet returned.
     withheld: RequestCounts,
+    /// When counts were last returned.
     returned_at: BootTime,
 }
 
