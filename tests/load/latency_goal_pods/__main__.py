@@ -8,6 +8,8 @@ arrive at random. Their rate swings between 2.8 and 4.2 pods' worth, every 20 mi
 The figures are those of the comparison's second half. Pods are spec.replicas, so those that start count.
 
 Afterwards only the two with the goal remain, at a steady rate. Their dependency is ten times slower for two minutes.
+
+With --tuned as the first option, the controller syncs every second instead of every 15 s.
 """
 
 import argparse
