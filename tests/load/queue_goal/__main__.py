@@ -35,6 +35,7 @@ def parse_options() -> argparse.Namespace:
         metavar="goal|lagN",
         help="default: goal lag5 lag25 lag60 lag200",
     )
+    add("--tuned", action="store_true", help="thresholds poll every second, scale up at once, and down after 10 minutes")
     add("--seconds", type=int, default=720, help="duration of the load, with the warm-up; default: %(default)s")
     add("--warm-up", type=int, default=60, metavar="SECONDS", help="default: %(default)s")
     add("--period", type=int, default=300, metavar="SECONDS", help="of the swing; default: %(default)s")

@@ -13,15 +13,15 @@ from pathlib import Path
 from threading import Thread
 
 import manifests
-from plan import Workload
+from plan import Plan, Workload
 from processes import folder_in_memory, start, wait_until_started
 
 
 class Autoscaler:
-    def __init__(self, neap: Path, workload: Workload, replicas: int, folder: Path, cleanup: ExitStack) -> None:
+    def __init__(self, neap: Path, workload: Workload, plan: Plan, folder: Path, cleanup: ExitStack) -> None:
         self.neap, self.workload, self.folder = neap, workload, folder / workload.name
         self.ready = 0
-        manifests.write(workload, replicas, folder)
+        manifests.write(workload, plan, folder)
         state = folder_in_memory(cleanup)
         cleanup.callback(shutil.copytree, state, self.folder / "state")
         # The hold is that of a cluster.

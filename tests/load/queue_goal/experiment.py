@@ -40,7 +40,7 @@ def run(plan: Plan, neap: Path, folder: Path) -> None:
             for name, broker in brokers.BY_NAME.items()
             if name in plan.brokers
         ]
-        autoscalers = [Autoscaler(neap, workload, plan.replicas, folder, cleanup) for workload in workloads]
+        autoscalers = [Autoscaler(neap, workload, plan, folder, cleanup) for workload in workloads]
         for autoscaler in autoscalers:
             autoscaler.wait_for_ready_pods(plan.replicas)
         for sender in senders:

@@ -5,16 +5,22 @@ from pathlib import Path
 from typing import Any
 
 from brokers import KAFKA, QUEUE, REDIS
-from plan import GOAL, GOAL_SECONDS, PARTITIONS, START_SECONDS, Workload
+from plan import GOAL, GOAL_SECONDS, PARTITIONS, START_SECONDS, Plan, Workload
 
 # Applies until the goal has learnt the rate of a pod. It is the default of the Kafka trigger.
 DEFAULT_THRESHOLD = "10"
+TUNED_BEHAVIOR = {
+    "scaleUp": {"policies": [{"type": "Pods", "value": PARTITIONS, "periodSeconds": 1}]},
+    # A threshold removes busy workers once the queue has been empty for a whole window. This one outlasts two swings.
+    "scaleDown": {"stabilizationWindowSeconds": 600},
+}
+TUNING = {"pollingInterval": 1, "advanced": {"horizontalPodAutoscalerConfig": {"behavior": TUNED_BEHAVIOR}}}
 
 
-def write(workload: Workload, replicas: int, folder: Path) -> None:
+def write(workload: Workload, plan: Plan, folder: Path) -> None:
     manifests = folder / workload.name / "manifests"
     manifests.mkdir(parents=True)
-    for manifest in [deployment(workload, replicas, folder), scaled_object(workload)]:
+    for manifest in [deployment(workload, plan.replicas, folder), scaled_object(workload, plan)]:
         (manifests / f"{manifest['kind'].lower()}.json").write_text(json.dumps(manifest, indent=2))
 
 
@@ -40,8 +46,9 @@ def deployment(workload: Workload, replicas: int, folder: Path) -> dict[str, Any
     }
 
 
-def scaled_object(workload: Workload) -> dict[str, Any]:
+def scaled_object(workload: Workload, plan: Plan) -> dict[str, Any]:
     annotations = {"neap.dev/max-wait": f"{GOAL_SECONDS}s"} if workload.setting == GOAL else {}
+    tuning = TUNING if plan.tuned and workload.setting != GOAL else {}
     return {
         "apiVersion": "keda.sh/v1alpha1",
         "kind": "ScaledObject",
@@ -51,6 +58,7 @@ def scaled_object(workload: Workload) -> dict[str, Any]:
             "minReplicaCount": 1,
             "maxReplicaCount": PARTITIONS,
             "triggers": [trigger(workload)],
+            **tuning,
         },
     }
 

@@ -52,6 +52,7 @@ class Plan:
     period: int
     replicas: int
     seed: int
+    tuned: bool = False
 
     def workloads(self) -> list[Workload]:
         return sorted({Workload(broker, setting) for broker in self.brokers for setting in self.settings})
