@@ -83,7 +83,7 @@ async fn a_scaled_object_is_created_once_and_follows_its_http_scaled_object() {
     assert_eq!(status["targetService"], "web:80");
     assert_eq!(status["ownedHosts"], json!(["*"]));
 
-    // The add-on has added a field that does not matter.
+    // The add-on has added a field that only KEDA needs.
     let mut created: ScaledObject = serde_json::from_value(sent.body).unwrap();
     let metadata = &mut created.spec.triggers[0].metadata;
     metadata.insert("scalerAddress".to_owned(), "scaler:9090".to_owned());
@@ -103,7 +103,14 @@ async fn a_scaled_object_is_created_once_and_follows_its_http_scaled_object() {
         sent["metadata"]["annotations"]["autoscaling.keda.sh/paused"],
         "true"
     );
+    assert_eq!(
+        sent["spec"]["triggers"][0]["metadata"],
+        json!({"httpScaledObject": "web", "scalerAddress": "scaler:9090"})
+    );
     cache.apply_scaled_object(serde_json::from_value(sent).unwrap());
+    pass(&controller).await;
+    assert_eq!(api.count(SCALED_OBJECT), 2);
+
     cache.apply_http_scaled_object(http_scaled_object(json!({}), json!({})));
     pass(&controller).await;
     let sent = api.last(SCALED_OBJECT).body;

@@ -13,6 +13,8 @@ use crate::api_client::{ignore_not_found, object_path};
 
 /// The finalizer that the add-on sets on each HTTPScaledObject. It cleans up nothing.
 const ADD_ON_FINALIZER: &str = "httpscaledobject.http.keda.sh";
+/// The field of a trigger that tells KEDA where the add-on's scaler is.
+const SCALER_ADDRESS: &str = "scalerAddress";
 
 impl RouteController {
     /// Creates or updates the ScaledObject if it differs. Returns why Neap may not write it.
@@ -45,15 +47,16 @@ impl RouteController {
                 id.object.name,
             )));
         }
-        if let Some(existing) = existing {
+        if let Some(existing) = &existing {
             let written = self.written.lock();
             let has_changed = written.get(id).is_some_and(|written| *written != desired);
-            if is_current(&existing, &desired) && !has_changed {
+            if is_current(existing, &desired) && !has_changed {
                 return Ok(None);
             }
         }
         let path = object_path::<ScaledObject>(&id.object);
-        self.api.apply(&path, json!(desired)).await?;
+        let applied = with_scaler_address(desired.clone(), existing.as_deref());
+        self.api.apply(&path, json!(applied)).await?;
         self.written.lock().insert(id.clone(), desired);
         Ok(None)
     }
@@ -101,6 +104,19 @@ impl RouteController {
         let path = object_path::<HttpScaledObject>(&id.object);
         ignore_not_found(self.api.patch(&path, patch).await)
     }
+}
+
+/// Copies the address of the add-on's scaler from the existing ScaledObject. A write replaces all triggers. KEDA cannot
+/// scale without the address until the add-on's operator writes it again.
+fn with_scaler_address(mut desired: ScaledObject, existing: Option<&ScaledObject>) -> ScaledObject {
+    let former = existing.and_then(|existing| existing.spec.triggers.first());
+    if let Some(address) = former.and_then(|trigger| trigger.metadata.get(SCALER_ADDRESS)) {
+        for trigger in &mut desired.spec.triggers {
+            let metadata = &mut trigger.metadata;
+            metadata.insert(SCALER_ADDRESS.to_owned(), address.clone());
+        }
+    }
+    desired
 }
 
 /// Returns whether a ScaledObject scales as `desired`. The add-on adds fields that do not matter here, so that both do not
