@@ -14,6 +14,8 @@ type_block() {
   block=$(awk -v wanted="$1" '/^```/ { inside = /sh$/ && ++seen == wanted; next } inside' "$neap_root/docs/start/tutorial.md")
   [ -n "$block" ] && as_user "PATH=\$PATH:$(dirname "$neap"); $block" | tee "$BED/tutorial.out"
 }
+# Prints the output of the last block, from which the page quotes.
+show_output() { cat "$BED/tutorial.out"; }
 block_prints() { type_block "$1" && grep -qE -- "$2" "$BED/tutorial.out"; }
 leader_name() { run_neap status -o json | jq -er .leader.name; }
 leader_is_not() { local name && name=$(leader_name) && [ -n "$1" ] && [ -n "$name" ] && [ "$name" != "$1" ]; }
@@ -28,10 +30,13 @@ step_tutorial() {
   check "messages start five workers, and neap explain says why" block_prints 3 'redis' || return
   soon leader_name >/dev/null && first=$(leader_name)
   check "the leader's pod is deleted" type_block 4 || return
+  show_output
   check "another coordinator leads" leader_is_not "$first"
   check "it scales to zero, and knows the changes of the first" block_prints 5 ' 0 -> [1-5]' || return
+  show_output
   check "the workers get large" type_block 6 || return
   check "a CapacityPolicy is created, and messages start five workers" type_block 7 || return
   check "neap pressure shows pods without a node" soon block_prints 8 '^tutorial +workers +[^ ]+ +5 +[0-9]+ +[345] .* [1-9][0-9]*$'
+  show_output
   check "everything is removed" type_block 9
 }
