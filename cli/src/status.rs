@@ -47,9 +47,14 @@ pub(crate) fn run(args: &StatusArgs, out: &mut dyn Write) -> Result<(), CliError
 /// Returns the name and role of the answering replica.
 fn answered_by(status: &Status) -> String {
     let name = status.name.as_deref().filter(|name| !name.is_empty());
+    // In Raft, a leader that loses its majority keeps its role until it hears of a later term.
+    let role = match status.role.as_str() {
+        "leader" if status.leader.is_none() => "waiting for a majority",
+        role => role,
+    };
     match name {
-        Some(name) => format!("{name} ({})", status.role),
-        None => status.role.clone(),
+        Some(name) => format!("{name} ({role})"),
+        None => role.to_owned(),
     }
 }
 

@@ -371,6 +371,21 @@ fn a_pause_is_shown_first() {
 }
 
 #[test]
+fn a_replica_without_a_majority_is_not_shown_as_the_leader() {
+    let status = json!({"version": "1", "name": "neap-coordinator-0", "leads": false, "role": "leader",
+        "leader": null, "asOf": null, "term": 3, "committed": 9, "scaledObjects": 1, "pods": 3});
+    let coordinator = FakeCoordinator::start(&[("/api/v1/status", 200, status)]);
+    let text = stdout(&coordinator.neap(&["status"]));
+    assert!(
+        text.contains("neap-coordinator-0 (waiting for a majority)\n"),
+        "{text}"
+    );
+    let json: Value =
+        serde_json::from_str(&stdout(&coordinator.neap(&["status", "-o", "json"]))).unwrap();
+    assert_eq!(json["role"], "leader");
+}
+
+#[test]
 fn outdated_answers_cause_a_warning() {
     let targets = [target("web", ("neap", None), (3, 3))];
     let status = |as_of: Value, leader: Value| {
