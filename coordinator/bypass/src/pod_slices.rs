@@ -24,7 +24,7 @@ const BACKOFF: Backoff = Backoff::new(RETRY_INTERVAL, Duration::from_secs(60));
 pub(crate) fn check(bypass: &Bypass, ready: &[Endpoint], others: Usage) -> Result<(), String> {
     let allowed = if !bypass.are_slices_known {
         // Nobody would find the slices of a former leader.
-        "the coordinators need the right to watch EndpointSlices".to_owned()
+        "the coordinators need the permission to watch EndpointSlices".to_owned()
     } else if ready.len() > MAX_PER_ROUTE {
         format!("a route may have at most {MAX_PER_ROUTE} ready pods")
     } else if ready.len() > others.room() {
@@ -238,7 +238,7 @@ mod tests {
         bypass.are_slices_known = false;
         let error = check(&bypass, &ready, others(0)).unwrap_err();
         assert!(
-            error.ends_with("the right to watch EndpointSlices"),
+            error.ends_with("the permission to watch EndpointSlices"),
             "{error}"
         );
     }

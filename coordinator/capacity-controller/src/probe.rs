@@ -92,8 +92,7 @@ impl Probe {
     ) -> Result<Option<Support>, ApiError> {
         if !writer.serves_capacity_buffers().await? {
             self.next_probe = now;
-            let message =
-                "the definition of CapacityBuffer is missing, or lacks the version v1beta1";
+            let message = "the CRD of CapacityBuffer is missing, or lacks the version v1beta1";
             return Ok(Some(Support::No((reason::NOT_SERVED, message.to_owned()))));
         }
         if now >= self.next_probe {

@@ -87,7 +87,7 @@ fn outdated_definition(plan: &PolicyPlan) -> Option<Problem> {
     let status = plan.policy.status.as_ref()?;
     // Every status with this condition was written with a backend.
     condition::find(&status.conditions, CAPACITY_READY)?;
-    let message = "the definition of CapacityPolicy is older than Neap; apply the one of the chart";
+    let message = "the CRD of CapacityPolicy is older than Neap; apply the one of the chart";
     status
         .backend
         .is_none()

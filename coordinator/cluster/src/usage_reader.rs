@@ -71,7 +71,7 @@ pub enum UsageError {
     ServedByNeap,
     /// RBAC does not allow it. Contains the message of the API server.
     #[error(
-        "the coordinator may not list pods.metrics.k8s.io ({0}): grant that right, as the chart does"
+        "the coordinator may not list pods.metrics.k8s.io ({0}): grant that permission, as the chart does"
     )]
     Forbidden(String),
     /// Any other failure, with its description.

@@ -215,10 +215,7 @@ impl CertificateFiles {
         signers
             .max_by_key(|(_, not_after)| *not_after)
             .ok_or_else(|| {
-                self.refused(
-                    CERTIFICATE,
-                    format!("not signed by an authority of {AUTHORITIES}"),
-                )
+                self.refused(CERTIFICATE, format!("not signed by a CA of {AUTHORITIES}"))
             })
     }
 
@@ -246,7 +243,7 @@ impl CertificateFiles {
         let needed = match name {
             KEY => format!("the private key of {CERTIFICATE} in PEM form"),
             AUTHORITIES => format!(
-                "1 to {MAX_AUTHORITIES} certificates in PEM form, among them the authority of {CERTIFICATE}"
+                "1 to {MAX_AUTHORITIES} certificates in PEM form, among them the CA of {CERTIFICATE}"
             ),
             _ => format!(
                 "a certificate in PEM form that is valid now and signed by {AUTHORITIES}, {}",
@@ -269,11 +266,11 @@ fn reason(error: rustls::Error) -> String {
     match error {
         // BadSignature: another authority has the same name.
         rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            format!("not signed by an authority of {AUTHORITIES}")
+            format!("not signed by a CA of {AUTHORITIES}")
         }
         rustls::Error::InvalidCertificate(
             Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },
-        ) => "a certificate between it and its authority is not valid now".to_owned(),
+        ) => "a certificate between it and its CA is not valid now".to_owned(),
         rustls::Error::InvalidCertificate(other) => other.to_string(),
         other => other.to_string(),
     }

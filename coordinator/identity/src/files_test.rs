@@ -264,7 +264,7 @@ async fn invalid_files_are_rejected_and_the_last_valid_ones_stay_in_use() {
             &*renewed.1,
             other_authority.certificate_pem(),
             "tls.crt",
-            "not signed by an authority of ca.crt",
+            "not signed by a CA of ca.crt",
         ),
         (
             &*server_only.0,

@@ -236,7 +236,7 @@ impl Renewal {
         ) {
             (Ok(bundle), _) => Ok(bundle),
             (Err(error), Some((bundle, _))) if is_new && bundle.contains(&set.signer) => {
-                tracing::warn!(%error, "cannot publish the authority again; it is published already");
+                tracing::warn!(%error, "cannot publish the CA again; it is published already");
                 Ok(bundle)
             }
             (Err(error), _) => Err(error),
@@ -259,7 +259,7 @@ impl Renewal {
         };
         if self.ready_peers.exist().await {
             self.log_waiting(Some(format!(
-                "their authority was published recently; agents and coordinators read it by {until}"
+                "their CA was published recently; agents and coordinators read it by {until}"
             )));
             return Ok(true);
         }

@@ -107,7 +107,7 @@ impl Request<'_> {
             }
             Ok((_, age)) if age > MAX_WAIT => (reason::TIMED_OUT, format!("there was none after {MAX_WAIT:#}")),
             Ok(_) => return Ok(None),
-            Err(ApiError::NotFound) => (NOT_SUPPORTED, "the cluster has no definition of ProvisioningRequest".into()),
+            Err(ApiError::NotFound) => (NOT_SUPPORTED, "the cluster lacks the CRD of ProvisioningRequest".into()),
             Err(ApiError::Refused(message)) => (reason::REFUSED, message),
             Err(error) => return Err(error),
         };

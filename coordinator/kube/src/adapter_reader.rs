@@ -191,7 +191,7 @@ fn describe(error: RequestError, group: &str) -> String {
             format!("{group} does not have the metric ({message}): check its name, and the adapter")
         }
         RequestError::Forbidden(message) => format!(
-            "the coordinator may not read {group} ({message}): grant that right, as the chart does"
+            "the coordinator may not read {group} ({message}): grant that permission, as the chart does"
         ),
         RequestError::Throttled(message, _) | RequestError::Other(message) => format!(
             "{group} cannot be read ({message}): check its adapter with `kubectl get apiservices`"

@@ -145,7 +145,7 @@ impl Reconciliation<'_> {
             vpa.recommender == Recommender::Default && (!has_own_status || vpa.was_taken_over);
         if is_unclaimed && now < until && context.watches.real_vpa.lock().was_installed {
             self.come_back_in(until.since(now));
-            let message = "the cluster has the definition of the VPA's checkpoints, so Neap first waits for its recommender";
+            let message = "the cluster has the CRD of the VPA's checkpoints, so Neap first waits for its recommender";
             return Some(("OtherVpa", message.to_owned()));
         }
         None

@@ -104,7 +104,7 @@ impl ClientVerifier {
                     READ_INTERVAL
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot read the client authority of the API server; retrying");
+                    tracing::warn!(%error, "cannot read the client CA of the API server; retrying");
                     RETRY_INTERVAL
                 }
             };
