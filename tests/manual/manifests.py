@@ -24,10 +24,7 @@ def in_namespace(manifest: str, namespace: str) -> str:
 
 
 def faults(pages: list[Page], root: Path, neap: Path) -> Iterator[str]:
-    """Like --strict, except for the values of triggers whose driver the command lacks, as it does in the tests' build.
-
-    It still checks their names. A test of neap-triggers builds the example of each type with its driver.
-    """
+    """Like --strict. The command needs the drivers, which it has in the tests' build."""
     linted = [(page, block) for page in pages for block in blocks(page) if LINTED.search(block.text)]
     if not linted:
         return
@@ -37,7 +34,7 @@ def faults(pages: list[Page], root: Path, neap: Path) -> Iterator[str]:
             Path(folder, f"{number}.yaml").write_text(in_namespace(block.text, f"example-{number}"))
         result = subprocess.run([neap, "lint", "--vpa", "-o", "json", folder], text=True, capture_output=True, check=False)
     report = json.loads(result.stdout or "{}")
-    findings = [found for found in report.get("findings", []) if found["severity"] != "hint" and found["code"] != "no-driver"]
+    findings = [found for found in report.get("findings", []) if found["severity"] != "hint"]
     for found in findings:
         page, block = linted[int(Path(found["file"]).stem)]
         yield f"{page.path.relative_to(root)}: the manifest at line {block.line}: {found.get('field')}: {found['message']}"
