@@ -10,7 +10,7 @@ check_registry() {
   answer=$(timeout 30 crane ls ${plain_http:+--insecure} "$registry/${IMAGES[0]}" 2>&1) && return
   [[ $answer =~ NAME_UNKNOWN|NOT_FOUND|UNAUTHORIZED|DENIED|status\ code\ 40[134] ]] ||
     die "no registry answers at ${registry%%/*}: ${answer:-timeout after 30 s}" \
-      "Check its name and port, and HTTPS_PROXY. For a private authority set SSL_CERT_FILE, and without TLS add --plain-http."
+      "Check its name and port, and HTTPS_PROXY. For a private CA set SSL_CERT_FILE, and without TLS add --plain-http."
 }
 
 check_key() {

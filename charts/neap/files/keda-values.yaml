@@ -3,8 +3,8 @@ additionalAnnotations: use commonAnnotations
 additionalLabels: use commonLabels
 affinity: use coordinator.affinity
 asciiArt: remove it
-certificates: Neap renews its own; for cert-manager use coordinator.tls.secretName, for authorities of event sources coordinator.extraCaBundle
-crds.additionalAnnotations: use kubectl annotate; Helm installs the definitions as they are
+certificates: Neap renews its own; for cert-manager use coordinator.tls.secretName, for CAs of event sources coordinator.extraCaBundle
+crds.additionalAnnotations: use kubectl annotate; Helm installs the CRDs as they are
 customManagedBy: remove it; the label is always Helm
 enableServiceLinks: remove it; Neap reads no variables of Services
 env: use coordinator.extraEnv

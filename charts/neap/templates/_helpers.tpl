@@ -69,7 +69,7 @@ With kind, minikube or k3d:
   helm install {{ .Release.Name }} charts/neap --namespace {{ .Release.Namespace }} --set image.registry=localhost
 
 If a registry has the images already, add --set image.registry=REGISTRY.
-Only the definitions may have been installed. The next attempt uses them.
+Only the CRDs may have been installed. The next attempt uses them.
 {{- end }}
 
 {{/* The security context of a pod that needs no root: (list component assignedUsers). */}}

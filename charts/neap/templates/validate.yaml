@@ -10,7 +10,7 @@
 {{- fail (printf "interceptor.serviceAccount.name: %s: must differ from those of the coordinator and the agent, because it identifies interceptors" .Values.interceptor.serviceAccount.name) }}
 {{- end }}
 {{- if eq .Values.coordinator.serviceAccount.name .Values.agent.serviceAccount.name }}
-{{- fail (printf "agent.serviceAccount.name: %s: must differ from coordinator.serviceAccount.name: agents have no rights, the coordinator has" .Values.agent.serviceAccount.name) }}
+{{- fail (printf "agent.serviceAccount.name: %s: must differ from coordinator.serviceAccount.name: agents must not get the coordinator's permissions" .Values.agent.serviceAccount.name) }}
 {{- end }}
 {{- if and .Values.resourceMetrics.enabled .Values.watchNamespaces }}
 {{- fail (printf "watchNamespaces: %v: must be empty with resourceMetrics.enabled, because metrics.k8s.io has the pods of all namespaces" .Values.watchNamespaces) }}

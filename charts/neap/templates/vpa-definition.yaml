@@ -26,7 +26,7 @@ it. The lookups only decide whether to refuse, so the output never depends on th
 {{- $name := $definition.metadata.name }}
 {{- $live := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" $name }}
 {{- if and $live (ne (dig "metadata" "annotations" "helm.sh/resource-policy" "" $live) "keep") }}
-{{- fail (printf "the real VPA has replaced Neap's definition %s, so this upgrade would delete it, with all VerticalPodAutoscalers. First run: kubectl annotate crd %s helm.sh/resource-policy=keep --overwrite" $name $name) }}
+{{- fail (printf "the real VPA has replaced Neap's CRD %s, so this upgrade would delete it, with all VerticalPodAutoscalers. First run: kubectl annotate crd %s helm.sh/resource-policy=keep --overwrite" $name $name) }}
 {{- end }}
 {{- end }}
 {{- end }}

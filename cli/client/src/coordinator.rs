@@ -316,7 +316,7 @@ async fn coordinator_pods(client: &Client, namespace: Option<&str>) -> Result<Ve
             Ok(pods)
         }
         [] => Err(CliError::client(format!(
-            "the pods in {} have the labels of a Neap coordinator, but not its rights; if they are Neap's, set --neap-namespace",
+            "the pods in {} have the labels of a Neap coordinator, but not its permissions; if they are Neap's, set --neap-namespace",
             copies.join(", ")
         ))),
         several => Err(CliError::client(format!(

@@ -41,7 +41,7 @@ impl Route {
             RouteError::Pod { proxy, port_forward } => CliError::Unreachable(format!(
                 "the API server cannot reach {pod} ({proxy}), and a port-forward failed too ({port_forward}). If the \
                  pod and its node are running, a firewall or a NetworkPolicy blocks the port. Open it for the control \
-                 plane, set coordinator.ports.http to an open port (neap doctor finds one), or get the rights get and \
+                 plane, set coordinator.ports.http to an open port (neap doctor finds one), or ask for the permissions get and \
                  create on pods/portforward"
             )),
         })

@@ -131,7 +131,11 @@ async fn an_install_that_stopped_halfway_fails() {
     cluster.list("/api/v1/namespaces/neap/serviceaccounts", json!([{}]));
     cluster.list(PODS, json!([]));
     let report = cluster.doctor().await;
-    report.assert("installation", Failed, &["helm history neap -n neap"]);
+    report.assert(
+        "installation",
+        Failed,
+        &["helm history neap -n neap", "--version"],
+    );
     report.assert("coordinator-pods", Failed, &["no StatefulSet"]);
     report.assert("agent-pods", Failed, &["no DaemonSet"]);
     report.assert("leader", Failed, &["there is no pod"]);

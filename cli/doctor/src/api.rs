@@ -33,7 +33,7 @@ pub(crate) struct ApiError {
 impl From<ApiError> for Unchecked {
     fn from(error: ApiError) -> Self {
         let remedy = match error.code {
-            Some(401 | 403) => "Run this as a user who has that right.",
+            Some(401 | 403) => "Run this as a user who has that permission.",
             _ => "Check the API server, and run this again.",
         };
         Self::new(error.message, remedy)

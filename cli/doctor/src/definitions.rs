@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::api::{Api, is_deleted, items, name, text};
 use crate::outcome::{Checked, Outcome, some_of};
 
-const UPDATE: &str = "helm show crds CHART | kubectl apply --server-side --force-conflicts -f -";
+const UPDATE: &str =
+    "helm show crds CHART --version VERSION | kubectl apply --server-side --force-conflicts -f -";
 
 /// The definitions of this version.
 pub(crate) static OWN: LazyLock<Vec<Value>> = LazyLock::new(neap_api::crd::all);
@@ -38,11 +39,11 @@ pub(crate) async fn check(api: &Api, are_installed_next: bool) -> Checked {
             }
         }
     }
-    let lacking = format!("definitions are missing: {}", some_of(&missing, ", "));
+    let lacking = format!("CRDs are missing: {}", some_of(&missing, ", "));
     Ok(if !deleted.is_empty() {
         Outcome::failed(
             format!(
-                "definitions are being deleted, with all of their objects: {}",
+                "CRDs are being deleted, with all of their objects: {}",
                 some_of(deleted, ", ")
             ),
             "If you need the objects, save them now with neap migrate check, then run neap migrate restore.",
@@ -52,26 +53,26 @@ pub(crate) async fn check(api: &Api, are_installed_next: bool) -> Checked {
     } else if !outdated.is_empty() {
         Outcome::warning(
             format!(
-                "definitions are outdated, so the API server drops fields: {}",
+                "CRDs are outdated, so the API server drops fields: {}",
                 some_of(outdated, "; ")
             ),
             format!(
-                "Helm does not update definitions (install with --server-side=false in Helm 4). Upgrade KEDA if they are its own, or else: {UPDATE}"
+                "Helm does not update CRDs (install with --server-side=false in Helm 4). Upgrade KEDA if they are its own, or else: {UPDATE}"
             ),
         )
     } else if are_installed_next && missing.len() < own.len() {
         Outcome::ok(format!(
-            "the chart installs {} definitions; {} exist and are current; with Helm 4, add --server-side=false to leave them alone",
+            "the chart installs {} CRDs; {} exist and are current; with Helm 4, add --server-side=false to leave them alone",
             missing.len(),
             own.len() - missing.len()
         ))
     } else if missing.is_empty() {
         Outcome::ok(format!(
-            "all {} definitions exist and have the fields of this version",
+            "all {} CRDs exist and have the fields of this version",
             own.len()
         ))
     } else if are_installed_next {
-        Outcome::ok(format!("the chart installs {} definitions", missing.len()))
+        Outcome::ok(format!("the chart installs {} CRDs", missing.len()))
     } else {
         Outcome::warning(
             lacking,

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::api::{Api, all, condition, is_deleted, is_ready, items, label, name, text};
 use crate::definitions;
 use crate::nodes::Nodes;
-use crate::outcome::{Checked, Outcome, Unchecked, some_of};
+use crate::outcome::{Checked, HELM_UPGRADE, Outcome, Unchecked, some_of};
 use crate::refusal::Cause;
 use crate::values::Values;
 
@@ -161,7 +161,7 @@ impl Workloads {
     pub(crate) fn check_coordinators(&self) -> Outcome {
         let (namespace, wanted) = (&self.namespace, self.replicas());
         if self.coordinator.is_none() {
-            let remedy = "The install did not complete. Run helm upgrade, which shows the cause.";
+            let remedy = format!("The install did not complete. To see the cause: {HELM_UPGRADE}");
             return Outcome::failed("there is no StatefulSet neap-coordinator", remedy);
         }
         if wanted == 0 {
@@ -200,7 +200,9 @@ impl Workloads {
         } else {
             Outcome::failed(
                 "the release has agents, but there is no DaemonSet neap-agent; a policy may have refused it",
-                "Run helm upgrade, which shows the cause. Where host access is forbidden, set agent.enabled=false.",
+                format!(
+                    "Where host access is forbidden, set agent.enabled=false. To see the cause: {HELM_UPGRADE}"
+                ),
             )
         })
     }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::api::{Api, items, namespace_of, text};
 use crate::installation::COORDINATOR;
-use crate::outcome::{Checked, Outcome, Unchecked, some_of};
+use crate::outcome::{Checked, HELM_UPGRADE, Outcome, Unchecked, some_of};
 use crate::pods::Workloads;
 use crate::values::{COMPANIONS, Values};
 
@@ -111,8 +111,8 @@ pub(crate) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
         ["escalate", "bind"].map(|verb| right(verb, "clusterroles.rbac.authorization.k8s.io", ""));
     if values.flag("rbac.create") && !denied(api, None, &granting).await?.is_empty() {
         return Err(Unchecked::new(
-            "you may create the chart's objects, but may grant only rights that you have yourself",
-            "Install as an administrator of the cluster, or compare your rights with docs/reference/rbac.md.",
+            "you may create the chart's objects, but may grant only permissions that you have yourself",
+            "Install as an administrator of the cluster, or compare your permissions with docs/reference/rbac.md.",
         ));
     }
     Ok(Outcome::ok("you may create the chart's objects"))
@@ -153,7 +153,9 @@ pub(crate) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workl
                 "ServiceAccount {account} may not {}",
                 some_of(lacking, ", ")
             ),
-            "Upgrade the release with rbac.create=true, or grant the rights in docs/reference/rbac.md.",
+            format!(
+                "Grant the permissions in docs/reference/rbac.md, or run: {HELM_UPGRADE} --set rbac.create=true"
+            ),
         ));
     }
     let resources = target_resources(api, workloads).await?;
@@ -189,12 +191,12 @@ pub(crate) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workl
         )
     } else if resources.is_empty() {
         Outcome::ok(format!(
-            "ServiceAccount {account} has the basic rights; there are no targets yet"
+            "ServiceAccount {account} has the basic permissions; there are no targets yet"
         ))
     } else {
         let kinds = some_of(resources.keys(), ", ");
         Outcome::ok(format!(
-            "ServiceAccount {account} has the basic rights, and may scale {kinds}"
+            "ServiceAccount {account} has the basic permissions, and may scale {kinds}"
         ))
     })
 }

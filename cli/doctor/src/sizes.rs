@@ -4,7 +4,7 @@ use neap_client::Right;
 use neap_size::answers::Sizes;
 
 use crate::api::Api;
-use crate::outcome::{Checked, Outcome, some_of};
+use crate::outcome::{Checked, HELM_UPGRADE, Outcome, some_of};
 use crate::pods::Workloads;
 use crate::rights::{denied, right};
 
@@ -69,8 +69,8 @@ pub(crate) async fn check_vpas(
     let definition = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{VPAS}");
     if api.get(&definition).await?.is_none() {
         return Ok(Outcome::failed(
-            format!("size.vpa is set, but the definition {VPAS} is missing"),
-            "Run helm upgrade with crds.install=true, or apply the definition yourself.",
+            format!("size.vpa is set, but the CRD {VPAS} is missing"),
+            format!("Apply the CRD yourself, or run: {HELM_UPGRADE} --set crds.install=true"),
         ));
     }
     let account = workloads.service_account()?;
@@ -82,12 +82,14 @@ pub(crate) async fn check_vpas(
                 "ServiceAccount {account} may not {}",
                 some_of(lacking, ", ")
             ),
-            "Upgrade the release with rbac.create=true, or grant the rights in docs/reference/rbac.md.",
+            format!(
+                "Grant the permissions in docs/reference/rbac.md, or run: {HELM_UPGRADE} --set rbac.create=true"
+            ),
         )
     } else if let Some(sign) = status.real_vpa {
         Outcome::warning(
             format!("Neap leaves VerticalPodAutoscalers alone: {sign}"),
-            "Remove the real VPA but keep its definitions, or set size.vpa=false. neap size works either way.",
+            "Remove the real VPA but keep its CRDs, or set size.vpa=false. neap size works either way.",
         )
     } else if status.resizes {
         Outcome::ok("Neap serves VerticalPodAutoscalers, and may resize pods")

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::api::{Api, text};
-use crate::outcome::{Checked, Outcome};
+use crate::outcome::{Checked, HELM_UPGRADE, Outcome};
 use crate::values::Values;
 
 const CONFIGURATION: &str =
@@ -14,7 +14,7 @@ const REFUSAL: &str = "\"validate.neap.dev\" denied the request";
 pub(crate) async fn check(api: &Api, namespace: &str, values: &Values) -> Checked {
     let Some(configuration) = api.get(CONFIGURATION).await? else {
         return Ok(if values.flag("webhook.enabled") {
-            let remedy = "Run helm upgrade, which creates it again.";
+            let remedy = format!("Create it again: {HELM_UPGRADE}");
             Outcome::failed(
                 "there is no ValidatingWebhookConfiguration neap-admission",
                 remedy,

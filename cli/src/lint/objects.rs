@@ -68,7 +68,7 @@ impl ClusterObjects {
         let (objects, undecodable) = match list_decodable(api, None).await {
             Err(error) if is_not_served(&error) => return Ok(()),
             Err(CliError::Server { reason, message }) if reason == "Forbidden" => {
-                let remedy = format!("get the right to list {}", resource.plural);
+                let remedy = format!("ask for the permission to list {}", resource.plural);
                 self.add_finding(Severity::Unchecked, "forbidden", message, &remedy);
                 return Ok(());
             }

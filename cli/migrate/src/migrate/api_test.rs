@@ -339,7 +339,7 @@ async fn argo_cd_must_not_prune_the_definitions() {
         serve_keda(&server, tracked.clone(), json!({}));
         serve_borrowed_account(&server, tracked.clone());
         let problems = [
-            "the Application team/keda of Argo CD may prune or delete these definitions",
+            "the Application team/keda of Argo CD may prune or delete these CRDs",
             "may prune or delete the ServiceAccount",
         ];
         assert_problems(&client, &problems).await;
@@ -360,7 +360,7 @@ async fn a_kustomization_of_flux_must_not_prune_the_definitions() {
     // It is in the same Kustomization, and stays.
     server.get(OBJECTS, list(json!([object(applied.clone())])));
     serve_keda(&server, applied.clone(), applied.clone());
-    let problem = "the Kustomization flux/all of Flux may prune these definitions";
+    let problem = "the Kustomization flux/all of Flux may prune these CRDs";
     assert_problems(&client, &[problem]).await;
     let mut kept = applied.clone();
     kept["annotations"] = json!({"kustomize.toolkit.fluxcd.io/prune": "disabled"});
@@ -379,7 +379,7 @@ async fn the_release_of_flux_is_read_where_flux_stores_it() {
     let release = stored(&definition("scaledobjects.keda.sh", ""));
     let revisions = list(json!([{"metadata": {}, "data": {"release": release}}]));
     server.get("/api/v1/namespaces/flux/secrets", revisions);
-    let problem = "removing the HelmRelease flux/keda of Flux would delete these definitions";
+    let problem = "removing the HelmRelease flux/keda of Flux would delete these CRDs";
     let out = assert_problems(&client, &[problem]).await;
     assert!(!out.contains("helm upgrade"), "Flux would undo it: {out}");
 
@@ -407,7 +407,7 @@ async fn only_the_first_version_of_olm_keeps_the_definitions() {
     serve_keda(&server, owned, extension);
     serve_borrowed_account(&server, json!({}));
     let problems = [
-        "the ClusterExtension keda of OLM would delete these definitions",
+        "the ClusterExtension keda of OLM would delete these CRDs",
         "the KedaController keda/keda would delete the ServiceAccount",
     ];
     assert_problems(&client, &problems).await;
@@ -419,7 +419,7 @@ async fn the_add_on_of_aks_is_never_safe_to_remove() {
     let managed = json!({"annotations": {"meta.helm.sh/release-name": "aks-managed-keda", "meta.helm.sh/release-namespace": "kube-system"},
         "labels": {"helm.toolkit.fluxcd.io/name": "keda-adapter-helmrelease", "helm.toolkit.fluxcd.io/namespace": "64d3"}});
     serve_keda(&server, managed.clone(), managed);
-    assert_problems(&client, &["the add-on of AKS may delete these definitions"]).await;
+    assert_problems(&client, &["the add-on of AKS may delete these CRDs"]).await;
 }
 
 #[tokio::test]
@@ -435,7 +435,7 @@ async fn a_cluster_is_ready_once_the_stored_manifest_keeps_the_definitions() {
     let (_, client) = cluster(&definition("scaledobjects.keda.sh", ""));
     let file = folder.path().join("first.json");
     let (out, error) = check_with(&client, &file, None).await;
-    assert!(error.contains("would delete these definitions") && error.contains("not ready"));
+    assert!(error.contains("would delete these CRDs") && error.contains("not ready"));
     assert!(
         out.contains("helm upgrade keda kedacore/keda -n keda --version 2.21.1"),
         "{out}"

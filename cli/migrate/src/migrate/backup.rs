@@ -174,7 +174,7 @@ pub(super) fn resource_of(definition: &DynamicObject) -> Result<ApiResource, Cli
     };
     resource().ok_or_else(|| {
         CliError::client(format!(
-            "the definition {} has no group, kind or stored version",
+            "the CRD {} has no group, kind or stored version",
             definition.name_any()
         ))
     })

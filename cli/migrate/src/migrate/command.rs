@@ -150,7 +150,7 @@ pub(super) async fn check(
     backup.save(file)?;
     writeln!(
         out,
-        "Saved {} definitions and {} objects to {}.",
+        "Saved {} CRDs and {} objects to {}.",
         backup.definitions.len(),
         backup.objects.len(),
         file.display()

@@ -131,13 +131,13 @@ impl Removal {
         let Some(Parent { namespace, name }) = &self.operator else {
             writeln!(
                 out,
-                "No operator of KEDA was found. Do not delete its manifests as a whole: they contain the definitions."
+                "No operator of KEDA was found. Do not delete its manifests as a whole: they contain the CRDs."
             )?;
             return Ok(());
         };
         writeln!(
             out,
-            "No known tool has installed it. Do not delete its manifests as a whole: they contain the definitions and its namespace.
+            "No known tool has installed it. Do not delete its manifests as a whole: they contain the CRDs and its namespace.
 
 {}
   kubectl delete apiservice {EXTERNAL_METRICS}    # only if it refers to a Service of KEDA
@@ -177,7 +177,7 @@ fn describe(installer: &Installer, lost: &[&Dependency]) -> Vec<String> {
     let names: Vec<_> = definitions.iter().map(|object| object.name()).collect();
     let of_definitions = (!names.is_empty()).then(|| {
         format!(
-            "{deletion} these definitions with all of their objects: {}; {}",
+            "{deletion} these CRDs with all of their objects: {}; {}",
             names.join(", "),
             installer.remedy(DEFINITION)
         )

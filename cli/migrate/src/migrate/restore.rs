@@ -148,7 +148,7 @@ async fn create_object(
     let resource = resources
         .into_iter()
         .find(|resource| Some(resource.kind.as_str()) == kind)
-        .ok_or_else(|| CliError::client("its definition is not in the file"))?;
+        .ok_or_else(|| CliError::client("its CRD is not in the file"))?;
     let singular = format!("{}.{}", resource.kind.to_lowercase(), resource.group);
     let api = dynamic_api(client, &resource, object.namespace().as_deref());
     let name = object.name_any();
