@@ -75,7 +75,7 @@ rbac:
     - apiGroup: "*"
       resource: "*"
   # Whether Neap may delete the HPAs that KEDA left behind (keda-hpa-*, owned by a ScaledObject) when it takes over
-  # their targets.
+  # their workloads.
   takeOver: true
   # Whether Neap scales the namespaces that a running KEDA does not watch, to migrate one namespace at a time. It may
   # then read the pods in kedaNamespace, or in all namespaces if that is empty. Run neap migrate namespace first.
@@ -290,9 +290,9 @@ externalMetrics:
 
 # Seconds between two polls for objects without pollingInterval.
 polling:
-  # While a target that can go to zero has replicas.
+  # While a workload that can go to zero has replicas.
   active: 10
-  # For a target that always has replicas.
+  # For a workload that always has replicas.
   alwaysRunning: 15
   # At zero, and for ScaledJobs.
   atZero: 30
