@@ -2,9 +2,9 @@
 //! held requests.
 //!
 //! `load interceptor INTERCEPTOR [ADD_ON NODE_IP]` is run by tests/load/interceptor, in its own network namespace. Each
-//! proxy is a process with one thread for requests and with 200 routes. All of them forward to the same nginx. They take
-//! turns in short rounds, so that noise of the machine affects them alike. `interceptor_vs_nginx` is the median of five
-//! such pairs of rounds. The interceptor's routes have a latency goal.
+//! proxy is a process with 200 routes, and by default with one thread for requests. All of them forward to the same nginx.
+//! They take turns in short rounds, so that noise of the machine affects them alike. `interceptor_vs_nginx` is the median
+//! of five such pairs of rounds. The interceptor's routes have a latency goal.
 
 mod client;
 mod coordinator;
@@ -29,7 +29,7 @@ const HELD_REQUESTS: usize = 10_000;
 const ROUNDS: u32 = 5;
 const ROUND: Duration = Duration::from_secs(2);
 /// Number of connections that send requests without a pause.
-const CONNECTIONS: usize = 50;
+const DEFAULT_CONNECTIONS: usize = 50;
 /// Time between two requests whose latency is measured.
 const LATENCY_INTERVAL: Duration = Duration::from_millis(1);
 /// Maximum time until the interceptor has reported its requests.
@@ -37,6 +37,14 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn host(index: usize) -> String {
     format!("web-{}.example", index % ROUTES)
+}
+
+fn count_from_env(name: &str, default: usize) -> Result<usize> {
+    let Ok(text) = std::env::var(name) else {
+        return Ok(default);
+    };
+    let count = text.parse().ok().filter(|count| (1..=200).contains(count));
+    count.with_context(|| format!("{name} is {text:?}; allowed are 1 to 200"))
 }
 
 /// Totals of one server over all rounds.
@@ -68,11 +76,13 @@ pub(crate) async fn main() -> Result<()> {
     let [program, add_on @ ..] = arguments.as_slice() else {
         bail!("usage: load interceptor INTERCEPTOR [ADD_ON NODE_IP]");
     };
+    let threads = count_from_env("NEAP_THREADS", 1)?;
+    let connections = count_from_env("NEAP_CONNECTIONS", DEFAULT_CONNECTIONS)?;
     let folder = tempfile::tempdir()?;
     let mut reported = coordinator::start(folder.path()).await?;
     let origin = Server::origin(folder.path()).await?;
     let mut proxies = vec![
-        Server::interceptor(program, folder.path()).await?,
+        Server::interceptor(program, threads, folder.path()).await?,
         Server::nginx(folder.path()).await?,
     ];
     if let [program, node_ip] = add_on {
@@ -84,7 +94,7 @@ pub(crate) async fn main() -> Result<()> {
     for _ in 0..ROUNDS {
         measure_latency(&origin, &mut direct).await?;
         for (proxy, totals) in proxies.iter().zip(&mut totals) {
-            measure_throughput(proxy, totals).await?;
+            measure_throughput(proxy, connections, totals).await?;
             measure_latency(proxy, totals).await?;
         }
     }
@@ -129,10 +139,14 @@ fn print_figures(proxy: &str, totals: &Totals, direct: &Totals) {
 }
 
 /// Sends as many requests as the server answers in one round.
-async fn measure_throughput(server: &Server, totals: &mut Totals) -> Result<()> {
+async fn measure_throughput(
+    server: &Server,
+    connections: usize,
+    totals: &mut Totals,
+) -> Result<()> {
     let before = server.usage()?;
     let end = Instant::now() + ROUND;
-    let latencies = try_join_all((0..CONNECTIONS).map(async |index| {
+    let latencies = try_join_all((0..connections).map(async |index| {
         let mut client = Client::connect(server.port).await?;
         let (host, mut latencies) = (host(index), Vec::new());
         let mut sent = Instant::now();

@@ -52,10 +52,10 @@ impl Server {
     }
 
     /// Starts Neap's interceptor with the credentials in `folder`.
-    pub(crate) async fn interceptor(program: &str, folder: &Path) -> Result<Self> {
+    pub(crate) async fn interceptor(program: &str, threads: usize, folder: &Path) -> Result<Self> {
         let mut command = interceptor(program, INTERCEPTOR_PORT);
         command
-            .env("TOKIO_WORKER_THREADS", "1")
+            .env("TOKIO_WORKER_THREADS", threads.to_string())
             .env("NEAP_LOG", "warn")
             // One client holds all requests, on a few routes.
             .env("NEAP_MAX_HELD", "40000")
