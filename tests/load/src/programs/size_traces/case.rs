@@ -41,7 +41,7 @@ impl Target {
     }
 
     /// Returns the millicores that a pod uses at the target.
-    fn per_pod(self) -> i32 {
+    pub(crate) fn per_pod(self) -> i32 {
         match self {
             Self::Utilisation => 700,
             Self::Rate => 250,

@@ -21,7 +21,10 @@ use neap_size::rule::Policy;
 use neap_units::MilliValue;
 
 use case::{Case, MEAN_PODS, READY_AFTER, REQUEST, Target};
-use vpa_model::{HPA_SYNC, METRICS_WINDOW, Mode, hpa_settings};
+use vpa_model::{DEFAULT_MARGIN, HPA_SYNC, METRICS_WINDOW, Mode, hpa_settings};
+
+/// The highest margin that is tried for the VPA, in percent.
+const MAX_MARGIN: u64 = 255;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Score {
@@ -51,7 +54,11 @@ pub(crate) fn main() -> Result<()> {
         for target in [Target::Utilisation, Target::Rate] {
             let case = Case::new(&arrivals, target).with_context(|| trace.clone())?;
             let seconds = case.cpu.end().since(case.cpu.start()).as_secs_f64();
-            let scores = compare(&case)?;
+            let (scores, margin) = compare(&case)?;
+            println!(
+                "{trace}, {}: the matched margin is {margin} %",
+                target.name()
+            );
             for (autoscaler, score) in scores {
                 let (reserved, short) = (
                     score.cpu.reserved_seconds,
@@ -81,7 +88,9 @@ pub(crate) fn main() -> Result<()> {
     Ok(table.write(&mut io::stdout())?)
 }
 
-fn compare(case: &Case) -> Result<[(&'static str, Score); 5]> {
+/// Returns the scores, and the matched margin: the lowest with which the tuned VPA is under-provisioned no longer than
+/// Neap with resizing, or else [`MAX_MARGIN`].
+fn compare(case: &Case) -> Result<([(&'static str, Score); 7], u64)> {
     let model = |mode| vpa_model::simulate(case, mode);
     let [hpa, _] = simulate(case, hpa_settings(), Pace::Every(HPA_SYNC))?;
     let control = model(Mode::Off);
@@ -94,13 +103,21 @@ fn compare(case: &Case) -> Result<[(&'static str, Score); 5]> {
         Target::Rate => Delivery::polled(ADAPTER_INTERVAL),
     }]);
     let [neap, resizing] = simulate(case, Settings::default(), pace)?;
-    Ok([
+    let tuned = |margin| model(Mode::Tuned { margin });
+    let margins: Vec<u64> = (0..MAX_MARGIN).collect();
+    let matched = margins.partition_point(|margin| {
+        tuned(*margin).cpu.under_provisioned_seconds > resizing.cpu.under_provisioned_seconds
+    }) as u64;
+    let scores = [
         ("hpa", hpa),
         ("hpa-vpa-model-recreate", model(Mode::Recreate)),
         ("hpa-vpa-model-in-place", model(Mode::InPlaceOrRecreate)),
+        ("hpa-vpa-model-tuned", tuned(DEFAULT_MARGIN)),
+        ("hpa-vpa-model-matched", tuned(matched)),
         ("neap", neap),
         ("neap-resizing", resizing),
-    ])
+    ];
+    Ok((scores, matched))
 }
 
 /// Returns what `neap simulate` finds without and with resizing.

@@ -1,4 +1,4 @@
-//! A model of the VPA 1.7 with its defaults, beside the HPA controller. It is not the VPA's code.
+//! A model of the VPA 1.7, beside the HPA controller. It is not the VPA's code.
 //!
 //! The recommendations are Neap's, which `tests/load/size-vs-vpa` compares with the real ones. The model adds the
 //! webhook and the updater. The HPA is Neap's engine at the controller's pace, dividing by the current requests.
@@ -6,8 +6,9 @@
 use std::time::Duration;
 
 use neap_engine::{
-    Container, ContainerKind, DecisionState, Observation, Pod, PodPhase, PodReadings, Reading,
-    Ready, ReadyStatus, Requests, Sample, ScalingSpec, Settings, ValueReading, evaluate,
+    Container, ContainerKind, DecisionState, MetricSpec, Observation, Pod, PodPhase, PodReadings,
+    Reading, Ready, ReadyStatus, Requests, ResourceTarget, Sample, ScalingSpec, Settings,
+    ValueReading, evaluate,
 };
 use neap_size::{ContainerHistory, DEFAULT_POD_FLOOR, Recommendation};
 use neap_units::{MilliValue, Timestamp};
@@ -21,6 +22,8 @@ pub(crate) const METRICS_WINDOW: Duration = HPA_SYNC;
 const VPA_INTERVAL: Duration = Duration::from_mins(1);
 /// An older pod follows a target that is 10 % off.
 const LONG_LIVED: Duration = Duration::from_hours(12);
+/// `--recommendation-margin-fraction`, in percent.
+pub(crate) const DEFAULT_MARGIN: u64 = 15;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -28,6 +31,11 @@ pub(crate) enum Mode {
     Recreate,
     /// Nodes have room, so it never falls back to an eviction.
     InPlaceOrRecreate,
+    /// Also in place, with this margin in percent, and `--in-recommendation-bounds-eviction-lifetime-threshold=0`.
+    /// The HPA's CPU target is an `AverageValue`, so that a resize does not change the replicas.
+    Tuned {
+        margin: u64,
+    },
 }
 
 /// Returns the settings with which each evaluation is one sync of the HPA controller.
@@ -40,7 +48,12 @@ pub(crate) fn hpa_settings() -> Settings {
 }
 
 pub(crate) fn simulate(case: &Case, mode: Mode) -> Score {
-    let (spec, load) = (case.spec(hpa_settings()), &case.cpu);
+    let (mut spec, load) = (case.spec(hpa_settings()), &case.cpu);
+    if let (Mode::Tuned { .. }, MetricSpec::Resource { target, .. }) =
+        (mode, &mut spec.triggers[0].metric)
+    {
+        *target = ResourceTarget::AverageValue(MilliValue::new(case.target.per_pod().into()));
+    }
     let mut cluster = Cluster::default();
     cluster.scale(MEAN_PODS as usize, load.start() - Duration::from_hours(24));
     cluster.start_pods(load.start());
@@ -55,7 +68,7 @@ pub(crate) fn simulate(case: &Case, mode: Mode) -> Score {
             let each = total.get() / ready_in_window.max(1) as i64;
             cluster.sync_hpa(&spec, case.target, each, rate, now);
             if mode != Mode::Off && now >= next_update {
-                cluster.recommend(each, now);
+                cluster.recommend(mode, each, now);
                 cluster.update(mode, now);
                 next_update = now + VPA_INTERVAL;
             }
@@ -173,11 +186,17 @@ impl Cluster {
         }
     }
 
-    fn recommend(&mut self, usage: i64, now: Timestamp) {
+    fn recommend(&mut self, mode: Mode, usage: i64, now: Timestamp) {
         for _ in 0..self.ready() {
             self.history.add_cpu(now, usage as u64, VPA_INTERVAL);
         }
         self.recommendation = self.history.recommend(DEFAULT_POD_FLOOR).cpu;
+        if let (Mode::Tuned { margin }, Some(one)) = (mode, &mut self.recommendation) {
+            for amount in [&mut one.lower_bound, &mut one.target, &mut one.upper_bound] {
+                *amount =
+                    (*amount * (100 + margin) / (100 + DEFAULT_MARGIN)).max(DEFAULT_POD_FLOOR.cpu);
+            }
+        }
     }
 
     /// The updater. Half of the replicas stay untouched and ready.
@@ -195,7 +214,8 @@ impl Cluster {
         for (index, pod) in self.pods[..self.ready()].iter().enumerate() {
             let request = request(pod) as u64;
             let percent_off = request.abs_diff(target) * 100 / request;
-            let is_old = pod.started <= Some(now - LONG_LIVED);
+            let is_old =
+                matches!(mode, Mode::Tuned { .. }) || pod.started <= Some(now - LONG_LIVED);
             if !(lower_bound..=upper_bound).contains(&request) || (is_old && percent_off >= 10) {
                 due.push((target > request, percent_off, index));
             }
