@@ -6,6 +6,7 @@ mod loads;
 mod service;
 #[path = "../../tests/support/mod.rs"]
 mod support;
+mod tuning;
 
 use std::path::PathBuf;
 
@@ -81,12 +82,13 @@ fn cases<'a>(load: &str, rates: &'a [f64], seed: u64) -> Vec<Case<'a>> {
 }
 
 /// Prints a row for each case, and then the figures.
-fn compare<'a>(cases: impl Iterator<Item = Case<'a>>) {
+fn compare<'a>(cases: impl Iterator<Item = Case<'a>>, is_tuned: bool) {
     println!(
         "{:35} late %   pods writes/h | at 50 %: late %   pods | best: target   pods | vs best  vs 50",
         "case"
     );
     let (mut late, mut vs_best, mut vs_50) = (Vec::new(), Vec::new(), Vec::new());
+    let mut vs_tuned = Vec::new();
     for case in cases {
         let neap = case.run(Service::new(cpu(50), case.goal, case.seed));
         let (half, best) = (case.hpa(50), case.best_hpa());
@@ -112,10 +114,20 @@ fn compare<'a>(cases: impl Iterator<Item = Case<'a>>) {
             vs_best.extend(best.map(|(_, pods)| neap.pods / pods));
             let has_room = best.is_some_and(|(_, pods)| pods <= ROOM_TO_SAVE * half.pods);
             vs_50.extend(has_room.then_some(neap.pods / half.pods));
+            if let Some(best) = best.filter(|_| is_tuned) {
+                let (tuning, target, pods) = tuning::cheapest(&case, best);
+                let ratio = neap.pods / pods;
+                println!("  tuned: {tuning}, target {target}, {pods:.1} pods, vs tuned {ratio:.3}");
+                vs_tuned.push(ratio);
+            }
         }
     }
     print_worst("goal_late_share_worst", &late, "%");
-    for (name, ratios) in [("goal_pods_vs_best", vs_best), ("goal_pods_vs_50", vs_50)] {
+    for (name, ratios) in [
+        ("goal_pods_vs_best", vs_best),
+        ("goal_pods_vs_tuned", vs_tuned),
+        ("goal_pods_vs_50", vs_50),
+    ] {
         if !ratios.is_empty() {
             let mean = ratios.iter().sum::<f64>() / ratios.len() as f64;
             println!("figure {name} {mean:.3} ratio");
@@ -160,7 +172,8 @@ fn print_worst(name: &str, values: &[f64], unit: &str) {
 }
 
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
+    let (tuned, words): (Vec<_>, Vec<_>) =
+        std::env::args().skip(1).partition(|word| word == "--tuned");
     let seed = std::env::var("NEAP_SEED")
         .map_or(1, |seed| seed.parse().expect("NEAP_SEED must be a number"));
     let traces = std::env::var_os("NEAP_TRACES")
@@ -174,6 +187,7 @@ fn main() {
     let all = loads
         .iter()
         .flat_map(|(name, rates)| cases(name, rates, seed));
-    compare(all.filter(|case| words.iter().all(|word| case.name.contains(word))));
+    let chosen = all.filter(|case| words.iter().all(|word| case.name.contains(word)));
+    compare(chosen, !tuned.is_empty());
     slow_dependency(seed);
 }
