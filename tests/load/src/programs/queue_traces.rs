@@ -3,14 +3,15 @@
 //! The queue is like a Redis stream with `lagCount`. The goal has one setting for all traces, and has to learn the rate
 //! of a pod and its start time. The threshold is chosen for each row, with hindsight.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
+use std::{fmt, io};
 
 use anyhow::{Context, Result, ensure};
 use neap_console::table::Table;
 use neap_engine::{
-    MetricSpec, ScalingSpec, Settings, TriggerSpec, ValueTarget, WaitGoal, WorkInProgress,
+    Behavior, MetricSpec, PolicyKind, ScalingPolicy, ScalingSpec, Settings, TriggerSpec,
+    ValueTarget, WaitGoal, WorkInProgress,
 };
 use neap_load::{figure, traces};
 use neap_simulator::load::Series;
@@ -30,6 +31,8 @@ const THRESHOLDS: [f64; 20] = [
     0.5, 1.0, 1.5, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 10.0, 12.0, 15.0, 20.0, 25.0, 30.0, 35.0, 40.0,
     45.0, 50.0, 60.0,
 ];
+/// The windows for scaling down that `--tuned` tries, in seconds.
+const WINDOWS: [u64; 4] = [60, 300, 600, 1800];
 /// Applies until the goal has learnt the rate. It is KEDA's default for a lag.
 const FIRST_THRESHOLD: f64 = 10.0;
 /// Does not count for either rule. A trace begins at an arbitrary moment, with the mean need of pods.
@@ -41,6 +44,20 @@ struct Trace {
     name: String,
     arrivals: Series,
     time_per_message: Duration,
+}
+
+#[derive(Clone, Copy)]
+struct Threshold {
+    messages: f64,
+    /// `None` has no `behavior`.
+    tuning: Option<Tuning>,
+}
+
+/// The `behavior` of a threshold that is polled every second.
+#[derive(Clone, Copy)]
+struct Tuning {
+    window: u64,
+    scales_up_at_once: bool,
 }
 
 /// The result of one simulation.
@@ -56,15 +73,26 @@ struct Row {
     goal: u64,
     start: u64,
     rule: Score,
-    /// The cheapest threshold that meets the goal, in messages.
-    threshold: Option<(f64, Score)>,
+    /// The cheapest threshold that meets the goal.
+    threshold: Option<(Threshold, Score)>,
 }
 
 pub(crate) fn main() -> Result<()> {
-    let mut args = crate::arguments();
+    let mut args = crate::arguments().peekable();
+    let mut tunings = vec![None];
+    if args.next_if(|word| word == "--tuned").is_some() {
+        for window in WINDOWS {
+            tunings.extend([false, true].map(|scales_up_at_once| {
+                Some(Tuning {
+                    window,
+                    scales_up_at_once,
+                })
+            }));
+        }
+    }
     let folder = args
         .next()
-        .context("usage: queue-traces FOLDER [SECONDS]")?;
+        .context("usage: queue-traces [--tuned] FOLDER [SECONDS]")?;
     let polling: u64 = args
         .next()
         .map_or(Ok(15), |text| text.parse())
@@ -75,12 +103,12 @@ pub(crate) fn main() -> Result<()> {
         let trace = Trace::new(name, arrivals)?;
         eprintln!("{}: {:.1?} per message", trace.name, trace.time_per_message);
         for start in START_TIMES {
-            let rows = trace.compare(start, Duration::from_secs(polling))?;
+            let rows = trace.compare(start, Duration::from_secs(polling), &tunings)?;
             results.extend(rows.into_iter().map(|row| (trace.name.clone(), row)));
         }
     }
     println!(
-        "The first {WARM_UP:?} do not count. Thresholds are polled every {polling} s, goals every second."
+        "The first {WARM_UP:?} do not count. Thresholds are polled every {polling} s, tuned ones and goals every second."
     );
     print(&results)
 }
@@ -98,12 +126,31 @@ impl Trace {
         })
     }
 
-    fn compare(&self, start: u64, polling: Duration) -> Result<Vec<Row>> {
+    fn compare(
+        &self,
+        start: u64,
+        polling: Duration,
+        tunings: &[Option<Tuning>],
+    ) -> Result<Vec<Row>> {
         let pod_rate = self.time_per_message.as_secs_f64().recip();
-        let thresholds = THRESHOLDS.map(|seconds| (seconds * pod_rate).round().max(1.0));
+        let mut values = THRESHOLDS
+            .map(|seconds| (seconds * pod_rate).round().max(1.0))
+            .to_vec();
+        values.dedup();
+        let mut thresholds = Vec::new();
+        for &tuning in tunings {
+            thresholds.extend(
+                values
+                    .iter()
+                    .map(|&messages| Threshold { messages, tuning }),
+            );
+        }
         let with_goal =
             GOALS.map(|goal| (spec(FIRST_THRESHOLD, Some(goal)), Duration::from_secs(1)));
-        let others = thresholds.map(|threshold| (spec(threshold, None), polling));
+        let others: Vec<_> = thresholds
+            .iter()
+            .map(|one| one.spec_and_polling(polling))
+            .collect();
         let inputs = [Input::Queue(QueueInput {
             arrivals: &self.arrivals,
             time_per_message: self.time_per_message,
@@ -145,7 +192,10 @@ impl Trace {
             scores.with_context(|| format!("{} has no messages after the warm-up", self.name))?;
         let (of_goals, of_thresholds) = scores.split_at(GOALS.len());
         let rows = GOALS.into_iter().zip(of_goals).map(|(goal, rule)| {
-            let all = thresholds.into_iter().zip(of_thresholds.iter().copied());
+            let all = thresholds
+                .iter()
+                .copied()
+                .zip(of_thresholds.iter().copied());
             let meeting = all.filter(|(_, score)| score.wait_p99 <= goal as f64);
             Row {
                 goal,
@@ -155,6 +205,38 @@ impl Trace {
             }
         });
         Ok(rows.collect())
+    }
+}
+
+impl Threshold {
+    fn spec_and_polling(&self, untuned_polling: Duration) -> (ScalingSpec, Duration) {
+        let mut spec = spec(self.messages, None);
+        let Some(tuning) = self.tuning else {
+            return (spec, untuned_polling);
+        };
+        let behavior = spec.behavior.insert(Behavior::default());
+        behavior.scale_down.stabilization_window = Some(Duration::from_secs(tuning.window));
+        if tuning.scales_up_at_once {
+            behavior.scale_up.policies = vec![ScalingPolicy {
+                kind: PolicyKind::Pods,
+                value: MAX_REPLICAS,
+                period: Duration::from_secs(1),
+            }];
+        }
+        (spec, Duration::from_secs(1))
+    }
+}
+
+impl fmt::Display for Threshold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.messages)?;
+        if let Some(tuning) = self.tuning {
+            write!(f, ", tuned: down after {} s", tuning.window)?;
+            if tuning.scales_up_at_once {
+                f.write_str(", up at once")?;
+            }
+        }
+        Ok(())
     }
 }
 
