@@ -109,24 +109,24 @@ impl Move<'_> {
             forbid(
                 horizontal.threshold == Threshold::ForeignUtilization,
                 reason,
-                "the HPA controller scales on a percentage of this request; let Neap scale the target",
+                "the HPA controller scales on a percentage of this request; let Neap scale the workload",
             )?;
             forbid(
                 matches!(horizontal.threshold, Threshold::Utilization(_))
                     && container.original[*resource].is_none(),
                 reason,
-                "the target scales on a percentage of the original request, which the pod does not record",
+                "the workload scales on a percentage of the original request, which the pod does not record",
             )?;
             forbid(
                 self.shrinks_below(self.request.scales_out_at(horizontal).unwrap_or(u64::MAX)),
                 reason,
-                "a smaller pod might never reach the usage at which the target scales out",
+                "a smaller pod might never reach the usage at which the workload scales out",
             )?;
         }
         forbid(
             pod.qos == Qos::Guaranteed && self.shrinks_below(self.request.limit_fixed_below()),
             reason,
-            "the pod is Guaranteed, and a lower limit would hide the load that the target scales on",
+            "the pod is Guaranteed, and a lower limit would hide the load that the workload scales on",
         )
     }
 
@@ -208,7 +208,7 @@ impl Move<'_> {
             !self.request.answers_kill()
         };
         let message = match surge {
-            Surge::ScaleOut => "the target scales out first, and the load has not settled yet",
+            Surge::ScaleOut => "the workload scales out first, and the load has not settled yet",
             Surge::Rollout => "the load has not settled since the last rollout",
             Surge::NewLeader => "a new leader waits until it knows that the load has settled",
         };

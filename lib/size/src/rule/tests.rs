@@ -206,7 +206,7 @@ fn in_a_surge_only_new_pods_are_sized_and_no_smaller_than_their_siblings() {
     assert!(
         verdict
             .message
-            .starts_with("pod web-0: cpu of app does not shrink: the target scales out first")
+            .starts_with("pod web-0: cpu of app does not shrink: the workload scales out first")
     );
     app(web).spec.cpu.request = Some(400);
     web.pods[1].age = MINUTE;
