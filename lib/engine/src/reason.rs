@@ -17,16 +17,16 @@ pub(crate) const SCALED_OBJECT_UNPAUSED: &str = "ScaledObjectUnpaused";
 /// `AbleToScale=True` of a decision: the replicas were read.
 pub(crate) const SUCCEEDED_GET_SCALE: &str = "SucceededGetScale";
 
-/// `AbleToScale=True` of a decision: no stabilisation window holds the replicas.
+/// `AbleToScale=True` of a decision: no stabilization window holds the replicas.
 pub(crate) const READY_FOR_NEW_SCALE: &str = "ReadyForNewScale";
 
 /// `AbleToScale=True` of a decision: the replicas were changed.
 pub(crate) const SUCCEEDED_RESCALE: &str = "SucceededRescale";
 
-/// `AbleToScale=True` of a decision: the stabilisation window delays scaling down.
+/// `AbleToScale=True` of a decision: the stabilization window delays scaling down.
 pub(crate) const SCALE_DOWN_STABILIZED: &str = "ScaleDownStabilized";
 
-/// `AbleToScale=True` of a decision: the stabilisation window delays scaling up.
+/// `AbleToScale=True` of a decision: the stabilization window delays scaling up.
 pub(crate) const SCALE_UP_STABILIZED: &str = "ScaleUpStabilized";
 
 /// `AbleToScale=False` of a decision: removing pods would be unsafe. They [are busy](../guides/scale-in.md), an edit
