@@ -249,7 +249,8 @@ pub struct ConfigError {
 impl ConfigError {
     /// An error for certificates that cannot be used.
     pub(crate) fn certificates(reason: &dyn std::fmt::Display) -> Self {
-        let allowed = "a PEM bundle of authorities, a certificate chain signed by one of them, and its private key";
+        let allowed =
+            "a PEM bundle of CAs, a certificate chain signed by one of them, and its private key";
         Self::new("peer.tls", reason, allowed)
     }
 

@@ -189,7 +189,9 @@ fn active_messages(response: &Response) -> Result<Vec<(&str, u64)>, PollError> {
         }
     }
     if names.len() != counts.len() || names.len() > PAGE_SIZE {
-        return Err(response.invalid("it lacks counts of messages, which need the right Manage"));
+        return Err(
+            response.invalid("it lacks counts of messages, which need the permission Manage")
+        );
     }
     Ok(names.into_iter().zip(counts).collect())
 }

@@ -265,7 +265,7 @@ impl Query for JobQueue {
             }
         }
         if hidden == total {
-            let reason = "no repository is found; check owner, repos, githubApiURL and the rights of the token";
+            let reason = "no repository is found; check owner, repos, githubApiURL and the permissions of the token";
             return Err(PollError::refused(NAME, reason));
         }
         let counts: Vec<Option<usize>> = stream::iter(runs)
