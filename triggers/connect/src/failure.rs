@@ -51,7 +51,7 @@ fn describe_tls(error: &TlsError) -> &'static str {
                 "its certificate is not the one that the connection string names"
             }
             CertificateError::UnknownIssuer => {
-                "the authority of its certificate is unknown; give it as ca in the TriggerAuthentication"
+                "the CA of its certificate is unknown; give it as ca in the TriggerAuthentication"
             }
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
                 "its certificate has expired; renew it"

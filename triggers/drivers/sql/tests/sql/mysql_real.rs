@@ -217,7 +217,7 @@ async fn connections_use_tls_if_asked(context: &TriggerContext, database: &Maria
     .await
     .expect_err("unknown authority")
     .to_string();
-    assert!(error.contains("authority of its certificate"), "{error}");
+    assert!(error.contains("CA of its certificate"), "{error}");
 }
 
 async fn errors_name_the_reason(context: &TriggerContext, database: &MariaDb) {

@@ -162,7 +162,7 @@ async fn connections_use_tls_if_asked(context: &TriggerContext, server: &Postgre
     }
     for mode in ["verify-ca", "verify-full"] {
         let error = poll(&trigger_with(mode)).await.expect_err(mode).to_string();
-        assert!(error.contains("authority of its certificate"), "{error}");
+        assert!(error.contains("CA of its certificate"), "{error}");
     }
 }
 
