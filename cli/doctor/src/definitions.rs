@@ -8,8 +8,9 @@ use serde_json::Value;
 use crate::api::{Api, is_deleted, items, name, text};
 use crate::outcome::{Checked, Outcome, some_of};
 
-const UPDATE: &str =
-    "helm show crds CHART --version VERSION | kubectl apply --server-side --force-conflicts -f -";
+/// File by file, because the chart's other CRDs may belong to KEDA or its HTTP add-on.
+const UPDATE: &str = "helm pull CHART --version VERSION --untar, and for each of these CRDs: \
+    kubectl apply --server-side --force-conflicts -f neap/charts/neap-crds/crds/FILE";
 
 /// The definitions of this version.
 pub(crate) static OWN: LazyLock<Vec<Value>> = LazyLock::new(neap_api::crd::all);

@@ -4,7 +4,7 @@ use neap_client::COORDINATOR_SELECTOR;
 use neap_console::error::CliError;
 
 use crate::api::{Api, ApiError, all, label, name, namespace_of, text};
-use crate::outcome::{Checked, HELM_UPGRADE, Outcome, some_of};
+use crate::outcome::{Checked, Outcome, some_of};
 
 /// The oldest version, as in `kubeVersion` of the chart.
 const OLDEST: (u32, u32) = (1, 30);
@@ -127,7 +127,9 @@ impl Installation {
                 format!(
                     "the last revision of the Helm release {release} has failed, so objects may be missing"
                 ),
-                format!("Find the cause with {history}, and remove it. Then run: {HELM_UPGRADE}"),
+                format!(
+                    "Find the cause with {history}, and remove it. Then run helm upgrade with the --version and the values of the attempt that failed."
+                ),
             ),
             Some(status) => Outcome::warning(
                 format!("the Helm release {release} is {status}"),
