@@ -5,7 +5,7 @@
 # Further arguments for use_own_bed, and a sed script for the manifest.
 metrics_server_bed=() metrics_server_edit=''
 
-# tune_metrics_server: selects the freshest values that it can serve. Call it before the bed starts.
+# tune_metrics_server: selects the shortest intervals for it and the kubelet. Call it before the bed starts.
 # shellcheck disable=SC2034  # the comparisons read the variable
 tune_metrics_server() {
   metrics_server_bed=(--arg kubelet=--housekeeping-interval=1s)

@@ -11,7 +11,7 @@ from plan import GOAL, GOAL_SECONDS, PARTITIONS, START_SECONDS, Plan, Workload
 DEFAULT_THRESHOLD = "10"
 TUNED_BEHAVIOR = {
     "scaleUp": {"policies": [{"type": "Pods", "value": PARTITIONS, "periodSeconds": 1}]},
-    # A threshold removes busy workers once the queue has been empty for a whole window. This one outlasts two swings.
+    # A threshold removes busy workers once the queue has been empty for a whole window. 600 s span two load cycles.
     "scaleDown": {"stabilizationWindowSeconds": 600},
 }
 TUNING = {"pollingInterval": 1, "advanced": {"horizontalPodAutoscalerConfig": {"behavior": TUNED_BEHAVIOR}}}
