@@ -48,11 +48,13 @@ pub(super) fn compute_pods(
         let serving = ready_pods(metrics.pods).unwrap_or(0) as f64;
         load.most += (serving - read).clamp(0.0, pods.unready.into()) * calculation.ratio;
     }
+    let mut latest = calculation;
     if !readings.recent.is_empty() {
         let samples = &recent_samples(&readings);
-        let recent = calculate(PodMetrics { samples, ..metrics });
-        load.latest = recent.map_or(load.least, |recent| recent.ratio * read);
+        latest = calculate(PodMetrics { samples, ..metrics }).unwrap_or(calculation);
     }
+    // Surge pods and canaries raise the product, although the HPA's formula may keep the replicas.
+    load.latest = (latest.ratio * read).min(latest.replicas.into());
     if builder.counts().is_ahead() && read > 0.0 {
         // The HPA's own pods would have had that load. At most the target is assumed, in case it is spread unevenly.
         let per_pod = (load.latest.min(load.least) / read).min(1.0);

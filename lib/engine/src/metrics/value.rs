@@ -46,7 +46,7 @@ pub(super) fn calculate(
             if !calculation.within_tolerance {
                 calculation.replicas = whole_pods(load);
             }
-            Ok((calculation, Load::of(load)))
+            Ok((calculation, Load::of(load.min(calculation.replicas.into()))))
         }
     }
 }

@@ -132,6 +132,8 @@ pub(crate) struct Target {
     pub(crate) spec: ScalingSpec,
     pub(crate) state: DecisionState,
     pub(crate) replicas: i32,
+    /// Ready pods beyond the replicas, as in a rollout.
+    pub(crate) surge: i32,
 }
 
 impl Target {
@@ -140,16 +142,17 @@ impl Target {
             spec,
             state: DecisionState::default(),
             replicas,
+            surge: 0,
         }
     }
 
     /// Returns an evaluation without applying it.
     pub(crate) fn evaluate(&self, readings: &[Reading<'_>], now: Timestamp) -> Evaluation {
-        let pods = pods(usize::try_from(self.replicas).unwrap());
+        let pods = pods(usize::try_from(self.replicas + self.surge).unwrap());
         let pods: Vec<&Pod> = pods.iter().collect();
         let observation = Observation {
             spec_replicas: self.replicas,
-            status_replicas: self.replicas,
+            status_replicas: self.replicas + self.surge,
             ready_replicas: None,
             pods: &pods,
             selector_error: None,

@@ -8,5 +8,6 @@ mod long_run;
 mod next_change;
 mod plain_hpa;
 mod promptness;
+mod rollouts;
 mod starting_and_floors;
 mod unobserved;
