@@ -2,5 +2,5 @@ apiVersion: v2
 name: neap-crds
 description: The custom resources that Neap reads. Helm installs those that do not exist and leaves the others alone
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
