@@ -34,6 +34,8 @@ else
 fi
 # Not --all-targets, which also builds a test program for each target that has no tests.
 all_targets=(--bins --tests --examples --bench '*')
+# All but the programs for beds, loads and simulations. No dependency loses a feature by that, so both selections share a build.
+product_packages=(--workspace --exclude=neap-{e2e,judge,load,sim})
 
 # build_for_beds [TARGET OPTION]...: builds these targets, such as --bin neap-agent. Without an option: all programs, and
 # the tests that run on beds.

@@ -32,6 +32,11 @@ jobs:
     with:
       command: tests/run ${{ matrix.arguments }}
 
+  without-root:
+    uses: ./.github/workflows/test.yaml
+    with:
+      command: useradd --create-home newcomer && cp -a . /tmp/neap && chown -R newcomer /tmp/neap && runuser -u newcomer /tmp/neap/tests/run
+
   install-release:
     uses: ./.github/workflows/test.yaml
     with:
