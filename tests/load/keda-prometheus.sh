@@ -12,8 +12,6 @@
 
 # The namespace that the programs use with KEDA.
 SCRAPED=keda-prometheus
-# Helm arguments for Neap.
-neap_values=()
 
 # Debian's Prometheus cannot ask Kubernetes for pods, so it gets them in a file. It applies changes every 5 s either way.
 list_pods() {
@@ -82,7 +80,7 @@ take_turns() {
     stop_keda
   fi
   if [ "$autoscalers" != keda ]; then
-    "$bed_tools/install" "$bed_name" "${neap_values[@]}" >/dev/null
+    "$bed_tools/install" "$bed_name" >/dev/null
     take_turn "$1" neap "${@:2}"
   fi
   [ "$failed" -eq 0 ]

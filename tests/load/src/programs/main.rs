@@ -9,14 +9,11 @@ mod decisions;
 mod failover_vs_hpa;
 mod interceptor;
 mod latency;
-mod llm;
 mod outcome;
 mod pod_metric;
 mod queue_traces;
-mod reconnect;
 mod size_traces;
 mod size_vs_vpa;
-mod soak;
 mod twins;
 mod wake_burst;
 
@@ -32,14 +29,11 @@ const PROGRAMS: &[(&str, Main)] = &[
     ("failover-vs-hpa", failover_vs_hpa::main),
     ("interceptor", interceptor::main),
     ("latency", latency::main),
-    ("llm", llm::main),
     ("outcome", outcome::main),
     ("pod-metric", pod_metric::main),
     ("queue-traces", queue_traces::main),
-    ("reconnect", reconnect::main),
     ("size-traces", size_traces::main),
     ("size-vs-vpa", size_vs_vpa::main),
-    ("soak", soak::main),
     ("twins", twins::main),
     ("wake-burst", wake_burst::main),
 ];

@@ -1,5 +1,6 @@
 //! What must not grow.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -9,7 +10,6 @@ use neap_load::replicas::names;
 use super::world::World;
 use crate::coordinator::growth_in_percent;
 use crate::coordinator::size::sum;
-use crate::soak::disk_usage;
 
 /// Each with the percentage by which it may grow in the second half. Counts vary with the requests in flight, while a
 /// leak of one for each namespace would add more in a full run.
@@ -92,4 +92,21 @@ async fn read(world: &World, ordinal: u8) -> Result<Reading> {
     ];
     ensure!(!reading.contains(&0), "{name} lacks a reading: {reading:?}");
     Ok(reading)
+}
+
+fn disk_usage(root: &Path) -> Result<u64> {
+    let mut bytes = 0;
+    for entry in std::fs::read_dir(root)? {
+        let entry = entry?;
+        // Files such as replaced snapshots may disappear in the meantime.
+        let Ok(metadata) = entry.metadata() else {
+            continue;
+        };
+        bytes += if metadata.is_dir() {
+            disk_usage(&entry.path())?
+        } else {
+            metadata.len()
+        };
+    }
+    Ok(bytes)
 }
