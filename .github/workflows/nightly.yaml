@@ -37,6 +37,11 @@ jobs:
     with:
       command: useradd --create-home newcomer && cp -a . /tmp/neap && chown -R newcomer /tmp/neap && runuser -u newcomer /tmp/neap/tests/run
 
+  comparisons:
+    uses: ./.github/workflows/test.yaml
+    with:
+      command: NEAP_OPTIMISED=1 tests/run comparisons
+
   install-release:
     uses: ./.github/workflows/test.yaml
     with:

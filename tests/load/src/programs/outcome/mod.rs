@@ -123,13 +123,15 @@ pub(crate) fn main() -> Result<()> {
     } else {
         "partial"
     };
-    for (name, value) in figures(&rows, traces.is_some()) {
+    for (name, value) in figures(&rows) {
         if let Some(value) = value.filter(|value| !value.is_nan()) {
             println!("{label} {name} {value:.3} ratio");
         }
     }
     if traces.is_none() {
-        println!("NEAP_TRACES is not set, so there are no figures for pods and writes.");
+        println!(
+            "NEAP_TRACES is not set, so the figures cover only generated loads, and no writes."
+        );
     }
     Ok(())
 }
@@ -170,13 +172,11 @@ fn options() -> Result<Options> {
     })
 }
 
-fn figures(rows: &[Row<'_>], has_traces: bool) -> [(&'static str, Option<f64>); 8] {
+fn figures(rows: &[Row<'_>]) -> [(&'static str, Option<f64>); 8] {
     let counted = || rows.iter().filter(|row| row.case.signal.is_counted);
     let is_step = |row: &&Row<'_>| matches!(row.case.shape, Shape::Step(_));
     let steps: Vec<&Row<'_>> = counted().filter(is_step).collect();
-    let hours: Vec<&Row<'_>> = counted()
-        .filter(|row| has_traces && !is_step(row))
-        .collect();
+    let hours: Vec<&Row<'_>> = counted().filter(|row| !is_step(row)).collect();
     let traces: Vec<&Row<'_>> = counted()
         .filter(|row| matches!(row.case.shape, Shape::Trace(_)))
         .collect();
