@@ -17,17 +17,17 @@ part_admission() {
   local pods='{type: kubernetes-workload, name: a, metadata: {podSelector: a=b, value: "1"}}' web='scaleTargetRef: {name: web}'
   k create namespace admission >/dev/null
   k -n admission create deployment web --image localhost/pause:1 --replicas 0 >/dev/null
-  check "an idle count above the minimum is refused" webhook_refuses 'denied.*IdleReplicaCount=5 must be less than MinReplicaCount=2' \
+  check "an idle count above the minimum is refused" webhook_refuses 'denied.*the idle count of 5 is not below the minimum of 2' \
     create ScaledObject web "$web, idleReplicaCount: 5, minReplicaCount: 2, triggers: [$pods]"
   check "a cpu trigger without a request is refused" prints "denied.*doesn't have the cpu request defined" \
     create ScaledObject web "$web, minReplicaCount: 1, triggers: [{type: cpu, metricType: Utilization, metadata: {value: '50'}}]"
-  check "a cooldown without effect gets a warning" prints 'Warning: CooldownPeriod is configured but is not relevant' \
+  check "a cooldown without effect gets a warning" prints 'Warning: cooldownPeriod has no effect' \
     create ScaledObject web "$web, minReplicaCount: 1, cooldownPeriod: 5, triggers: [$pods]"
   check "a second ScaledObject of a workload is refused" webhook_refuses "denied.*already managed by the ScaledObject 'web'" \
     create ScaledObject second "$web, triggers: [$pods]"
-  check "a ScaledJob with two triggers of one name is refused" prints 'denied.*defined multiple times' \
+  check "a ScaledJob with two triggers of one name is refused" prints 'denied.*several triggers have the name' \
     create ScaledJob job "jobTargetRef: {template: {}}, triggers: [$pods, $pods]"
-  check "an empty identity is refused" prints 'denied.*identityId of PodIdentity should not be empty' \
+  check "an empty identity is refused" prints 'denied.*identityId is set, but empty' \
     create TriggerAuthentication azure "podIdentity: {provider: azure-workload, identityId: ''}"
   check "a field of a later KEDA is refused by name" prints 'denied.*spec.podIdentity.later' \
     create TriggerAuthentication later 'podIdentity: {provider: gcp, later: a}' --validate=false

@@ -141,7 +141,7 @@ async fn refusals_have_the_messages_of_keda() {
         ),
         (
             json!({"kind": "ScaledJob", "metadata": {}, "spec": job}),
-            "no triggers defined",
+            "triggers is empty",
         ),
         (
             json!({"kind": "ClusterTriggerAuthentication", "metadata": {}, "spec": identity}),
@@ -178,7 +178,7 @@ async fn a_setting_without_effect_is_admitted_with_a_warning() {
     assert!(
         response["warnings"][0]
             .to_string()
-            .contains("CooldownPeriod"),
+            .contains("cooldownPeriod has no effect"),
         "{response}"
     );
 }
@@ -425,7 +425,7 @@ async fn an_invalid_object_can_be_paused_and_relabelled() {
         (scaled_object("second", "cron"), "is already managed"),
         (
             json!({"kind": "ScaledJob", "metadata": {}, "spec": job}),
-            "no triggers defined",
+            "triggers is empty",
         ),
     ] {
         let mut object = old.clone();

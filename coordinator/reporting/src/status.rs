@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use neap_api::condition::{self, Condition, message, reason, status as state, types};
+use neap_api::validate::workload_is_managed;
 use neap_api::{
     GroupVersionKindResource, Health, HealthStatus, ScaledObject, ScaledObjectStatus,
     TriggerActivityStatus, types_and_authentications,
@@ -393,9 +394,8 @@ fn foreign_owner(report: &Report) -> Option<String> {
     let target = &report.object.scaled_object()?.spec.scale_target_ref;
     let managed = |by: &str, name: &str| {
         format!(
-            "the workload '{}' of type '{}' is already managed by the {by} '{name}' (spec.scaleTargetRef.name = {}; allowed: a workload that no {by} manages); it is observed and not scaled",
-            target.name,
-            target.group_version_kind(),
+            "{} (spec.scaleTargetRef.name = {}; allowed: a workload that no {by} manages); it is observed and not scaled",
+            workload_is_managed(&target.name, &target.group_version_kind(), by, name),
             target.name
         )
     };

@@ -92,7 +92,7 @@ fn invalid_specs() -> Vec<(&'static str, Value, Vec<&'static str>)> {
             json!({"scaleTargetRef": {"apiVersion": "example.org/v1", "kind": "Tank", "name": "never-from-zero"},
                    "minReplicaCount": 0, "triggers": [{"type": "node-accept-queue", "metadata": {"port": "80", "value": "4"}}]}),
             vec![
-                "scale to zero doesn't work",
+                "no trigger can wake the target",
                 "spec.minReplicaCount",
                 "0",
                 "1 or more",
@@ -103,7 +103,7 @@ fn invalid_specs() -> Vec<(&'static str, Value, Vec<&'static str>)> {
             json!({"triggers": [
                 {"type": "kubernetes-workload", "name": "a", "metadata": {"podSelector": "a=b", "value": "1"}},
                 {"type": "kubernetes-workload", "name": "a", "metadata": {"podSelector": "a=b", "value": "1"}}]}),
-            vec!["triggerName", "a"],
+            vec!["several triggers have the name", "a"],
         ),
         (
             "no-such-auth",

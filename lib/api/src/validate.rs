@@ -1,4 +1,4 @@
-//! The admission rules. Those for KEDA's kinds have its reasons and messages.
+//! The admission rules. Those for KEDA's kinds have its reasons.
 //!
 //! The rules are pure functions of an object and related objects in its namespace. They are applied to every object
 //! before Neap scales its target. All violations are returned, in a fixed order; the first one is the one to show.
@@ -8,6 +8,7 @@ mod authentication;
 mod behavior;
 mod cloud_event_source;
 mod fallback;
+mod keda_wording;
 mod names;
 mod owners;
 mod pod_metrics;
@@ -25,6 +26,7 @@ mod warnings;
 pub(crate) use annotations::annotations;
 pub use authentication::{trigger_authentication, unknown_fields};
 pub use cloud_event_source::cloud_event_source;
+pub use keda_wording::workload_is_managed;
 pub use names::{MAX_LABEL_VALUE_LENGTH, is_object_name};
 pub use owners::check_owners;
 pub use pod_metrics::can_activate;

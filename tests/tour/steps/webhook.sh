@@ -31,8 +31,8 @@ YAML
 step_webhook() {
   check "a workload is created" add < <(deployment web 0 "$(pod_spec '[/neap-workload, wait]')") || return
   # The API server admits everything while it cannot reach the webhook. A dry run can be repeated.
-  check "an idle count above the minimum is refused, with the fields and their values" \
-    soon prints 'denied.*IdleReplicaCount=5 must be less than MinReplicaCount=2' add_with_idle_count 5 --dry-run=server
+  check "an idle count above the minimum is refused, with both values" \
+    soon prints 'denied.*the idle count of 5 is not below the minimum of 2' add_with_idle_count 5 --dry-run=server
   check "the corrected object is admitted" soon add_with_idle_count 0
   check "a typo in a route is refused, with the annotation and its value" soon prints 'denied.*max-requests-per-pod.*4O' try_route 4O
   check "the corrected route is admitted" soon try_route 40

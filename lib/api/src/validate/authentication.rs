@@ -121,7 +121,7 @@ fn is_set_empty(field: &Option<String>) -> bool {
 fn azure(identity: &AuthPodIdentity, refusals: &mut Vec<Refusal>) {
     if is_set_empty(&identity.identity_id) {
         refusals.push(refusal(
-            "identityId of PodIdentity should not be empty. If it's set, identityId has to be different than \"\"",
+            "identityId is set, but empty",
             "spec.podIdentity.identityId",
             "",
             "a client ID, or absent",
@@ -130,7 +130,7 @@ fn azure(identity: &AuthPodIdentity, refusals: &mut Vec<Refusal>) {
     if is_set(&identity.identity_authority_host) {
         if !is_set(&identity.identity_tenant_id) {
             refusals.push(refusal(
-                "identityTenantID of PodIdentity should not be nil or empty when identityAuthorityHost of PodIdentity is set",
+                "identityAuthorityHost needs an identityTenantId",
                 "spec.podIdentity.identityTenantId",
                 "",
                 "a tenant ID, because identityAuthorityHost is set",
@@ -138,7 +138,7 @@ fn azure(identity: &AuthPodIdentity, refusals: &mut Vec<Refusal>) {
         }
     } else if is_set_empty(&identity.identity_tenant_id) {
         refusals.push(refusal(
-            "identityTenantId of PodIdentity should not be empty. If it's set, identityTenantId has to be different than \"\"",
+            "identityTenantId is set, but empty",
             "spec.podIdentity.identityTenantId",
             "",
             "a tenant ID, or absent",
@@ -150,7 +150,7 @@ fn aws(identity: &AuthPodIdentity, refusals: &mut Vec<Refusal>) {
     let role = identity.role_arn.as_deref().unwrap_or_default();
     if is_set(&identity.role_arn) && identity.identity_owner == Some(IdentityOwner::Workload) {
         refusals.push(refusal(
-            "roleArn of PodIdentity can't be set if KEDA isn't identityOwner",
+            "roleArn conflicts with using the workload's own role",
             "spec.podIdentity.roleArn",
             role,
             "absent, because identityOwner is workload",
@@ -158,7 +158,7 @@ fn aws(identity: &AuthPodIdentity, refusals: &mut Vec<Refusal>) {
     }
     if is_set(&identity.external_id) && !is_set(&identity.role_arn) {
         refusals.push(refusal(
-            "externalID of PodIdentity requires roleArn to be set",
+            "externalID applies only to a role, and there is no roleArn",
             "spec.podIdentity.externalID",
             identity.external_id.as_deref().unwrap_or_default(),
             "absent, unless roleArn is set",
@@ -169,10 +169,7 @@ fn aws(identity: &AuthPodIdentity, refusals: &mut Vec<Refusal>) {
 fn oauth2(section: &OAuth2, refusals: &mut Vec<Refusal>) {
     if section.type_ != OAuth2GrantType::ClientCredentials {
         refusals.push(refusal(
-            &format!(
-                "oauth2.type must be 'clientCredentials', got '{}'",
-                section.type_
-            ),
+            &format!("the OAuth2 grant type '{}' is not supported", section.type_),
             "spec.oauth2.type",
             section.type_.as_str(),
             "clientCredentials",
@@ -180,7 +177,7 @@ fn oauth2(section: &OAuth2, refusals: &mut Vec<Refusal>) {
     }
     if section.client_id.is_empty() {
         refusals.push(refusal(
-            "oauth2.clientId is required when oauth2 is configured",
+            "oauth2 has no clientId",
             "spec.oauth2.clientId",
             "",
             "a client ID",
@@ -188,14 +185,14 @@ fn oauth2(section: &OAuth2, refusals: &mut Vec<Refusal>) {
     }
     if section.token_url.is_empty() {
         refusals.push(refusal(
-            "oauth2.tokenUrl is required when oauth2 is configured",
+            "oauth2 has no tokenUrl",
             "spec.oauth2.tokenUrl",
             "",
             "an http or https URL",
         ));
     } else if !is_http_url(&section.token_url) {
         refusals.push(refusal(
-            "oauth2.tokenUrl must be a valid http or https URL",
+            "the tokenUrl of oauth2 is invalid",
             "spec.oauth2.tokenUrl",
             &section.token_url,
             "an http or https URL",
@@ -261,7 +258,7 @@ mod tests {
         assert_eq!(
             refusals,
             [
-                "oauth2.type must be 'clientCredentials', got 'password' (spec.oauth2.type = password; allowed: clientCredentials)"
+                "the OAuth2 grant type 'password' is not supported (spec.oauth2.type = password; allowed: clientCredentials)"
             ]
         );
     }

@@ -1,6 +1,6 @@
 //! Rules for CloudEventSource and ClusterCloudEventSource. The schema checks the types of events.
 
-use super::{Reason, Refusal};
+use super::{Reason, Refusal, keda_wording};
 use crate::cloud_event_source::{CloudEventSourceSpec, EventSubscription};
 
 /// Returns all violations. Empty if the object is valid.
@@ -14,7 +14,7 @@ pub fn cloud_event_source(spec: &CloudEventSourceSpec) -> Vec<Refusal> {
     };
     vec![Refusal::new(
         Reason::Unlabelled,
-        "setting included types and excluded types at the same time is not supported",
+        keda_wording::INCLUDED_AND_EXCLUDED_TYPES,
         "spec.eventSubscription.excludedEventTypes",
         format!("{excluded:?}"),
         "absent, because includedEventTypes is set",

@@ -22,7 +22,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
         refusals.push(Refusal::new(
             Reason::IncorrectFallback,
             format!(
-                "FailureThreshold={} & Replicas={} must both be greater than or equal to 0",
+                "the fallback has a negative number: failureThreshold is {}, and replicas is {}",
                 fallback.failure_threshold, fallback.replicas
             ),
             "spec.fallback",
@@ -34,7 +34,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
     {
         refusals.push(Refusal::new(
             Reason::IncorrectFallback,
-            "at least one trigger (that is not cpu or memory) has to have the `AverageValue` type for the fallback to be enabled",
+            "the fallback can never apply, because all triggers measure the target's own pods",
             "spec.fallback",
             "set",
             "absent, or at least one trigger on an event source",

@@ -15,7 +15,7 @@ pub(super) fn check(so: &ScaledObject, refusals: &mut Vec<Refusal>) {
         refusals.push(Refusal::new(
             Reason::NameTooLong,
             format!(
-                "scaledobject name {name:?} is {} characters long; must be no more than {MAX_LABEL_VALUE_LENGTH} characters because it is used as the {SCALED_OBJECT_NAME:?} label value",
+                "the name has {} characters, which is too long for a value of the label {SCALED_OBJECT_NAME}",
                 name.len()
             ),
             "metadata.name",
@@ -28,7 +28,7 @@ pub(super) fn check(so: &ScaledObject, refusals: &mut Vec<Refusal>) {
         refusals.push(Refusal::new(
             Reason::HpaNameTooLong,
             format!(
-                "HPA name {hpa_name:?} derived from scaledobject is {} characters long; must be no more than {MAX_LABEL_VALUE_LENGTH} characters; set spec.advanced.horizontalPodAutoscalerConfig.name to a shorter name or shorten the scaledobject name",
+                "the name of the HPA would have {} characters; give the HPA or the ScaledObject a shorter one",
                 hpa_name.len()
             ),
             "spec.advanced.horizontalPodAutoscalerConfig.name",

@@ -2,7 +2,7 @@
 
 use kube_core::ResourceExt;
 
-use super::{Reason, Refusal, Surroundings};
+use super::{Reason, Refusal, Surroundings, keda_wording};
 use crate::annotations::TRANSFER_HPA_OWNERSHIP;
 use crate::scaled_object::ScaledObject;
 
@@ -22,10 +22,7 @@ pub fn check_owners(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
         if other.target_name == target && other.target_kind == kind {
             refusals.push(Refusal::new(
                 Reason::OtherScaledObject,
-                format!(
-                    "the workload '{target}' of type '{kind}' is already managed by the ScaledObject '{}'",
-                    other.name
-                ),
+                keda_wording::workload_is_managed(target, &kind, "ScaledObject", &other.name),
                 "spec.scaleTargetRef.name",
                 target,
                 "a workload that no other ScaledObject scales",
@@ -36,10 +33,7 @@ pub fn check_owners(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
         if other.hpa_name == hpa_name {
             refusals.push(Refusal::new(
                 Reason::OtherScaledObjectHpa,
-                format!(
-                    "the HPA '{hpa_name}' is already managed by the ScaledObject '{}'",
-                    other.name
-                ),
+                keda_wording::hpa_is_managed(&hpa_name, &other.name),
                 "spec.advanced.horizontalPodAutoscalerConfig.name",
                 &hpa_name,
                 "a name that no other ScaledObject uses",
@@ -54,10 +48,7 @@ pub fn check_owners(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
         if !so.transfers_hpa_ownership() {
             refusals.push(Refusal::new(
                 Reason::OtherHpa,
-                format!(
-                    "the workload '{target}' of type '{kind}' is already managed by the hpa '{}'",
-                    hpa.name
-                ),
+                keda_wording::workload_is_managed(target, &kind, "hpa", &hpa.name),
                 "spec.scaleTargetRef.name",
                 target,
                 format!("a workload without an HPA, or the annotation {TRANSFER_HPA_OWNERSHIP}: \"true\" and the name of the HPA in spec.advanced.horizontalPodAutoscalerConfig.name"),
@@ -66,7 +57,7 @@ pub fn check_owners(so: &ScaledObject, surroundings: &Surroundings, refusals: &m
             refusals.push(Refusal::new(
                 Reason::TransferOwnershipMissingHpaName,
                 format!(
-                    "the existing hpa '{}' for workload '{target}' of type '{kind}' must be specified by name in advanced settings to enable ownership transfer",
+                    "to take '{target}' over from the HPA '{}', the ScaledObject has to name that HPA",
                     hpa.name
                 ),
                 "spec.advanced.horizontalPodAutoscalerConfig.name",

@@ -39,12 +39,12 @@ open_enum! {
     }
 }
 
-/// A violation, with KEDA's message, the field, its value and what is allowed.
+/// A violation, with a message, the field, its value and what is allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// Machine-readable reason, also used in metrics.
     pub reason: Reason,
-    /// KEDA's message, if it has one for this violation.
+    /// What is wrong.
     pub message: String,
     /// Path of the field, such as `spec.minReplicaCount`.
     pub field: String,

@@ -14,7 +14,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
     if min > max {
         refusals.push(Refusal::new(
             Reason::IncorrectReplicas,
-            format!("MinReplicaCount={min} must be less than MaxReplicaCount={max}"),
+            format!("the minimum of {min} is above the maximum of {max}"),
             "spec.minReplicaCount",
             min,
             format!("0 to spec.maxReplicaCount ({max})"),
@@ -25,7 +25,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, refusals: &mut Vec<Refusal>) {
     {
         refusals.push(Refusal::new(
             Reason::IncorrectReplicas,
-            format!("IdleReplicaCount={idle} must be less than MinReplicaCount={min}"),
+            format!("the idle count of {idle} is not below the minimum of {min}"),
             "spec.idleReplicaCount",
             idle,
             "0 or more, and less than spec.minReplicaCount",
@@ -56,11 +56,11 @@ mod tests {
         assert!(refusals(Some(0), Some(0), None).is_empty());
         assert_eq!(
             refusals(Some(0), None, None),
-            ["IdleReplicaCount=0 must be less than MinReplicaCount=0"]
+            ["the idle count of 0 is not below the minimum of 0"]
         );
         assert_eq!(
             refusals(None, Some(101), None),
-            ["MinReplicaCount=101 must be less than MaxReplicaCount=100"]
+            ["the minimum of 101 is above the maximum of 100"]
         );
         assert_eq!(refusals(Some(5), Some(5), Some(4)).len(), 2);
     }

@@ -1,7 +1,7 @@
 //! Rules for triggers that are measured on the pods of the target: cpu and memory triggers need resource requests, and
 //! another trigger has to activate the target at zero replicas.
 
-use super::{Reason, Refusal, Surroundings, WorkloadResources};
+use super::{Reason, Refusal, Surroundings, WorkloadResources, keda_wording};
 use crate::scaled_object::ScaledObject;
 use crate::trigger::ScaleTrigger;
 
@@ -51,9 +51,7 @@ fn missing_request(index: usize, trigger: &ScaleTrigger, container: &str) -> Ref
     let resource = &trigger.type_;
     Refusal::new(
         Reason::MissingRequests,
-        format!(
-            "the scaledobject has a {resource} trigger but the container {container} doesn't have the {resource} request defined"
-        ),
+        keda_wording::request_is_missing(resource, container),
         format!("spec.triggers[{index}].type"),
         resource,
         format!(
@@ -70,14 +68,9 @@ pub fn never_from_zero(so: &ScaledObject) -> Option<Refusal> {
     if triggers.is_empty() || can_activate || so.spec.min_replicas() > 0 || so.is_metrics_only() {
         return None;
     }
-    let message = if so.spec.has_only_cpu_and_memory_triggers() {
-        "scaledobject has only cpu/memory triggers AND minReplica is 0 (scale to zero doesn't work in this case)"
-    } else {
-        "scaledobject has only triggers on its own pods (cpu, memory, node-accept-queue, node-pressure) AND minReplica is 0 (scale to zero doesn't work in this case)"
-    };
     Some(Refusal::new(
         Reason::ScaleToZeroRequirementsNotMet,
-        message,
+        "no trigger can wake the target from zero, because all of them measure its own pods",
         "spec.minReplicaCount",
         so.spec
             .min_replica_count

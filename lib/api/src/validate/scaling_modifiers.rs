@@ -20,7 +20,7 @@ pub(super) fn check(spec: &ScaledObjectSpec, allows_resources: bool, refusals: &
     if spec.fallback_by_scaling_modifiers() && modifiers.and_then(|m| m.formula()).is_none() {
         refusals.push(Refusal::new(
             Reason::ScalingModifiersFallback,
-            "scalingModifiers fallback behavior requires scalingModifiers.formula to be defined",
+            "the fallback is left to a formula, but there is none",
             "spec.fallback.behavior",
             "scalingModifiers",
             "scalingModifiers with a formula, or another behavior",
@@ -44,7 +44,7 @@ fn check_modifiers(
     };
     let Some(text) = modifiers.formula() else {
         return Err(refusal(
-            "error ScalingModifiers.Formula is mandatory".to_owned(),
+            "scalingModifiers has no formula".to_owned(),
             "formula",
             "",
             "an expression over the names of the triggers",
@@ -52,8 +52,7 @@ fn check_modifiers(
     };
     let Some(target) = modifiers.target() else {
         return Err(refusal(
-            "error validating formula in ScalingModifiers\nformula is given but target is empty"
-                .to_owned(),
+            "the formula has no target".to_owned(),
             "target",
             "",
             "a number above 0",
@@ -68,7 +67,7 @@ fn check_modifiers(
     let checked = Formula::parse(text).and_then(|formula| formula.check(&names));
     if let Err(error) = checked {
         return Err(refusal(
-            format!("error validating formula in ScalingModifiers\n{error}"),
+            format!("the formula is invalid: {error}"),
             "formula",
             text,
             &format!(
@@ -86,9 +85,7 @@ fn check_modifiers(
         .is_ok_and(|n| n > 0.0 && n.is_finite())
     {
         return Err(refusal(
-            format!(
-                "error validating target in ScalingModifiers\nerror converting target for scalingModifiers (string->float) to valid target: {target}"
-            ),
+            format!("the formula's target {target:?} is not a positive number"),
             "target",
             target,
             "a number above 0",
@@ -98,9 +95,7 @@ fn check_modifiers(
         && !activation.parse::<f64>().is_ok_and(f64::is_finite)
     {
         return Err(refusal(
-            format!(
-                "error converting activationTarget for scalingModifiers (string->float) to valid target: {activation}"
-            ),
+            format!("the formula's activationTarget {activation:?} is not a number"),
             "activationTarget",
             activation,
             "a number",
@@ -108,9 +103,7 @@ fn check_modifiers(
     }
     if let Some(ModifiersMetricType::Other(metric_type)) = modifiers.metric_type() {
         return Err(refusal(
-            format!(
-                "error validating target in ScalingModifiers\nerror trigger type is {metric_type}, but it needs to be AverageValue or Value for external metrics"
-            ),
+            format!("a formula cannot have the metricType {metric_type}"),
             "metricType",
             metric_type,
             &ModifiersMetricType::ALLOWED.join(", "),

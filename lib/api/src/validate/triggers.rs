@@ -9,7 +9,7 @@ pub(super) fn check(triggers: &[ScaleTrigger], refusals: &mut Vec<Refusal>) {
     if triggers.is_empty() {
         refusals.push(Refusal::new(
             Reason::IncorrectTriggers,
-            "no triggers defined in the ScaledObject/ScaledJob",
+            "the list of triggers is empty",
             "spec.triggers",
             "[]",
             "at least one trigger",
@@ -21,7 +21,7 @@ pub(super) fn check(triggers: &[ScaleTrigger], refusals: &mut Vec<Refusal>) {
             refusals.push(Refusal::new(
                 Reason::IncorrectTriggers,
                 format!(
-                    "property \"useCachedMetrics\" is not supported for {:?} scaler",
+                    "a {} trigger is not polled, so useCachedMetrics has nothing to cache",
                     trigger.type_
                 ),
                 format!("spec.triggers[{index}].useCachedMetrics"),
@@ -34,9 +34,7 @@ pub(super) fn check(triggers: &[ScaleTrigger], refusals: &mut Vec<Refusal>) {
         {
             refusals.push(Refusal::new(
                 Reason::IncorrectTriggers,
-                format!(
-                    "triggerName {name:?} is defined multiple times in the ScaledObject/ScaledJob, but it must be unique"
-                ),
+                format!("several triggers have the name {name:?}"),
                 format!("spec.triggers[{index}].name"),
                 name,
                 "a name that no other trigger of the object has",

@@ -98,7 +98,7 @@ fn a_refusal_has_the_field_the_value_and_what_is_allowed() {
     );
     assert_eq!(
         refusals[0].to_string(),
-        "scaledobject has only triggers on its own pods (cpu, memory, node-accept-queue, node-pressure) AND minReplica is 0 (scale to zero doesn't work in this case) (spec.minReplicaCount = 0; allowed: 1 or more, or an additional trigger on an event source)"
+        "no trigger can wake the target from zero, because all of them measure its own pods (spec.minReplicaCount = 0; allowed: 1 or more, or an additional trigger on an event source)"
     );
 }
 

@@ -2,7 +2,7 @@
 
 use crate::scaled_object::ScaledObject;
 
-/// Returns KEDA's admission warnings for a ScaledObject.
+/// Returns the admission warnings for a ScaledObject.
 pub fn scaled_object(so: &ScaledObject) -> Vec<String> {
     let fields = irrelevant_fields(so).into_iter();
     fields.map(|(_, warning)| warning.to_owned()).collect()
@@ -17,10 +17,10 @@ pub fn irrelevant_fields(so: &ScaledObject) -> Vec<(&'static str, &'static str)>
         return warnings;
     }
     if spec.polling_interval.is_some() && spec.keda_ignores_polling_interval() {
-        warnings.push(("spec.pollingInterval", "PollingInterval is configured but is not relevant. PollingInterval is only relevant when minReplicaCount = 0, idleReplicaCount is set, or useCachedMetrics is enabled"));
+        warnings.push(("spec.pollingInterval", "pollingInterval cannot slow down the polls, because the target never scales to zero or to an idle count, and no trigger has useCachedMetrics"));
     }
     if spec.cooldown_period.is_some() {
-        warnings.push(("spec.cooldownPeriod", "CooldownPeriod is configured but is not relevant. CooldownPeriod is only relevant when minReplicaCount = 0 or idleReplicaCount is set"));
+        warnings.push(("spec.cooldownPeriod", "cooldownPeriod has no effect, because the target never scales to zero or to an idle count"));
     }
     warnings
 }

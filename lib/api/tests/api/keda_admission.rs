@@ -37,7 +37,7 @@ struct Expect {
     warnings: Vec<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 struct Denial {
     layer: String,
     reason: String,
@@ -93,27 +93,20 @@ fn run(case: &Case) -> Result<(), String> {
             "schema errors {schema_errors:?}, KEDA: {schema_denied}"
         ));
     }
-    let actual: BTreeSet<(&str, &str)> = refusals
+    let denials = case.expect.denials.iter();
+    let denials: Vec<&Denial> = denials.filter(|d| d.layer == "webhook").collect();
+    let has_all = denials
         .iter()
-        .map(|r| (r.reason.as_str(), comparable(&r.message)))
-        .collect();
-    let expected: BTreeSet<(&str, &str)> = case
-        .expect
-        .denials
+        .all(|d| refusals.iter().any(|r| is_same_violation(r, d)));
+    let has_no_other = refusals
         .iter()
-        .filter(|d| d.layer == "webhook")
-        .map(|d| (d.reason.as_str(), comparable(&d.message)))
-        .collect();
+        .all(|r| denials.iter().any(|d| is_same_violation(r, d)));
     // If the schema rejects the object, KEDA's webhook does not validate it, but Neap applies its rules as well.
-    let agree = if schema_denied {
-        expected.is_subset(&actual)
-    } else {
-        expected == actual
-    };
+    let agree = has_all && (has_no_other || schema_denied);
     if !agree {
-        return Err(format!("refusals {actual:?}, KEDA: {expected:?}"));
+        return Err(format!("refusals {refusals:?}, KEDA: {denials:?}"));
     }
-    if allowed && warnings != case.expect.warnings {
+    if allowed && warned_fields(&warnings) != warned_fields(&case.expect.warnings) {
         return Err(format!(
             "warnings {warnings:?}, KEDA: {:?}",
             case.expect.warnings
@@ -122,18 +115,38 @@ fn run(case: &Case) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the part of a message that can be compared. The texts of formula errors depend on the implementation of the
-/// expression language.
-fn comparable(message: &str) -> &str {
-    const PREFIXES: [&str; 2] = [
-        "error validating formula in ScalingModifiers\n",
-        "error validating target in ScalingModifiers\n",
-    ];
-    let is_fixed = message.ends_with("formula is given but target is empty");
-    PREFIXES
-        .into_iter()
-        .find(|start| message.starts_with(start) && !is_fixed)
-        .unwrap_or(message)
+/// Most of Neap's messages are its own. Where several rules share a reason, KEDA's message must name the refused field.
+fn is_same_violation(refusal: &Refusal, denial: &Denial) -> bool {
+    let field = refusal.field.rsplit('.').next().unwrap_or_default();
+    let names_field = denial
+        .message
+        .to_lowercase()
+        .contains(&field.to_lowercase());
+    let is_same_text = refusal.message == denial.message;
+    let is_same_rule = match refusal.reason {
+        // KEDA's end-to-end tests match these texts.
+        Reason::OtherHpa
+        | Reason::OtherScaledObject
+        | Reason::OtherScaledObjectHpa
+        | Reason::MissingRequests => is_same_text,
+        Reason::IncorrectReplicas
+        | Reason::IncorrectTriggers
+        | Reason::ScalingModifiers
+        | Reason::Unlabelled => {
+            // KEDA's message has "trigger type" for this field.
+            is_same_text
+                || names_field
+                || (field == "metricType" && denial.message.contains("trigger type"))
+        }
+        _ => true,
+    };
+    refusal.reason.as_str() == denial.reason && is_same_rule
+}
+
+/// Each warning starts with the name of its field.
+fn warned_fields(warnings: &[String]) -> Vec<String> {
+    let first_words = warnings.iter().filter_map(|text| text.split(' ').next());
+    first_words.map(str::to_lowercase).collect()
 }
 
 /// Returns the refusals and the warnings for the object of a case.

@@ -398,7 +398,7 @@ fn a_goal_that_cannot_be_met_is_named() {
 }
 
 #[test]
-fn the_warnings_of_keda_keep_their_text() {
+fn the_warnings_of_admission_keep_their_text() {
     let spec = json!({"minReplicaCount": 1, "cooldownPeriod": 5, "triggers": [queue()]});
     let object = serde_json::from_value(manifest(json!({}), spec)).unwrap();
     let warning = only(scaled_object(&object, Known::default()));

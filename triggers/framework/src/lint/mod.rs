@@ -69,7 +69,7 @@ impl Warning {
 
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // These keep KEDA's text, which names the field.
+        // Their text already names the field.
         if self.code == NOT_RELEVANT {
             return f.write_str(&self.message);
         }
