@@ -52,12 +52,14 @@ pub enum StateError {
     #[error("decision state: empty")]
     Empty,
     /// The format version is not supported.
-    #[error("decision state: version {found} is not supported, expected {supported}")]
+    #[error("decision state: version {found} is not supported, expected {oldest} to {latest}")]
     Version {
         /// Version of the stored state.
         found: u8,
-        /// Supported version.
-        supported: u8,
+        /// Oldest supported version.
+        oldest: u8,
+        /// Latest supported version.
+        latest: u8,
     },
     /// The bytes do not contain a decision state.
     #[error("decision state: {0}")]

@@ -13,8 +13,7 @@ use crate::trigger_input::{
     TriggerInput, forget_removed_triggers, reading, trigger_input, update_failures,
 };
 use crate::{
-    activation, hpa, hpa_count, latency, latency_goal, learnt_entry, pause, queue_explanation,
-    wait_goal,
+    activation, hpa, hpa_count, latency, latency_goal, pause, queue_explanation, wait_goal,
 };
 
 /// Decides how many replicas a target should have at `now`.
@@ -116,7 +115,7 @@ fn apply_wait_goal(builder: &mut EvaluationBuilder<'_>) {
         if let Some(trigger) = spec.triggers.get(estimate.trigger)
             && !matches!(reading, Reading::Failed(_))
         {
-            learnt_entry::remember(&mut builder.state, &trigger.metric_name, estimate);
+            builder.state.remember_queue(&trigger.metric_name, estimate);
             let explanation = queue_explanation::explain(estimate, goal, builder.counts().hpa);
             builder.queues.push(explanation);
         }

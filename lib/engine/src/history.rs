@@ -18,9 +18,9 @@ pub(crate) const MAX_RECOMMENDATIONS: usize = 1024;
 /// lowest of a window. An entry is removed once the later ones of the same sync period include both a count
 /// that is at least as high and one that is at least as low. The number of entries therefore does not grow
 /// with the rate of evaluation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
-    entries: Vec<Recommendation>,
+    pub(crate) entries: Vec<Recommendation>,
 }
 
 /// The replicas that the metrics proposed at one time, before stabilization and limits.

@@ -21,12 +21,19 @@ mod status;
 mod steering;
 mod window;
 
+pub(crate) use brake::{Brake, Trial};
+pub(crate) use ceiling::Ceiling;
 pub use goal::LatencyGoal;
 pub(crate) use goal::MAX_FACTOR;
 pub(crate) use learnt::Learnt;
+pub(crate) use meter::Totals;
 pub use meter::{LatencyEstimate, LatencyGap, LatencyMeter, LatencySource, RequestCounts};
 pub(crate) use period::Pods;
+pub(crate) use savings::Savings;
+pub(crate) use search::Search;
 pub use status::LatencyStatus;
+pub(crate) use steering::Steering;
+pub(crate) use window::Window;
 
 /// Returns the share that is left after `seconds` of something that fades with the time constant `memory`.
 fn fading(seconds: f64, memory: f64) -> f64 {

@@ -5,7 +5,7 @@
 use neap_units::Timestamp;
 
 /// Beyond this number the oldest entries go, which lets the count take the same steps as the replicas.
-const MAX_LEADS: usize = 64;
+pub(crate) const MAX_LEADS: usize = 64;
 
 /// Each lead with the time from which it applied, oldest first. Before the first one, there was none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -20,6 +20,7 @@
 mod activation;
 mod behavior;
 mod capacity;
+mod codec;
 mod cooldown;
 mod error;
 mod evaluate;
@@ -34,13 +35,11 @@ pub mod hpa_spec;
 pub mod hpa_validation;
 pub mod jobs;
 mod latency;
-mod latency_entry;
 mod latency_explanation;
 mod latency_goal;
 mod latency_pods;
 mod latency_targets;
 mod leads;
-mod learnt_entry;
 mod messages;
 mod metric_targets;
 mod metrics;
@@ -66,6 +65,7 @@ mod validation;
 mod wait_goal;
 
 pub use behavior::{Behavior, PolicyKind, ScalingPolicy, ScalingRules, SelectPolicy};
+pub use codec::{STATE_VERSION, TAGGED_STATE_VERSION};
 pub use error::StateError;
 pub use evaluate::evaluate;
 pub use evaluation::{
@@ -96,5 +96,5 @@ pub use spec::{
     ModifierMetricType, Pause, Resource, ResourceTarget, ScalingModifiers, ScalingSpec, Settings,
     TriggerSpec, ValueTarget, WorkInProgress, ZeroHandling,
 };
-pub use state::{DecisionState, LastChange, Rate, STATE_VERSION, ScaleEvent, TriggerHealth};
+pub use state::{DecisionState, LastChange, Rate, ScaleEvent, TriggerHealth};
 pub use validation::{SpecError, validate_spec};

@@ -1,14 +1,10 @@
-//! The part of the decision state that keeps the HPA's pace, and how it is stored.
+//! The part of the decision state that keeps the HPA's pace.
 
 use std::time::Duration;
 
 use neap_units::{MilliValue, Timestamp};
 
 use crate::leads::Leads;
-use crate::state::Rate;
-
-/// Its key among the encoded rates. Earlier releases drop or ignore the entry, so it needs no new version of the state.
-pub(crate) const KEY: &str = "#pacing";
 
 /// What Neap has to remember because it evaluates a target more often than the HPA.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +15,10 @@ pub(crate) struct Pacing {
     pub(crate) leads: Leads,
     pub(crate) ratio_base: Option<RatioBase>,
     pub(crate) cooldown: Option<CooldownWatch>,
+    /// Recommendations from before this time may keep pods, but add none.
+    pub(crate) resumed_at: Option<Timestamp>,
+    /// One for each measured metric, while the replicas are ahead. At most MAX_TRIGGERS + 1.
+    pub(crate) responses: Vec<Response>,
 }
 
 /// The replicas, and how many of them the HPA would have.
@@ -66,6 +66,21 @@ pub(crate) struct HeadStart {
     pub(crate) fall: MilliValue,
 }
 
+/// How a metric has responded to the pods of a head start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Response {
+    /// Position of the trigger. The formula comes after the last one.
+    pub(crate) metric: u32,
+    /// Pods that were ready at its last reading.
+    pub(crate) pods: u32,
+    /// The value that this reading would have had without the head start.
+    pub(crate) last: MilliValue,
+    /// The same just before pods last joined. Zero until any have.
+    pub(crate) before: MilliValue,
+    /// How far the pods that joined have lowered the metric: from 0 for not at all, to 1 for in proportion.
+    pub(crate) share: MilliValue,
+}
+
 /// The pods that the ratio of a `Value` metric multiplies during one sync period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RatioBase {
@@ -81,75 +96,4 @@ pub(crate) struct CooldownWatch {
     pub(crate) at: Timestamp,
     /// The time without a leader or without readings.
     pub(crate) extension: Duration,
-}
-
-impl Pacing {
-    /// Returns a number and a time for each slot: -1 and the earliest time if there is none. The leads come last.
-    pub(crate) fn slots(&self, last_sync: Option<Timestamp>) -> Vec<Rate> {
-        let (counts, head, base) = (self.counts, self.head_start, self.ratio_base);
-        let extension = |watch: CooldownWatch| i64::try_from(watch.extension.as_millis()).ok();
-        let slots = [
-            (counts.map(|counts| counts.replicas.into()), last_sync),
-            (counts.map(|counts| counts.hpa.into()), head.since),
-            (
-                counts.and_then(|counts| counts.decided).map(i64::from),
-                head.needed_at,
-            ),
-            (Some(head.noise.get()), head.repaid_at),
-            (Some(head.peak.get()), head.high_since),
-            (Some(head.fall.get()), None),
-            (base.map(|base| base.pods), base.map(|base| base.at)),
-            (
-                self.cooldown.and_then(extension),
-                self.cooldown.map(|watch| watch.at),
-            ),
-        ];
-        let slot = |(number, at): (Option<i64>, Option<Timestamp>)| Rate {
-            per_pod: MilliValue::new(number.unwrap_or(-1)),
-            at: at.unwrap_or(Timestamp::MIN),
-        };
-        let leads = self
-            .leads
-            .0
-            .iter()
-            .map(|&(lead, at)| (Some(lead.into()), Some(at)));
-        slots.into_iter().chain(leads).map(slot).collect()
-    }
-
-    /// Reads [`Self::slots`]. `None` if they are too few, or belong to another sync than the last: an earlier release has
-    /// then decided in the meantime.
-    pub(crate) fn from_slots(slots: &[Rate], last_sync: Option<Timestamp>) -> Option<Self> {
-        let ([replicas, hpa, decided, noise, peak, fall, base, cooldown], leads) =
-            slots.split_first_chunk()?;
-        let time = |slot: &Rate| Some(slot.at).filter(|at| *at != Timestamp::MIN);
-        let number = |slot: &Rate| Some(slot.per_pod.get()).filter(|number| *number >= 0);
-        let count = |slot| i32::try_from(number(slot)?).ok();
-        let leads = leads
-            .iter()
-            .filter_map(|slot| Some((count(slot)?, slot.at)));
-        (time(replicas) == last_sync).then(|| Self {
-            counts: count(replicas)
-                .zip(count(hpa))
-                .map(|(replicas, hpa)| Counts {
-                    replicas,
-                    hpa: hpa.min(replicas),
-                    decided: count(decided),
-                }),
-            head_start: HeadStart {
-                since: time(hpa),
-                needed_at: time(decided),
-                repaid_at: time(noise),
-                high_since: time(peak),
-                noise: noise.per_pod,
-                peak: peak.per_pod,
-                fall: fall.per_pod,
-            },
-            leads: Leads(leads.collect()),
-            ratio_base: number(base).map(|pods| RatioBase { pods, at: base.at }),
-            cooldown: number(cooldown).map(|millis| CooldownWatch {
-                at: cooldown.at,
-                extension: Duration::from_millis(millis.unsigned_abs()),
-            }),
-        })
-    }
 }

@@ -5,26 +5,20 @@ use std::collections::BTreeMap;
 use neap_units::{MilliValue, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::error::StateError;
 use crate::explanation::Direction;
-use crate::history::{History, MAX_RECOMMENDATIONS, Recommendation};
-use crate::pacing::{self, Pacing};
-use crate::rate_limits::{Events, MAX_EVENTS};
-use crate::spec::MAX_TRIGGERS;
+use crate::history::{History, Recommendation};
+use crate::latency;
+use crate::pacing::Pacing;
+use crate::queue::{self, QueueEstimate, QueueMeter, WaitGoal};
+use crate::rate_limits::Events;
 use crate::trend::Trend;
-use crate::{latency, latency_entry};
-
-/// Version of the format that [`DecisionState::encode`] writes. All releases have written this one. A new one needs a
-/// new format of the Raft log: see `docs/internals/formats.md`.
-pub const STATE_VERSION: u8 = 2;
 
 /// Everything that [`crate::evaluate`] needs to know of earlier evaluations of a target.
 ///
 /// The same observations at the same times give the same encoded state.
 ///
-/// The encoding is positional: fields can be renamed, but not added, removed or reordered without a new
-/// [`STATE_VERSION`]. The HTTP API shows the state as JSON, so a renamed field keeps its JSON name.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The module `codec` converts it to the stored formats, and to the JSON of the HTTP API.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct DecisionState {
     /// Recommendations within the stabilization windows.
     pub(crate) history: History,
@@ -33,10 +27,8 @@ pub struct DecisionState {
     /// Scale-downs within the periods of the scaling policies.
     pub(crate) down_events: Vec<ScaleEvent>,
     /// `None` before the first sync.
-    #[serde(rename = "signal")]
     pub(crate) trend: Option<Trend>,
     /// Time of the last evaluation that an HPA would have made as well.
-    #[serde(rename = "last_look")]
     pub(crate) last_sync: Option<Timestamp>,
     /// The last change of replicas. A change in the other direction has to wait for
     /// [`crate::Settings::reversal_hold`].
@@ -45,18 +37,18 @@ pub struct DecisionState {
     pub(crate) last_active: Option<Timestamp>,
     /// Failing triggers by metric name. A trigger that works has no entry.
     pub(crate) health: BTreeMap<String, TriggerHealth>,
-    /// Arrival rates of triggers with a capacity floor, by metric name. Also what [`crate::queue`] has learnt.
+    /// Arrival rates of triggers with a capacity floor, by metric name.
     pub(crate) rates: BTreeMap<String, Vec<Rate>>,
     /// Replicas at the first evaluation.
     pub(crate) original_replicas: Option<i32>,
     /// Whether the last change of an HPA without a ScaledObject was to zero. `None` without the feature gate
     /// HPAScaleToZero.
     pub(crate) scaled_to_zero: Option<bool>,
-    /// Encoded as an entry of `rates`.
-    #[serde(skip)]
+    /// What keeps the HPA's pace.
     pub(crate) pacing: Pacing,
-    /// Encoded as an entry of `rates`. `None` without a goal for the latency.
-    #[serde(skip)]
+    /// What has been learnt for a goal for the wait, by metric name.
+    pub(crate) queues: BTreeMap<String, queue::Learnt>,
+    /// What has been learnt for a goal for the latency. `None` without one.
     pub(crate) latency: Option<Box<latency::Learnt>>,
 }
 
@@ -99,71 +91,20 @@ pub struct Rate {
     pub at: Timestamp,
 }
 
-impl DecisionState {
-    /// Encodes the state as a version byte followed by the fields in postcard format.
+impl QueueMeter {
+    /// Creates the meter of a metric. It continues with what `state` has learnt.
     #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        // Enough for the state of a steady target.
-        let mut bytes = Vec::with_capacity(256);
-        bytes.push(STATE_VERSION);
-        let mut stored = self.clone();
-        // No release reads more entries. Without this one, a new leader takes the replicas for the HPA's count.
-        if self.pacing != Pacing::default() && self.rates.len() < MAX_TRIGGERS {
-            let slots = self.pacing.slots(self.last_sync);
-            stored.rates.insert(pacing::KEY.to_owned(), slots);
-        }
-        if let Some(learnt) = &self.latency
-            && stored.rates.len() < MAX_TRIGGERS
-        {
-            stored.rates.insert(
-                latency_entry::KEY.to_owned(),
-                latency_entry::to_slots(learnt),
-            );
-        }
-        // Serializing plain data into memory cannot fail. `decode` would reject an empty result.
-        postcard::to_extend(&stored, bytes).unwrap_or_default()
+    pub fn new(goal: WaitGoal, state: &DecisionState, metric_name: &str) -> Self {
+        let learnt = state.queues.get(metric_name).copied();
+        Self::with_learnt(goal, learnt.unwrap_or_default())
     }
+}
 
-    /// Decodes a state from [`Self::encode`].
-    ///
-    /// # Errors
-    /// Returns a [`StateError`] if the version is not supported, the bytes are malformed, or a list is longer
-    /// than the engine allows.
-    pub fn decode(bytes: &[u8]) -> Result<Self, StateError> {
-        let (&version, rest) = bytes.split_first().ok_or(StateError::Empty)?;
-        if version != STATE_VERSION {
-            return Err(StateError::Version {
-                found: version,
-                supported: STATE_VERSION,
-            });
-        }
-        let (mut state, trailing): (Self, &[u8]) = postcard::take_from_bytes(rest)
-            .map_err(|error| StateError::Malformed(error.to_string()))?;
-        if !trailing.is_empty() {
-            let message = format!("{} trailing bytes", trailing.len());
-            return Err(StateError::Malformed(message));
-        }
-        if let Some(slots) = state.rates.remove(pacing::KEY) {
-            state.pacing = Pacing::from_slots(&slots, state.last_sync).unwrap_or_default();
-        }
-        if let Some(slots) = state.rates.remove(latency_entry::KEY) {
-            state.latency = latency_entry::from_slots(&slots).map(Box::new);
-        }
-        let lists = [
-            (
-                "recommendations",
-                state.history.entries().len(),
-                MAX_RECOMMENDATIONS,
-            ),
-            ("scale-up events", state.up_events.len(), MAX_EVENTS),
-            ("scale-down events", state.down_events.len(), MAX_EVENTS),
-            ("failing triggers", state.health.len(), MAX_TRIGGERS),
-            ("rates", state.rates.len(), MAX_TRIGGERS),
-        ];
-        match lists.into_iter().find(|(_, found, max)| found > max) {
-            Some((list, found, max)) => Err(StateError::TooLong { list, found, max }),
-            None => Ok(state),
-        }
+impl DecisionState {
+    /// Keeps what has been learnt about the queue of a metric.
+    pub(crate) fn remember_queue(&mut self, metric_name: &str, estimate: &QueueEstimate) {
+        let learnt = estimate.learnt.validated();
+        self.queues.insert(metric_name.to_owned(), learnt);
     }
 
     /// Returns the last time at which the target was active (`status.lastActiveTime`).
@@ -325,6 +266,7 @@ impl DecisionState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pacing;
 
     fn at(seconds: i64) -> Timestamp {
         Timestamp::from_millis(seconds * 1_000)
@@ -335,29 +277,6 @@ mod tests {
             delta,
             at: at(seconds),
             outdated: false,
-        }
-    }
-
-    #[test]
-    fn earlier_releases_read_what_a_latency_goal_has_learnt_as_a_rate() {
-        for (triggers, has_room) in [(MAX_TRIGGERS - 1, true), (MAX_TRIGGERS, false)] {
-            let plain = DecisionState {
-                rates: (0..triggers).map(|n| (n.to_string(), Vec::new())).collect(),
-                ..DecisionState::default()
-            };
-            let state = DecisionState {
-                latency: Some(Box::default()),
-                ..plain.clone()
-            };
-            let bytes = state.encode();
-            // They refuse another version, trailing bytes and more rates. They drop a rate that has no trigger.
-            let (mut read, rest) = postcard::take_from_bytes::<DecisionState>(&bytes[1..]).unwrap();
-            assert_eq!(
-                (bytes[0], rest.len(), read.rates.len()),
-                (2, 0, MAX_TRIGGERS)
-            );
-            assert_eq!(read.rates.remove(latency_entry::KEY).is_some(), has_room);
-            assert_eq!(read, plain);
         }
     }
 

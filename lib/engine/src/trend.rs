@@ -14,30 +14,30 @@ use crate::explanation::{Direction, direction_of};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trend {
     /// Time of the last update.
-    at: Timestamp,
+    pub(crate) at: Timestamp,
     /// In millionths of a pod.
-    load: i64,
+    pub(crate) load: i64,
     /// Direction of the last change of the load.
-    heading: Option<Direction>,
+    pub(crate) heading: Option<Direction>,
     /// When that direction last changed.
-    turned: Option<Timestamp>,
+    pub(crate) turned: Option<Timestamp>,
     /// When it last changed twice within a sync period.
-    noisy: Option<Timestamp>,
+    pub(crate) noisy: Option<Timestamp>,
     /// The change that the metrics propose, and for how long they have done so.
-    asks: Option<Direction>,
-    for_more: Duration,
-    for_fewer: Duration,
+    pub(crate) asks: Option<Direction>,
+    pub(crate) for_more: Duration,
+    pub(crate) for_fewer: Duration,
     /// The proposals since the last sync, the time of that sync, and the proposals of the period before.
-    recent: ProposalRange,
-    since: Timestamp,
-    earlier: ProposalRange,
+    pub(crate) recent: ProposalRange,
+    pub(crate) since: Timestamp,
+    pub(crate) earlier: ProposalRange,
 }
 
 /// The lowest proposal to scale up, and the highest to scale down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct ProposalRange {
-    least: i32,
-    most: i32,
+pub(crate) struct ProposalRange {
+    pub(crate) least: i32,
+    pub(crate) most: i32,
 }
 
 impl Default for ProposalRange {

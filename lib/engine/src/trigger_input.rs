@@ -3,7 +3,6 @@
 
 use neap_units::{Diagnosis, MilliValue, Timestamp};
 
-use crate::learnt_entry;
 use crate::observation::{Failure, FailureCause, Observation, Reading, ValueReading};
 use crate::pods::ready_pods;
 use crate::spec::{
@@ -65,19 +64,16 @@ pub(crate) fn reading<'a>(
     }
 }
 
-/// Removes the failures and arrival rates of triggers that are no longer in the spec.
+/// Removes the failures, arrival rates and learnt values of triggers that are no longer in the spec.
 pub(crate) fn forget_removed_triggers(spec: &ScalingSpec, state: &mut DecisionState) {
     let exists = |name: &str| {
         let mut triggers = spec.triggers.iter();
         triggers.any(|trigger| trigger.metric_name == name)
     };
     state.health.retain(|name, _| exists(name));
-    let is_of_goal = |key: &str| {
-        let mut triggers = spec.triggers.iter();
-        spec.wait_goal.is_some()
-            && triggers.any(|one| learnt_entry::is_key_of(key, &one.metric_name))
-    };
-    state.rates.retain(|key, _| exists(key) || is_of_goal(key));
+    state.rates.retain(|name, _| exists(name));
+    let has_goal = spec.wait_goal.is_some();
+    state.queues.retain(|name, _| has_goal && exists(name));
 }
 
 /// Updates the number of consecutive failures of each external trigger. Each failed attempt counts once,

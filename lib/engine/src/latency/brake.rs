@@ -1,7 +1,5 @@
 //! Checks that a lower target makes fewer requests late, and takes it back otherwise.
 
-use serde::{Deserialize, Serialize};
-
 use super::goal::MIN_FACTOR;
 use super::period::{Period, Pods};
 use super::steering::{AIM, INCIDENT, Steering};
@@ -22,7 +20,7 @@ const KEPT_RELIEF: f64 = 0.04;
 const RETRY_SECONDS: f64 = 7200.0;
 
 /// Whether more pods help.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum Brake {
     /// Few requests are late.
     #[default]
@@ -34,15 +32,15 @@ pub(crate) enum Brake {
 }
 
 /// Where the target began to fall, and what has happened since.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Trial {
-    level: f64,
-    factor: f64,
-    ready: f64,
-    lateness: f64,
-    worst_lateness: f64,
+    pub(crate) level: f64,
+    pub(crate) factor: f64,
+    pub(crate) ready: f64,
+    pub(crate) lateness: f64,
+    pub(crate) worst_lateness: f64,
     /// Of the periods with clearly more pods.
-    weight: f64,
+    pub(crate) weight: f64,
 }
 
 impl Brake {

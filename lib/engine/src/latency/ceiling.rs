@@ -3,8 +3,6 @@
 //! Ten times slower requests are ten times as many in flight, at once and before any of them has ended late. So the limit
 //! is always in place, and rises with the requests that the pods finish.
 
-use serde::{Deserialize, Serialize};
-
 use super::fading;
 use super::period::{Period, Pods};
 use super::steering::Steering;
@@ -21,13 +19,13 @@ const CALM_RELIEF: f64 = 0.1;
 const MAX_SECONDS: f64 = 600.0;
 
 /// The most pods for the requests that are being finished.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Ceiling {
-    pods: Option<i32>,
+    pub(crate) pods: Option<i32>,
     /// Replicas and traffic in calm periods.
-    usual: Option<(f64, f64)>,
+    pub(crate) usual: Option<(f64, f64)>,
     /// Since the last calm period.
-    seconds: f64,
+    pub(crate) seconds: f64,
 }
 
 impl Ceiling {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use neap_units::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::brake::Brake;
 use super::ceiling::Ceiling;
@@ -38,24 +37,24 @@ const MAX_EVIDENCE: f64 = 8.0;
 /// A goal that was missed is met again at this part of the allowed share, so that the condition does not flap.
 const MET_AGAIN: f64 = 0.9;
 
-/// What survives a failover. It changes once per period. See [`crate::latency_entry`] before you change a field.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// What survives a failover. It changes once per period.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Learnt {
     /// Identifies the goal and the written targets.
-    fingerprint: u64,
-    revision: Option<u32>,
+    pub(crate) fingerprint: u64,
+    pub(crate) revision: Option<u32>,
     /// The end of the last period, and the meter's totals at that time.
-    ended_at: Option<Timestamp>,
-    totals: Option<Totals>,
+    pub(crate) ended_at: Option<Timestamp>,
+    pub(crate) totals: Option<Totals>,
     /// Observed seconds since the last period with counts.
-    missing_seconds: f64,
+    pub(crate) missing_seconds: f64,
     /// Fading sum of the requests that were allowed to be late.
-    evidence: f64,
+    pub(crate) evidence: f64,
     /// Fading sums of requests.
-    finished: f64,
-    late: f64,
+    pub(crate) finished: f64,
+    pub(crate) late: f64,
     /// `None` while there are too few requests.
-    status: Option<LatencyStatus>,
+    pub(crate) status: Option<LatencyStatus>,
     pub(crate) steering: Steering,
     pub(crate) brake: Brake,
     pub(crate) ceiling: Ceiling,
@@ -73,6 +72,12 @@ impl Learnt {
                 ..Self::default()
             },
         }
+    }
+
+    /// Returns `None` if a stored value is not a number. Everything then has to be learnt again.
+    pub(crate) fn validated(self) -> Option<Self> {
+        // Only a value with a NaN in it differs from its copy.
+        Some(self).filter(|copy| *copy == self)
     }
 
     /// Stops steering until there is new evidence. Repeating it changes nothing.

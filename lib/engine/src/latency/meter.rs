@@ -67,7 +67,7 @@ pub struct LatencyEstimate {
 }
 
 /// The requests of a time without a gap.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Totals {
     pub(crate) since: Timestamp,
     pub(crate) until: Timestamp,

@@ -1,20 +1,18 @@
 //! Estimates the pods that the written targets would have had, with their tolerance and window but without policies.
 
-use serde::{Deserialize, Serialize};
-
 use super::period::Pods;
 
 /// The window for scaling down is kept in this many parts.
 const PARTS: usize = 5;
 
 /// The count of the written targets, and its difference to the replicas.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Savings {
     pub(crate) pod_seconds: f64,
     /// The highest recommendation in each part of the window, the newest first.
-    highest: [i32; PARTS],
+    pub(crate) highest: [i32; PARTS],
     /// The age of the newest part.
-    seconds: f64,
+    pub(crate) seconds: f64,
 }
 
 impl Savings {

@@ -1,7 +1,5 @@
 //! Sets the pace of the steering: fast until requests begin to be late, and slow from then on.
 
-use serde::{Deserialize, Serialize};
-
 use super::fading;
 
 /// Rise of the level per hour without late requests.
@@ -18,10 +16,10 @@ const SEARCH_BUDGET: f64 = 200.0;
 const SEARCH_RETURN: f64 = 7200.0;
 
 /// The progress of the search for the level. The default is its beginning.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Search {
     /// 0 at the start, and 1 once the level is found. Further late requests raise it up to 2, which delays the next search.
-    certainty: f64,
+    pub(crate) certainty: f64,
 }
 
 impl Search {

@@ -4,8 +4,6 @@
 //! that their share is near that aim in the long run. The *relief* answers a burst of late requests at once, and fades within
 //! minutes. *Lateness* is the late share as a multiple of the allowed one.
 
-use serde::{Deserialize, Serialize};
-
 use super::fading;
 use super::goal::{MAX_FACTOR, MIN_FACTOR};
 use super::period::{Period, Pods};
@@ -53,22 +51,22 @@ const TRANSFER: f64 = 0.1;
 const RISK_RELIEF: f64 = 0.7;
 
 /// The position of the targets and the window. The default is what the user wrote.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Steering {
     pub(crate) level: f64,
     pub(crate) relief: f64,
     /// The recent lateness.
     pub(crate) lateness: f64,
     /// The part of [`RECOVERY_SECONDS`] that is left of the last incident.
-    aftermath: f64,
-    search: Search,
+    pub(crate) aftermath: f64,
+    pub(crate) search: Search,
     pub(crate) window: Window,
-    last_ready: f64,
-    last_burst: f64,
-    incident_seconds: f64,
-    peak_load: f64,
+    pub(crate) last_ready: f64,
+    pub(crate) last_burst: f64,
+    pub(crate) incident_seconds: f64,
+    pub(crate) peak_load: f64,
     /// Mean of the requests per second that are allowed to be late.
-    traffic: f64,
+    pub(crate) traffic: f64,
 }
 
 impl Steering {

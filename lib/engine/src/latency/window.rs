@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 /// The shortest window, as a part of the default.
 const MIN_WINDOW: f64 = 0.4;
 /// The shortening after a scale-down has left too few pods. It keeps the full window for hours.
@@ -13,13 +11,13 @@ const REMOVED: f64 = 0.8;
 const RECENT_SECONDS: f64 = 300.0;
 
 /// How long spare pods stay.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Window {
     /// The part by which the window is shorter than the default. Below 0, it has to be earned back first.
-    shortening: f64,
+    pub(crate) shortening: f64,
     /// The most ready pods of the last minutes, and the seconds since then.
-    most_ready: f64,
-    age: f64,
+    pub(crate) most_ready: f64,
+    pub(crate) age: f64,
 }
 
 impl Window {

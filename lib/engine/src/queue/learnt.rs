@@ -65,3 +65,24 @@ pub(crate) struct Learnt {
     /// Whether messages wait and the pods finish none. Without it, a new leader would add pods for that whole backlog.
     pub(crate) is_stalled: bool,
 }
+
+impl Learnt {
+    /// Returns it without the values with which a meter cannot continue. They have to be learnt again.
+    pub(crate) fn validated(self) -> Self {
+        let is_rate = |rate: &f64| rate.is_normal() && *rate > 0.0;
+        let pod_rate = self.pod_rate.map(|rate| PodRate {
+            trial_limit: rate.trial_limit.filter(is_rate),
+            ..rate
+        });
+        Self {
+            pod_rate: pod_rate.filter(|rate| is_rate(&rate.per_second)),
+            ceiling: self
+                .ceiling
+                .filter(|ceiling| ceiling.pods >= 0 && is_rate(&ceiling.throughput)),
+            slowdown: self
+                .slowdown
+                .filter(|slowdown| is_rate(&slowdown.former_rate)),
+            ..self
+        }
+    }
+}

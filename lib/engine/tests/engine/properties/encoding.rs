@@ -19,6 +19,8 @@ proptest! {
             let read = DecisionState::decode(&stored);
             prop_assert_eq!(read.as_ref(), Ok(&simulation.state));
             prop_assert_eq!(read.unwrap().encode(), stored);
+            let tagged = DecisionState::decode(&simulation.state.encode_tagged());
+            prop_assert_eq!(tagged.as_ref(), Ok(&simulation.state));
             // Evaluations are also sent as JSON. Floats are not compared, because JSON does not preserve their
             // last bit.
             let text = serde_json::to_string(&evaluation).unwrap();
@@ -35,10 +37,12 @@ proptest! {
         change in (any::<prop::sample::Index>(), any::<u8>()),
         cut in prop::option::of(any::<prop::sample::Index>()),
         more in vec(any::<u8>(), 0..4),
+        is_tagged in any::<bool>(),
     ) {
         let mut simulation = Simulation::new(&scenario.spec, scenario.start);
         simulation.run(&scenario.snapshots);
-        let mut bytes = simulation.state.encode();
+        let state = &simulation.state;
+        let mut bytes = if is_tagged { state.encode_tagged() } else { state.encode() };
         if let Some(cut) = cut {
             bytes.truncate(cut.index(bytes.len()));
         }

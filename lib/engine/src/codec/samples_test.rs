@@ -1,0 +1,180 @@
+//! The states in the golden files. Their values are invented, and differ so that a mix-up of two fields shows.
+
+use std::time::Duration;
+
+use neap_units::{MilliValue, Timestamp};
+use serde_json::Value;
+
+use crate::latency::{
+    self, Brake, LatencyStatus, RequestCounts, Savings, Search, Steering, Totals, Trial, Window,
+};
+use crate::leads::Leads;
+use crate::pacing::{CooldownWatch, Counts, HeadStart, Pacing, RatioBase, Response};
+use crate::queue::{self, Basis, PodRate, Slowdown};
+use crate::state::DecisionState;
+
+/// Each state is named after its brake.
+pub(super) const NAMES: [&str; 3] = ["off", "trial", "on"];
+
+pub(super) fn at(seconds: i64) -> Timestamp {
+    Timestamp::from_millis(seconds * 1_000)
+}
+
+/// Returns a state of `tests/releases/golden/writers/states.rs`.
+pub(super) fn released(name: &str) -> DecisionState {
+    let states = include_str!("../../../../tests/releases/golden/writers/states.json");
+    let mut states: Value = serde_json::from_str(states).unwrap();
+    let bases = [
+        Basis::Estimated,
+        Basis::Measured,
+        Basis::Trial,
+        Basis::Confirmed,
+        Basis::FormerRevision,
+        Basis::Guess,
+    ];
+    let queues = bases.map(|basis| (format!("{basis:?}"), queue(basis)));
+    let unknown = ("unknown".to_owned(), queue::Learnt::default());
+    DecisionState {
+        pacing: pacing(),
+        queues: queues.into_iter().chain([unknown]).collect(),
+        latency: Some(Box::new(latency(name))),
+        ..serde_json::from_value(states["full"].take()).unwrap()
+    }
+}
+
+/// Returns that state with the fields that 0.2.0 lacks.
+pub(super) fn current(name: &str) -> DecisionState {
+    let response = |metric, pods, last, before, share| Response {
+        metric,
+        pods,
+        last: MilliValue::new(last),
+        before: MilliValue::new(before),
+        share: MilliValue::new(share),
+    };
+    let mut state = released(name);
+    state.pacing.resumed_at = Some(at(17));
+    state.pacing.responses = vec![
+        response(2, 6, 7_500, 7_250, 400),
+        response(0, 5, -1, 0, 1_000),
+    ];
+    state
+}
+
+fn pacing() -> Pacing {
+    Pacing {
+        counts: Some(Counts {
+            replicas: 7,
+            hpa: 5,
+            decided: Some(6),
+        }),
+        head_start: HeadStart {
+            since: Some(at(50)),
+            needed_at: Some(at(51)),
+            repaid_at: Some(at(52)),
+            high_since: Some(at(53)),
+            noise: MilliValue::new(120),
+            peak: MilliValue::new(6_800),
+            fall: MilliValue::new(300),
+        },
+        leads: Leads(vec![(3, at(20)), (2, at(49))]),
+        ratio_base: Some(RatioBase {
+            pods: 4,
+            at: at(54),
+        }),
+        cooldown: Some(CooldownWatch {
+            at: at(55),
+            extension: Duration::from_millis(8_500),
+        }),
+        ..Pacing::default()
+    }
+}
+
+fn queue(basis: Basis) -> queue::Learnt {
+    queue::Learnt {
+        pod_rate: Some(PodRate {
+            per_second: 12.5,
+            basis,
+            trial_limit: Some(18.75),
+            at: at(41),
+        }),
+        start_time: Some(Duration::from_millis(4_200)),
+        first_start: Some(at(42)),
+        revision: Some(9),
+        ceiling: Some(queue::Ceiling {
+            pods: 11,
+            throughput: 130.5,
+            at: at(43),
+        }),
+        slowdown: Some(Slowdown {
+            former_rate: 40.25,
+            since: at(44),
+        }),
+        is_stalled: true,
+    }
+}
+
+fn latency(name: &str) -> latency::Learnt {
+    let trial = Trial {
+        level: 0.35,
+        factor: 1.4,
+        ready: 4.0,
+        lateness: 2.5,
+        worst_lateness: 3.5,
+        weight: 1.25,
+    };
+    let (lateness, seconds) = (9.5, 105.0);
+    let (brake, status) = match name {
+        "off" => (Brake::Off, LatencyStatus::Met),
+        "trial" => (Brake::Trial(trial), LatencyStatus::Adjusting),
+        _ => (
+            Brake::On { lateness, seconds },
+            LatencyStatus::PodsDoNotHelp,
+        ),
+    };
+    latency::Learnt {
+        fingerprint: 0xf1c9_a0b7_d2e6_3584,
+        revision: Some(3),
+        ended_at: Some(at(60)),
+        totals: Some(Totals {
+            since: at(1),
+            until: at(59),
+            counts: RequestCounts {
+                finished: 9_000,
+                late: 70,
+            },
+        }),
+        missing_seconds: 15.0,
+        evidence: 7.5,
+        finished: 8_500.5,
+        late: 66.5,
+        status: Some(status),
+        steering: Steering {
+            level: 0.3,
+            relief: 0.05,
+            lateness: 0.7,
+            aftermath: 0.2,
+            search: Search { certainty: 0.9 },
+            window: Window {
+                shortening: -0.4,
+                most_ready: 8.0,
+                age: 45.0,
+            },
+            last_ready: 6.0,
+            last_burst: 0.6,
+            incident_seconds: 30.0,
+            peak_load: 9.25,
+            traffic: 1.5,
+        },
+        brake,
+        ceiling: latency::Ceiling {
+            pods: Some(10),
+            usual: Some((6.25, 1.75)),
+            seconds: 75.0,
+        },
+        savings: Savings {
+            pod_seconds: 360.0,
+            highest: [9, 8, 7, 6, 5],
+            seconds: 12.0,
+        },
+    }
+}
