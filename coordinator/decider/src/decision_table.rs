@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use neap_consensus::{ApplyError, LogPosition, RestoreError, SnapshotWriter, StateMachine};
-use neap_engine::STATE_VERSION;
+use neap_engine::{DecisionState, STATE_VERSION, TAGGED_STATE_VERSION};
 use neap_units::clock::Clock;
 use neap_units::{ObjectKey, Timestamp};
 use parking_lot::Mutex;
@@ -20,24 +20,25 @@ use super::decision_clock::CommittedTime;
 pub const FORMAT: u8 = 1;
 
 /// The formats of log entries and snapshots that this version reads and can write, from 1 on. For each, the latest version
-/// of the decision state that it may contain.
-const STATE_VERSIONS: &[u8] = &[
-    2,
-    // Stands for the next format. Its layout is that of format 1.
-    #[cfg(test)]
-    3,
-];
+/// of the decision state that it may contain. They differ in nothing else.
+const STATE_VERSIONS: &[u8] = &[2, TAGGED_STATE_VERSION];
 const LATEST_FORMAT: u8 = STATE_VERSIONS.len() as u8;
 
 const _: () = assert!(FORMAT <= LATEST_FORMAT);
 const _: () = assert!(
     STATE_VERSION <= STATE_VERSIONS[0],
-    "a new version of the decision state needs a new format, and a conversion for the earlier ones: see docs/internals/formats.md"
+    "TargetRecord::convert_to needs an encoding that every format may contain: see docs/internals/formats.md"
 );
 
 /// Returns the format to write if all members read `common`.
 pub(super) fn writable_format(common: u8) -> u8 {
     common.clamp(1, LATEST_FORMAT)
+}
+
+/// Returns the latest version of the decision state that `format` may contain. `None` for an unknown format.
+fn latest_state_version(format: u8) -> Option<u8> {
+    let index = usize::from(format).checked_sub(1)?;
+    STATE_VERSIONS.get(index).copied()
 }
 
 /// The replicated state of one target.
@@ -47,6 +48,18 @@ pub struct TargetRecord {
     pub replicas: i32,
     /// The engine's decision state, encoded.
     pub state: Vec<u8>,
+}
+
+impl TargetRecord {
+    /// Converts a state that `format` may not contain, as the table has them after a rollback. Otherwise every member would
+    /// refuse the whole entry or snapshot.
+    fn convert_to(&mut self, format: u8) {
+        if self.state.first().copied() > latest_state_version(format) {
+            // A damaged state becomes empty, so that the leader still reports its loss.
+            let state = DecisionState::decode(&self.state);
+            self.state = state.map(|state| state.encode()).unwrap_or_default();
+        }
+    }
 }
 
 /// One log entry.
@@ -64,13 +77,20 @@ pub struct Command {
 impl Command {
     /// Encodes the command for a log whose members all read [`FORMAT`].
     pub fn encode(&self) -> Bytes {
-        self.encode_as(FORMAT)
+        self.clone().encode_as(FORMAT)
     }
 
     /// Encodes the command in a format from [`writable_format`].
-    pub(super) fn encode_as(&self, format: u8) -> Bytes {
+    pub(super) fn encode_as(mut self, format: u8) -> Bytes {
+        for record in self
+            .changes
+            .iter_mut()
+            .filter_map(|(_, record)| record.as_mut())
+        {
+            record.convert_to(format);
+        }
         // The log keeps entries in memory, and counts only their length.
-        encode(self, format).into_boxed_slice().into()
+        encode(&self, format).into_boxed_slice().into()
     }
 
     /// Decodes the result of [`encode`](Self::encode).
@@ -97,8 +117,7 @@ fn encode(value: &impl Serialize, format: u8) -> Vec<u8> {
 /// Returns the value, and the latest version of the decision state that its format may contain.
 fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, u8), String> {
     let (&format, rest) = bytes.split_first().ok_or("it is empty")?;
-    let index = usize::from(format).checked_sub(1);
-    let Some(&latest_state) = index.and_then(|index| STATE_VERSIONS.get(index)) else {
+    let Some(latest_state) = latest_state_version(format) else {
         return Err(format!(
             "it has format {format}; this version reads up to {LATEST_FORMAT}"
         ));
@@ -125,6 +144,13 @@ struct Snapshot {
 }
 
 impl Snapshot {
+    fn encode_as(mut self, format: u8) -> Vec<u8> {
+        for record in self.records.values_mut() {
+            record.convert_to(format);
+        }
+        encode(&self, format)
+    }
+
     fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (snapshot, latest_state) = decode::<Self>(bytes)?;
         for (key, record) in &snapshot.records {
@@ -225,7 +251,7 @@ impl StateMachine for DecisionStateMachine {
                 .map(|(key, record)| (key.clone(), record.clone()))
                 .collect(),
         };
-        Box::new(move || encode(&snapshot, writable_format(format)))
+        Box::new(move || snapshot.encode_as(writable_format(format)))
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
@@ -322,7 +348,7 @@ mod tests {
         let mut later = command(2_000, &[("a", None), ("b", Some(2))]);
         later.changes[1].1.as_mut().unwrap().state[0] = 3;
         let mut next_version = table().state_machine();
-        let applied = next_version.apply(position(1), &later.encode_as(2));
+        let applied = next_version.apply(position(1), &encode(&later, 2));
         applied.unwrap();
 
         let table = table();
@@ -330,11 +356,42 @@ mod tests {
         let first = command(1_000, &[("a", Some(1))]);
         machine.apply(position(1), &first.encode()).unwrap();
         let reason = "the decision state of ns/b has version 3; its format allows up to 2";
-        let error = machine.apply(position(2), &later.encode_as(1)).unwrap_err();
+        let error = machine.apply(position(2), &encode(&later, 1)).unwrap_err();
         assert!(error.reason.ends_with(reason), "{error}");
-        let error = machine.restore(&next_version.snapshot(1)()).unwrap_err();
+        let mut snapshot = next_version.snapshot(2)();
+        snapshot[0] = 1;
+        let error = machine.restore(&snapshot).unwrap_err();
         assert_eq!(error.reason, reason);
         assert_eq!(table.keys(), [ObjectKey::new("ns", "a")]);
+    }
+
+    #[test]
+    fn tagged_states_are_converted_for_members_that_announce_only_format_1() {
+        let mut state = DecisionState::default();
+        state.mark_active(Timestamp::from_millis(500));
+        let damaged = vec![TAGGED_STATE_VERSION, 0xff];
+        for (tagged, converted) in [
+            (state.encode_tagged(), state.encode()),
+            (damaged, Vec::new()),
+        ] {
+            let mut later = command(1_000, &[("a", Some(1))]);
+            later.changes[0]
+                .1
+                .as_mut()
+                .unwrap()
+                .state
+                .clone_from(&tagged);
+            let mut machine = table().state_machine();
+            machine.apply(position(1), &encode(&later, 2)).unwrap();
+
+            for (format, state) in [(1, converted), (2, tagged)] {
+                let expected = Some(TargetRecord { replicas: 1, state });
+                let entry = Command::decode(&later.clone().encode_as(format)).unwrap();
+                assert_eq!(entry.changes[0].1, expected);
+                let snapshot = Snapshot::decode(&machine.snapshot(format)()).unwrap();
+                assert_eq!(snapshot.records.into_values().next(), expected);
+            }
+        }
     }
 
     #[test]
