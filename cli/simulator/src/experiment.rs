@@ -192,6 +192,7 @@ impl<'a> Experiment<'a> {
         // Each evaluation is one sync of the HPA controller.
         (settings.reversal_hold, settings.sync_period) = (Duration::ZERO, Duration::ZERO);
         settings.gradual_deactivation = false;
+        settings.counts_surplus_pods = true;
     }
 
     /// With too few pods at first, their backlog would make most of the late requests of the run.

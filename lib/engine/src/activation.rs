@@ -9,16 +9,18 @@ use neap_units::MilliValue;
 use crate::evaluation::{ConditionStatus, ConditionType, Event, EventKind};
 use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
 use crate::explanation::{Bound, Direction, NextCause, Step};
-use crate::metrics::{Replicas, TriggerInputs};
+use crate::metrics::TriggerInputs;
+use crate::normalize::{self, Moving};
 use crate::observation::Observation;
 use crate::pacing::Counts;
 use crate::queue::QueueEstimate;
 use crate::rate_limits;
 use crate::reason;
 use crate::replica_calculator::total;
+use crate::reversal::Reversal;
 use crate::spec::{FirstStep, MetricSpec, ScalingSpec};
 use crate::trigger_input::TriggerInput;
-use crate::{cooldown, hpa, normalize, reversal};
+use crate::{cooldown, hpa};
 
 /// Whether a target is active, and the health of its triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,18 +146,14 @@ fn set_fallback_condition(
     // With a fallback, the object stays ready, as in KEDA. So no other condition has the error.
     let mut triggers = builder.spec.triggers.iter().zip(inputs.triggers);
     let with_error = builder.spec.fallback.and_then(|_| {
-        triggers.find_map(|(trigger, input)| match input {
-            TriggerInput::Failed { failure, .. }
-            | TriggerInput::Fallback { failure, .. }
-            | TriggerInput::Nil { failure, .. }
-                if failure.counts_for_fallback =>
-            {
-                Some(format!(
-                    "{message}; {} fails: {}",
-                    trigger.metric_name, failure.message
-                ))
-            }
-            _ => None,
+        triggers.find_map(|(trigger, input)| {
+            let failure = input
+                .failure()
+                .filter(|failure| failure.counts_for_fallback)?;
+            Some(format!(
+                "{message}; {} fails: {}",
+                trigger.metric_name, failure.message
+            ))
         })
     });
     builder.set_condition(
@@ -279,17 +277,18 @@ fn activate(builder: &mut EvaluationBuilder<'_>, inputs: &TriggerInputs<'_, '_>)
     });
     normalize::record_initial(builder, min_active);
     builder.state.last_sync = Some(builder.now);
-    let replicas = Replicas {
-        spec: current,
-        status: builder.observation.status_replicas,
-    };
-    let proposal = hpa::combined_proposal(builder, inputs, replicas);
+    builder.state.pacing.resumed_at = Some(builder.now);
+    let proposal = hpa::combined_proposal(builder, inputs);
     let desired = match proposal.map(|proposal| proposal.replicas) {
         Some(recommendation) if recommendation > min_active => {
             let allowed = match spec.first_step {
                 FirstStep::Value => recommendation.min(spec.max_replicas),
                 FirstStep::Behavior => {
-                    normalize::normalize(builder, Counts::at(min_active), recommendation)
+                    let counts = Counts::at(min_active);
+                    let limits =
+                        normalize::normalize(builder, Moving::Replicas, counts, recommendation);
+                    limits.report(builder);
+                    limits.replicas()
                 }
             };
             normalize::record(builder, recommendation);
@@ -381,6 +380,7 @@ fn raise_to_lowest(
 ) -> Decision {
     let to = builder.spec.inactive_replicas();
     hpa::list_triggers(builder, inputs);
+    builder.facts.is_prescribed = true;
     builder.steps.push(if activity.active {
         Step::OutOfBounds {
             bound: to,
@@ -463,11 +463,13 @@ fn deactivate(
         // The cooldown includes its last millisecond.
         let until = cooldown_end + Duration::from_millis(1);
         let initial = builder.state.last_active.is_none();
+        builder.facts.awaits_scale_down = true;
         builder.steps.push(Step::CoolingDown { until, initial });
         builder.add_deadline(until, NextCause::Cooldown);
         return None;
     }
-    if reversal::holds(builder, to) {
+    if let Some(reversal) = Reversal::of(builder, to) {
+        reversal.report(builder);
         return None;
     }
     hpa::list_triggers(builder, inputs);
@@ -507,7 +509,10 @@ fn gradual_step(builder: &mut EvaluationBuilder<'_>, to: i32) -> Option<Decision
     if allowed < spec.hpa_min() {
         return None;
     }
-    let desired = normalize::limit_by_policies(builder, behavior, Counts::at(current), to);
+    let limited =
+        normalize::limit_by_policies(builder, behavior, Moving::Replicas, Counts::at(current), to);
+    limited.report(builder);
+    let desired = limited.to;
     builder.add_deadline(now + spec.settings.sync_period, NextCause::Cooldown);
     Some(Decision {
         desired,

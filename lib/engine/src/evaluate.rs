@@ -4,7 +4,7 @@ use neap_units::Timestamp;
 
 use crate::evaluation::Evaluation;
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::metrics::{Replicas, TriggerInputs};
+use crate::metrics::TriggerInputs;
 use crate::observation::{Observation, Reading};
 use crate::scaling_modifiers::composite_metric;
 use crate::spec::{ScalingSpec, ZeroHandling};
@@ -12,9 +12,7 @@ use crate::state::DecisionState;
 use crate::trigger_input::{
     TriggerInput, forget_removed_triggers, reading, trigger_input, update_failures,
 };
-use crate::{
-    activation, hpa, hpa_count, latency, latency_goal, pause, queue_explanation, wait_goal,
-};
+use crate::{activation, hpa, latency, latency_goal, pace, pause, queue_explanation, wait_goal};
 
 /// Decides how many replicas a target should have at `now`.
 ///
@@ -51,12 +49,8 @@ pub(crate) fn apply_rules(
     let mut builder = EvaluationBuilder::new(spec, state, observation, now);
     builder.state.latency = learnt.copied().map(Box::new);
     if !spec.pause.is_full() {
-        hpa_count::resume(&mut builder);
+        pace::resume(&mut builder);
     }
-    let replicas = Replicas {
-        spec: observation.spec_replicas,
-        status: observation.status_replicas,
-    };
     if spec.zero != ZeroHandling::Triggers {
         // KEDA's rules do not apply to a plain HPA.
         let inputs = TriggerInputs {
@@ -64,7 +58,7 @@ pub(crate) fn apply_rules(
             composite: None,
             active: &[],
         };
-        let decision = hpa::decide(&mut builder, &inputs, replicas);
+        let decision = hpa::decide(&mut builder, &inputs);
         return builder.finish(decision);
     }
 
@@ -92,15 +86,19 @@ pub(crate) fn apply_rules(
         active: &active,
     };
 
-    if let Some(decision) = pause::decide(&mut builder) {
+    let failures = triggers.iter().enumerate();
+    let failures =
+        failures.filter_map(|(index, input)| Some((index, input.failure()?.message.to_owned())));
+    builder.facts.failures.extend(failures);
+
+    let decision = if let Some(decision) = pause::decide(&mut builder) {
         hpa::list_triggers(&mut builder, &inputs);
-        return builder.finish(decision);
-    }
-    let activity = activation::activity(spec, &inputs);
-    let decision = match activation::decide(&mut builder, &inputs, activity) {
-        Some(decision) => decision,
-        None => hpa::decide(&mut builder, &inputs, replicas),
+        decision
+    } else {
+        activation::decide(&mut builder, &inputs, activation::activity(spec, &inputs))
+            .unwrap_or_else(|| hpa::decide(&mut builder, &inputs))
     };
+    builder.facts.active = active;
     builder.finish(decision)
 }
 
@@ -116,7 +114,9 @@ fn apply_wait_goal(builder: &mut EvaluationBuilder<'_>) {
             && !matches!(reading, Reading::Failed(_))
         {
             builder.state.remember_queue(&trigger.metric_name, estimate);
-            let explanation = queue_explanation::explain(estimate, goal, builder.counts().hpa);
+            let (need, explanation) =
+                queue_explanation::apply_rule(estimate, goal, builder.counts().hpa);
+            builder.queue_needs.push(need);
             builder.queues.push(explanation);
         }
     }

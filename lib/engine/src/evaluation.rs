@@ -5,6 +5,7 @@ use neap_units::{MilliValue, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::explanation::{Direction, Explanation, HoldCause, Step};
+use crate::facts::Facts;
 use crate::reason;
 use crate::state::DecisionState;
 
@@ -27,6 +28,9 @@ pub struct Evaluation {
     /// How the decision was made.
     #[serde(rename = "why")]
     pub explanation: Explanation,
+    /// What rules that follow the engine may depend on.
+    #[serde(skip)]
+    pub facts: Facts,
     /// Conditions to set. Conditions that are not listed keep their values.
     pub conditions: Vec<Condition>,
     /// Events to emit after a successful write, in order.
@@ -196,6 +200,12 @@ pub struct MetricStatus {
 }
 
 impl Evaluation {
+    /// Returns whether it lowers the replicas.
+    #[must_use]
+    pub const fn scales_down(&self) -> bool {
+        self.desired < self.facts.current
+    }
+
     /// Returns the state to commit if the replicas stay as they are.
     ///
     /// As in the HPA, the recommendation counts for stabilization, but the change does not count for policies.
@@ -237,7 +247,7 @@ impl Evaluation {
     /// As after a failed write, the recommendation stays recorded but the change does not.
     #[must_use]
     pub fn without_scaling_down(mut self, cause: HoldCause, message: &str) -> Self {
-        let current = self.explanation.current;
+        let current = self.facts.current;
         if self.desired >= current {
             return self;
         }
@@ -278,8 +288,8 @@ impl Evaluation {
     /// The recommendation stays recorded. Policies count only the replicas that the shorter step removes.
     #[must_use]
     pub fn with_at_least(mut self, fewest: i32, cause: HoldCause, message: &str) -> Self {
-        let (wanted, now) = (self.desired, self.explanation.at);
-        if fewest >= self.explanation.current {
+        let (wanted, now) = (self.desired, self.facts.at);
+        if fewest >= self.facts.current {
             return self.without_scaling_down(cause, message);
         }
         if wanted >= fewest {
@@ -288,11 +298,11 @@ impl Evaluation {
         // A deactivation is not recorded, and neither is any change without policies.
         let is_recorded = self.state.down_events != self.state_without_write().down_events;
         let mut events = self.state.down_events.iter_mut().rev();
-        let removed = self.explanation.current.saturating_sub(wanted);
+        let removed = self.facts.current.saturating_sub(wanted);
         if is_recorded
             && let Some(event) = events.find(|event| event.at == now && event.delta == removed)
         {
-            event.delta = self.explanation.current - fewest;
+            event.delta = self.facts.current - fewest;
         }
         let before = self.state_without_write().pacing.counts;
         if let Some((counts, before)) = self.state.pacing.counts.as_mut().zip(before) {

@@ -12,9 +12,10 @@ use crate::evaluation::{
 use crate::explanation::{
     Direction, Explanation, HpaCount, NextCause, NextChange, Step, TriggerExplanation, direction_of,
 };
+use crate::facts::{Facts, Proposed};
 use crate::observation::Observation;
-use crate::pacing::Counts;
-use crate::queue_explanation::{QueueExplanation, note_limits};
+use crate::pacing::{Counts, Response};
+use crate::queue_explanation::{QueueExplanation, QueueNeed, note_limits};
 use crate::rate_limits;
 use crate::reason;
 use crate::spec::ScalingSpec;
@@ -34,8 +35,11 @@ pub(crate) struct EvaluationBuilder<'a> {
     pub(crate) composite_metric: Option<MilliValue>,
     /// Value of the HPA's condition ScaledToZero after a successful write.
     pub(crate) scaled_to_zero: Option<bool>,
-    /// Whether the rules are being applied for a sync, and not for a head start.
-    pub(crate) is_syncing: bool,
+    pub(crate) facts: Facts,
+    /// The responses of the metrics, up to these readings. They enter the state only with a head start.
+    pub(crate) responses: Vec<Response>,
+    pub(crate) queue_needs: Vec<QueueNeed>,
+    pub(crate) with_surplus_pods: Option<i32>,
     /// Up to these replicas, no policy limits scaling up.
     pub(crate) unlimited_up_to: i32,
     pub(crate) unread_share: f64,
@@ -85,7 +89,14 @@ impl<'a> EvaluationBuilder<'a> {
             error: None,
             composite_metric: None,
             scaled_to_zero: None,
-            is_syncing: false,
+            facts: Facts {
+                at: now,
+                current: observation.spec_replicas,
+                ..Facts::default()
+            },
+            responses: Vec::new(),
+            queue_needs: Vec::new(),
+            with_surplus_pods: None,
             unlimited_up_to: 0,
             unread_share: 0.0,
             hpa_count: None,
@@ -187,6 +198,17 @@ impl<'a> EvaluationBuilder<'a> {
         self.evaluate_again_by(self.next_sync());
     }
 
+    /// Notes that the HPA would propose these replicas for a metric, because of pods beyond `spec.replicas`.
+    pub(crate) fn note_surplus_pods(&mut self, replicas: i32) {
+        self.with_surplus_pods = self.with_surplus_pods.max(Some(replicas));
+    }
+
+    pub(crate) fn note_proposal(&mut self, proposed: Proposed) {
+        if self.spec.latency_goal.is_some() {
+            self.facts.proposals.push(proposed);
+        }
+    }
+
     /// Exempts a proposal from the default limits for scaling up.
     pub(crate) fn lift_limit_to(&mut self, replicas: i32) {
         self.unlimited_up_to = self.unlimited_up_to.max(replicas);
@@ -247,6 +269,7 @@ impl<'a> EvaluationBuilder<'a> {
             next: self.next,
             hpa_count: self.hpa_count,
             unread_share: (self.unread_share > 0.0).then_some(self.unread_share),
+            with_surplus_pods: self.with_surplus_pods,
             min_replicas: Some(self.spec.min_replicas),
         };
         Evaluation {
@@ -257,6 +280,7 @@ impl<'a> EvaluationBuilder<'a> {
             state_without_write,
             deadline: self.deadline,
             explanation,
+            facts: self.facts,
             conditions: self.conditions,
             events: self.events,
             current_metrics: self.current_metrics,

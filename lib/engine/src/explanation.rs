@@ -39,6 +39,9 @@ pub struct Explanation {
     /// The largest [`crate::ValueReading::unread_share`], if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread_share: Option<f64>,
+    /// What the HPA would recommend, if that is more because it counts surge pods or canaries as load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with_surplus_pods: Option<i32>,
     /// The minimum that applied. No step shows it while the stabilization window holds the same number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_replicas: Option<i32>,

@@ -1,108 +1,144 @@
 //! The head start: pods that readings between two syncs add ahead of the [HPA's count](crate::hpa_count).
 //!
-//! They do not enter its windows. If the count does not follow, they go again, and their time is charged to a budget.
+//! ```text
+//! head start = min(the latest load, the HPA's formula for that reading, what scaleUp allows)
+//! ```
+//!
+//! Its pods do not enter the HPA's windows. If the count does not follow, they [go again](stay), and their time is charged
+//! to a [budget](memory).
+
+mod memory;
+mod stay;
 
 use std::time::Duration;
 
-use neap_units::{MilliValue, Timestamp};
+use neap_units::Timestamp;
 
 use crate::behavior::SelectPolicy;
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::explanation::{Direction, Restraint};
-use crate::metrics::{Demand, Load, tolerances, whole_pods};
-use crate::observation::{PodPhase, RECENT_WINDOW};
+use crate::explanation::Restraint;
+use crate::metrics::{Demand, Load, latest_load, loads, tolerances, whole_pods};
+use crate::normalize::{Moving, Normalized, normalize};
+use crate::observation::RECENT_WINDOW;
+use crate::pace::Paced;
+use crate::pacing::HeadStart;
 use crate::pause::effective_behavior;
-use crate::rate_limits;
-use crate::spec::WorkInProgress;
 
-/// Share of the HPA's pod time that false starts may cost in the long run.
-const BUDGET_SHARE: f64 = 0.01;
-/// A full budget holds the savings of this time. That pays for doubling the pods for 30 s.
-const SAVING_TIME: Duration = Duration::from_secs(50 * 60);
-/// Pods that an incident has kept for hours must not prevent head starts for months.
-const LONGEST_DEBT: Duration = Duration::from_secs(24 * 3600);
-/// Weight of the last sync period in the noise. One spike is forgotten after a minute or two.
-const NOISE_WEIGHT: f64 = 0.25;
-/// A load has to exceed the replicas by this share of its usual fall within a sync period.
-const NOISE_MARGIN: f64 = 0.75;
 /// A mean over a window takes time to show all of a step. For this long after a write, small additions are collected.
 const COLLECTING_TIME: Duration = Duration::from_secs(2);
 /// An addition of this share of the replicas is not small.
 const LARGE_ADDITION: f64 = 0.5;
 
-fn loads(demands: &[Demand]) -> impl Iterator<Item = Load> {
-    demands.iter().filter_map(Demand::load)
+/// The head start after an evaluation.
+pub(crate) struct Ahead {
+    /// The replicas that it adds or keeps. Without effect unless they exceed the HPA's count.
+    pub(crate) replicas: i32,
+    /// Set if it asks for further pods.
+    pub(crate) limits: Option<Normalized>,
+    /// What holds back a reading beyond the tolerance.
+    pub(crate) restraint: Option<Restraint>,
+    due_at: Option<Timestamp>,
+    memory: HeadStart,
 }
 
-/// Rounds a load for the state. [`MilliValue::from_metric_f64`] goes through text, which is too slow for each evaluation.
-fn to_stored(load: f64) -> MilliValue {
-    let load = if load.is_finite() { load } else { 0.0 };
-    MilliValue::new((load * 1000.0).round() as i64)
+/// The answer to a load that may be gone by the next sync.
+enum Answer {
+    Nothing,
+    Restrain(Restraint),
+    WaitUntil(Timestamp),
+    ScaleTo(i32),
 }
 
-pub(crate) fn latest_load(demands: &[Demand]) -> f64 {
-    loads(demands).map(|load| load.latest).fold(0.0, f64::max)
-}
-
-/// Returns the highest load that is within the tolerance of `replicas`.
-pub(crate) fn tolerated(builder: &EvaluationBuilder<'_>, replicas: i32) -> f64 {
-    f64::from(replicas) * (1.0 + tolerances(builder.spec).up)
-}
-
-/// Returns the highest load that gets no head start.
-fn threshold(builder: &EvaluationBuilder<'_>) -> f64 {
-    let replicas = builder.observation.spec_replicas;
-    let noise = builder.state.pacing.head_start.noise.as_f64();
-    tolerated(builder, replicas).max(f64::from(replicas) + noise * NOISE_MARGIN)
-}
-
-/// Takes note of the current load.
-pub(crate) fn observe(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) {
-    let load = latest_load(demands);
-    let is_high = load > threshold(builder);
-    let state = &mut builder.state.pacing.head_start;
-    state.high_since = is_high.then(|| state.high_since.unwrap_or(builder.now));
-    let load = to_stored(load);
-    state.peak = state.peak.max(load);
-    state.fall = state
-        .fall
-        .max(MilliValue::new(state.peak.get() - load.get()));
-}
-
-/// Returns the replicas that the readings ask for ahead of the next sync, or 0. Also returns what holds back a reading
-/// beyond the tolerance.
-pub(crate) fn wanted(
-    builder: &mut EvaluationBuilder<'_>,
+/// Returns the head start over a count of `hpa`. At a sync, `period_start` is the start of the period that it ends.
+///
+/// A sync comes first and the head start builds on its result, so a second evaluation has nothing to add.
+pub(crate) fn head_start(
+    builder: &EvaluationBuilder<'_>,
     demands: &[Demand],
-) -> (i32, Option<Restraint>) {
-    let (counts, tolerances) = (builder.counts(), tolerances(builder.spec));
-    // The sync will see the same reading, so this cannot be a false start.
-    let certain = demands
-        .iter()
-        .filter(|demand| demand.lasts_beyond(builder.next_sync()))
-        .map(|demand| demand.proposal(counts, tolerances))
-        .filter(|proposal| *proposal > counts.replicas)
-        .fold(0, i32::max);
-    match uncertain(builder, demands) {
-        Ok(replicas) => (replicas.max(certain), None),
-        Err(restraint) => (certain, (certain == 0).then_some(restraint)),
+    hpa: i32,
+    period_start: Option<Timestamp>,
+) -> Ahead {
+    let (counts, now) = (builder.counts(), builder.now);
+    let (replicas, load) = (counts.replicas.max(hpa), latest_load(demands));
+    let is_needed = counts.is_ahead() && stay::is_needed(builder, demands, hpa);
+
+    let mut memory = builder.state.pacing.head_start;
+    memory.observe(load);
+    if let Some(start) = period_start {
+        memory.end_period(load, counts.replicas);
+        memory.charge(counts.replicas, hpa.max(counts.hpa), start..now);
+        memory.needed_at = is_needed.then_some(now).or(memory.needed_at);
     }
+    let up = tolerances(builder.spec).up;
+    let is_high = |load: &Load| {
+        load.limit > replicas
+            && load.latest > load.tolerated(replicas, up)
+            && memory.exceeds_noise(load.latest - load.surplus, replicas)
+    };
+    let sizes = loads(demands).filter(is_high);
+    let high = sizes
+        .map(|load| load.latest.min(load.limit.into()))
+        .reduce(f64::max);
+    memory.high_since = high.map(|_| memory.high_since.unwrap_or(now));
+
+    let mut ahead = Ahead {
+        replicas: if is_needed {
+            counts.replicas
+        } else {
+            stay::staying(builder, demands, memory.needed_at)
+        },
+        limits: None,
+        restraint: None,
+        due_at: None,
+        memory,
+    };
+    if builder.spec.settings.sync_interval().is_zero() {
+        return ahead;
+    }
+    let mut wanted = certain(builder, demands);
+    match uncertain(builder, demands, &memory, hpa, high) {
+        Answer::Nothing => {}
+        Answer::Restrain(restraint) => ahead.restraint = (wanted <= replicas).then_some(restraint),
+        Answer::WaitUntil(at) => ahead.due_at = Some(at),
+        Answer::ScaleTo(to) => wanted = wanted.max(to),
+    }
+    if wanted > replicas {
+        let limits = normalize(builder, Moving::Replicas, counts, wanted);
+        let allowed = wanted.min(limits.replicas());
+        ahead.replicas = ahead.replicas.max(allowed);
+        ahead.limits = (allowed >= hpa).then_some(limits);
+    }
+    ahead
 }
 
-/// Returns the replicas for a load that may be gone by the next sync, or 0.
-fn uncertain(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) -> Result<i32, Restraint> {
-    let (counts, state, now) = (
-        builder.counts(),
-        builder.state.pacing.head_start,
-        builder.now,
+/// Returns the largest proposal of the readings that the next sync will see too. It cannot be a false start.
+fn certain(builder: &EvaluationBuilder<'_>, demands: &[Demand]) -> i32 {
+    let last_sync = builder.state.last_sync.unwrap_or(builder.now);
+    let next_sync = last_sync + builder.spec.settings.sync_interval();
+    let lasting = demands
+        .iter()
+        .filter(|demand| demand.lasts_beyond(next_sync));
+    lasting.map(Demand::replicas).fold(0, i32::max)
+}
+
+/// `high` is the largest load that exceeds both the tolerance and the noise.
+fn uncertain(
+    builder: &EvaluationBuilder<'_>,
+    demands: &[Demand],
+    memory: &HeadStart,
+    hpa: i32,
+    high: Option<f64>,
+) -> Answer {
+    let (replicas, up) = (
+        builder.counts().replicas.max(hpa),
+        tolerances(builder.spec).up,
     );
-    let tolerated = tolerated(builder, counts.replicas);
-    let is_beyond = loads(demands).any(|load| load.least > tolerated);
-    let Some(high_since) = state.high_since else {
+    let is_beyond = loads(demands).any(|load| load.least > load.tolerated(replicas, up));
+    let Some((load, high_since)) = high.zip(memory.high_since) else {
         return if is_beyond {
-            Err(Restraint::Noise)
+            Answer::Restrain(Restraint::Noise)
         } else {
-            Ok(0)
+            Answer::Nothing
         };
     };
     let behavior = effective_behavior(builder.spec);
@@ -110,121 +146,36 @@ fn uncertain(builder: &mut EvaluationBuilder<'_>, demands: &[Demand]) -> Result<
         behavior.is_some_and(|rules| rules.scale_down.select_policy == SelectPolicy::Disabled);
     if is_disabled || (builder.error.is_some() && !builder.state.health.is_empty()) {
         // The pods might stay for ever, which no budget pays for.
-        return Err(Restraint::NoScaleDown);
+        return Answer::Restrain(Restraint::NoScaleDown);
     }
-    if state.repaid_at.is_some_and(|at| at > now + SAVING_TIME) {
-        return Err(Restraint::Budget);
+    if memory.is_overdrawn(builder.now) {
+        return Answer::Restrain(Restraint::Budget);
     }
-    let load = latest_load(demands);
     // If only the short window shows the load, one write covers the whole step once that window is full of it.
     let is_full_at = (!is_beyond).then(|| high_since + RECENT_WINDOW);
-    let is_small = counts.is_ahead() && load < f64::from(counts.replicas) * (1.0 + LARGE_ADDITION);
+    let is_small = replicas > hpa && load < f64::from(replicas) * (1.0 + LARGE_ADDITION);
     let last_change = builder.state.last_change.filter(|_| is_small);
     match is_full_at.max(last_change.map(|last| last.at + COLLECTING_TIME)) {
-        Some(at) if at > now => {
+        Some(at) if at > builder.now => Answer::WaitUntil(at),
+        _ => Answer::ScaleTo(whole_pods(load)),
+    }
+}
+
+impl Ahead {
+    /// Keeps what the next evaluation needs, now that this one has ended in `paced`.
+    pub(crate) fn record(&self, builder: &mut EvaluationBuilder<'_>, paced: &Paced) {
+        let (before, now, mut memory) = (builder.counts(), builder.now, self.memory);
+        let adds_pods = paced.replicas > paced.hpa.max(before.replicas);
+        if adds_pods {
+            memory.since = memory.since.filter(|_| before.is_ahead()).or(Some(now));
+            memory.needed_at = Some(now);
+        }
+        if adds_pods || before.is_ahead() {
+            builder.state.pacing.responses = std::mem::take(&mut builder.responses);
+        }
+        builder.state.pacing.head_start = memory;
+        if let Some(at) = self.due_at {
             builder.evaluate_again_by(at);
-            Ok(0)
-        }
-        _ => Ok(whole_pods(load)),
-    }
-}
-
-/// Records that this evaluation adds pods ahead of the HPA's count.
-pub(crate) fn begin(builder: &mut EvaluationBuilder<'_>) {
-    let was_ahead = builder.counts().is_ahead();
-    let state = &mut builder.state.pacing.head_start;
-    state.since = state.since.filter(|_| was_ahead).or(Some(builder.now));
-    state.needed_at = Some(builder.now);
-}
-
-/// Ends the sync period that began at `start`. `hpa` is the result of the sync.
-pub(crate) fn settle(
-    builder: &mut EvaluationBuilder<'_>,
-    demands: &[Demand],
-    hpa: i32,
-    start: Timestamp,
-) {
-    let (counts, now) = (builder.counts(), builder.now);
-    let is_needed = is_needed(builder, demands, hpa);
-    let state = &mut builder.state.pacing.head_start;
-
-    // Without a limit, one large backlog that drains would count as noise for long.
-    let fall = state.fall.as_f64().min(2.0 * f64::from(counts.replicas));
-    let noise = state.noise.as_f64() * (1.0 - NOISE_WEIGHT) + fall * NOISE_WEIGHT;
-    state.noise = to_stored(noise);
-    state.peak = to_stored(latest_load(demands));
-    state.fall = MilliValue::ZERO;
-
-    let followed = hpa.max(counts.hpa).max(1);
-    if counts.replicas > followed {
-        let surplus = f64::from(counts.replicas - followed) / f64::from(followed);
-        let stay = now.since(start.max(state.since.unwrap_or(start)));
-        let repayment = Duration::try_from_secs_f64(stay.as_secs_f64() * surplus / BUDGET_SHARE);
-        let repaid_at = state.repaid_at.unwrap_or(now).max(now) + repayment.unwrap_or_default();
-        state.repaid_at = Some(repaid_at.min(now + LONGEST_DEBT));
-        if is_needed {
-            state.needed_at = Some(now);
         }
     }
-}
-
-/// Returns whether the load may be too much for `hpa` replicas, although their count has not followed it.
-fn is_needed(builder: &EvaluationBuilder<'_>, demands: &[Demand], hpa: i32) -> bool {
-    let tolerated = tolerated(builder, hpa);
-    builder.error.is_some() || loads(demands).any(|load| load.most.max(load.latest) > tolerated)
-}
-
-/// Returns how many replicas have to stay because of an earlier head start, if the HPA's count is `hpa`.
-pub(crate) fn staying(builder: &EvaluationBuilder<'_>, demands: &[Demand], hpa: i32) -> i32 {
-    let (spec, counts, state) = (builder.spec, builder.counts(), &builder.state);
-    if !counts.is_ahead() {
-        return 0;
-    }
-    let behavior = effective_behavior(spec);
-    let rules = behavior.as_ref().map(|behavior| &behavior.scale_down);
-    let written_window = rules.and_then(|rules| rules.stabilization_window);
-    // Counted up to the last sync, so that pods go together with a change of the HPA's count.
-    let since_needed = state.last_sync.zip(state.pacing.head_start.needed_at);
-    let unneeded_for = since_needed.map_or(Duration::MAX, |(sync, needed)| sync.since(needed));
-    let shortest_stay = spec
-        .settings
-        .sync_interval()
-        .max(written_window.unwrap_or_default());
-    if unneeded_for < shortest_stay || is_needed(builder, demands, hpa) {
-        return counts.replicas;
-    }
-    let by_policies = rules.map_or(0, |rules| {
-        rate_limits::limit(
-            Direction::Down,
-            rules,
-            counts.replicas,
-            state.events(),
-            builder.now,
-        )
-    });
-    let may_hold_work = match spec.settings.work_in_progress {
-        WorkInProgress::Counted => false,
-        WorkInProgress::Unknown => loads(demands).any(|load| load.least <= 0.0),
-        WorkInProgress::Hidden => true,
-    };
-    // Without these pods, the work would have waited until the HPA saw it. Its pods would then have stayed for the window.
-    if may_hold_work
-        && unneeded_for < written_window.unwrap_or(spec.settings.downscale_stabilization)
-    {
-        return by_policies.max(started_pods(builder).min(counts.replicas));
-    }
-    by_policies
-}
-
-/// Returns how many pods may have taken work. A worker need not be ready for that.
-fn started_pods(builder: &EvaluationBuilder<'_>) -> i32 {
-    let observation = builder.observation;
-    if observation.pods.is_empty() {
-        return observation
-            .ready_replicas
-            .unwrap_or(observation.spec_replicas);
-    }
-    let pods = observation.pods.iter();
-    let started = pods.filter(|pod| pod.phase == PodPhase::Running && !pod.deleting);
-    i32::try_from(started.count()).unwrap_or(i32::MAX)
 }

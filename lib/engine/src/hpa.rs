@@ -6,13 +6,11 @@ use crate::evaluation::{ConditionStatus, ConditionType, EventKind};
 use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
 use crate::explanation::{Bound, Step, direction_of};
 use crate::messages::MetricError;
-use crate::metrics::{
-    CombinedProposal, Replicas, TriggerInputs, combine, not_computed, single_value,
-};
+use crate::metrics::{CombinedProposal, TriggerInputs, combine, not_computed, single_value};
 use crate::observation::SelectorError;
 use crate::reason;
 use crate::spec::{MetricSpec, ZeroHandling};
-use crate::{hpa_count, normalize};
+use crate::{normalize, pace};
 
 const BELOW_MIN: &str = "Current number of replicas below Spec.MinReplicas";
 const FALSE_START: &str = "The load has not lasted";
@@ -22,10 +20,9 @@ const ABOVE_MAX: &str = "Current number of replicas above Spec.MaxReplicas";
 pub(crate) fn decide(
     builder: &mut EvaluationBuilder<'_>,
     inputs: &TriggerInputs<'_, '_>,
-    replicas: Replicas,
 ) -> Decision {
     let spec = builder.spec;
-    let current = replicas.spec;
+    let current = builder.observation.spec_replicas;
     builder.set_condition(
         ConditionType::AbleToScale,
         ConditionStatus::True,
@@ -45,7 +42,7 @@ pub(crate) fn decide(
     }
 
     builder.keep_observing();
-    let Some(proposal) = combined_proposal(builder, inputs, replicas) else {
+    let Some(proposal) = combined_proposal(builder, inputs) else {
         return Decision {
             desired: current,
             hpa_desired: None,
@@ -58,18 +55,16 @@ pub(crate) fn decide(
     // As in the HPA, the reason depends on the recommendation before stabilization and limits.
     let mut reason = match recommendation.cmp(&current) {
         Ordering::Equal => String::new(),
-        _ if let Some(reason) = reason_of_goal(builder) => reason,
+        _ if let Some(reason) = reason_of_goal(builder, &proposal) => reason,
         Ordering::Greater => format!("{} above target", proposal.metric),
         Ordering::Less => "All metrics below target".to_owned(),
     };
     let before = builder.counts();
-    let mut desired = hpa_count::follow(builder, &proposal.demands);
+    let paced = pace::follow(builder, inputs, &proposal.demands);
+    let mut desired = paced.replicas;
     if before.is_ahead() && (before.hpa..current).contains(&desired) {
         reason = FALSE_START.to_owned();
-    } else if desired > current.max(recommendation)
-        && (before.is_ahead()
-            || desired > builder.hpa_count.map_or(desired, |count| count.replicas))
-    {
+    } else if desired > current.max(recommendation) && (before.is_ahead() || desired > paced.hpa) {
         // The recommendation does not explain this step. It comes from the load of the last seconds, or from a sync
         // that compares the load with the HPA's lower count.
         reason = format!("{} above target", proposal.metric);
@@ -90,16 +85,13 @@ pub(crate) fn decide(
 }
 
 /// Returns the reason of a change, if the largest proposal comes from the rule of a goal for the wait.
-fn reason_of_goal(builder: &EvaluationBuilder<'_>) -> Option<String> {
-    let Some(&Step::Aggregated { trigger, replicas }) = builder.steps.last() else {
-        return None;
-    };
-    let mut queues = builder.queues.iter();
-    let queue = queues.find(|queue| Some(queue.trigger) == trigger)?;
-    queue.calculation.filter(|own| own.replicas == replicas)?;
+fn reason_of_goal(builder: &EvaluationBuilder<'_>, proposal: &CombinedProposal) -> Option<String> {
+    let mut queues = builder.queue_needs.iter();
+    let queue = queues.find(|queue| Some(queue.trigger) == proposal.trigger)?;
+    let replicas = queue.replicas.filter(|own| *own == proposal.replicas)?;
+    let max_wait = builder.spec.wait_goal?.max_wait;
     Some(format!(
-        "a wait of at most {:?} needs {replicas} replicas",
-        queue.max_wait
+        "a wait of at most {max_wait:?} needs {replicas} replicas"
     ))
 }
 
@@ -108,13 +100,12 @@ fn reason_of_goal(builder: &EvaluationBuilder<'_>) -> Option<String> {
 pub(crate) fn combined_proposal(
     builder: &mut EvaluationBuilder<'_>,
     inputs: &TriggerInputs<'_, '_>,
-    replicas: Replicas,
 ) -> Option<CombinedProposal> {
     if let Some(error) = builder.observation.selector_error {
         report_selector_error(builder, inputs, error);
         return None;
     }
-    match combine(builder, inputs, replicas) {
+    match combine(builder, inputs) {
         Ok(proposal) => {
             // Unlike format!, this allocates only once.
             let start = "the HPA was able to successfully calculate a replica count from ";
@@ -217,6 +208,7 @@ fn move_to_bound(
     side: Bound,
 ) -> Decision {
     list_triggers(builder, inputs);
+    builder.facts.is_prescribed = true;
     builder.steps.push(Step::OutOfBounds { bound, side });
     let reason = match side {
         Bound::Max => ABOVE_MAX,

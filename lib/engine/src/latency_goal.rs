@@ -7,7 +7,7 @@ use crate::evaluation::Evaluation;
 use crate::latency::{LatencyGap, LatencyGoal, LatencyStatus, Learnt};
 use crate::latency_explanation::LatencyExplanation;
 use crate::latency_pods::{pods_of, written_window};
-use crate::latency_targets::{Targets, proposals};
+use crate::latency_targets::Targets;
 use crate::metrics::ceiling;
 use crate::observation::Observation;
 use crate::spec::ScalingSpec;
@@ -54,9 +54,10 @@ pub(crate) fn evaluate(
         let mut evaluation = apply_rules(&steered, state, Some(learnt), observation, now);
         let ceiling = learnt.ceiling.pods().and_then(|most| {
             let reached = most..=most.max(observation.spec_replicas);
-            proposals(&evaluation.explanation)
-                .filter(|(trigger, _)| ceiling::covers(spec, goal, *trigger))
-                .map(|(_, replicas)| replicas)
+            let proposals = evaluation.facts.proposals.iter();
+            proposals
+                .filter(|proposed| ceiling::covers(spec, goal, proposed.trigger))
+                .map(|proposed| proposed.replicas)
                 .find(|replicas| reached.contains(replicas))
         });
         evaluation.explanation.latency = Some(Box::new(LatencyExplanation {
@@ -77,7 +78,7 @@ pub(crate) fn evaluate(
     let evaluation = decide(&learnt);
     // A sync changes the state anyway, so that learning causes no commit of its own.
     let awaits_sync =
-        evaluation.explanation.hpa_count.is_some() && evaluation.state.last_sync != Some(now);
+        evaluation.facts.hpa_count.is_some() && evaluation.state.last_sync != Some(now);
     if obstacle.is_some() || awaits_sync || !learnt.is_due(now) {
         return evaluation;
     }
@@ -86,7 +87,7 @@ pub(crate) fn evaluate(
         spec,
         &targets,
         observation,
-        &evaluation.explanation,
+        &evaluation.facts,
         learnt.savings.count(),
     );
     learnt.observe_revision(estimate.and_then(|estimate| estimate.workers.revision));

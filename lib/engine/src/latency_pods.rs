@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::explanation::{Direction, Explanation, MetricValue, Step, TriggerOutcome};
+use crate::explanation::MetricValue;
+use crate::facts::{Facts, Proposed};
 use crate::latency::Pods;
-use crate::latency_targets::{Targets, highest_factor, number, proposals};
+use crate::latency_targets::{Targets, highest_factor, number};
 use crate::metrics::ceiling::may_count_waiting;
 use crate::metrics::tolerances;
 use crate::observation::Observation;
@@ -15,57 +16,44 @@ pub(crate) fn pods_of(
     spec: &ScalingSpec,
     targets: &Targets,
     observation: &Observation<'_>,
-    why: &Explanation,
+    facts: &Facts,
     written_count: f64,
 ) -> Option<Pods> {
     let (mut floor, mut loads) = (spec.hpa_min(), Vec::new());
-    for (index, trigger) in why.triggers.iter().enumerate() {
-        if trigger.diagnosis.is_some()
-            || trigger.outcome == (TriggerOutcome::Formula { value: None })
-        {
-            if spec.scaling_modifiers.is_some() || targets.written(Some(index)).is_some() {
-                return None;
-            }
-            // The failure of a trigger that is not steered only prevents scaling down.
-            floor = floor.max(why.current);
+    for (index, _) in &facts.failures {
+        if spec.scaling_modifiers.is_some() || targets.written(Some(*index)).is_some() {
+            return None;
         }
+        // The failure of a trigger that is not steered only prevents scaling down.
+        floor = floor.max(facts.current);
     }
     let ready = f64::from(observation.latency?.workers.ready);
-    for (trigger, replicas) in proposals(why) {
-        match targets.written(trigger) {
+    for proposed in &facts.proposals {
+        match targets.written(proposed.trigger) {
             Some(written) => {
-                let total = total(why, trigger, written, ready, observation.status_replicas)?;
-                loads.push((total / number(written), trigger, written));
+                let total = total(proposed, written, ready, observation.status_replicas);
+                loads.push((total / number(written), proposed, written));
             }
-            None => floor = floor.max(replicas),
+            None => floor = floor.max(proposed.replicas),
         }
     }
-    let (load, trigger, written) = loads.into_iter().max_by(|a, b| a.0.total_cmp(&b.0))?;
-    let counted = trigger.and_then(|index| match &why.triggers[index].outcome {
-        TriggerOutcome::Proposed(proposal) => proposal.pods,
-        _ => None,
-    });
+    let (load, proposed, written) = loads.into_iter().max_by(|a, b| a.0.total_cmp(&b.0))?;
     // The HPA leaves out pods that have just become ready.
-    let counted_load = counted.map_or(load, |pods| load * f64::from(pods.ready) / ready);
-    let holds_back = |step: &Step| match step {
-        Step::Limited { direction, .. }
-        | Step::Stabilized { direction, .. }
-        | Step::DirectionPaused { direction, .. } => *direction == Direction::Up,
-        _ => false,
-    };
+    let counted = proposed.counted_pods;
+    let counted_load = counted.map_or(load, |pods| load * f64::from(pods) / ready);
     (ready > 0.0).then(|| Pods {
-        replicas: why.current.into(),
+        replicas: facts.current.into(),
         ready,
-        hpa_count: why.hpa_count.map_or(why.current, |count| count.replicas),
+        hpa_count: facts.hpa_count.unwrap_or(facts.current),
         load: load.max(0.0),
         written_recommendation: recommend(spec, written_count, counted_load, floor),
         written_window: written_window(spec).unwrap_or(spec.settings.downscale_stabilization),
         highest_factor: highest_factor(written),
         utilization: matches!(written, MetricValue::Utilization(_))
             .then(|| number(written) / 100.0),
-        may_count_waiting: may_count_waiting(spec, trigger),
+        may_count_waiting: may_count_waiting(spec, proposed.trigger),
         floor: floor.into(),
-        is_limited: why.current >= spec.max_replicas || why.steps.iter().any(holds_back),
+        is_limited: facts.current >= spec.max_replicas || facts.is_scale_up_held,
     })
 }
 
@@ -88,31 +76,11 @@ fn recommend(spec: &ScalingSpec, count: f64, load: f64, floor: i32) -> i32 {
 }
 
 /// Returns the value of a trigger or of the formula, summed over the pods.
-fn total(
-    why: &Explanation,
-    trigger: Option<usize>,
-    target: MetricValue,
-    ready: f64,
-    existing: i32,
-) -> Option<f64> {
-    let is_average = matches!(target, MetricValue::Average(_));
-    let Some(index) = trigger else {
-        let value = why.steps.iter().find_map(|step| match step {
-            Step::Formula { value, .. } => *value,
-            _ => None,
-        })?;
-        return Some(value.get() as f64 * if is_average { 1.0 } else { ready });
+fn total(proposed: &Proposed, target: MetricValue, ready: f64, existing: i32) -> f64 {
+    let pods = match (target, proposed.trigger, proposed.counted_pods) {
+        (MetricValue::Average(_), None, _) => 1.0,
+        (MetricValue::Average(_), Some(_), None) => existing.max(1).into(),
+        _ => ready,
     };
-    let TriggerOutcome::Proposed(proposal) = &why.triggers[index].outcome else {
-        return None;
-    };
-    let is_shared_out = is_average && proposal.pods.is_none();
-    Some(
-        number(proposal.value)
-            * if is_shared_out {
-                existing.max(1).into()
-            } else {
-                ready
-            },
-    )
+    number(proposed.value) * pods
 }

@@ -2,7 +2,7 @@
 
 use neap_units::MilliValue;
 
-use crate::explanation::{Explanation, MetricValue, Step, TriggerOutcome};
+use crate::explanation::MetricValue;
 use crate::latency::{LatencyGoal, MAX_FACTOR};
 use crate::latency_explanation::SteeredTarget;
 use crate::metric_targets::MetricTargets;
@@ -101,19 +101,6 @@ impl Targets {
         let targets = self.written.iter().map(steer).collect();
         (spec, targets)
     }
-}
-
-/// Returns the replicas that each trigger and the formula have proposed.
-pub(crate) fn proposals(why: &Explanation) -> impl Iterator<Item = (Option<usize>, i32)> {
-    let triggers = why.triggers.iter().enumerate();
-    let of_triggers = triggers.filter_map(|(index, trigger)| match &trigger.outcome {
-        TriggerOutcome::Proposed(proposal) => Some((Some(index), proposal.replicas)),
-        _ => None,
-    });
-    of_triggers.chain(why.steps.iter().filter_map(|step| match step {
-        Step::Formula { replicas, .. } => Some((None, (*replicas)?)),
-        _ => None,
-    }))
 }
 
 pub(crate) fn highest_factor(written: MetricValue) -> f64 {

@@ -6,8 +6,8 @@
 //! `docs/migrate/differences.md` lists the differences.
 //!
 //! A ScaledObject passes through the modules in this order: `pause` and `activation` apply KEDA's rules and can
-//! decide alone. Otherwise `hpa` decides: `metrics` computes a proposal per trigger, `hpa_count` follows them at the
-//! HPA's pace, `head_start` runs ahead of it, and `normalize` applies stabilization and limits. An `EvaluationBuilder`
+//! decide alone. Otherwise `hpa` decides: `metrics` computes a proposal per trigger, and `pace` takes the larger of
+//! `hpa_count` and `head_start`, to both of which `normalize` applies stabilization and limits. An `EvaluationBuilder`
 //! collects the results. For a queue with a goal for the wait, `queue` replaces the trigger's proposal. With a goal for the
 //! latency, `latency_goal` sets the targets before all of that.
 //!
@@ -27,6 +27,7 @@ mod evaluate;
 mod evaluation;
 mod evaluation_builder;
 mod explanation;
+mod facts;
 mod head_start;
 mod history;
 mod hpa;
@@ -46,6 +47,7 @@ mod metrics;
 mod names;
 mod normalize;
 mod observation;
+mod pace;
 mod pacing;
 mod pause;
 mod pods;
@@ -76,6 +78,7 @@ pub use explanation::{
     Bound, Direction, Explanation, Hold, HoldCause, HpaCount, MetricValue, NextCause, NextChange,
     PodCounts, Proposal, Restraint, Step, TriggerExplanation, TriggerOutcome,
 };
+pub use facts::Facts;
 pub use history::Recommendation;
 pub use latency::{
     LatencyEstimate, LatencyGap, LatencyGoal, LatencyMeter, LatencySource, LatencyStatus,

@@ -3,6 +3,7 @@
 pub(crate) mod ceiling;
 mod composite;
 mod demand;
+mod extra_pods;
 mod outcome;
 mod per_pod;
 mod trigger;
@@ -14,30 +15,24 @@ use crate::evaluation::EventKind;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{Step, TriggerExplanation};
 use crate::messages::{self, MetricError};
+use crate::pacing::Counts;
 use crate::pause::effective_behavior;
 use crate::reason;
 use crate::replica_calculator::Tolerances;
 use crate::scaling_modifiers::CompositeMetric;
 use crate::spec::{MetricSpec, ScalingSpec, TriggerSpec};
 use crate::trigger_input::TriggerInput;
-pub(crate) use demand::{Demand, Load, whole_pods};
+pub(crate) use demand::{Demand, Load, latest_load, loads, recommendation, whole_pods};
 pub(crate) use outcome::{not_computed, single_value};
 use outcome::{outcome_with_proposal, outcome_without_proposal};
 use trigger::compute;
-
-/// The current replicas of a target.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Replicas {
-    /// `spec.replicas` of the scale subresource.
-    pub(crate) spec: i32,
-    /// `status.replicas` of the scale subresource.
-    pub(crate) status: i32,
-}
 
 /// The proposal of all metrics together.
 pub(crate) struct CombinedProposal {
     /// Proposed replicas.
     pub(crate) replicas: i32,
+    /// The position of the trigger that proposed them. `None` for the formula.
+    pub(crate) trigger: Option<usize>,
     /// The metric that proposed them, as named in the HPA's messages.
     pub(crate) metric: String,
     /// One for each metric that did not fail.
@@ -106,7 +101,6 @@ impl Results {
 pub(crate) fn combine(
     builder: &mut EvaluationBuilder<'_>,
     inputs: &TriggerInputs<'_, '_>,
-    replicas: Replicas,
 ) -> Result<CombinedProposal, MetricError> {
     let spec = builder.spec;
     let mut results = Results::default();
@@ -115,11 +109,14 @@ pub(crate) fn combine(
         let input = inputs.input(index);
         let mut diagnosis = input.diagnosis();
         let outcome = if has_own_proposal(spec, trigger) {
-            let computed = compute(builder, trigger, index, input, replicas);
+            let computed = compute(builder, trigger, index, input);
             let (status, outcome, result) = outcome_with_proposal(trigger, input, computed);
             builder.current_metrics.push(status);
             if let Err(error) = &result {
                 diagnosis = Some(error.diagnosis);
+                if input.failure().is_none() {
+                    builder.facts.failures.push((index, error.message.clone()));
+                }
                 builder.add_event(EventKind::Warning, error.reason, error.message.clone());
             }
             results.add(result, Some(index));
@@ -137,10 +134,32 @@ pub(crate) fn combine(
         });
     }
     if let (Some(modifiers), Some(composite)) = (&spec.scaling_modifiers, inputs.composite) {
-        let result = compute_composite(builder, modifiers, composite, inputs, replicas);
+        let result = compute_composite(builder, modifiers, composite, inputs);
         results.add(result, None);
     }
-    select(builder, results, replicas)
+    select(builder, results)
+}
+
+/// Returns the demands that the same inputs make once the HPA's count is `hpa`.
+pub(crate) fn demands_at(
+    builder: &mut EvaluationBuilder<'_>,
+    inputs: &TriggerInputs<'_, '_>,
+    hpa: i32,
+) -> Vec<Demand> {
+    let (observation, replicas) = (builder.observation, builder.counts().replicas);
+    let mut next = EvaluationBuilder::new(builder.spec, &builder.state, observation, builder.now);
+    next.queue_needs.clone_from(&builder.queue_needs);
+    next.state.pacing.counts = Some(Counts {
+        replicas,
+        hpa: hpa.min(replicas),
+        decided: Some(hpa),
+    });
+    if hpa < replicas {
+        next.responses.clone_from(&builder.responses);
+    }
+    let proposal = combine(&mut next, inputs);
+    builder.responses = next.responses;
+    proposal.map_or_else(|_| Vec::new(), |proposal| proposal.demands)
 }
 
 /// Returns whether the trigger proposes replicas. With a formula, external triggers are only its inputs, and
@@ -157,7 +176,6 @@ pub(crate) fn has_own_proposal(spec: &ScalingSpec, trigger: &TriggerSpec) -> boo
 fn select(
     builder: &mut EvaluationBuilder<'_>,
     results: Results,
-    scale: Replicas,
 ) -> Result<CombinedProposal, MetricError> {
     let spec = builder.spec;
     let (failed, total) = (results.failed, results.total);
@@ -166,8 +184,13 @@ fn select(
         format!("invalid metrics ({failed} invalid out of {total}), first error is: {first}")
     });
     let (replicas, trigger) = results.largest.unwrap_or((0, None));
+    let needed = replicas.max(builder.observation.spec_replicas);
+    let with_surplus_pods = builder
+        .with_surplus_pods
+        .map(|hpa| hpa.min(spec.max_replicas));
+    builder.with_surplus_pods = with_surplus_pods.filter(|hpa| *hpa > needed);
     let all_failed = failed >= total;
-    if all_failed || (failed > 0 && replicas < scale.spec) {
+    if all_failed || (failed > 0 && replicas < builder.counts().hpa) {
         builder.steps.push(Step::Blocked {
             failed,
             of: total,
@@ -180,6 +203,7 @@ fn select(
     builder.steps.push(Step::Aggregated { replicas, trigger });
     Ok(CombinedProposal {
         replicas,
+        trigger,
         metric: match trigger.map(|index| &spec.triggers[index]) {
             Some(trigger) => messages::metric_title(trigger),
             None => messages::composite_title(),

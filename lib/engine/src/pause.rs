@@ -52,6 +52,7 @@ pub(crate) fn decide(builder: &mut EvaluationBuilder<'_>) -> Option<Decision> {
     if !pause.is_full() {
         return None;
     }
+    builder.facts.is_prescribed = true;
     builder.steps.push(Step::Paused {
         replicas: pause.replicas,
     });

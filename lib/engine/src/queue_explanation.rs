@@ -138,7 +138,11 @@ impl GoalStatus {
 }
 
 /// Applies the rule to a queue of a target with `current` replicas.
-pub(crate) fn explain(queue: &QueueEstimate, goal: &WaitGoal, current: i32) -> QueueExplanation {
+pub(crate) fn apply_rule(
+    queue: &QueueEstimate,
+    goal: &WaitGoal,
+    current: i32,
+) -> (QueueNeed, QueueExplanation) {
     let mut status = if queue.has_counters {
         GoalStatus::Learning
     } else {
@@ -184,7 +188,14 @@ pub(crate) fn explain(queue: &QueueEstimate, goal: &WaitGoal, current: i32) -> Q
             expected_wait,
         }
     });
-    QueueExplanation {
+    let need = QueueNeed {
+        trigger: queue.trigger,
+        replicas: calculation.map(|own| own.replicas),
+        lacks_held_messages: status == GoalStatus::MessagesHeld,
+        is_guess: calculation.is_some_and(|own| own.basis == Basis::Guess),
+        is_held: is_blocked || (!queue.is_settled && status != GoalStatus::NoCounters),
+    };
+    let explanation = QueueExplanation {
         trigger: queue.trigger,
         max_wait: goal.max_wait,
         status,
@@ -195,8 +206,9 @@ pub(crate) fn explain(queue: &QueueEstimate, goal: &WaitGoal, current: i32) -> Q
         ready: queue.ready,
         starting: queue.starting,
         calculation,
-        is_held: is_blocked || (!queue.is_settled && status != GoalStatus::NoCounters),
-    }
+        is_held: need.is_held,
+    };
+    (need, explanation)
 }
 
 /// A limit is only reported once messages are late. Near it, the proposal crosses it from one poll to the next.
@@ -229,13 +241,24 @@ pub(crate) fn note_limits(queues: &mut [QueueExplanation], steps: &[Step], desir
     }
 }
 
-impl QueueExplanation {
+/// What a queue with a goal needs.
+#[derive(Clone, Copy)]
+pub(crate) struct QueueNeed {
+    pub(crate) trigger: usize,
+    /// `None` while the trigger's threshold applies.
+    pub(crate) replicas: Option<i32>,
+    lacks_held_messages: bool,
+    is_guess: bool,
+    is_held: bool,
+}
+
+impl QueueNeed {
     /// Returns what the trigger proposes in place of `by_threshold`, for a target with `current` replicas.
     pub(crate) fn proposal(&self, by_threshold: i32, current: i32) -> i32 {
-        let replicas = match self.calculation {
-            Some(own) if self.status == GoalStatus::MessagesHeld => own.replicas.max(by_threshold),
-            Some(own) if own.basis == Basis::Guess => own.replicas.min(by_threshold.max(current)),
-            Some(own) => own.replicas,
+        let replicas = match self.replicas {
+            Some(own) if self.lacks_held_messages => own.max(by_threshold),
+            Some(own) if self.is_guess => own.min(by_threshold.max(current)),
+            Some(own) => own,
             None => by_threshold,
         };
         replicas.max(if self.is_held { current } else { 0 })

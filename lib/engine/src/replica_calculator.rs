@@ -52,6 +52,17 @@ pub struct Calculation {
     pub saturated: bool,
 }
 
+impl Calculation {
+    /// Returns the same values with another proposal.
+    pub(crate) fn proposing(self, replicas: i32) -> Self {
+        Self {
+            replicas,
+            within_tolerance: self.within_tolerance && replicas == self.replicas,
+            ..self
+        }
+    }
+}
+
 /// The samples of a pod metric.
 #[derive(Clone, Copy, Debug)]
 pub struct PodMetrics<'a> {
@@ -84,6 +95,15 @@ pub enum PodTarget<'a> {
     },
 }
 
+impl PodTarget<'_> {
+    pub(crate) const fn resource(self) -> Option<Resource> {
+        match self {
+            Self::Utilization { resource, .. } => Some(resource),
+            Self::Average { resource, .. } => resource,
+        }
+    }
+}
+
 /// Sums over a group of pods. 128 bits cannot overflow.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sums {
@@ -113,10 +133,7 @@ pub fn pod_replicas(
     if metrics.pods.is_empty() {
         return Err(CalculationError::NoPods);
     }
-    let resource = match target {
-        PodTarget::Utilization { resource, .. } => Some(resource),
-        PodTarget::Average { resource, .. } => resource,
-    };
+    let resource = target.resource();
 
     let mut counts = PodCounts::default();
     let (mut ready, mut missing, mut unready) = (Sums::default(), Sums::default(), Sums::default());

@@ -150,6 +150,10 @@ pub struct Settings {
     pub work_in_progress: WorkInProgress,
     /// Whether the policies for scaling down also limit the way to zero or to the idle count. In KEDA they do not.
     pub gradual_deactivation: bool,
+    /// Whether surge pods and canaries can raise the proposal of a metric that meets its target, as in the HPA. Only for
+    /// reproducing the HPA.
+    #[serde(default)]
+    pub counts_surplus_pods: bool,
 }
 
 impl Default for Settings {
@@ -166,6 +170,7 @@ impl Default for Settings {
             cpu_window: Duration::from_secs(15),
             work_in_progress: WorkInProgress::default(),
             gradual_deactivation: false,
+            counts_surplus_pods: false,
         }
     }
 }
@@ -176,14 +181,14 @@ impl Settings {
         self.sync_period.min(self.reversal_hold)
     }
 
-    /// Returns the time between two observations if Neap had no leader or no readings in it, and otherwise zero. A target
-    /// with replicas is evaluated at least once per sync period.
+    /// Returns the part of the time between two good readings in which Neap had no leader or no readings. A target with
+    /// replicas is evaluated at least once per sync period, so each reading stands for one.
     pub(crate) fn unobserved(&self, from: Timestamp, to: Timestamp) -> Duration {
         /// For a failover, or a slow write.
         const USUAL_DELAY: Duration = Duration::from_secs(5);
         let is_gap = !self.sync_period.is_zero() && to > from + self.sync_period + USUAL_DELAY;
         if is_gap {
-            to.since(from)
+            to.since(from + self.sync_period)
         } else {
             Duration::ZERO
         }

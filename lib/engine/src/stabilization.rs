@@ -122,18 +122,16 @@ fn latest_hold(
 /// window still counts, so the HPA drops it one sync later. For the same result, the window ends at
 /// `last_sync`, the last time at which the HPA would have evaluated the target.
 pub(crate) fn without_behavior(
-    history: &History,
+    history: impl Iterator<Item = Recommendation>,
     recommendation: i32,
     window: Duration,
     sync_period: Duration,
     last_sync: Timestamp,
 ) -> Stabilized {
     let since = last_sync - window;
-    let inside = history.entries().iter().filter(|entry| entry.at >= since);
+    let inside = history.filter(|entry| entry.at >= since);
     let highest = inside.filter(|entry| entry.replicas > recommendation);
-    let by = highest
-        .copied()
-        .max_by_key(|entry| (entry.replicas, entry.at));
+    let by = highest.max_by_key(|entry| (entry.replicas, entry.at));
     let hold = by.map(|by| Hold {
         direction: Direction::Down,
         by,
@@ -191,7 +189,14 @@ mod tests {
                 hold: None
             }
         );
-        let out = without_behavior(&history(&[(9, 0)]), 2, MINUTE, Duration::ZERO, at(60));
+        let history = history(&[(9, 0)]);
+        let out = without_behavior(
+            history.entries().iter().copied(),
+            2,
+            MINUTE,
+            Duration::ZERO,
+            at(60),
+        );
         assert_eq!(out.replicas, 9);
         assert_eq!(out.hold.unwrap().until, Timestamp::from_millis(60_001));
     }

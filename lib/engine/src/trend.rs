@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{Direction, direction_of};
+use crate::metrics::{Demand, latest_load, recommendation};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trend {
@@ -50,9 +51,10 @@ impl Default for ProposalRange {
 }
 
 /// Updates the trend at a sync, and when the metrics propose to scale up. Each change of the state has to be committed.
-pub(crate) fn update(builder: &mut EvaluationBuilder<'_>, load: f64, recommendation: i32) {
+pub(crate) fn update(builder: &mut EvaluationBuilder<'_>, demands: &[Demand], is_sync: bool) {
+    let (load, recommendation) = (latest_load(demands), recommendation(demands));
     let asks = direction_of(builder.observation.spec_replicas, recommendation);
-    if !builder.is_syncing && asks != Some(Direction::Up) {
+    if !is_sync && asks != Some(Direction::Up) {
         return;
     }
     let (now, period, load) = (
@@ -85,7 +87,7 @@ pub(crate) fn update(builder: &mut EvaluationBuilder<'_>, load: f64, recommendat
             Duration::ZERO
         };
     }
-    if builder.is_syncing {
+    if is_sync {
         (trend.earlier, trend.since) = (std::mem::take(&mut trend.recent), now);
     }
     match asks {

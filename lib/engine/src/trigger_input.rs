@@ -32,7 +32,16 @@ pub(crate) enum TriggerInput<'a> {
     Nil { failure: Failure<'a>, failures: u32 },
 }
 
-impl TriggerInput<'_> {
+impl<'a> TriggerInput<'a> {
+    pub(crate) fn failure(self) -> Option<Failure<'a>> {
+        match self {
+            Self::Failed { failure, .. }
+            | Self::Fallback { failure, .. }
+            | Self::Nil { failure, .. } => Some(failure),
+            Self::Direct | Self::Value(_) => None,
+        }
+    }
+
     /// Describes the error that the trigger's outcome shows.
     pub(crate) fn diagnosis(self) -> Option<Diagnosis> {
         match self {

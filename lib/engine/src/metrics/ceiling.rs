@@ -48,7 +48,13 @@ pub(crate) fn apply_ceiling(
             most.max(builder.counts().hpa)
         };
         *proposal = most.min(*proposal);
-        for pods in [&mut load.least, &mut load.most, &mut load.latest] {
+        load.limit = load.limit.min(most);
+        for pods in [
+            &mut load.least,
+            &mut load.most,
+            &mut load.latest,
+            &mut load.of_all,
+        ] {
             *pods = pods.min(most.into());
         }
     }

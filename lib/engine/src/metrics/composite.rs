@@ -1,10 +1,11 @@
 //! Computes the proposal of the formula.
 
 use super::ceiling::apply_ceiling;
-use super::{Demand, Replicas, TriggerInputs, value};
+use super::{Demand, TriggerInputs, value};
 use crate::evaluation::{EventKind, MetricStatus};
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::explanation::Step;
+use crate::explanation::{MetricValue, Step};
+use crate::facts::Proposed;
 use crate::messages::{self, MetricError};
 use crate::observation::ValueReading;
 use crate::replica_calculator::external_average_replicas;
@@ -18,7 +19,6 @@ pub(super) fn compute_composite(
     modifiers: &ScalingModifiers,
     composite: &CompositeMetric,
     inputs: &TriggerInputs<'_, '_>,
-    replicas: Replicas,
 ) -> Result<Demand, MetricError> {
     let measurement = measurement(builder, inputs).filter(|_| !composite.is_fallback);
     let target = modifiers.target;
@@ -30,9 +30,9 @@ pub(super) fn compute_composite(
         Err(message) => Err(messages::composite_error(&builder.spec.namespace, message)),
         Ok(value) => value::calculate(
             builder,
+            builder.spec.triggers.len(),
             (*value, value_target),
             measurement,
-            replicas,
             external_average_replicas,
         )
         .map_err(|error| messages::composite_calculation_error(&error)),
@@ -67,6 +67,14 @@ pub(super) fn compute_composite(
         builder.add_event(EventKind::Warning, error.reason, error.message.clone());
     }
     let (calculation, load) = computed?;
+    if let Ok(value) = composite.value {
+        builder.note_proposal(Proposed {
+            trigger: None,
+            replicas: calculation.replicas,
+            value: MetricValue::Value(value),
+            counted_pods: None,
+        });
+    }
     let timing = measurement.map(|reading| reading.timing);
     Ok(value::demand(builder, calculation.replicas, load, timing))
 }

@@ -1,12 +1,11 @@
-//! What one metric asks for, in a form that also applies to another count than the current replicas.
+//! What one metric asks for.
 
 use neap_units::Timestamp;
 
 use crate::observation::Timing;
-use crate::pacing::Counts;
-use crate::replica_calculator::Tolerances;
+use crate::replica_calculator::Calculation;
 
-/// The number of pods with which a metric would be at its target.
+/// The number of pods with which a metric would be at its target. It lacks what the pods of a head start bring themselves.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     /// If the pods that were not read are idle.
@@ -15,15 +14,36 @@ pub(crate) struct Load {
     pub(crate) most: f64,
     /// Like `least`, by the shortest window that the reading has.
     pub(crate) latest: f64,
+    /// Like `latest`, if all ready pods share the load, also those of a head start.
+    pub(crate) of_all: f64,
+    /// The pods beyond the replicas that are a part of these numbers: surge pods and canaries.
+    pub(crate) surplus: f64,
+    /// The HPA's formula for the latest reading on all pods, if that is above the tolerance. Otherwise 0.
+    pub(crate) limit: i32,
 }
 
 impl Load {
-    pub(super) const fn of(pods: f64) -> Self {
+    /// Returns a load that does not depend on the pods.
+    pub(super) fn of(pods: f64) -> Self {
         Self {
             least: pods,
             most: pods,
             latest: pods,
+            of_all: pods,
+            surplus: 0.0,
+            limit: whole_pods(pods),
         }
+    }
+
+    /// Returns the `limit` for a calculation with all pods.
+    pub(super) fn limit_of(calculation: &Calculation) -> i32 {
+        let is_above = calculation.ratio > 1.0 && !calculation.within_tolerance;
+        if is_above { calculation.replicas } else { 0 }
+    }
+
+    /// Returns the highest load that is within the `tolerance` with these replicas.
+    pub(crate) fn tolerated(&self, replicas: i32, tolerance: f64) -> f64 {
+        (f64::from(replicas) + self.surplus) * (1.0 + tolerance)
     }
 }
 
@@ -34,7 +54,7 @@ pub(crate) enum Demand {
     Exact(i32),
     /// A measurement, which may be noise.
     Measured {
-        /// The proposal for the current replicas.
+        /// The proposal for the HPA's count.
         replicas: i32,
         load: Load,
         timing: Timing,
@@ -42,6 +62,11 @@ pub(crate) enum Demand {
 }
 
 impl Demand {
+    pub(crate) const fn replicas(&self) -> i32 {
+        let (Self::Exact(replicas) | Self::Measured { replicas, .. }) = *self;
+        replicas
+    }
+
     pub(crate) const fn exact(&self) -> Option<i32> {
         match *self {
             Self::Exact(replicas) => Some(replicas),
@@ -60,24 +85,18 @@ impl Demand {
     pub(crate) fn lasts_beyond(&self, at: Timestamp) -> bool {
         matches!(self, Self::Measured { timing, .. } if timing.lasts_beyond(at))
     }
+}
 
-    /// Returns what the HPA would propose with its own count. Within the tolerance, the proposal for the current replicas
-    /// would confirm every head start.
-    pub(crate) fn proposal(&self, counts: Counts, tolerances: Tolerances) -> i32 {
-        match *self {
-            Self::Measured { replicas, load, .. } if counts.is_ahead() => {
-                let hpa = f64::from(counts.hpa);
-                if load.least > hpa * (1.0 + tolerances.up) {
-                    whole_pods(load.least)
-                } else if load.most < hpa * (1.0 - tolerances.down) {
-                    whole_pods(load.most).max(replicas.min(counts.hpa))
-                } else {
-                    counts.hpa
-                }
-            }
-            Self::Exact(replicas) | Self::Measured { replicas, .. } => replicas,
-        }
-    }
+pub(crate) fn recommendation(demands: &[Demand]) -> i32 {
+    demands.iter().map(Demand::replicas).fold(0, i32::max)
+}
+
+pub(crate) fn loads(demands: &[Demand]) -> impl Iterator<Item = Load> {
+    demands.iter().filter_map(Demand::load)
+}
+
+pub(crate) fn latest_load(demands: &[Demand]) -> f64 {
+    loads(demands).map(|load| load.latest).fold(0.0, f64::max)
 }
 
 /// Rounds a load up. The conversion saturates.

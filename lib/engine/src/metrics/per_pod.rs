@@ -1,114 +1,173 @@
 //! Computes the proposal and the load of a metric that has a value for each pod.
 
-use std::time::Duration;
+use neap_units::{MilliValue, Timestamp};
 
-use neap_units::Timestamp;
-
+use super::extra_pods::{self, Nature, Split, raised};
 use super::{Load, tolerances};
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::messages::{self, MetricError};
-use crate::observation::{PodReadings, ReadyStatus, Sample};
-use crate::pods::{StartPeriods, ready_pods};
-use crate::replica_calculator::{self as calculator, Calculation, PodMetrics, PodTarget};
-use crate::spec::{Resource, TriggerSpec};
+use crate::observation::{Pod, PodReadings, Sample};
+use crate::pods::{StartPeriods, was_ready};
+use crate::replica_calculator::{
+    self as calculator, Calculation, CalculationError, PodMetrics, PodTarget,
+};
+use crate::spec::Resource;
 
+/// The HPA's formula for some pods.
+#[derive(Clone, Copy)]
+struct Windows {
+    /// By the trigger's own window.
+    whole: Calculation,
+    /// By the shortest window that the reading has.
+    latest: Calculation,
+}
+
+/// Computes the trigger at `index`.
 pub(super) fn compute_pods(
-    builder: &EvaluationBuilder<'_>,
-    trigger: &TriggerSpec,
+    builder: &mut EvaluationBuilder<'_>,
+    index: usize,
     target: PodTarget<'_>,
     readings: PodReadings<'_>,
-    current: i32,
 ) -> Result<(Calculation, Load), MetricError> {
-    let metrics = PodMetrics {
-        pods: builder.observation.pods,
-        samples: readings.samples,
-        unknown: readings.unknown,
+    let (pods, counts) = (builder.observation.pods, builder.counts());
+    let all = calculate(builder, target, pods, &readings, counts.replicas)
+        .map_err(|error| messages::calculation_error(&builder.spec.triggers[index], &error))?;
+    let nature = match target.resource() {
+        Some(Resource::Memory) => Nature::Level,
+        Some(Resource::Cpu) | None => Nature::Work,
     };
-    let settings = &builder.spec.settings;
+    let read_at = newest(&readings).map_or(builder.now, |sample| sample.at);
+    let split = Split::new(pods, counts, read_at);
+    let limit = Load::limit_of(&all.latest);
+
+    let without = if counts.is_ahead() {
+        without_head_start(builder, (index, nature), target, &readings, &split, &all)
+            // Only the pods of the head start have been read.
+            .unwrap_or_else(|_| Windows {
+                whole: all.whole.proposing(limit.max(counts.hpa)),
+                ..all
+            })
+    } else {
+        split.relief(&mut builder.responses, (index, nature), all.latest.usage);
+        all
+    };
+
+    let groups = without.whole.pods.unwrap_or_default();
+    let (read, ratio) = (f64::from(groups.ready), without.whole.ratio);
+    let if_missing = match target {
+        PodTarget::Utilization { percent, .. } => (100.0 / f64::from(percent)).max(1.0),
+        PodTarget::Average { .. } => 1.0,
+    };
+    // A pod that has just become ready takes load from the others, but its own sample does not count yet.
+    let uncounted = (split.others - read).clamp(0.0, groups.unready.into());
+    let load = Load {
+        least: ratio * read,
+        most: ratio * (read + uncounted) + if_missing * f64::from(groups.missing),
+        latest: without.latest.ratio * read,
+        of_all: all.latest.ratio * (split.others + split.joined),
+        surplus: split.surplus,
+        limit,
+    };
+    let proposal = extra_pods::proposal(builder, nature, all.whole, &without.whole);
+    Ok((proposal, load))
+}
+
+/// Returns what the HPA would compute: without the pods of the head start, and with the load that they took from the others.
+fn without_head_start(
+    builder: &mut EvaluationBuilder<'_>,
+    metric: (usize, Nature),
+    target: PodTarget<'_>,
+    readings: &PodReadings<'_>,
+    split: &Split,
+    all: &Windows,
+) -> Result<Windows, CalculationError> {
+    let (pods, hpa) = (
+        split.others_of(builder.observation.pods),
+        builder.counts().hpa,
+    );
+    let raised_by = |builder: &EvaluationBuilder<'_>, whole: f64, latest: f64| {
+        let mut samples = split.others_of(readings.samples);
+        let mut recent = split.others_of(readings.recent);
+        for sample in samples.iter_mut().flatten() {
+            sample.value = raised(sample.value, whole);
+        }
+        for value in recent.iter_mut().flatten() {
+            *value = raised(*value, latest);
+        }
+        let readings = PodReadings {
+            samples: &samples,
+            recent: &recent,
+            ..*readings
+        };
+        calculate(builder, target, &pods, &readings, hpa)
+    };
+    let others = raised_by(builder, 0.0, 0.0)?;
+    let relief = split.relief(&mut builder.responses, metric, others.latest.usage);
+
+    let milli = |usage: MilliValue| usage.get() as f64;
+    let (whole, latest) = (milli(others.whole.usage), milli(others.latest.usage));
+    let served = served_share(builder.observation.pods, split, readings);
+    let while_serving = if served < 1.0 {
+        whole.min(latest)
+    } else {
+        whole
+    };
+    // New pods may get more than their share. Without them, the mean would be no lower than it is.
+    raised_by(
+        builder,
+        (while_serving * served * relief).max(milli(all.whole.usage) - whole),
+        (latest * relief).max(milli(all.latest.usage) - latest),
+    )
+}
+
+/// Returns for how much of the whole window the pods that have joined were ready, if their relief is that of a shorter one.
+fn served_share(pods: &[&Pod], split: &Split, readings: &PodReadings<'_>) -> f64 {
+    let Some(sample) = newest(readings).filter(|_| !readings.recent.is_empty()) else {
+        return 1.0;
+    };
+    let ahead = split.ahead.iter().map(|index| pods[*index]);
+    let shares = ahead.filter(|pod| was_ready(pod, sample.at)).map(|pod| {
+        let since = pod.ready.and_then(|ready| ready.since);
+        let served = sample.at.since(since.unwrap_or(Timestamp::MIN));
+        served.div_duration_f64(sample.window).min(1.0)
+    });
+    shares.sum::<f64>() / split.joined.max(1.0)
+}
+
+fn newest<'a>(readings: &PodReadings<'a>) -> Option<&'a Sample> {
+    readings
+        .samples
+        .iter()
+        .flatten()
+        .max_by_key(|sample| sample.at)
+}
+
+fn calculate(
+    builder: &EvaluationBuilder<'_>,
+    target: PodTarget<'_>,
+    pods: &[&Pod],
+    readings: &PodReadings<'_>,
+    current: i32,
+) -> Result<Windows, CalculationError> {
+    let (settings, tolerances) = (&builder.spec.settings, tolerances(builder.spec));
     let periods = StartPeriods {
         cpu_initialization: settings.cpu_initialization_period,
         initial_readiness_delay: settings.initial_readiness_delay,
     };
-    let tolerances = tolerances(builder.spec);
-    let calculate = |metrics: PodMetrics<'_>| {
+    let formula = |samples: &[Option<Sample>]| {
+        let metrics = PodMetrics {
+            pods,
+            samples,
+            unknown: readings.unknown,
+        };
         calculator::pod_replicas(current, target, metrics, tolerances, periods, builder.now)
     };
-    let calculation =
-        calculate(metrics).map_err(|error| messages::calculation_error(trigger, &error))?;
-
-    let pods = calculation.pods.unwrap_or_default();
-    let (read, missing) = (f64::from(pods.ready), f64::from(pods.missing));
-    let mut load = Load::of(calculation.ratio * read);
-    load.most += match target {
-        PodTarget::Utilization { percent, .. } => missing * (100.0 / f64::from(percent)).max(1.0),
-        PodTarget::Average { .. } => missing,
+    let whole = formula(readings.samples)?;
+    let latest = match readings.recent {
+        [] => whole,
+        _ => formula(&recent_samples(readings))?,
     };
-    if pods.unready > 0 {
-        // A pod that has just become ready takes load from the others, but its own sample does not count yet.
-        let serving = ready_pods(metrics.pods).unwrap_or(0) as f64;
-        load.most += (serving - read).clamp(0.0, pods.unready.into()) * calculation.ratio;
-    }
-    let mut latest = calculation;
-    if !readings.recent.is_empty() {
-        let samples = &recent_samples(&readings);
-        latest = calculate(PodMetrics { samples, ..metrics }).unwrap_or(calculation);
-    }
-    // Surge pods and canaries raise the product, although the HPA's formula may keep the replicas.
-    load.latest = (latest.ratio * read).min(latest.replicas.into());
-    if builder.counts().is_ahead() && read > 0.0 {
-        // The HPA's own pods would have had that load. At most the target is assumed, in case it is spread unevenly.
-        let per_pod = (load.latest.min(load.least) / read).min(1.0);
-        let assumed = load.least + uncounted_head_start(builder, target, &readings) * per_pod;
-        // Long connections may keep all load on the old pods. So only a load that was really seen asks for further pods.
-        let seen = builder.state.pacing.head_start.peak.as_f64();
-        let limit = seen.max(builder.counts().replicas.into());
-        load.least = load.least.max(assumed.min(limit));
-        load.most = load.most.max(load.least);
-    }
-    Ok((calculation, load))
-}
-
-/// Returns how many pods of the head start took load although their CPU usage does not count yet, as a mean over the window.
-fn uncounted_head_start(
-    builder: &EvaluationBuilder<'_>,
-    target: PodTarget<'_>,
-    readings: &PodReadings<'_>,
-) -> f64 {
-    let is_cpu = matches!(
-        target,
-        PodTarget::Utilization {
-            resource: Resource::Cpu,
-            ..
-        } | PodTarget::Average {
-            resource: Some(Resource::Cpu),
-            ..
-        }
-    );
-    let Some(sample) = readings.samples.iter().flatten().next().filter(|_| is_cpu) else {
-        return 0.0;
-    };
-    let conditions = builder
-        .observation
-        .pods
-        .iter()
-        .filter(|pod| !pod.deleting)
-        .map(|pod| pod.ready);
-    let mut ready_times: Vec<Duration> = conditions
-        .map(|ready| ready.filter(|ready| ready.status == ReadyStatus::True))
-        .map(|ready| {
-            ready.map_or(Duration::ZERO, |ready| {
-                sample.at.since(ready.since.unwrap_or(Timestamp::MIN))
-            })
-        })
-        .collect();
-    // The pods that are ahead are the newest.
-    ready_times.sort_unstable();
-    let counts = builder.counts();
-    ready_times.truncate(usize::try_from(counts.replicas - counts.hpa).unwrap_or(0));
-    let within_window = ready_times.iter().filter(|time| **time < sample.window);
-    within_window
-        .map(|time| time.div_duration_f64(sample.window))
-        .sum()
+    Ok(Windows { whole, latest })
 }
 
 /// Returns the samples with their recent values. They keep their windows, so the same pods count.

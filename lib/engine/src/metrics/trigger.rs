@@ -5,10 +5,11 @@ use neap_units::MilliValue;
 use super::ceiling::apply_ceiling;
 use super::per_pod::compute_pods;
 use super::value::{self, Average};
-use super::{Demand, Load, Replicas};
+use super::{Demand, Load};
 use crate::capacity;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{MetricValue, NextCause};
+use crate::facts::Proposed;
 use crate::messages::{self, MetricError};
 use crate::observation::{Failure, PodReadings, Reading, Timing, ValueReading};
 use crate::replica_calculator::{self as calculator, Calculation, PodTarget};
@@ -31,20 +32,23 @@ pub(super) fn compute(
     trigger: &TriggerSpec,
     index: usize,
     input: TriggerInput<'_>,
-    replicas: Replicas,
 ) -> Result<(ComputedTrigger, Demand), MetricError> {
-    let mut computed = by_threshold(builder, trigger, index, input, replicas)?;
+    let mut computed = by_threshold(builder, trigger, index, input)?;
     let measurement = measurement(builder, trigger, index);
     let (calculation, current) = (&mut computed.calculation, builder.counts().hpa);
     let of_pods = calculation.pods.map(|_| Timing::Live);
     let mut timing = measurement.map(|reading| reading.timing).or(of_pods);
-    let queue = builder.queues.iter().find(|queue| queue.trigger == index);
+    let queue = builder
+        .queue_needs
+        .iter()
+        .copied()
+        .find(|queue| queue.trigger == index);
     if let Some(queue) = queue.filter(|_| !matches!(input, TriggerInput::Fallback { .. })) {
         // The arrivals of a pod without a sample are unknown.
         let is_partial = calculation.pods.is_some_and(|pods| pods.missing > 0);
         let lowest = if is_partial { current } else { 0 };
         calculation.replicas = queue.proposal(calculation.replicas, current).max(lowest);
-        if let Some(own) = queue.calculation {
+        if let Some(own) = queue.replicas {
             (calculation.within_tolerance, computed.raised_by_floor) = (false, None);
             (computed.load, timing) = (Load::of(calculation.replicas.into()), None);
             // The HPA's limits dampen a rule that overshoots. This one counts the starting pods instead.
@@ -53,7 +57,7 @@ pub(super) fn compute(
                 .wait_goal
                 .is_some_and(|goal| !goal.has_up_policies)
             {
-                builder.lift_limit_to(own.replicas.min(calculation.replicas));
+                builder.lift_limit_to(own.min(calculation.replicas));
             }
         }
     }
@@ -71,6 +75,14 @@ pub(super) fn compute(
             &mut calculation.replicas,
             &mut computed.load,
         );
+    }
+    if input.failure().is_none() {
+        builder.note_proposal(Proposed {
+            trigger: Some(index),
+            replicas: calculation.replicas,
+            value: computed.value,
+            counted_pods: calculation.pods.map(|pods| pods.ready),
+        });
     }
     let demand = value::demand(builder, calculation.replicas, computed.load, timing);
     Ok((computed, demand))
@@ -94,7 +106,6 @@ fn by_threshold(
     trigger: &TriggerSpec,
     index: usize,
     input: TriggerInput<'_>,
-    replicas: Replicas,
 ) -> Result<ComputedTrigger, MetricError> {
     if !trigger.metric.has_target() {
         return Err(messages::no_target_error(trigger));
@@ -107,14 +118,7 @@ fn by_threshold(
         } => {
             let readings = pod_readings(builder, trigger, index)?;
             let container = container.as_deref();
-            compute_resource(
-                builder,
-                trigger,
-                (*resource, container),
-                *target,
-                readings,
-                replicas,
-            )
+            compute_resource(builder, index, (*resource, container), *target, readings)
         }
         MetricSpec::Pods {
             average_value,
@@ -125,8 +129,7 @@ fn by_threshold(
                 value: *average_value,
                 resource: None,
             };
-            let (mut calculation, mut load) =
-                compute_pods(builder, trigger, target, readings, replicas.spec)?;
+            let (mut calculation, mut load) = compute_pods(builder, index, target, readings)?;
             let floor = capacity_floor.filter(|_| calculation.usage <= *average_value);
             let raised_by_floor = floor
                 .and_then(|floor| raise_to_floor(builder, trigger, floor, &readings, &calculation));
@@ -153,23 +156,22 @@ fn by_threshold(
                 return Err(wrong_reading(builder, trigger));
             };
             let average = calculator::average_replicas;
-            compute_value(builder, index, *target, value, replicas, average)
+            compute_value(builder, index, *target, value, average)
         }
         MetricSpec::External { target, .. } => {
             let value = external_value(builder, trigger, index, input, *target)?;
             let average = calculator::external_average_replicas;
-            compute_value(builder, index, *target, value, replicas, average)
+            compute_value(builder, index, *target, value, average)
         }
     }
 }
 
 fn compute_resource(
     builder: &mut EvaluationBuilder<'_>,
-    trigger: &TriggerSpec,
+    index: usize,
     (resource, container): (Resource, Option<&str>),
     target: ResourceTarget,
     readings: PodReadings<'_>,
-    replicas: Replicas,
 ) -> Result<ComputedTrigger, MetricError> {
     let pod_target = match target {
         ResourceTarget::Utilization(percent) => PodTarget::Utilization {
@@ -182,7 +184,7 @@ fn compute_resource(
             resource: Some(resource),
         },
     };
-    let (calculation, load) = compute_pods(builder, trigger, pod_target, readings, replicas.spec)?;
+    let (calculation, load) = compute_pods(builder, index, pod_target, readings)?;
     if resource == Resource::Cpu && calculation.pods.is_some_and(|pods| pods.unready > 0) {
         add_initialization_deadline(builder);
     }
@@ -236,17 +238,16 @@ fn compute_value(
     index: usize,
     target: ValueTarget,
     value: MilliValue,
-    replicas: Replicas,
     average: Average,
 ) -> Result<ComputedTrigger, MetricError> {
     let trigger = &builder.spec.triggers[index];
     let measurement = measurement(builder, trigger, index);
     let (calculation, load) =
-        value::calculate(builder, (value, target), measurement, replicas, average)
+        value::calculate(builder, index, (value, target), measurement, average)
             .map_err(|error| messages::calculation_error(trigger, &error))?;
     let (value, target) = match target {
         ValueTarget::Value(target) => (MetricValue::Value(value), MetricValue::Value(target)),
-        ValueTarget::AverageValue(target) if replicas.status == 0 => {
+        ValueTarget::AverageValue(target) if builder.observation.status_replicas == 0 => {
             (MetricValue::Value(value), MetricValue::Average(target))
         }
         ValueTarget::AverageValue(target) => (

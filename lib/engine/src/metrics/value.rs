@@ -2,77 +2,150 @@
 
 use std::time::Duration;
 
-use neap_units::MilliValue;
+use neap_units::{MilliValue, Timestamp};
 
 use super::demand::{Demand, Load, whole_pods};
-use super::{Replicas, tolerances};
+use super::extra_pods::{self, Nature, Split, raised};
+use super::tolerances;
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::observation::{Timing, ValueReading};
+use crate::observation::{Pod, Timing, ValueReading};
 use crate::pacing::RatioBase;
-use crate::pods::{ready_pods, ready_pods_at};
+use crate::pods::ready_pods_at;
 use crate::replica_calculator::{self as calculator, Calculation, CalculationError, Tolerances};
 use crate::spec::ValueTarget;
 
 /// Polls at a fixed interval differ from it by up to this much.
 const JITTER: Duration = Duration::from_secs(1);
 
-/// Computes an `AverageValue` target from `status.replicas`, the value and the target.
+/// Computes an `AverageValue` target from the replicas, the value and the target.
 pub(super) type Average = fn(i32, MilliValue, MilliValue, Tolerances) -> Calculation;
 
-/// Computes the proposal for `value`. Without a `measurement`, the value stands for a count that the user has asked for.
+/// Computes the proposal for the `value` of the metric at `index`. Without a `measurement`, the value stands for a count
+/// that the user has asked for.
 pub(super) fn calculate(
     builder: &mut EvaluationBuilder<'_>,
+    index: usize,
     (value, target): (MilliValue, ValueTarget),
     measurement: Option<ValueReading<'_>>,
-    replicas: Replicas,
     average: Average,
 ) -> Result<(Calculation, Load), CalculationError> {
-    let tolerances = tolerances(builder.spec);
+    let (current, tolerances) = (builder.observation.spec_replicas, tolerances(builder.spec));
     match target {
         ValueTarget::AverageValue(target) => {
             let tolerances = measurement.map_or(Tolerances::NONE, |_| tolerances);
-            let load = Load::of(value.get() as f64 / target.get() as f64);
-            Ok((average(replicas.status, value, target, tolerances), load))
+            let with = |replicas| average(replicas, value, target, tolerances);
+            let pods = value.get() as f64 / target.get() as f64;
+            Ok(of_total(builder, pods, with))
         }
         ValueTarget::Value(target) => {
             let pods = builder.observation.pods;
-            let mut calculation =
-                calculator::value_replicas(replicas.spec, value, target, pods, tolerances)?;
-            let is_paced = replicas.spec > 0 && !builder.spec.settings.sync_period.is_zero();
-            let Some(reading) = measurement.filter(|_| is_paced) else {
-                return Ok((calculation, Load::of(calculation.replicas.into())));
-            };
-            let load = apply_ratio(builder, calculation.ratio, &reading);
-            if !calculation.within_tolerance {
-                calculation.replicas = whole_pods(load);
-            }
-            Ok((calculation, Load::of(load.min(calculation.replicas.into()))))
+            let all = calculator::value_replicas(current, value, target, pods, tolerances)?;
+            Ok(match measurement.filter(|_| current > 0) {
+                Some(reading) => of_ratio(builder, index, all, target, &reading),
+                None => (all, Load::of(all.replicas.into())),
+            })
         }
     }
 }
 
+/// Computes a total that needs these `pods`. The HPA compares it with `status.replicas`, and within the tolerance adopts
+/// that number, surge pods included.
+fn of_total(
+    builder: &mut EvaluationBuilder<'_>,
+    pods: f64,
+    with: impl Fn(i32) -> Calculation,
+) -> (Calculation, Load) {
+    let (counts, existing) = (builder.counts(), builder.observation.status_replicas);
+    let of_hpa = with(existing);
+    let all = if builder.spec.settings.counts_surplus_pods {
+        of_hpa
+    } else {
+        Calculation {
+            usage: of_hpa.usage,
+            saturated: of_hpa.saturated,
+            ..with(counts.replicas)
+        }
+    };
+    if existing > counts.replicas && of_hpa.replicas > all.replicas {
+        builder.note_surplus_pods(of_hpa.replicas);
+    }
+    let load = Load {
+        limit: Load::limit_of(&all),
+        ..Load::of(pods)
+    };
+    // Within the tolerance, the proposal for the current replicas would confirm every head start.
+    let without = if counts.is_ahead() {
+        with(counts.hpa)
+    } else {
+        all
+    };
+    (all.proposing(without.replicas), load)
+}
+
+/// Computes a `Value` metric, for which `all` is the HPA's formula with all pods.
+fn of_ratio(
+    builder: &mut EvaluationBuilder<'_>,
+    index: usize,
+    all: Calculation,
+    target: MilliValue,
+    reading: &ValueReading<'_>,
+) -> (Calculation, Load) {
+    if builder.spec.settings.sync_period.is_zero() {
+        let proposal = extra_pods::proposal(builder, Nature::Level, all, &all);
+        return (proposal, Load::of(proposal.replicas.into()));
+    }
+    let (pods, counts) = (builder.observation.pods, builder.counts());
+    let split = Split::new(pods, counts, reading.at);
+    let relief = split.relief(&mut builder.responses, (index, Nature::Level), all.usage);
+    let value = raised(all.usage, all.usage.get() as f64 * relief);
+    let ratio = value.get() as f64 / target.get() as f64;
+
+    let others = split.others_of(pods);
+    let needed = apply_ratio(builder, ratio, &others, reading);
+    let replicas = if tolerances(builder.spec).contain(ratio) {
+        counts.hpa
+    } else {
+        whole_pods(needed)
+    };
+    let without = Calculation {
+        replicas,
+        ratio,
+        ..all
+    };
+    // The HPA also multiplies terminating pods that are still ready.
+    let terminating = ready_pods_at(&others, reading.at) as f64 - split.others;
+    let load = Load {
+        of_all: all.ratio * (split.others + split.joined + terminating),
+        surplus: split.surplus + terminating,
+        limit: Load::limit_of(&all),
+        ..Load::of(needed)
+    };
+    let proposal = extra_pods::proposal(builder, Nature::Level, all, &without);
+    (proposal, load)
+}
+
 /// Multiplies the pods on which a reading was taken, once per sync period. With the pods that are ready now, each change
 /// of them would apply the same ratio again.
-fn apply_ratio(builder: &mut EvaluationBuilder<'_>, ratio: f64, reading: &ValueReading<'_>) -> f64 {
-    let (pods, counts, now) = (builder.observation.pods, builder.counts(), builder.now);
+fn apply_ratio(
+    builder: &mut EvaluationBuilder<'_>,
+    ratio: f64,
+    pods: &[&Pod],
+    reading: &ValueReading<'_>,
+) -> f64 {
+    let (hpa, now) = (builder.counts().hpa, builder.now);
     let is_for_sync = builder.is_sync_due() || reading.timing.lasts_beyond(builder.next_sync());
     let period = builder.spec.settings.sync_period;
     let base = &mut builder.state.pacing.ratio_base;
     base.take_if(|base| is_for_sync && reading.at > base.at && now + JITTER >= base.at + period);
     let measured = ready_pods_at(pods, reading.at);
-    let most = if counts.is_ahead() {
-        counts.hpa
-    } else {
-        i32::MAX
-    };
-    let base = base.get_or_insert_with(|| RatioBase {
-        pods: measured.min(most.into()),
+    let base = base.get_or_insert(RatioBase {
+        pods: measured,
         at: now,
     });
-    let (base, ready) = (base.pods as f64, ready_pods(pods).unwrap_or(0) as f64);
+    let (base, ready) = (base.pods as f64, ready_pods_at(pods, Timestamp::MAX) as f64);
     // Pods that have come or gone since are a part of the change, and never reverse it.
     if ratio > 1.0 {
-        (ratio * base.min(measured as f64)).max(ready)
+        (ratio * base.min(measured as f64)).max(ready.min(hpa.into()))
     } else {
         (ratio * base.max(ready)).min(ready)
     }

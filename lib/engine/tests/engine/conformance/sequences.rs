@@ -98,6 +98,7 @@ impl Controller {
     pub(crate) fn settings(&self) -> Settings {
         Settings {
             gradual_deactivation: false,
+            counts_surplus_pods: true,
             tolerance: self.tolerance,
             downscale_stabilization: period(self.downscale_stabilization_ms),
             cpu_initialization_period: period(self.cpu_initialization_period_ms),

@@ -9,6 +9,7 @@
 //! | More load never results in fewer replicas. | More or fewer pods than replicas; negative values; sources that decide themselves whether they are active; capacity floors |
 //! | Missing data never causes a scale-down. | Pods that used more than their request or the target, which the HPA assumes; fallbacks and nil in formulas |
 //! | The same observations result in the same state, stored or not. | |
+//! | A repeated evaluation changes nothing. | After a step to a bound, or to or from zero |
 //! | A full pause does not affect later decisions, and replicas do not change in a paused direction. | Replicas outside min and max |
 //! | No change exceeds the scaling policies. | |
 

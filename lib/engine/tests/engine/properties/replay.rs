@@ -1,6 +1,6 @@
 //! Property: the same observations always result in the same state.
 
-use neap_engine::DecisionState;
+use neap_engine::{DecisionState, Settings};
 use proptest::prelude::*;
 
 use super::config;
@@ -21,6 +21,24 @@ proptest! {
             prop_assert_eq!(&one, &other);
             prop_assert_eq!(&one.explanation, &other.explanation);
             prop_assert_eq!(one.state.encode(), other.state.encode());
+        }
+    }
+
+    /// After a write, the second evaluation sees the new replicas, and the pods of before.
+    #[test]
+    fn a_repeated_evaluation_changes_nothing(scenario in scenario(12)) {
+        let mut simulation = Simulation::new(&scenario.spec, scenario.start);
+        simulation.spec.settings = Settings::default();
+        for snapshot in &scenario.snapshots {
+            let first = simulation.step(snapshot);
+            let (before, spec) = (first.facts.current, &simulation.spec);
+            if before < spec.hpa_min().max(1) || first.facts.is_prescribed || first.desired == 0 {
+                continue;
+            }
+            let mut same = snapshot.clone();
+            same.surplus += before - simulation.replicas;
+            let second = simulation.evaluate(&same);
+            prop_assert_eq!(second.desired, first.desired, "{:?}\n{:?}", first.explanation, second.explanation);
         }
     }
 }

@@ -273,7 +273,7 @@ fn an_outage_does_not_shorten_the_stay_of_pods_that_may_hold_work() {
     target.spec.settings.work_in_progress = WorkInProgress::Hidden;
     target.run(&[18], 20..21);
     target.run(&[10], 21..31);
-    assert_eq!(target.run(&[10], 1000..1400), [(1300, 10)]);
+    assert_eq!(target.run(&[10], 1000..1400), [(1285, 10)]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use neap_engine::{Evaluation, MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget};
 
-use crate::support::{Target, at, external, of_pods, samples, spec, units};
+use crate::support::{Target, at, external, of_pods, per_pod, samples, spec, units};
 
 /// Returns a memory and a `Value` trigger, each with a target of 100.
 fn levels() -> [TriggerSpec; 2] {
@@ -54,5 +54,105 @@ fn a_metric_within_the_tolerance_changes_nothing_whatever_pods_exist() {
                 assert_eq!(writes, [], "{trigger:?} at {value}, surge {surge}");
             }
         }
+    }
+}
+
+#[test]
+fn a_level_below_its_target_adds_no_pod_in_a_lasting_surge() {
+    for trigger in levels() {
+        let mut target = Target::new(spec(vec![trigger]), 3);
+        target.surge = 3;
+        assert_eq!(run(&mut target, |_| 89, 0..400), []);
+        assert_eq!(
+            step(&mut target, 89, 400).explanation.with_surplus_pods,
+            Some(6)
+        );
+        assert_eq!(
+            step(&mut target, 50, 401).explanation.with_surplus_pods,
+            None
+        );
+        assert_eq!(run(&mut target, |_| 120, 405..406), [(405, 6)]);
+    }
+}
+
+#[test]
+fn a_total_is_compared_with_the_replicas_and_not_with_the_pods() {
+    // A load that really needs the surge pods gets as many replicas.
+    for (surge, load, replicas, of_hpa) in [
+        (2, 20, 20, Some(22)),
+        (5, 21, 20, Some(21)),
+        (5, 25, 25, None),
+    ] {
+        let mut target = Target::new(spec(vec![external("load", 1)]), 20);
+        target.surge = surge;
+        let why = step(&mut target, load, 0).explanation;
+        assert_eq!((why.desired, why.with_surplus_pods), (replicas, of_hpa));
+    }
+}
+
+/// Returns targets whose 10 replicas have been at the target until second 20. The last one has a metric that pods share.
+fn steady(surge: i32) -> impl Iterator<Item = Target> {
+    let triggers = levels().into_iter().chain([per_pod("work", units(100))]);
+    triggers.map(move |trigger| {
+        let mut target = Target::new(spec(vec![trigger]), 10);
+        target.surge = surge;
+        assert_eq!(run(&mut target, |_| 100, 0..20), []);
+        target
+    })
+}
+
+#[test]
+fn pods_that_lower_a_metric_are_confirmed() {
+    for mut target in steady(0) {
+        assert_eq!(run(&mut target, |pods| 1500 / pods, 20..900), [(20, 15)]);
+    }
+}
+
+#[test]
+fn pods_that_do_not_lower_a_metric_ask_for_no_more() {
+    for mut target in steady(0) {
+        assert_eq!(run(&mut target, |_| 130, 20..30), [(20, 13)]);
+        let count = step(&mut target, 130, 30).explanation.hpa_count.unwrap();
+        assert_eq!(count.replicas, 13);
+    }
+}
+
+#[test]
+fn pods_that_lower_a_metric_in_part_count_in_part() {
+    for mut target in steady(0) {
+        assert_eq!(run(&mut target, |pods| 200 - 5 * pods, 20..30), [(20, 15)]);
+        let count = step(&mut target, 125, 30).explanation.hpa_count.unwrap();
+        assert_eq!(count.replicas, 15);
+    }
+}
+
+#[test]
+fn after_a_spike_of_a_level_its_pods_go_step_by_step() {
+    for (surge, steps) in [(0, &[13, 12, 11, 10][..]), (10, &[16, 14, 12, 10])] {
+        for mut target in steady(surge).take(2) {
+            // Limits the head start.
+            target.spec.max_replicas = steps[0];
+            let writes = [
+                run(&mut target, |_| 130, 20..24),
+                run(&mut target, |_| 99, 24..900),
+            ];
+            let expected: Vec<_> = [20, 45, 60, 75]
+                .into_iter()
+                .zip(steps.iter().copied())
+                .collect();
+            assert_eq!(writes.concat(), expected);
+        }
+    }
+}
+
+#[test]
+fn a_metric_that_is_slow_to_fall_keeps_most_of_its_pods() {
+    let level = [(20, 15), (45, 14), (60, 13), (90, 14)];
+    for (mut target, expected) in steady(0).zip([&level[..], &level, &[(20, 15)]]) {
+        let writes = [
+            run(&mut target, |_| 150, 20..24),
+            run(&mut target, |pods| 1500 / pods, 24..900),
+        ];
+        assert_eq!(writes.concat(), expected);
     }
 }

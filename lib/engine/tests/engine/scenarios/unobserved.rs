@@ -18,7 +18,7 @@ fn busy(min: i32) -> Target {
 
 #[test]
 fn windows_and_cooldowns_stand_still_without_a_leader_or_readings() {
-    for (min, write) in [(0, (1026, 0)), (1, (1030, 1))] {
+    for (min, write) in [(0, (1011, 0)), (1, (1015, 1))] {
         for failing in [0..0, 46..1000] {
             let mut target = busy(min);
             assert_eq!(target.run(&[0], 31..46), []);
@@ -67,4 +67,39 @@ fn unread_pods_count_as_at_the_target_and_prevent_zero() {
         }
         assert_eq!(target.replicas, replicas, "{sum} with {unread} unread");
     }
+}
+
+#[test]
+fn each_good_reading_counts_for_one_sync() {
+    for min in [0, 1] {
+        let mut target = busy(min);
+        let writes = [60, 90, 120].map(|second| {
+            target.step(&failed(second - 15), at(second - 15));
+            target.step_values(&[0], at(second)).write
+        });
+        assert_eq!(writes, [None, None, Some(min)]);
+    }
+}
+
+#[test]
+fn a_peak_from_before_a_gap_keeps_pods_but_adds_none() {
+    let mut target = Target::new(spec(vec![external("queue", 1)]), 2);
+    assert_eq!(target.run(&[100], 0..16), [(0, 4), (15, 8)]);
+    assert_eq!(target.run(&[2], 375..900), [(675, 2)]);
+}
+
+#[test]
+fn a_peak_right_after_a_gap_counts_as_in_the_hpa() {
+    let mut target = busy(1);
+    assert_eq!(target.run(&[35], 400..401), [(400, 20)]);
+    assert_eq!(target.run(&[1], 401..420), [(415, 35)]);
+}
+
+#[test]
+fn a_peak_from_before_zero_adds_no_pods() {
+    let mut target = Target::new(spec(vec![external("queue", 1)]), 10);
+    target.spec.cooldown = Duration::from_secs(10);
+    target.run(&[10], 0..1);
+    assert_eq!(target.run(&[0], 1..60), [(11, 0)]);
+    assert_eq!(target.run(&[1], 60..400), [(60, 1)]);
 }

@@ -1,0 +1,140 @@
+//! Pods are not load.
+//!
+//! The HPA multiplies a ratio by the pods that exist. For a metric that does not fall with more pods, each surge pod, canary
+//! or pod of a head start then asks for itself. So the HPA's count follows the value that the metric would have without the
+//! head start:
+//!
+//! ```text
+//! value of the other pods × (1 + share × ready pods of the head start / other ready pods)
+//! ```
+//!
+//! The share is from 0 to 1. It is as much as explains the fall of the metric since those pods became ready.
+
+use neap_units::{MilliValue, Timestamp};
+
+use crate::evaluation_builder::EvaluationBuilder;
+use crate::observation::{Pod, PodPhase};
+use crate::pacing::{Counts, Response};
+use crate::pods::was_ready;
+use crate::replica_calculator::Calculation;
+
+/// What more pods usually do to a metric.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Nature {
+    /// They share it, like CPU usage or requests. It may take a whole window to show that.
+    Work,
+    /// Often nothing, as with memory or a latency. A fall that comes later than they do may be the end of a spike.
+    Level,
+}
+
+/// The pods of a target at the time of a reading, divided into those of the head start and the others.
+pub(super) struct Split {
+    /// The positions of the head start's pods, in ascending order.
+    pub(super) ahead: Vec<usize>,
+    /// How many of them were ready.
+    pub(super) joined: f64,
+    /// How many of the others were ready.
+    pub(super) others: f64,
+    /// By how many the others exceed the HPA's count.
+    pub(super) surplus: f64,
+}
+
+impl Split {
+    /// Takes the newest pods for those of the head start.
+    pub(super) fn new(pods: &[&Pod], counts: Counts, at: Timestamp) -> Self {
+        let live = (0..pods.len()).filter(|index| is_live(pods[*index]));
+        let count = |number: i32| usize::try_from(number).unwrap_or(0);
+        let beyond = live.clone().count().saturating_sub(count(counts.hpa));
+        let mut ahead = Vec::new();
+        if counts.is_ahead() {
+            ahead.extend(live.clone());
+            ahead.sort_unstable_by_key(|index| {
+                let pod = pods[*index];
+                let changed = pod.ready.and_then(|ready| ready.since);
+                std::cmp::Reverse((pod.started.unwrap_or(Timestamp::MAX), changed, &pod.name))
+            });
+            ahead.truncate(beyond.min(count(counts.replicas - counts.hpa)));
+            ahead.sort_unstable();
+        }
+        let is_ready = |index: &usize| was_ready(pods[*index], at);
+        let joined = ahead.iter().copied().filter(is_ready).count();
+        Self {
+            joined: joined as f64,
+            others: (live.filter(is_ready).count() - joined) as f64,
+            surplus: (beyond - ahead.len()) as f64,
+            ahead,
+        }
+    }
+
+    /// Takes a list with one item for each pod, and leaves out the head start.
+    pub(super) fn others_of<T: Copy>(&self, items: &[T]) -> Vec<T> {
+        let others = (0..items.len()).filter(|index| self.ahead.binary_search(index).is_err());
+        others.map(|index| items[index]).collect()
+    }
+
+    /// Takes note of a metric's latest `value`. Returns the fraction by which it would be higher without the head start.
+    pub(super) fn relief(
+        &self,
+        responses: &mut Vec<Response>,
+        (metric, nature): (usize, Nature),
+        value: MilliValue,
+    ) -> f64 {
+        let (metric, pods) = (metric as u32, (self.others + self.joined) as u32);
+        let known = responses.iter().position(|known| known.metric == metric);
+        let position = known.unwrap_or_else(|| {
+            responses.push(Response {
+                metric,
+                pods,
+                ..Response::default()
+            });
+            responses.len() - 1
+        });
+        let response = &mut responses[position];
+        let have_pods_joined = pods > response.pods;
+        if have_pods_joined {
+            response.before = response.last;
+        }
+        let in_proportion = self.joined / self.others.max(1.0);
+        if in_proportion > 0.0 {
+            let fall = response.before.as_f64() / value.as_f64() - 1.0;
+            // A metric that stays at 0 gives a NaN, which the conversion makes 0.
+            let share = MilliValue::new(((fall / in_proportion).clamp(0.0, 1.0) * 1000.0) as i64);
+            match nature {
+                Nature::Work => response.share = response.share.max(share),
+                Nature::Level if have_pods_joined => response.share = share,
+                Nature::Level => {}
+            }
+        }
+        let relief = response.share.as_f64() * in_proportion;
+        response.pods = pods;
+        response.last = raised(value, value.get() as f64 * relief);
+        relief
+    }
+}
+
+fn is_live(pod: &Pod) -> bool {
+    !pod.deleting && !matches!(pod.phase, PodPhase::Failed | PodPhase::Succeeded)
+}
+
+/// Adds a number of thousandths.
+pub(super) fn raised(value: MilliValue, by: f64) -> MilliValue {
+    value.saturating_add(MilliValue::new(by as i64))
+}
+
+/// Returns the proposal for the HPA's count, from the calculations with `all` pods and `without` those of the head start.
+pub(super) fn proposal(
+    builder: &mut EvaluationBuilder<'_>,
+    nature: Nature,
+    all: Calculation,
+    without: &Calculation,
+) -> Calculation {
+    let hpa = builder.counts().hpa;
+    // A share that was taken for too low must not remove pods.
+    let mut replicas = without.replicas.max(all.replicas.min(hpa));
+    let is_met = nature == Nature::Level && without.ratio <= 1.0;
+    if is_met && hpa > 0 && replicas > hpa && !builder.spec.settings.counts_surplus_pods {
+        builder.note_surplus_pods(replicas);
+        replicas = hpa;
+    }
+    all.proposing(replicas)
+}
