@@ -79,7 +79,7 @@ pub(super) fn choose(
     if !has_right && target.owner.is_neap() && has_replica_sets(target) {
         report_problem(target, NO_RIGHT, context);
     }
-    let current = evaluation.explanation.current;
+    let current = evaluation.facts.current;
     if evaluation.desired >= current {
         return (evaluation, None);
     }

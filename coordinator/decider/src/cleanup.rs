@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use neap_cluster::{Autoscaler, Owner, ScaleError, Scaler, TargetProblem};
 use neap_consensus::LeaderId;
-use neap_engine::{Evaluation, MetricSpec, Reading, TriggerOutcome};
+use neap_engine::{Evaluation, MetricSpec, Reading};
 use neap_tasks::Panic;
 use neap_units::TargetRef;
 use neap_units::clock::BootTime;
@@ -48,22 +48,19 @@ impl Target {
         if let Some(errors) = &compiled.trigger_errors {
             return Some(errors.to_string());
         }
-        let why = &evaluation.explanation;
-        let triggers = compiled.spec.triggers.iter().zip(&why.triggers);
-        triggers
-            .zip(readings)
-            .find_map(|((spec, trigger), reading)| {
-                // There are no pods to measure, and only Neap would create any.
-                if why.current == 0 && !matches!(spec.metric, MetricSpec::External { .. }) {
-                    return None;
-                }
-                let reason = match (reading, &trigger.outcome) {
-                    (Reading::Failed(failure), _) => failure.message,
-                    (_, TriggerOutcome::Failed { message, .. }) => message,
-                    _ => return None,
-                };
-                Some(format!("{}: {reason}", spec.metric_name))
-            })
+        let facts = &evaluation.facts;
+        let triggers = compiled.spec.triggers.iter().enumerate();
+        triggers.zip(readings).find_map(|((index, spec), reading)| {
+            // There are no pods to measure, and only Neap would create any.
+            if facts.current == 0 && !matches!(spec.metric, MetricSpec::External { .. }) {
+                return None;
+            }
+            let reason = match reading {
+                Reading::Failed(failure) => failure.message,
+                _ => &facts.failures.iter().find(|(at, _)| *at == index)?.1,
+            };
+            Some(format!("{}: {reason}", spec.metric_name))
+        })
     }
 
     /// Returns the reason of a pause during which the original replicas cannot be restored. The finalizer keeps the

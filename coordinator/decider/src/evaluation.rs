@@ -232,7 +232,7 @@ impl Evaluator {
         if let Some(reason) = why_outdated(target, &context.parts.cache, now) {
             return served_values::fail(target, &reason, context);
         }
-        let (sources, decided_at) = (&mut self.source_activity, evaluation.explanation.at);
+        let (sources, decided_at) = (&mut self.source_activity, evaluation.facts.at);
         let is_lost = |server: &str| {
             sources.refresh(targets.activities(), now);
             !ALLOW_MASS_SCALE_DOWN.is_on(target.object.metadata())
@@ -257,7 +257,7 @@ impl Evaluator {
             return None;
         }
         self.source_activity.refresh(targets.activities(), now);
-        let decided_at = evaluation.explanation.at;
+        let decided_at = evaluation.facts.at;
         let lost = self
             .source_activity
             .lost_server(&key.namespace, &target.activity, decided_at);
@@ -284,7 +284,7 @@ impl Evaluator {
         let verdict = target.verdict(evaluation.clone(), now);
         context.report_status(target, verdict, term.clock.at(now));
 
-        let scales_down = evaluation.desired < evaluation.explanation.current;
+        let scales_down = evaluation.scales_down();
         let adoption_problem = target.adoption_problem(&context.parts.cache, now);
         let throttled_until = target.throttle.delayed_until(now, contested, scales_down);
         let bounded_until = evaluation

@@ -81,6 +81,7 @@ pub(super) fn decide_by_limits(
     let mut decision = decide(&spec, &circumstances, &target.state, &observation, now);
     decision.evaluation = decision.evaluation.keeping_state(&target.state);
     decision.evaluation.explanation.triggers.clear();
+    decision.evaluation.facts.active.clear();
     decision.evaluation.conditions = vec![ready];
     Some(decision)
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_api::annotations::ALLOW_MASS_SCALE_DOWN;
-use neap_engine::{Evaluation, Step};
+use neap_engine::Evaluation;
 use neap_units::Timestamp;
 use neap_units::clock::BootTime;
 
@@ -42,9 +42,7 @@ pub(super) fn hold_reason(server: &str) -> String {
 
 /// Whether `evaluation` scales down because of the triggers. What the user asks for is never held: a pause or a maximum.
 pub(super) fn may_be_held(evaluation: &Evaluation) -> bool {
-    let mut steps = evaluation.explanation.steps.iter();
-    evaluation.desired < evaluation.explanation.current
-        && !steps.any(|step| matches!(step, Step::Paused { .. } | Step::OutOfBounds { .. }))
+    evaluation.scales_down() && !evaluation.facts.is_prescribed
 }
 
 /// Activity of a target's triggers that poll one server.
@@ -62,13 +60,13 @@ pub(super) struct TargetActivity(BTreeMap<Arc<str>, Activity>);
 impl TargetActivity {
     /// Updates the activity after an evaluation. `servers` has the metrics server of each trigger.
     pub(super) fn update(&mut self, servers: &[Option<Arc<str>>], evaluation: &Evaluation) {
-        let now = evaluation.explanation.at;
+        let now = evaluation.facts.at;
         // If the target is still active, this says nothing about an inactive trigger.
         let target_last_active = evaluation.state.last_active().filter(|at| *at < now);
         let former = std::mem::take(&mut self.0);
-        for (server, trigger) in servers.iter().zip(&evaluation.explanation.triggers) {
+        for (server, active) in servers.iter().zip(&evaluation.facts.active) {
             let Some(server) = server else { continue };
-            let is_active = trigger.active == Some(true);
+            let is_active = *active == Some(true);
             let last_active = match former.get(server) {
                 _ if is_active => now,
                 Some(former) => former.last_active,

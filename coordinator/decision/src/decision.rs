@@ -9,7 +9,7 @@ use neap_api::condition::{message, reason};
 use neap_cluster::CapacityBounds;
 use neap_engine::{
     ConditionStatus, ConditionType, DecisionState, Evaluation, Failure, HoldCause, Observation,
-    Reading, ScalingSpec, Step, evaluate,
+    Reading, ScalingSpec, evaluate,
 };
 use neap_units::{Diagnosis, Timestamp};
 
@@ -71,7 +71,8 @@ pub fn decide(
     let mut evaluation = evaluate(&spec, state, observation, now);
 
     // Overrule.
-    if !circumstances.incomplete.is_empty() && leads_down(&evaluation) {
+    let leads_down = evaluation.scales_down() || evaluation.facts.awaits_scale_down;
+    if !circumstances.incomplete.is_empty() && leads_down {
         // The answers have ended earlier failures and their fallback.
         let state = &state.with_health_of(&evaluation.state);
         evaluation = evaluate_as_failed(circumstances.incomplete, &spec, state, observation, now);
@@ -96,17 +97,6 @@ pub fn decide(
         max_replicas: spec.max_replicas,
         next_period_change,
     }
-}
-
-/// Whether the readings lower the replicas, now or once a window or the cooldown has passed.
-fn leads_down(evaluation: &Evaluation) -> bool {
-    let why = &evaluation.explanation;
-    why.desired < why.current
-        || why.steps.iter().any(|step| match *step {
-            Step::Stabilized { from, to, .. } => from < to,
-            Step::CoolingDown { .. } => true,
-            _ => false,
-        })
 }
 
 /// Narrows the minimum and the maximum for a target with `current` replicas. The range stays within that of the spec.
