@@ -6,7 +6,7 @@ use std::io::Write;
 
 use clap::Args;
 use kube::ResourceExt;
-use neap_answers::wording::{Account, released_reason};
+use neap_answers::wording::{Account, released_reason, surplus_pods};
 use neap_answers::{Lead, TargetDetails, TargetList, TargetSummary};
 use neap_client::inventory::{list_if_served, metadata_api, resource};
 use neap_client::trigger_values::{NOT_REPORTED, TriggerValues};
@@ -155,7 +155,8 @@ async fn compare(args: &DiffArgs) -> Result<Comparison, CliError> {
         let observed_owner = owner(target);
         comparison.observed += usize::from(observed_owner.is_some());
         comparison.scaled += usize::from(target.owner_kind.as_deref() == Some("neap"));
-        let differs = observed_owner.is_some() && target.desired != target.current;
+        let differs = observed_owner.is_some()
+            && (target.desired != target.current || target.with_surplus_pods.is_some());
         let owner = observed_owner.or_else(|| target.owner.clone());
         let owner = or_unknown(owner);
         let values = TriggerValues::of(target, answer.as_of.as_ref());
@@ -262,11 +263,13 @@ fn difference(
         (None, None) => (None, None, "no decision yet".to_owned()),
         (Some(latest), None) => {
             let why = &latest.evaluation.why;
-            if why.current == why.desired {
-                return None;
-            }
-            reason = Some(Account::of(why).reason());
-            let text = released_reason(&latest.evaluation.events, why);
+            let text = if why.current == why.desired {
+                // The owner's next step is the difference.
+                surplus_pods(why.with_surplus_pods?)
+            } else {
+                reason = Some(Account::of(why).reason());
+                released_reason(&latest.evaluation.events, why)
+            };
             (Some(why.current), Some(why.desired), text)
         }
     };
@@ -322,6 +325,19 @@ mod tests {
     use neap_fakes::ApiServer;
 
     use super::*;
+
+    #[test]
+    fn an_hpa_that_counts_surge_pods_is_a_difference() {
+        let why = |with_surplus_pods: Option<i32>| {
+            let why = json!({"at": 0, "current": 3, "desired": 3, "triggers": [], "steps": [], "with_surplus_pods": with_surplus_pods});
+            let latest = json!({"at": "2027-01-01T00:00:00Z", "evaluation": {"why": why}});
+            let details = json!({"namespace": "shop", "name": "web", "latest": latest});
+            let details = serde_json::from_value(details).unwrap();
+            Some(difference(&TargetSummary::default(), "KEDA".to_owned(), details)?.why)
+        };
+        assert_eq!(why(None), None);
+        assert_eq!(why(Some(6)), Some(surplus_pods(6)));
+    }
 
     #[tokio::test]
     async fn an_object_that_the_coordinator_does_not_report_has_a_fault() {

@@ -385,6 +385,7 @@ impl TargetEntry {
         TargetSummary {
             current: evaluation.map(|evaluation| evaluation.explanation.current),
             desired: evaluation.map(|evaluation| evaluation.desired),
+            with_surplus_pods: evaluation.and_then(|one| one.explanation.with_surplus_pods),
             scaled: latest.is_some_and(|latest| latest.is_scaled),
             owner: self.owner.as_ref().map(ToString::to_string),
             fault,

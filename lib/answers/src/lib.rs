@@ -202,6 +202,9 @@ pub struct TargetSummary {
     pub current: Option<i32>,
     /// Number of replicas decided on.
     pub desired: Option<i32>,
+    /// What the HPA would ask for, if that is more because it counts surge pods or canaries as load.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub with_surplus_pods: Option<i32>,
     /// Whether Neap writes its decisions; otherwise it only observes the target.
     pub scaled: bool,
     /// Who scales the workload, as text.

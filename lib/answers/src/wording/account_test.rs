@@ -365,3 +365,19 @@ fn a_failing_trigger_does_not_hide_what_limits_a_change() {
         "the queue needs 10, but the maximum is 8, and the redis trigger fails (refused)"
     );
 }
+
+#[test]
+fn surplus_pods_are_named_where_the_hpa_would_count_them() {
+    let mut why = Worker::new(3).after(0, 30).explanation;
+    why.with_surplus_pods = Some(6);
+    let account = Account::of(&why);
+    let notes: Vec<_> = account.notes().map(|note| note.sentence).collect();
+    assert_eq!(
+        notes,
+        [
+            "The HPA would ask for 6, because it counts surge pods and canaries as load; Neap does not.",
+            "Neap runs 3, as the HPA would without the surplus pods; the next sync is in 15 s.",
+        ]
+    );
+    assert!(account.reason().ends_with("would make the HPA ask for 6"));
+}

@@ -24,7 +24,7 @@ use neap_engine::Explanation;
 pub use obstacle::{Obstacle, without_decision};
 pub use released::released_reason;
 pub use route::{RouteAccount, Traffic};
-pub use step::Effect;
+pub use step::{Effect, surplus_pods};
 pub use trigger::{failure_cause, goal_lines};
 pub use words::{brief, count, metric, number, some_of};
 

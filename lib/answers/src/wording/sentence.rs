@@ -96,7 +96,16 @@ impl Account<'_> {
             .or_else(|| self.next_sync())
             .or_else(|| missed_goal(self.why).map(|reason| reason.replace(':', ";").into()))
             .or_else(|| self.latency_obstacle())
+            .or_else(|| self.surplus_pods())
             .unwrap_or_else(|| self.reading().into())
+    }
+
+    fn surplus_pods(self) -> Option<Cause> {
+        let (replicas, reading) = (self.why.with_surplus_pods?, self.reading());
+        Some(
+            format!("{reading}, but surge pods or canaries would make the HPA ask for {replicas}")
+                .into(),
+        )
     }
 
     fn latency_obstacle(self) -> Option<Cause> {

@@ -37,6 +37,13 @@ impl Effect {
     }
 }
 
+/// Returns the clause on an HPA that asks for `replicas` only because of pods beyond `spec.replicas`.
+pub fn surplus_pods(replicas: i32) -> String {
+    format!(
+        "the HPA would ask for {replicas}, because it counts surge pods and canaries as load; Neap does not"
+    )
+}
+
 impl Account<'_> {
     /// Returns what one of the decision's steps did.
     pub fn effect(self, step: &Step) -> Effect {
@@ -58,6 +65,7 @@ impl Account<'_> {
         });
         let notes = [
             ("Unread pods", unread),
+            ("Surplus pods", self.why.with_surplus_pods.map(surplus_pods)),
             ("Pace of the HPA", self.pace()),
             ("Outlook", self.outlook()),
         ];
@@ -75,6 +83,9 @@ impl Account<'_> {
         } else {
             format!("Neap runs {own} where the HPA would run {hpa}")
         };
+        if self.why.with_surplus_pods.is_some() {
+            counts += " without the surplus pods";
+        }
         if self.why.latency.is_some() {
             counts += " with the target in use";
         }
