@@ -395,7 +395,7 @@ fn refresh_pods(target: &mut Target, context: &Context) -> bool {
         context.parts.clock.as_ref(),
     );
     // Without the workload, its selector is unknown, and `current` is empty.
-    target.pods_listed |= pods_listed && target.workload.is_some();
+    target.pods_listed = (target.pods_listed || pods_listed) && target.workload.is_some();
     let mut pods = target.pods.iter();
     let pod = pods.find(|pod| pod.info.is_active());
     let shape = pod.map(|pod| pod.info.spec.clone());
