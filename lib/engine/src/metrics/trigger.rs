@@ -307,7 +307,8 @@ fn raise_to_floor(
         return Some(builder.counts().hpa).filter(|min| *min > calculation.replicas);
     };
     let ready_pods = i64::from(pods.ready).max(1);
-    let per_pod = MilliValue::new(arrival_rate.get() / ready_pods);
+    // Rounded up, or the same rate would need one pod more than has just handled it.
+    let per_pod = MilliValue::new(arrival_rate.get().saturating_add(ready_pods - 1) / ready_pods);
     let rates = builder
         .state
         .rates
