@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::explanation::Direction;
+
 /// `behavior` of an HPA with defaults filled in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Behavior {
@@ -11,6 +13,15 @@ pub struct Behavior {
     pub scale_up: ScalingRules,
     /// Rules for scaling down.
     pub scale_down: ScalingRules,
+}
+
+impl Behavior {
+    pub(crate) const fn rules(&self, direction: Direction) -> &ScalingRules {
+        match direction {
+            Direction::Up => &self.scale_up,
+            Direction::Down => &self.scale_down,
+        }
+    }
 }
 
 impl Default for Behavior {

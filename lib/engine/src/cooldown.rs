@@ -14,11 +14,15 @@ pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timesta
         builder.state.last_active,
         &mut builder.state.pacing.cooldown,
     );
-    let (since, earlier) = match *watch {
-        Some(watch) if Some(watch.at) > last_active => (watch.at, watch.extension),
-        _ => (last_active.unwrap_or(now), Duration::ZERO),
+    let extension = match (*watch, last_active) {
+        (Some(watch), _) if Some(watch.at) > last_active => {
+            let unobserved = spec.settings.unobserved(watch.at, now);
+            watch.extension.saturating_add(unobserved)
+        }
+        // The reading before the gap was active, so no inactivity has been observed yet.
+        (_, Some(active)) if spec.settings.is_gap(active, now) => now.since(active),
+        _ => Duration::ZERO,
     };
-    let extension = earlier.saturating_add(spec.settings.unobserved(since, now));
     *watch = Some(CooldownWatch { at: now, extension });
     let initial_end = spec.created_at + spec.initial_cooldown;
     last_active.map_or(initial_end, |last_active| last_active + spec.cooldown) + extension

@@ -14,15 +14,14 @@ use std::time::Duration;
 
 use neap_units::Timestamp;
 
-use crate::behavior::SelectPolicy;
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::explanation::Restraint;
+use crate::explanation::{Direction, Restraint};
 use crate::metrics::{Demand, Load, latest_load, loads, tolerances, whole_pods};
 use crate::normalize::{Moving, Normalized, normalize};
 use crate::observation::RECENT_WINDOW;
 use crate::pace::Paced;
 use crate::pacing::HeadStart;
-use crate::pause::effective_behavior;
+use crate::pause::is_disabled;
 
 /// A mean over a window takes time to show all of a step. For this long after a write, small additions are collected.
 const COLLECTING_TIME: Duration = Duration::from_secs(2);
@@ -66,7 +65,10 @@ pub(crate) fn head_start(
     memory.observe(load);
     if let Some(start) = period_start {
         memory.end_period(load, counts.replicas);
-        memory.charge(counts.replicas, hpa.max(counts.hpa), start..now);
+        // While a trigger fails, nothing shows that the start was false.
+        if builder.error.is_none() {
+            memory.charge(counts.replicas, hpa.max(counts.hpa), start..now);
+        }
         memory.needed_at = is_needed.then_some(now).or(memory.needed_at);
     }
     let up = tolerances(builder.spec).up;
@@ -141,10 +143,9 @@ fn uncertain(
             Answer::Nothing
         };
     };
-    let behavior = effective_behavior(builder.spec);
-    let is_disabled =
-        behavior.is_some_and(|rules| rules.scale_down.select_policy == SelectPolicy::Disabled);
-    if is_disabled || (builder.error.is_some() && !builder.state.health.is_empty()) {
+    if is_disabled(builder.spec, Direction::Down)
+        || (builder.error.is_some() && !builder.state.health.is_empty())
+    {
         // The pods might stay for ever, which no budget pays for.
         return Answer::Restrain(Restraint::NoScaleDown);
     }

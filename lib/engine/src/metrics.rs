@@ -13,10 +13,10 @@ use composite::compute_composite;
 
 use crate::evaluation::EventKind;
 use crate::evaluation_builder::EvaluationBuilder;
-use crate::explanation::{Step, TriggerExplanation};
+use crate::explanation::{Direction, Step, TriggerExplanation};
 use crate::messages::{self, MetricError};
 use crate::pacing::Counts;
-use crate::pause::effective_behavior;
+use crate::pause::{effective_behavior, is_disabled};
 use crate::reason;
 use crate::replica_calculator::Tolerances;
 use crate::scaling_modifiers::CompositeMetric;
@@ -188,7 +188,8 @@ fn select(
     let with_surplus_pods = builder
         .with_surplus_pods
         .map(|hpa| hpa.min(spec.max_replicas));
-    builder.with_surplus_pods = with_surplus_pods.filter(|hpa| *hpa > needed);
+    builder.with_surplus_pods =
+        with_surplus_pods.filter(|hpa| *hpa > needed && !is_disabled(spec, Direction::Up));
     let all_failed = failed >= total;
     if all_failed || (failed > 0 && replicas < builder.counts().hpa) {
         builder.steps.push(Step::Blocked {

@@ -8,6 +8,8 @@
 
 use std::time::Duration;
 
+use neap_units::MilliValue;
+
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::HpaCount;
 use crate::head_start::{Ahead, head_start};
@@ -41,6 +43,16 @@ pub(crate) fn resume(builder: &mut EvaluationBuilder<'_>) {
     state.pacing.counts = Some(counts);
     if !counts.is_ahead() {
         state.pacing.responses.clear();
+    }
+    if builder
+        .spec
+        .settings
+        .is_gap(state.last_sync.unwrap_or(now), now)
+    {
+        // A fall across a gap says nothing about the pods that joined in it.
+        for response in &mut state.pacing.responses {
+            (response.before, response.last) = (MilliValue::ZERO, MilliValue::ZERO);
+        }
     }
     builder.responses.clone_from(&state.pacing.responses);
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crate::behavior::{Behavior, SelectPolicy};
 use crate::evaluation::{ConditionStatus, ConditionType};
 use crate::evaluation_builder::{Decision, EvaluationBuilder, Rules};
-use crate::explanation::Step;
+use crate::explanation::{Direction, Step};
 use crate::reason;
 use crate::spec::ScalingSpec;
 
@@ -26,6 +26,12 @@ pub(crate) fn effective_behavior(spec: &ScalingSpec) -> Option<Cow<'_, Behavior>
         behavior.scale_up.select_policy = SelectPolicy::Disabled;
     }
     Some(Cow::Owned(behavior))
+}
+
+/// Returns whether a direction is paused, or disabled by its `selectPolicy`.
+pub(crate) fn is_disabled(spec: &ScalingSpec, direction: Direction) -> bool {
+    effective_behavior(spec)
+        .is_some_and(|behavior| behavior.rules(direction).select_policy == SelectPolicy::Disabled)
 }
 
 /// Sets the condition Paused. If scaling is paused in both directions, also returns the decision.

@@ -53,6 +53,10 @@ pub struct Calculation {
 }
 
 impl Calculation {
+    pub(crate) fn is_above_tolerance(&self) -> bool {
+        self.ratio > 1.0 && !self.within_tolerance
+    }
+
     /// Returns the same values with another proposal.
     pub(crate) fn proposing(self, replicas: i32) -> Self {
         Self {

@@ -181,17 +181,21 @@ impl Settings {
         self.sync_period.min(self.reversal_hold)
     }
 
-    /// Returns the part of the time between two good readings in which Neap had no leader or no readings. A target with
-    /// replicas is evaluated at least once per sync period, so each reading stands for one.
-    pub(crate) fn unobserved(&self, from: Timestamp, to: Timestamp) -> Duration {
+    /// Returns whether Neap had no leader or no readings between two good readings. A target with replicas is evaluated at
+    /// least once per sync period.
+    pub(crate) fn is_gap(&self, from: Timestamp, to: Timestamp) -> bool {
         /// For a failover, or a slow write.
         const USUAL_DELAY: Duration = Duration::from_secs(5);
-        let is_gap = !self.sync_period.is_zero() && to > from + self.sync_period + USUAL_DELAY;
-        if is_gap {
-            to.since(from + self.sync_period)
-        } else {
-            Duration::ZERO
+        !self.sync_period.is_zero() && to > from + self.sync_period + USUAL_DELAY
+    }
+
+    /// Returns the time between two good readings that does not count. The first one counts for one sync.
+    pub(crate) fn unobserved(&self, from: Timestamp, to: Timestamp) -> Duration {
+        if !self.is_gap(from, to) {
+            return Duration::ZERO;
         }
+        let interval = Some(self.sync_interval()).filter(|interval| !interval.is_zero());
+        to.since(from + interval.unwrap_or(self.sync_period))
     }
 }
 

@@ -343,7 +343,8 @@ impl Sim {
             self.api.etcd.last_active[request.target].as_ref()?;
             target.cooldown
         } else {
-            target.scale_down_window
+            // The last reading before an outage counts for one sync.
+            target.scale_down_window.saturating_sub(REVERSAL_HOLD)
         };
         let elapsed = Duration::from_micros(request.sent.checked_sub(self.checks.windows_start?)?);
         (elapsed + WINDOW_TOLERANCE < hold)

@@ -332,8 +332,8 @@ async fn an_outage_uses_up_neither_a_window_nor_a_cooldown() {
         assert_eq!(queue.stay_at(3, 31), None);
         assert_eq!(queue.stay_at(0, 100), None);
         queue.fail_over(1_000);
-        // 200 of the 300 s are left. A window starts and ends at a sync, which can add 30 s.
-        assert_eq!(queue.stay_at(0, 195), None, "{min}");
+        // The last reading counts for one sync, so 185 of the 300 s are left. A window starts and ends at a sync, which can add 30 s.
+        assert_eq!(queue.stay_at(0, 180), None, "{min}");
         assert!(queue.stay_at(0, 35).is_some(), "{min}");
     }
 }

@@ -78,6 +78,10 @@ fn cautious_step(builder: &EvaluationBuilder<'_>, demands: &[Demand]) -> i32 {
 /// Returns how many pods may have taken work. A worker need not be ready for that.
 fn started_pods(builder: &EvaluationBuilder<'_>) -> i32 {
     let observation = builder.observation;
+    if observation.status_replicas > observation.spec_replicas {
+        // In a rollout, all ReplicaSets shrink in proportion, so pods that have not started do not go first.
+        return observation.spec_replicas;
+    }
     if observation.pods.is_empty() {
         return observation
             .ready_replicas

@@ -37,8 +37,11 @@ impl Load {
 
     /// Returns the `limit` for a calculation with all pods.
     pub(super) fn limit_of(calculation: &Calculation) -> i32 {
-        let is_above = calculation.ratio > 1.0 && !calculation.within_tolerance;
-        if is_above { calculation.replicas } else { 0 }
+        if calculation.is_above_tolerance() {
+            calculation.replicas
+        } else {
+            0
+        }
     }
 
     /// Returns the highest load that is within the `tolerance` with these replicas.

@@ -13,8 +13,9 @@
 use neap_units::{MilliValue, Timestamp};
 
 use crate::evaluation_builder::EvaluationBuilder;
+use crate::explanation::Direction;
 use crate::observation::{Pod, PodPhase};
-use crate::pacing::{Counts, Response};
+use crate::pacing::Response;
 use crate::pods::was_ready;
 use crate::replica_calculator::Calculation;
 
@@ -25,6 +26,18 @@ pub(super) enum Nature {
     Work,
     /// Often nothing, as with memory or a latency. A fall that comes later than they do may be the end of a spike.
     Level,
+}
+
+impl Nature {
+    /// A metric that leaves its tolerance while a head start is being taken back has shown that pods share it.
+    pub(super) fn observed(self, builder: &EvaluationBuilder<'_>, all: &Calculation) -> Self {
+        let direction = builder.state.last_change.map(|last| last.direction);
+        if direction == Some(Direction::Down) && all.is_above_tolerance() {
+            Self::Work
+        } else {
+            self
+        }
+    }
 }
 
 /// The pods of a target at the time of a reading, divided into those of the head start and the others.
@@ -41,7 +54,8 @@ pub(super) struct Split {
 
 impl Split {
     /// Takes the newest pods for those of the head start.
-    pub(super) fn new(pods: &[&Pod], counts: Counts, at: Timestamp) -> Self {
+    pub(super) fn new(builder: &EvaluationBuilder<'_>, at: Timestamp) -> Self {
+        let (pods, counts) = (builder.observation.pods, builder.counts());
         let live = (0..pods.len()).filter(|index| is_live(pods[*index]));
         let count = |number: i32| usize::try_from(number).unwrap_or(0);
         let beyond = live.clone().count().saturating_sub(count(counts.hpa));
@@ -53,7 +67,11 @@ impl Split {
                 let changed = pod.ready.and_then(|ready| ready.since);
                 std::cmp::Reverse((pod.started.unwrap_or(Timestamp::MAX), changed, &pod.name))
             });
-            ahead.truncate(beyond.min(count(counts.replicas - counts.hpa)));
+            // A surge grows with the replicas.
+            let with_surge = builder.observation.status_replicas.max(counts.replicas);
+            let lead = count(counts.replicas - counts.hpa) * count(with_surge)
+                / count(counts.replicas).max(1);
+            ahead.truncate(beyond.min(lead));
             ahead.sort_unstable();
         }
         let is_ready = |index: &usize| was_ready(pods[*index], at);

@@ -37,11 +37,12 @@ pub(super) fn compute_pods(
         Some(Resource::Cpu) | None => Nature::Work,
     };
     let read_at = newest(&readings).map_or(builder.now, |sample| sample.at);
-    let split = Split::new(pods, counts, read_at);
+    let split = Split::new(builder, read_at);
     let limit = Load::limit_of(&all.latest);
 
     let without = if counts.is_ahead() {
-        without_head_start(builder, (index, nature), target, &readings, &split, &all)
+        let metric = (index, nature.observed(builder, &all.whole));
+        without_head_start(builder, metric, target, &readings, &split, &all)
             // Only the pods of the head start have been read.
             .unwrap_or_else(|_| Windows {
                 whole: all.whole.proposing(limit.max(counts.hpa)),
@@ -54,6 +55,7 @@ pub(super) fn compute_pods(
 
     let groups = without.whole.pods.unwrap_or_default();
     let (read, ratio) = (f64::from(groups.ready), without.whole.ratio);
+    let missing = all.whole.pods.unwrap_or_default().missing;
     let if_missing = match target {
         PodTarget::Utilization { percent, .. } => (100.0 / f64::from(percent)).max(1.0),
         PodTarget::Average { .. } => 1.0,
@@ -62,7 +64,7 @@ pub(super) fn compute_pods(
     let uncounted = (split.others - read).clamp(0.0, groups.unready.into());
     let load = Load {
         least: ratio * read,
-        most: ratio * (read + uncounted) + if_missing * f64::from(groups.missing),
+        most: ratio * (read + uncounted) + if_missing * f64::from(missing),
         latest: without.latest.ratio * read,
         of_all: all.latest.ratio * (split.others + split.joined),
         surplus: split.surplus,

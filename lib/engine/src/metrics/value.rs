@@ -95,8 +95,9 @@ fn of_ratio(
         return (proposal, Load::of(proposal.replicas.into()));
     }
     let (pods, counts) = (builder.observation.pods, builder.counts());
-    let split = Split::new(pods, counts, reading.at);
-    let relief = split.relief(&mut builder.responses, (index, Nature::Level), all.usage);
+    let split = Split::new(builder, reading.at);
+    let nature = Nature::Level.observed(builder, &all);
+    let relief = split.relief(&mut builder.responses, (index, nature), all.usage);
     let value = raised(all.usage, all.usage.get() as f64 * relief);
     let ratio = value.get() as f64 / target.get() as f64;
 

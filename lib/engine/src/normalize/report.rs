@@ -43,10 +43,7 @@ impl Limited {
         report_rate_limit(builder, direction);
         builder.facts.is_scale_up_held |= direction == Direction::Up;
         let behavior = effective_behavior(builder.spec).unwrap_or_default();
-        let rules = match direction {
-            Direction::Up => &behavior.scale_up,
-            Direction::Down => &behavior.scale_down,
-        };
+        let rules = behavior.rules(direction);
         if rules.select_policy == SelectPolicy::Disabled {
             builder.steps.push(Step::paused(direction, self.from));
             return;

@@ -35,8 +35,9 @@ fn an_outage_uses_up_neither_the_window_nor_the_cooldown() {
             first_second(one, 0, |replicas| replicas <= i32::from(!to_zero))
                 .unwrap_or_else(|| panic!("{twins}"))
         });
+        // The last reading before the outage counts for one sync.
         assert!(
-            replicas_at(&twins.neap, end + delay - SYNC) >= case.replicas,
+            replicas_at(&twins.neap, end + delay - SYNC - 1) >= case.replicas,
             "{twins}"
         );
         assert!(neap - end <= hpa - start + 2 * SYNC, "{twins}");

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use neap_engine::{Evaluation, MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget};
 
-use crate::support::{Target, at, external, of_pods, per_pod, samples, spec, units};
+use crate::support::{Target, at, external, failed, of_pods, per_pod, samples, spec, units};
 
 /// Returns a memory and a `Value` trigger, each with a target of 100.
 fn levels() -> [TriggerSpec; 2] {
@@ -128,7 +128,7 @@ fn pods_that_lower_a_metric_in_part_count_in_part() {
 
 #[test]
 fn after_a_spike_of_a_level_its_pods_go_step_by_step() {
-    for (surge, steps) in [(0, &[13, 12, 11, 10][..]), (10, &[16, 14, 12, 10])] {
+    for (surge, steps) in [(0, &[13, 12, 11, 10][..]), (2, &[15, 14, 13, 12, 11, 10])] {
         for mut target in steady(surge).take(2) {
             // Limits the head start.
             target.spec.max_replicas = steps[0];
@@ -136,7 +136,7 @@ fn after_a_spike_of_a_level_its_pods_go_step_by_step() {
                 run(&mut target, |_| 130, 20..24),
                 run(&mut target, |_| 99, 24..900),
             ];
-            let expected: Vec<_> = [20, 45, 60, 75]
+            let expected: Vec<_> = [20, 45, 60, 75, 90, 105]
                 .into_iter()
                 .zip(steps.iter().copied())
                 .collect();
@@ -147,12 +147,43 @@ fn after_a_spike_of_a_level_its_pods_go_step_by_step() {
 
 #[test]
 fn a_metric_that_is_slow_to_fall_keeps_most_of_its_pods() {
-    let level = [(20, 15), (45, 14), (60, 13), (90, 14)];
+    let level = [(20, 15), (45, 14), (60, 13), (75, 15)];
     for (mut target, expected) in steady(0).zip([&level[..], &level, &[(20, 15)]]) {
         let writes = [
             run(&mut target, |_| 150, 20..24),
             run(&mut target, |pods| 1500 / pods, 24..900),
         ];
         assert_eq!(writes.concat(), expected);
+    }
+}
+
+#[test]
+fn a_fall_across_a_gap_confirms_nothing() {
+    for mut target in steady(0) {
+        assert_eq!(run(&mut target, |_| 130, 20..21), [(20, 13)]);
+        target.step(&failed(21), at(21));
+        run(&mut target, |_| 99, 300..400);
+        assert_eq!(target.replicas, 10);
+    }
+}
+
+#[test]
+fn the_surge_that_a_head_start_brings_is_no_load() {
+    for mut target in steady(5) {
+        assert_eq!(run(&mut target, |_| 120, 20..21), [(20, 18)]);
+        target.surge = 9;
+        let count = step(&mut target, 120, 30).explanation.hpa_count.unwrap();
+        assert_eq!(count.replicas, 18);
+    }
+}
+
+#[test]
+fn pods_of_a_head_start_stay_while_they_are_unread() {
+    let mut target = Target::new(spec(vec![per_pod("work", units(100))]), 4);
+    run(&mut target, |_| 100, 0..1);
+    assert_eq!(run(&mut target, |_| 200, 1..2), [(1, 8)]);
+    for second in 2..200 {
+        let old = samples(4, 50_000, at(second));
+        assert_eq!(target.step(&[of_pods(&old)], at(second)).write, None);
     }
 }

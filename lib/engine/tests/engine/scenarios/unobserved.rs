@@ -73,6 +73,7 @@ fn unread_pods_count_as_at_the_target_and_prevent_zero() {
 fn each_good_reading_counts_for_one_sync() {
     for min in [0, 1] {
         let mut target = busy(min);
+        target.run(&[0], 31..32);
         let writes = [60, 90, 120].map(|second| {
             target.step(&failed(second - 15), at(second - 15));
             target.step_values(&[0], at(second)).write
@@ -102,4 +103,11 @@ fn a_peak_from_before_zero_adds_no_pods() {
     target.run(&[10], 0..1);
     assert_eq!(target.run(&[0], 1..60), [(11, 0)]);
     assert_eq!(target.run(&[1], 60..400), [(60, 1)]);
+}
+
+#[test]
+fn a_cooldown_does_not_begin_in_a_gap() {
+    let mut target = busy(0);
+    target.spec.cooldown = Duration::from_secs(12);
+    assert_eq!(target.run(&[0], 100..200), [(113, 0)]);
 }
