@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn the_scales_of_each_release_are_read_and_written_alike() {
-        for release in ["18208f8", "1e8d02b", "cd06e420"] {
+        for release in ["18208f8", "1e8d02b", "cd06e420", "8ae0e87b"] {
             let folder = format!("../../tests/releases/golden/{release}/up");
             let bytes = std::fs::read(Path::new(&folder).join(SCALES_FILE)).unwrap();
             let dir = tempfile::tempdir().unwrap();

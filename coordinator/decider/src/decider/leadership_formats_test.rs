@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 
 use self::unpack::{RELEASES, unpack};
 use super::leadership_test::{TestDecider, key};
+use crate::recovered_state::first_commit;
 use crate::{Command, DecisionTable, FORMAT, LogOpenTime, TargetRecord};
 
 /// The decision states that the releases were given, by name.
@@ -151,15 +152,18 @@ async fn the_window_and_the_cooldown_of_neap_up_continue_after_an_upgrade() {
             ..LogOpenTime::now(&test.clock)
         };
         lead_idle_target(&mut test, 4);
-        assert_eq!(write_until(&mut test, 240), None);
-        assert_eq!(write_until(&mut test, 300), Some(1), "{release}: window");
-        test.observe_replicas(1);
-        assert_eq!(write_until(&mut test, 1_140), None);
-        assert_eq!(
-            write_until(&mut test, 1_200),
-            Some(0),
-            "{release}: cooldown"
-        );
+        // Only the states of 0.1.0 cannot tell that these ten minutes were unobserved.
+        let postponed = if RELEASES[..3].contains(&release) {
+            0
+        } else {
+            600
+        };
+        for (end, replicas, what) in [(300, 1, "window"), (1_200, 0, "cooldown")] {
+            let early = write_until(&mut test, postponed + end - 60);
+            let due = write_until(&mut test, postponed + end);
+            assert_eq!((early, due), (None, Some(replicas)), "{release}: {what}");
+            test.observe_replicas(replicas);
+        }
     }
 }
 
@@ -213,6 +217,26 @@ async fn a_recovery_starts_the_window_and_the_cooldown_again_once() {
     assert_eq!(write_until(&mut test, 1_799), None);
     assert_eq!(write_until(&mut test, 1_820), Some(0));
     member.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn windows_that_a_release_has_started_again_after_a_recovery_continue() {
+    // 0.1.0 does not record the generation.
+    for release in &RELEASES[3..] {
+        let dir = unpack(release, "recovered");
+        let mut test = TestDecider::start().await;
+        let machine = test.parts().table.state_machine();
+        let config = Config::single(dir.path(), FORMAT);
+        let member = Consensus::open(config, machine, Arc::new(SystemClock));
+        let member = member.await.unwrap();
+        let mut leadership = member.leadership();
+        assert!(leadership.wait_for(|now| now.is_self).await.is_ok());
+        assert_eq!(member.generation(), Some(2));
+        test.parts().consensus = member.clone();
+        let rewritten = first_commit(&[], Timestamp::default(), test.parts());
+        assert_eq!(rewritten, None, "{release}");
+        member.shutdown().await;
+    }
 }
 
 /// Lets the leader of `replicas` commit an entry, and returns its format as `member` has received it.
