@@ -70,8 +70,9 @@ impl App {
         Ok(app)
     }
 
-    pub(super) async fn without_hpa(namespace: &str, metric: Metric) -> Result<Self> {
-        let mut app = Self {
+    /// Creates only the namespace.
+    pub(super) async fn empty(namespace: &str, metric: Metric) -> Result<Self> {
+        let app = Self {
             bed: Bed::connect().await?,
             namespace: format!("hpa-{}", namespace.to_lowercase()),
             metric,
@@ -79,6 +80,11 @@ impl App {
             requests: JoinSet::new(),
         };
         app.bed.namespace(&app.namespace).await?;
+        Ok(app)
+    }
+
+    pub(super) async fn without_hpa(namespace: &str, metric: Metric) -> Result<Self> {
+        let mut app = Self::empty(namespace, metric).await?;
         let fake_llm = ["llm", "--port", "8080"];
         match metric {
             Metric::Cpu => app.deploy(NAME, &["serve", "--cpu-ms", "18"]).await?,
