@@ -55,6 +55,7 @@ pub use latency_summary::{LatencySummary, TargetInUse};
 pub use pace::{Delivery, Pace};
 pub use parallel::{map_in_parallel, summarize_all};
 pub use period::Period;
+pub use reference_hpa::ReferenceHpa;
 pub use run::{prepare, run};
 pub use summary::Summary;
 pub use tune::{TuneArgs, tune};

@@ -3,33 +3,41 @@
 //! It reads the engine's data types, and must call none of its code: a fault there would then be on both sides. Of KEDA,
 //! it has activation, the cooldown, a static fallback and the pauses of one direction. It has no formulas or idle counts.
 //! As in Neap, a fallback has no tolerance and always activates, and a sum over pods is treated as a `Pods` metric.
+//! `tests/run judge` holds it against the real controller.
 
 use std::time::Duration;
 
 use neap_engine::{
-    Behavior, MetricSpec, Observation, PodPhase, PolicyKind, Reading, Resource, ResourceTarget,
-    Sample, ScalingPolicy, ScalingRules, ScalingSpec, SelectPolicy, ValueReading, ValueTarget,
-    ZeroHandling,
+    Behavior, ContainerKind, MetricSpec, Observation, Pod, PodPhase, PolicyKind, Reading,
+    ReadyStatus, Resource, ResourceTarget, Sample, ScalingPolicy, ScalingRules, ScalingSpec,
+    SelectPolicy, ValueReading, ValueTarget, ZeroHandling,
 };
 use neap_units::Timestamp;
 
-/// The longest window or period that the API server accepts.
-const HISTORY: Duration = Duration::from_secs(3_600);
-
+/// The pods that a write added, or if negative removed.
 #[derive(Debug)]
-pub(crate) struct ReferenceHpa<'a> {
+struct Change {
+    at: Timestamp,
+    pods: i32,
+    is_outdated: bool,
+}
+
+/// The controller's memory of one object.
+#[derive(Debug)]
+pub struct ReferenceHpa<'a> {
     spec: &'a ScalingSpec,
     behavior: Option<Behavior>,
     recommendations: Vec<(Timestamp, i32)>,
-    /// The pods that each write added, or if negative removed.
-    changes: Vec<(Timestamp, i32)>,
+    changes: Vec<Change>,
     /// The consecutive failures of each trigger.
     failures: Vec<i32>,
     last_active: Timestamp,
 }
 
 impl<'a> ReferenceHpa<'a> {
-    pub(crate) fn new(spec: &'a ScalingSpec) -> Self {
+    /// Creates a controller that has not seen the object yet.
+    #[must_use]
+    pub fn new(spec: &'a ScalingSpec) -> Self {
         Self {
             spec,
             behavior: behavior_with_pauses(spec),
@@ -40,8 +48,14 @@ impl<'a> ReferenceHpa<'a> {
         }
     }
 
+    /// Replaces the spec, and keeps the history.
+    pub fn edit(&mut self, spec: &'a ScalingSpec) {
+        (self.spec, self.behavior) = (spec, behavior_with_pauses(spec));
+        self.failures.resize(spec.triggers.len(), 0);
+    }
+
     /// Returns the replicas after one sync.
-    pub(crate) fn sync(&mut self, seen: &Observation<'_>, now: Timestamp) -> i32 {
+    pub fn sync(&mut self, seen: &Observation<'_>, now: Timestamp) -> i32 {
         let (spec, current) = (self.spec, seen.spec_replicas);
         if self.recommendations.is_empty() {
             self.recommendations.push((now, current));
@@ -62,18 +76,73 @@ impl<'a> ReferenceHpa<'a> {
             && let Some(recommendation) = self.recommend(seen, now)
         {
             desired = self.stabilize_and_limit(current, recommendation, now);
-            self.recommendations.push((now, recommendation));
-            let expired = self
-                .recommendations
-                .partition_point(|(at, _)| *at < now - HISTORY);
-            self.recommendations.drain(..expired);
+            self.record_recommendation(recommendation, now);
         }
         desired = desired.clamp(min, max);
         if desired != current {
-            self.changes.retain(|(at, _)| *at >= now - HISTORY);
-            self.changes.push((now, desired - current));
+            self.record_change(desired - current, now);
         }
         desired
+    }
+
+    /// Overwrites only one expired entry, as the controller does. The others count again if a window is lengthened.
+    fn record_recommendation(&mut self, replicas: i32, now: Timestamp) {
+        let (up, down) = self.windows();
+        let mut entries = self.recommendations.iter_mut();
+        match entries.rfind(|(at, _)| *at < now - up.max(down)) {
+            Some(expired) => *expired = (now, replicas),
+            None => self.recommendations.push((now, replicas)),
+        }
+    }
+
+    /// The controller overwrites a change after the periods of its own direction, even if those of the other are longer.
+    fn record_change(&mut self, pods: i32, now: Timestamp) {
+        let Some(behavior) = &self.behavior else {
+            return;
+        };
+        let rules = if pods > 0 {
+            &behavior.scale_up
+        } else {
+            &behavior.scale_down
+        };
+        let mut outdated = None;
+        for earlier in self
+            .changes
+            .iter_mut()
+            .filter(|earlier| earlier.pods.signum() == pods.signum())
+        {
+            earlier.is_outdated |= rules
+                .policies
+                .iter()
+                .all(|policy| earlier.at < now - policy.period);
+            if earlier.is_outdated {
+                outdated = Some(earlier);
+            }
+        }
+        let change = Change {
+            at: now,
+            pods,
+            is_outdated: false,
+        };
+        match outdated {
+            Some(outdated) => *outdated = change,
+            None => self.changes.push(change),
+        }
+    }
+
+    /// Returns the stabilization windows for scaling up and down.
+    fn windows(&self) -> (Duration, Duration) {
+        let written = self.behavior.as_ref().map(|both| {
+            (
+                both.scale_up.stabilization_window,
+                both.scale_down.stabilization_window,
+            )
+        });
+        let (up, down) = written.unwrap_or_default();
+        (
+            up.unwrap_or_default(),
+            down.unwrap_or(self.spec.settings.downscale_stabilization),
+        )
     }
 
     /// KEDA's operator. Returns `None` if the HPA decides.
@@ -151,26 +220,35 @@ impl<'a> ReferenceHpa<'a> {
         reading: &ValueReading<'_>,
         seen: &Observation<'_>,
     ) -> i32 {
-        let (mut value, current) = (
-            reading.values[0].get() as f64,
-            f64::from(seen.spec_replicas),
-        );
-        let (ratio, pods) = match target {
+        let mut value = reading
+            .values
+            .iter()
+            .map(|series| series.get() as f64)
+            .sum::<f64>();
+        let (ratio, pods, unchanged) = match target {
             ValueTarget::Value(target) => {
                 let ratio = value / target.get() as f64;
-                (ratio, ratio * f64::from(seen.ready_replicas.unwrap_or(0)))
+                let ready = seen.pods.iter().filter(|pod| {
+                    pod.ready
+                        .is_some_and(|ready| ready.status == ReadyStatus::True)
+                });
+                (ratio, ratio * ready.count() as f64, seen.spec_replicas)
             }
             ValueTarget::AverageValue(target) => {
-                let at_target = target.get() as f64 * current;
+                let at_target = target.get() as f64 * f64::from(seen.status_replicas);
                 if value < at_target {
                     // As for a Pods metric, pods without a value count as at the target.
                     value = at_target.min(value + reading.unread_share * at_target);
                 }
-                (value / at_target, value / target.get() as f64)
+                (
+                    value / at_target,
+                    value / target.get() as f64,
+                    seen.status_replicas,
+                )
             }
         };
         if self.tolerates(ratio) {
-            seen.spec_replicas
+            unchanged
         } else {
             pods.ceil() as i32
         }
@@ -190,25 +268,12 @@ impl<'a> ReferenceHpa<'a> {
                 ..
             }
         );
-        // All simulated pods have the same requests. An average is a percentage of 100 thousandths.
-        let requests = seen.pods.first()?.containers.first()?.requests;
-        let (request, target, usage_if_missing) = match *metric {
+        // An average is a percentage of 100 thousandths.
+        let (target, percent_if_missing) = match *metric {
             MetricSpec::Resource {
                 target: ResourceTarget::Utilization(percent),
                 ..
-            } => {
-                let request = if is_cpu {
-                    requests.cpu?
-                } else {
-                    requests.memory?
-                }
-                .get();
-                (
-                    request,
-                    i64::from(percent),
-                    request * i64::from(percent.max(100)) / 100,
-                )
-            }
+            } => (i64::from(percent), i64::from(percent.max(100))),
             MetricSpec::Resource {
                 target: ResourceTarget::AverageValue(target),
                 ..
@@ -216,63 +281,74 @@ impl<'a> ReferenceHpa<'a> {
             | MetricSpec::Pods {
                 average_value: target,
                 ..
-            } => (100, target.get(), target.get()),
+            } => (target.get(), target.get()),
             MetricSpec::Object { .. } | MetricSpec::External { .. } => return None,
         };
-        let ratio_of = |sum: i64, pods: i64| {
-            Some((sum * 100).checked_div(pods * request)? as f64 / target as f64)
-        };
 
-        let (mut sum, mut counted, mut unready, mut missing) = (0, 0, 0, 0);
-        let new_since = Some(now - self.spec.settings.cpu_initialization_period);
+        // The requests of the pods whose usage is not known.
+        let (mut unready, mut missing) = (Vec::new(), Vec::new());
+        let mut total = Total::default();
         for (at, pod) in seen.pods.iter().enumerate() {
+            let request = request(pod, metric)?;
             match samples.get(at) {
-                _ if pod.phase == PodPhase::Pending => unready += 1,
-                Some(Some(sample))
-                    if is_cpu
-                        && pod.started > new_since
-                        && sample.at < pod.ready?.since? + sample.window =>
-                {
-                    unready += 1
+                _ if pod.deleting || pod.phase == PodPhase::Failed => {}
+                _ if pod.phase == PodPhase::Pending => unready.push(request),
+                Some(Some(sample)) if is_cpu && self.is_starting(pod, sample, now)? => {
+                    unready.push(request)
                 }
-                Some(Some(sample)) => (sum, counted) = (sum + sample.value.get(), counted + 1),
-                _ => missing += 1,
+                Some(Some(sample)) => total.add(sample.value.get(), request),
+                _ => missing.push(request),
             }
         }
-        let (measured, current) = (ratio_of(sum, counted)?, seen.spec_replicas);
-        let (sum, pods) = match measured.total_cmp(&1.0) {
-            std::cmp::Ordering::Greater => (sum, counted + missing + unready),
-            std::cmp::Ordering::Less => (sum + missing * usage_if_missing, counted + missing),
-            std::cmp::Ordering::Equal => return Some(current),
-        };
-        let ratio = ratio_of(sum, pods)?;
+        let (measured, measured_pods, current) =
+            (total.ratio(target)?, total.pods, seen.spec_replicas);
+        if measured > 1.0 {
+            for request in missing.into_iter().chain(unready) {
+                total.add(0, request);
+            }
+        } else if measured < 1.0 {
+            for request in missing {
+                total.add(request * percent_if_missing / 100, request);
+            }
+        }
+        let ratio = total.ratio(target)?;
         if self.tolerates(ratio) || (ratio > 1.0) != (measured > 1.0) {
             return Some(current);
         }
-        Some((ratio * pods as f64).ceil() as i32)
+        let proposal = (ratio * f64::from(total.pods)).ceil() as i32;
+        // The controller checks the direction only if it has assumed the usage of a pod.
+        let is_contrary = total.pods > measured_pods && (ratio > 1.0) != (proposal > current);
+        Some(if is_contrary { current } else { proposal })
+    }
+
+    /// Whether the CPU usage in a sample may be that of the pod's start.
+    fn is_starting(&self, pod: &Pod, sample: &Sample, now: Timestamp) -> Option<bool> {
+        let (settings, started, ready) = (&self.spec.settings, pod.started?, pod.ready?);
+        let is_unready = ready.status == ReadyStatus::False;
+        Some(if now < started + settings.cpu_initialization_period {
+            is_unready || sample.at < ready.since? + sample.window
+        } else {
+            is_unready && ready.since? < started + settings.initial_readiness_delay
+        })
     }
 
     fn stabilize_and_limit(&self, current: i32, recommendation: i32, now: Timestamp) -> i32 {
         let within = |window: Duration| {
-            let first = self
-                .recommendations
-                .partition_point(|(at, _)| *at <= now - window);
-            self.recommendations[first..]
-                .iter()
+            let entries = self.recommendations.iter();
+            entries
+                .filter(move |(at, _)| *at > now - window)
                 .map(|(_, replicas)| *replicas)
         };
-        let default_window = self.spec.settings.downscale_stabilization;
+        let (up_window, down_window) = self.windows();
         let Some(behavior) = &self.behavior else {
             // Without a behavior, the window includes its start.
             let highest =
-                within(default_window + Duration::from_millis(1)).fold(recommendation, i32::max);
+                within(down_window + Duration::from_millis(1)).fold(recommendation, i32::max);
             return highest.min(current.saturating_mul(2).max(4));
         };
         let (up, down) = (&behavior.scale_up, &behavior.scale_down);
-        let lowest =
-            within(up.stabilization_window.unwrap_or_default()).fold(recommendation, i32::min);
-        let highest = within(down.stabilization_window.unwrap_or(default_window))
-            .fold(recommendation, i32::max);
+        let lowest = within(up_window).fold(recommendation, i32::min);
+        let highest = within(down_window).fold(recommendation, i32::max);
         let (fewer, more) = (
             self.allowed(down, -1.0, current, now),
             self.allowed(up, 1.0, current, now),
@@ -288,8 +364,8 @@ impl<'a> ReferenceHpa<'a> {
             let in_period = self
                 .changes
                 .iter()
-                .filter(|(at, _)| *at > now - policy.period);
-            let start = f64::from(current - in_period.map(|(_, pods)| pods).sum::<i32>());
+                .filter(|change| change.at > now - policy.period);
+            let start = f64::from(current - in_period.map(|change| change.pods).sum::<i32>());
             let change = sign * f64::from(policy.value);
             let limit = match policy.kind {
                 PolicyKind::Pods => start + change,
@@ -303,6 +379,47 @@ impl<'a> ReferenceHpa<'a> {
             SelectPolicy::Disabled => 0,
         }
     }
+}
+
+/// The sums over the pods that count for a metric.
+#[derive(Default)]
+struct Total {
+    pods: i32,
+    usage: i64,
+    requests: i64,
+}
+
+impl Total {
+    fn add(&mut self, usage: i64, request: i64) {
+        self.pods += 1;
+        self.usage += usage;
+        self.requests += request;
+    }
+
+    fn ratio(&self, target: i64) -> Option<f64> {
+        Some((self.usage * 100).checked_div(self.requests)? as f64 / target as f64)
+    }
+}
+
+/// Returns what the target of a metric is a percentage of. `None` if a container lacks the request.
+fn request(pod: &Pod, metric: &MetricSpec) -> Option<i64> {
+    let MetricSpec::Resource {
+        resource,
+        container,
+        target: ResourceTarget::Utilization(_),
+    } = metric
+    else {
+        return Some(100);
+    };
+    pod.containers
+        .iter()
+        .filter(|one| one.kind != ContainerKind::Init)
+        .filter(|one| container.as_ref().is_none_or(|name| *name == one.name))
+        .map(|one| match resource {
+            Resource::Cpu => Some(one.requests.cpu?.get()),
+            Resource::Memory => Some(one.requests.memory?.get()),
+        })
+        .sum()
 }
 
 /// KEDA pauses a direction by disabling it in the HPA's behavior. The API server fills in the rest of a new one.
