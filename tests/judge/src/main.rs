@@ -1,0 +1,109 @@
+//! Runs Neap's decisions beside the real HPA controller, in generated worlds. The README says what must hold.
+#![forbid(unsafe_code)]
+
+mod controller;
+mod head_start;
+mod inputs;
+mod leeway;
+mod neap;
+mod record;
+mod reference;
+mod rule;
+mod schedule;
+mod surge;
+mod trace;
+mod trial;
+mod world;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use clap::Parser;
+
+use controller::Controller;
+use record::Record;
+use rule::Rule;
+use world::World;
+
+#[derive(Parser)]
+struct Args {
+    /// The program that is built from tests/judge/real-hpa.
+    controller: PathBuf,
+    /// How many worlds to run.
+    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..))]
+    worlds: u64,
+    /// The seed of the first one.
+    #[arg(long, default_value_t = 1)]
+    first: u64,
+    /// Runs only this world, and prints its course.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The distance between seeds. With 2, all worlds are of one kind.
+    #[arg(long, default_value_t = 1)]
+    step: u64,
+    /// Judges the simulator's own HPA instead of Neap.
+    #[arg(long)]
+    simulator: bool,
+}
+
+fn main() -> Result<ExitCode> {
+    let args = Args::parse();
+    let run = if args.simulator {
+        reference::run
+    } else {
+        trial::run
+    };
+    let (first, worlds) = args
+        .seed
+        .map_or((args.first, args.worlds), |seed| (seed, 1));
+    let mut controller = Controller::start(&args.controller)?;
+    let mut records = Vec::new();
+    for seed in (0..worlds).map(|offset| first.wrapping_add(offset * args.step)) {
+        let world = World::generate(seed);
+        let mut record = Record {
+            is_traced: args.seed.is_some(),
+            ..Record::default()
+        };
+        if record.is_traced {
+            trace::introduce(&world);
+        }
+        run(&world, &mut controller, &mut record).with_context(|| format!("seed {seed}"))?;
+        if let Some(difference) = &record.difference {
+            println!("seed {seed}: {difference}");
+        }
+        records.push(record);
+    }
+    controller.stop()?;
+
+    if !args.simulator {
+        print_rules(&records);
+    }
+    let name = if args.simulator {
+        "judge_simulator"
+    } else {
+        "judge"
+    };
+    let differences = records
+        .iter()
+        .filter(|record| record.difference.is_some())
+        .count();
+    println!("figure {name}_worlds {worlds} worlds");
+    println!(
+        "figure {name}_syncs {} syncs",
+        records.iter().map(|record| record.syncs).sum::<u64>()
+    );
+    println!("figure {name}_differences {differences} worlds");
+    Ok(ExitCode::from(u8::from(differences > 0)))
+}
+
+fn print_rules(records: &[Record]) {
+    for rule in Rule::ALL {
+        let counts = records.iter().filter_map(|record| record.rules.get(&rule));
+        let (times, worlds) = (counts.clone().sum::<u64>(), counts.count());
+        println!(
+            "rule {:18} applied {times:6} times, in {worlds:4} worlds",
+            rule.name()
+        );
+    }
+}
