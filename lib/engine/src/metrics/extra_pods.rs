@@ -14,7 +14,7 @@ use neap_units::{MilliValue, Timestamp};
 
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::Direction;
-use crate::observation::{Pod, PodPhase};
+use crate::observation::{Pod, PodPhase, Timing, ValueReading};
 use crate::pacing::Response;
 use crate::pods::was_ready;
 use crate::replica_calculator::Calculation;
@@ -90,13 +90,22 @@ impl Split {
         others.map(|index| items[index]).collect()
     }
 
-    /// Takes note of a metric's latest `value`. Returns the fraction by which it would be higher without the head start.
-    pub(super) fn relief(
+    /// Returns the fraction by which a metric would be higher without the head start.
+    pub(super) fn relief(&self, response: Response) -> f64 {
+        response.share.as_f64() * self.in_proportion()
+    }
+
+    fn in_proportion(&self) -> f64 {
+        self.joined / self.others.max(1.0)
+    }
+
+    /// Takes note of a metric's latest `value`.
+    pub(super) fn observe(
         &self,
         responses: &mut Vec<Response>,
         (metric, nature): (usize, Nature),
         value: MilliValue,
-    ) -> f64 {
+    ) -> Response {
         let (metric, pods) = (metric as u32, (self.others + self.joined) as u32);
         let known = responses.iter().position(|known| known.metric == metric);
         let position = known.unwrap_or_else(|| {
@@ -112,7 +121,7 @@ impl Split {
         if have_pods_joined {
             response.before = response.last;
         }
-        let in_proportion = self.joined / self.others.max(1.0);
+        let in_proportion = self.in_proportion();
         if in_proportion > 0.0 {
             let fall = response.before.as_f64() / value.as_f64() - 1.0;
             // A metric that stays at 0 gives a NaN, which the conversion makes 0.
@@ -123,11 +132,33 @@ impl Split {
                 Nature::Level => {}
             }
         }
-        let relief = response.share.as_f64() * in_proportion;
         response.pods = pods;
-        response.last = raised(value, value.get() as f64 * relief);
-        relief
+        response.last = raised(value, value.get() as f64 * self.relief(*response));
+        *response
     }
+}
+
+/// Returns the thousandths by which the total of the metric at `index` rose with the pods of the head start, like a sum of
+/// their heaps. Most totals do not depend on the pods, so a rise has to exceed the noise.
+pub(super) fn brought(
+    builder: &mut EvaluationBuilder<'_>,
+    index: usize,
+    (total, target): (MilliValue, MilliValue),
+    reading: &ValueReading<'_>,
+) -> f64 {
+    /// In pods. Less may be an error of rounding.
+    const LEAST: f64 = 0.25;
+    let split = Split::new(builder, reading.at);
+    if split.others == 0.0 || reading.unread_share > 0.0 || reading.timing == Timing::Urgent {
+        return 0.0;
+    }
+    let per_pod = total.get() as f64 / (split.others + split.joined);
+    let value = MilliValue::new(per_pod as i64);
+    let response = split.observe(&mut builder.responses, (index, Nature::Level), value);
+    let brought = per_pod * split.joined * (1.0 - response.share.as_f64());
+    let noise = builder.state.pacing.head_start.noise.as_f64().max(LEAST);
+    let is_shown = response.before > MilliValue::ZERO && brought > noise * target.get() as f64;
+    if is_shown { brought } else { 0.0 }
 }
 
 fn is_live(pod: &Pod) -> bool {

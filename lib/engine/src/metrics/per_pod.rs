@@ -49,7 +49,7 @@ pub(super) fn compute_pods(
                 ..all
             })
     } else {
-        split.relief(&mut builder.responses, (index, nature), all.latest.usage);
+        split.observe(&mut builder.responses, (index, nature), all.latest.usage);
         all
     };
 
@@ -104,7 +104,7 @@ fn without_head_start(
         calculate(builder, target, &pods, &readings, hpa)
     };
     let others = raised_by(builder, 0.0, 0.0)?;
-    let relief = split.relief(&mut builder.responses, metric, others.latest.usage);
+    let relief = split.relief(split.observe(&mut builder.responses, metric, others.latest.usage));
 
     let milli = |usage: MilliValue| usage.get() as f64;
     let (whole, latest) = (milli(others.whole.usage), milli(others.latest.usage));

@@ -33,9 +33,11 @@ pub(super) fn calculate(
     match target {
         ValueTarget::AverageValue(target) => {
             let tolerances = measurement.map_or(Tolerances::NONE, |_| tolerances);
-            let with = |replicas| average(replicas, value, target, tolerances);
-            let pods = value.get() as f64 / target.get() as f64;
-            Ok(of_total(builder, pods, with))
+            let formula = |replicas, value| average(replicas, value, target, tolerances);
+            let brought = measurement.map_or(0.0, |reading| {
+                extra_pods::brought(builder, index, (value, target), &reading)
+            });
+            Ok(of_total(builder, (value, target), brought, formula))
         }
         ValueTarget::Value(target) => {
             let pods = builder.observation.pods;
@@ -48,38 +50,45 @@ pub(super) fn calculate(
     }
 }
 
-/// Computes a total that needs these `pods`. The HPA compares it with `status.replicas`, and within the tolerance adopts
-/// that number, surge pods included.
+/// Computes a total, of which the pods of a head start have `brought` a part themselves. The HPA compares it with
+/// `status.replicas`, and within the tolerance adopts that number, surge pods included.
 fn of_total(
     builder: &mut EvaluationBuilder<'_>,
-    pods: f64,
-    with: impl Fn(i32) -> Calculation,
+    (total, target): (MilliValue, MilliValue),
+    brought: f64,
+    formula: impl Fn(i32, MilliValue) -> Calculation,
 ) -> (Calculation, Load) {
     let (counts, existing) = (builder.counts(), builder.observation.status_replicas);
-    let of_hpa = with(existing);
+    let of_hpa = formula(existing, total);
     let all = if builder.spec.settings.counts_surplus_pods {
         of_hpa
     } else {
         Calculation {
             usage: of_hpa.usage,
             saturated: of_hpa.saturated,
-            ..with(counts.replicas)
+            ..formula(counts.replicas, total)
         }
     };
     if existing > counts.replicas && of_hpa.replicas > all.replicas {
         builder.note_surplus_pods(of_hpa.replicas);
     }
+    let pods = |value: MilliValue| value.get() as f64 / target.get() as f64;
+    let rest = raised(total, -brought);
     let load = Load {
+        of_all: pods(total),
         limit: Load::limit_of(&all),
-        ..Load::of(pods)
+        ..Load::of(pods(rest))
     };
-    // Within the tolerance, the proposal for the current replicas would confirm every head start.
-    let without = if counts.is_ahead() {
-        with(counts.hpa)
+    // A load that grows while pods join looks as if they had brought it. So all of it counts once they are not enough.
+    let without = if counts.is_ahead() && !all.is_above_tolerance() {
+        formula(counts.hpa, rest)
     } else {
         all
     };
-    (all.proposing(without.replicas), load)
+    (
+        extra_pods::proposal(builder, Nature::Work, all, &without),
+        load,
+    )
 }
 
 /// Computes a `Value` metric, for which `all` is the HPA's formula with all pods.
@@ -97,7 +106,7 @@ fn of_ratio(
     let (pods, counts) = (builder.observation.pods, builder.counts());
     let split = Split::new(builder, reading.at);
     let nature = Nature::Level.observed(builder, &all);
-    let relief = split.relief(&mut builder.responses, (index, nature), all.usage);
+    let relief = split.relief(split.observe(&mut builder.responses, (index, nature), all.usage));
     let value = raised(all.usage, all.usage.get() as f64 * relief);
     let ratio = value.get() as f64 / target.get() as f64;
 

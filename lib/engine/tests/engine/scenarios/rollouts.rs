@@ -187,3 +187,22 @@ fn pods_of_a_head_start_stay_while_they_are_unread() {
         assert_eq!(target.step(&[of_pods(&old)], at(second)).write, None);
     }
 }
+
+#[test]
+fn a_total_that_rises_with_the_pods_does_not_confirm_them() {
+    let mut target = Target::new(spec(vec![external("heaps", 100)]), 10);
+    assert_eq!(run(&mut target, |pods| 99 * pods, 0..20), []);
+    assert_eq!(run(&mut target, |pods| 130 * pods, 20..28), [(20, 13)]);
+    assert_eq!(
+        run(&mut target, |pods| 99 * pods, 28..400),
+        [(45, 12), (60, 11), (75, 10)]
+    );
+}
+
+#[test]
+fn a_total_that_outgrows_the_pods_counts_in_full() {
+    let mut target = Target::new(spec(vec![external("queue", 100)]), 10);
+    run(&mut target, |_| 1000, 0..20);
+    assert_eq!(run(&mut target, |_| 1300, 20..21), [(20, 13)]);
+    assert_eq!(run(&mut target, |_| 1700, 21..400), [(30, 17)]);
+}
