@@ -125,10 +125,13 @@ async fn run(resource: Resource, change: Change) -> Result<()> {
 
 async fn compare(case: &str, change: Change, plain: &Twin, adopted: &Twin) -> Result<()> {
     let target_percent = shared_utilization(plain, adopted).await? + HEADROOM;
-    let (by_controller, by_neap) = try_join!(
-        replicas_after(change, plain, target_percent),
-        replicas_after(change, adopted, target_percent)
+    try_join!(
+        go_through(change, plain, target_percent),
+        go_through(change, adopted, target_percent)
     )?;
+    // One twin may have finished earlier, so both are read again.
+    let by_controller = plain.counts().await?.replicas;
+    let by_neap = adopted.counts().await?.replicas;
     println!("figure {case}_hpa {by_controller} replicas");
     println!("figure {case}_neap {by_neap} replicas");
     ensure!(
@@ -155,7 +158,7 @@ async fn shared_utilization(plain: &Twin, adopted: &Twin) -> Result<i64> {
     Ok(first.max(second))
 }
 
-async fn replicas_after(change: Change, twin: &Twin, target_percent: i64) -> Result<i64> {
+async fn go_through(change: Change, twin: &Twin, target_percent: i64) -> Result<()> {
     let namespace = &twin.app.namespace;
     let is_steady = |counts: Counts| counts.ready == FIRST_REPLICAS;
     let (_, percent_before) = twin
@@ -182,7 +185,7 @@ async fn replicas_after(change: Change, twin: &Twin, target_percent: i64) -> Res
         "observed: {namespace}: target {target_percent} %, read {percent_before} % before and {percent} % after, \
          wrote {written:?}, {counts:?}"
     );
-    Ok(counts.replicas)
+    Ok(())
 }
 
 /// Both times are shorter than the stabilization window, so the end still shows the replicas that a sync has added.
