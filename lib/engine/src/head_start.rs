@@ -22,6 +22,7 @@ use crate::observation::RECENT_WINDOW;
 use crate::pace::Paced;
 use crate::pacing::HeadStart;
 use crate::pause::is_disabled;
+use crate::spec::MetricSpec;
 
 /// A mean over a window takes time to show all of a step. For this long after a write, small additions are collected.
 const COLLECTING_TIME: Duration = Duration::from_secs(2);
@@ -66,7 +67,7 @@ pub(crate) fn head_start(
     if let Some(start) = period_start {
         memory.end_period(load, counts.replicas);
         // While a trigger fails, nothing shows that the start was false.
-        if builder.error.is_none() {
+        if !has_failing_source(builder) {
             memory.charge(counts.replicas, hpa.max(counts.hpa), start..now);
         }
         memory.needed_at = is_needed.then_some(now).or(memory.needed_at);
@@ -77,7 +78,15 @@ pub(crate) fn head_start(
             && load.latest > load.tolerated(replicas, up)
             && memory.exceeds_noise(load.latest - load.surplus, replicas)
     };
-    let sizes = loads(demands).filter(is_high);
+    // Until the pods of a sync's write exist, surplus pods stand in for them.
+    let loads = loads(demands).map(|load| Load {
+        surplus: (load.surplus - f64::from(replicas - counts.replicas)).max(0.0),
+        ..load
+    });
+    let is_beyond = loads
+        .clone()
+        .any(|load| load.least > load.tolerated(replicas, up));
+    let sizes = loads.filter(is_high);
     let high = sizes
         .map(|load| load.latest.min(load.limit.into()))
         .reduce(f64::max);
@@ -98,7 +107,7 @@ pub(crate) fn head_start(
         return ahead;
     }
     let mut wanted = certain(builder, demands);
-    match uncertain(builder, demands, &memory, hpa, high) {
+    match uncertain(builder, &memory, hpa, high, is_beyond) {
         Answer::Nothing => {}
         Answer::Restrain(restraint) => ahead.restraint = (wanted <= replicas).then_some(restraint),
         Answer::WaitUntil(at) => ahead.due_at = Some(at),
@@ -123,19 +132,16 @@ fn certain(builder: &EvaluationBuilder<'_>, demands: &[Demand]) -> i32 {
     lasting.map(Demand::replicas).fold(0, i32::max)
 }
 
-/// `high` is the largest load that exceeds both the tolerance and the noise.
+/// `high` is the largest load that exceeds both the tolerance and the noise. With `is_beyond`, a load exceeds the tolerance
+/// over its whole window.
 fn uncertain(
     builder: &EvaluationBuilder<'_>,
-    demands: &[Demand],
     memory: &HeadStart,
     hpa: i32,
     high: Option<f64>,
+    is_beyond: bool,
 ) -> Answer {
-    let (replicas, up) = (
-        builder.counts().replicas.max(hpa),
-        tolerances(builder.spec).up,
-    );
-    let is_beyond = loads(demands).any(|load| load.least > load.tolerated(replicas, up));
+    let replicas = builder.counts().replicas;
     let Some((load, high_since)) = high.zip(memory.high_since) else {
         return if is_beyond {
             Answer::Restrain(Restraint::Noise)
@@ -143,9 +149,7 @@ fn uncertain(
             Answer::Nothing
         };
     };
-    if is_disabled(builder.spec, Direction::Down)
-        || (builder.error.is_some() && !builder.state.health.is_empty())
-    {
+    if is_disabled(builder.spec, Direction::Down) || has_failing_source(builder) {
         // The pods might stay for ever, which no budget pays for.
         return Answer::Restrain(Restraint::NoScaleDown);
     }
@@ -160,6 +164,18 @@ fn uncertain(
         Some(at) if at > builder.now => Answer::WaitUntil(at),
         _ => Answer::ScaleTo(whole_pods(load)),
     }
+}
+
+/// Returns whether a failure prevents scaling down. CPU and memory do not count, because they fail whenever all pods are new.
+fn has_failing_source(builder: &EvaluationBuilder<'_>) -> bool {
+    let is_resource = |index: usize| {
+        matches!(
+            builder.spec.triggers[index].metric,
+            MetricSpec::Resource { .. }
+        )
+    };
+    let mut failures = builder.facts.failures.iter();
+    builder.error.is_some() && failures.any(|(index, _)| !is_resource(*index))
 }
 
 impl Ahead {

@@ -94,7 +94,7 @@ pub(crate) fn recommendation(demands: &[Demand]) -> i32 {
     demands.iter().map(Demand::replicas).fold(0, i32::max)
 }
 
-pub(crate) fn loads(demands: &[Demand]) -> impl Iterator<Item = Load> {
+pub(crate) fn loads(demands: &[Demand]) -> impl Iterator<Item = Load> + Clone {
     demands.iter().filter_map(Demand::load)
 }
 

@@ -156,7 +156,9 @@ pub(super) fn brought(
     let value = MilliValue::new(per_pod as i64);
     let response = split.observe(&mut builder.responses, (index, Nature::Level), value);
     let brought = per_pod * split.joined * (1.0 - response.share.as_f64());
-    let noise = builder.state.pacing.head_start.noise.as_f64().max(LEAST);
+    // The spike that caused the head start is a part of the noise, although the total may have been steady since.
+    let memory = builder.state.pacing.head_start;
+    let noise = memory.noise.min(memory.fall).as_f64().max(LEAST);
     let is_shown = response.before > MilliValue::ZERO && brought > noise * target.get() as f64;
     if is_shown { brought } else { 0.0 }
 }
