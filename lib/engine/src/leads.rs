@@ -35,3 +35,23 @@ impl Leads {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lead_is_known_from_its_start_until_its_end_passes_the_horizon() {
+        let at = Timestamp::from_millis;
+        let mut leads = Leads::default();
+        for (lead, now) in [(3, 10), (3, 15), (5, 20), (0, 30)] {
+            leads.record(lead, at(now), at(0));
+        }
+        let known = [9, 10, 19, 20, 30].map(|time| leads.at(at(time)));
+        assert_eq!(known, [0, 3, 3, 5, 0]);
+        leads.record(0, at(40), at(20));
+        assert_eq!(leads.0, [(5, at(20)), (0, at(30))]);
+        leads.record(0, at(50), at(30));
+        assert_eq!(leads, Leads::default());
+    }
+}
