@@ -2,6 +2,7 @@ package realhpa
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"testing/synctest"
 	"time"
@@ -79,6 +80,7 @@ func (d *driver) sync(r request) reply {
 	})
 	if metrics := d.hpa.Status.CurrentMetrics; len(metrics) > 0 {
 		d.reply.Average = average(metrics[0])
+		d.reply.Failed = slices.Contains(metrics, autoscaling.MetricStatus{})
 	}
 	return d.reply
 }

@@ -12,7 +12,9 @@ type request struct {
 	Templates []core.PodSpec
 	// The sync runs in a second controller, and leaves no trace in the first.
 	IsProbe bool
-	History amendment
+	// A write of the replicas fails, but the reply has them.
+	IsRefused bool
+	History   amendment
 
 	At             int64
 	Replicas       int32
@@ -55,6 +57,8 @@ type reply struct {
 	Recommendation *int32 `json:"recommendation"`
 	// The utilization or average in the status, if the first metric is read per pod.
 	Average *int64 `json:"average"`
+	// Whether at least one metric has failed.
+	Failed bool `json:"failed"`
 	// Whether the amendment has lowered a recommendation.
 	Limited bool `json:"limited"`
 }

@@ -109,6 +109,9 @@ func (s scales) Get(context.Context, schema.GroupResource, string, meta.GetOptio
 
 func (s scales) Update(_ context.Context, _ schema.GroupResource, written *scaling.Scale, _ meta.UpdateOptions) (*scaling.Scale, error) {
 	s.reply.Replicas = written.Spec.Replicas
+	if s.request.IsRefused {
+		return nil, errors.New("the write is refused")
+	}
 	return written, nil
 }
 

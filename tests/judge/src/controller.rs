@@ -19,6 +19,8 @@ pub(crate) struct Question {
     pub(crate) manifest: Manifest,
     pub(crate) replicas: i32,
     pub(crate) scene: Scene,
+    /// Whether a write of the replicas fails.
+    pub(crate) is_refused: bool,
 }
 
 impl Question {
@@ -28,12 +30,8 @@ impl Question {
             manifest: cluster.world.manifest(at).clone(),
             replicas: cluster.replicas,
             scene: cluster.scene(),
+            is_refused: false,
         }
-    }
-
-    /// Outside them, the controller reads no metrics.
-    pub(crate) fn is_within_bounds(&self) -> bool {
-        self.replicas == 0 || (self.manifest.min..=self.manifest.max).contains(&self.replicas)
     }
 
     pub(crate) fn only_metric(&self, index: usize) -> Self {
@@ -80,6 +78,8 @@ pub(crate) struct Answer {
     pub(crate) recommendation: Option<i32>,
     /// What it compares with the threshold of the first metric, if that is read per pod.
     pub(crate) average: Option<i64>,
+    /// Whether at least one metric has failed.
+    pub(crate) failed: bool,
     /// Whether the amendment has lowered a recommendation.
     pub(crate) limited: bool,
 }
@@ -88,6 +88,7 @@ pub(crate) struct Answer {
 #[serde(rename_all = "camelCase")]
 struct Request<'a> {
     is_probe: bool,
+    is_refused: bool,
     history: Amendment,
     at: Seconds,
     replicas: i32,
@@ -149,6 +150,20 @@ impl Controller {
         self.ask(question, history, false)
     }
 
+    /// Makes the controller write these replicas, by its bounds. So they count for its policies, and not for its windows.
+    pub(crate) fn force(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        replicas: i32,
+        now: Seconds,
+    ) -> Result<()> {
+        let mut question = Question::about(cluster, now);
+        question.recommend(None);
+        (question.manifest.min, question.manifest.max) = (replicas, replicas);
+        cluster.replicas = self.sync(&question, Amendment::default())?.replicas;
+        Ok(())
+    }
+
     /// Asks a controller without a history, so that later syncs are not affected.
     pub(crate) fn probe(&mut self, question: &Question) -> Result<Answer> {
         self.ask(
@@ -170,6 +185,7 @@ impl Controller {
         let are_new_pods = last.is_none_or(|last| last.scene.pods != scene.pods);
         self.send(&Request {
             is_probe,
+            is_refused: question.is_refused,
             history,
             at: question.at,
             replicas: question.replicas,

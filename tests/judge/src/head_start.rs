@@ -3,10 +3,11 @@
 use anyhow::Result;
 
 use crate::controller::{Controller, Question};
+use crate::leeway::{Leeway, Sides};
 use crate::record::Record;
 use crate::rule::Rule;
 use crate::surge::is_above_target;
-use crate::world::{Kind, Manifest, SYNC_PERIOD, Scene, Seconds, World};
+use crate::world::{Kind, Manifest, SYNC_PERIOD, Scene, Seconds};
 
 /// The share of the controller's pod time that false starts may cost.
 const BUDGET_SHARE: f64 = 0.01;
@@ -25,27 +26,41 @@ pub(crate) struct HeadStarts {
 }
 
 impl HeadStarts {
-    /// Checks a write that takes Neap beyond the controller. `seen` is what Neap saw before it.
+    /// Checks a write that takes Neap beyond the controller.
     pub(crate) fn check_rise(
         &self,
         controller: &mut Controller,
-        world: &World,
-        seen: &Question,
+        sides: &Sides<'_>,
         to: i32,
+        next_sync: Seconds,
         record: &mut Record,
     ) -> Result<()> {
         record.apply(Rule::HeadStart);
-        let (mut most, mut is_polled) = (seen.replicas, false);
+        let (world, seen) = (sides.neap.world, Question::about(sides.neap, sides.now));
+        let lasts = world
+            .polling
+            .is_some_and(|polling| world.last_poll(sides.now) + polling.interval > next_sync);
+        // What the next sync will ask for anyway needs no budget.
+        let (mut most, mut certain) = (seen.replicas, 0);
         for (index, metric) in seen.manifest.metrics.iter().enumerate() {
-            let proposal = highest_proposal(controller, seen.only_metric(index))?;
-            most = most.max(proposal);
-            is_polled |= proposal >= to && !metric.is_per_pod() && world.polling.is_some();
+            let mut alone = seen.only_metric(index);
+            most = most.max(highest_proposal(controller, alone.clone())?);
+            if lasts && !metric.is_per_pod() {
+                alone.replicas = sides.hpa.replicas;
+                certain = certain.max(highest_proposal(controller, alone)?);
+            }
         }
-        if to > most.min(seen.manifest.max) {
+        let most = most.max(certain).min(seen.manifest.max);
+        let mut readings = seen.manifest.metrics.iter().zip(&seen.scene.readings);
+        let has_outage =
+            readings.any(|(metric, reading)| metric.resource().is_none() && reading.is_none());
+        if to > most {
             record.differ(format!(
                 "a head start goes to {to}, but the readings justify {most}"
             ));
-        } else if self.spent > FULL_BUDGET + 1e-6 && !is_polled {
+        } else if has_outage && to > certain {
+            record.differ("a head start begins while a source fails".to_owned());
+        } else if self.spent > FULL_BUDGET + 1e-6 && to > certain {
             record.differ(format!(
                 "a head start begins after false starts have spent {:.0} % of the budget",
                 100.0 * self.spent / FULL_BUDGET
@@ -59,7 +74,7 @@ impl HeadStarts {
         self.unsettled.push(replicas);
     }
 
-    /// Drops the time that no sync will judge, after a manual scale or in a gap.
+    /// Drops the time since the last sync, if the next one cannot tell whether a start was false.
     pub(crate) fn write_off(&mut self) {
         self.unsettled.clear();
     }
@@ -79,15 +94,40 @@ impl HeadStarts {
         self.unneeded_for = 0;
     }
 
-    /// Notes a sync after which the extra pods stay, although the load does not need them.
-    pub(crate) fn check_stay(&mut self, manifest: &Manifest, scene: &Scene, record: &mut Record) {
+    /// Checks a sync after which Neap is still ahead.
+    pub(crate) fn check_stay(
+        &mut self,
+        controller: &mut Controller,
+        sides: &Sides<'_>,
+        record: &mut Record,
+    ) -> Result<()> {
+        let seen = Question::about(sides.neap, sides.now);
+        let has_failed = controller.probe(&seen)?.failed;
+        if has_failed {
+            self.write_off();
+        }
+        let is_high = |leeway: Leeway| {
+            leeway
+                .range
+                .is_none_or(|range| *range.end() > sides.hpa.replicas)
+        };
+        if has_failed
+            || seen.scene.has_unread()
+            || is_high(Leeway::of(Rule::RisingTotal, controller, sides)?)
+        {
+            self.renew_stay();
+            return Ok(());
+        }
         self.unneeded_for += SYNC_PERIOD;
-        if longest_stay(manifest, scene).is_some_and(|longest| self.unneeded_for > longest) {
+        if longest_stay(&seen.manifest, &seen.scene)
+            .is_some_and(|longest| self.unneeded_for > longest)
+        {
             record.differ(format!(
                 "the pods of a false start have not been needed for {} s",
                 self.unneeded_for
             ));
         }
+        Ok(())
     }
 }
 

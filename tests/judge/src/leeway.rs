@@ -20,7 +20,7 @@ pub(crate) struct Leeway {
     pub(crate) may_fail: bool,
 }
 
-/// Both clusters, before the writes of this second.
+/// Both clusters at one time.
 pub(crate) struct Sides<'a> {
     pub(crate) hpa: &'a Cluster<'a>,
     pub(crate) neap: &'a Cluster<'a>,
@@ -42,7 +42,14 @@ impl Leeway {
 
     pub(crate) fn of(rule: Rule, controller: &mut Controller, sides: &Sides<'_>) -> Result<Self> {
         let (mut least, mut most, mut has_failure) = (None, None, false);
-        for index in 0..sides.hpa.world.manifest(sides.now).metrics.len() {
+        for (index, metric) in sides
+            .hpa
+            .world
+            .manifest(sides.now)
+            .metrics
+            .iter()
+            .enumerate()
+        {
             let mut proposals = Vec::new();
             for view in sides.views(rule, index) {
                 proposals.extend(sides.proposal_if_applied_once(controller, &view)?.map(Some));
@@ -56,6 +63,12 @@ impl Leeway {
                         .min(sides.hpa.replicas)
                         .max(proposals[0].unwrap_or(0))
                 }));
+                if rule == Rule::RisingTotal
+                    && metric.is_total()
+                    && with_all > Some(sides.neap.replicas)
+                {
+                    proposals.push(with_all);
+                }
             }
             has_failure |= proposals.contains(&None);
             least = least.max(proposals.iter().flatten().min().copied());
@@ -76,7 +89,7 @@ impl Sides<'_> {
     /// Returns the rules that can apply, the narrowest first.
     pub(crate) fn rules(&self) -> &'static [Rule] {
         if self.is_ahead() {
-            &[Rule::EstimatedCount, Rule::UnclearFall]
+            &[Rule::EstimatedCount, Rule::UnclearFall, Rule::RisingTotal]
         } else if self.neap.scene() != self.hpa.scene() {
             &[Rule::EarlyPods]
         } else {
@@ -96,7 +109,7 @@ impl Sides<'_> {
         }
         let trimmed = self.neap.with_only(self.hpa.replicas);
         let mut views = vec![self.view(self.hpa, metric), self.view(&trimmed, metric)];
-        if rule == Rule::UnclearFall && self.is_fall_unclear(&trimmed, metric) {
+        if rule != Rule::EstimatedCount && self.is_fall_unclear(&trimmed, metric) {
             // The pods of the head start have taken no load from the others, or their full share.
             let unrelieved = self.view(&trimmed.with_load_of(self.neap), metric);
             let ready = |view: &Question| {
@@ -109,8 +122,7 @@ impl Sides<'_> {
             };
             let in_proportion = ready(&all) / ready(&unrelieved);
             all.replicas = self.hpa.replicas;
-            let is_total = !all.manifest.metrics[0].is_per_pod()
-                && !all.manifest.metrics[0].is_memory_or_value();
+            let is_total = all.manifest.metrics[0].is_total();
             views.extend([
                 scaled(
                     &unrelieved,
@@ -159,6 +171,7 @@ impl Sides<'_> {
                 (arrival..self.now).find(|at| world.read_at(&metric, *at) >= arrival);
             let to = first_reading.filter(|_| is_first_only).unwrap_or(self.now);
             (is_first_only && world.lifecycle.serving_after > 0)
+                || levels[to as usize] == 0.0
                 || !world.is_readable(index, from)
                 || (from..=to).any(|at| others(at) != others(from))
         })

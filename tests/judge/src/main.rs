@@ -8,6 +8,7 @@ mod leeway;
 mod neap;
 mod record;
 mod reference;
+mod report;
 mod rule;
 mod schedule;
 mod surge;
@@ -23,8 +24,7 @@ use clap::Parser;
 
 use controller::Controller;
 use record::Record;
-use rule::Rule;
-use world::World;
+use world::{Pace, World};
 
 #[derive(Parser)]
 struct Args {
@@ -42,6 +42,9 @@ struct Args {
     /// The distance between seeds. With 2, all worlds are of one kind.
     #[arg(long, default_value_t = 1)]
     step: u64,
+    /// In that world, lets the controller run free, and checks nothing.
+    #[arg(long, requires = "seed")]
+    free: bool,
     /// Judges the simulator's own HPA instead of Neap.
     #[arg(long)]
     simulator: bool,
@@ -58,10 +61,11 @@ fn main() -> Result<ExitCode> {
         .seed
         .map_or((args.first, args.worlds), |seed| (seed, 1));
     let mut controller = Controller::start(&args.controller)?;
-    let mut records = Vec::new();
+    let (mut records, mut outcomes) = (Vec::new(), Vec::new());
     for seed in (0..worlds).map(|offset| first.wrapping_add(offset * args.step)) {
         let world = World::generate(seed);
         let mut record = Record {
+            is_free: args.free,
             is_traced: args.seed.is_some(),
             ..Record::default()
         };
@@ -72,12 +76,16 @@ fn main() -> Result<ExitCode> {
         if let Some(difference) = &record.difference {
             println!("seed {seed}: {difference}");
         }
+        if world.pace == Pace::AnyTime {
+            outcomes.push((seed, trial::free_outcome(&world, &mut controller, &record)?));
+        }
         records.push(record);
     }
     controller.stop()?;
 
     if !args.simulator {
-        print_rules(&records);
+        report::print_rules(&records);
+        report::print_outcomes(&outcomes);
     }
     let name = if args.simulator {
         "judge_simulator"
@@ -95,15 +103,4 @@ fn main() -> Result<ExitCode> {
     );
     println!("figure {name}_differences {differences} worlds");
     Ok(ExitCode::from(u8::from(differences > 0)))
-}
-
-fn print_rules(records: &[Record]) {
-    for rule in Rule::ALL {
-        let counts = records.iter().filter_map(|record| record.rules.get(&rule));
-        let (times, worlds) = (counts.clone().sum::<u64>(), counts.count());
-        println!(
-            "rule {:18} applied {times:6} times, in {worlds:4} worlds",
-            rule.name()
-        );
-    }
 }

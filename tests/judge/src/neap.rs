@@ -8,7 +8,7 @@ use neap_engine::{DecisionState, Observation, ScalingSpec};
 use neap_units::Timestamp;
 
 use crate::inputs::{observe, specs, timestamp};
-use crate::world::{Cluster, Scene, Seconds, World};
+use crate::world::{Cluster, SYNC_PERIOD, Scene, Seconds, World};
 
 pub(crate) struct Neap<'a> {
     pub(crate) cluster: Cluster<'a>,
@@ -46,10 +46,19 @@ impl<'a> Neap<'a> {
         self.cluster.advance(now);
         let (world, scene) = (self.cluster.world, self.cluster.scene());
         let is_polled = world.polling.is_some() && world.last_poll(now) == now;
-        if is_polled || scene.differs_from(&self.scene) {
+        // The first sample that counts for a pod may have the same value as the one before.
+        let has_warmed_up = scene.pods.iter().any(|pod| pod.since + SYNC_PERIOD == now);
+        if is_polled || has_warmed_up || scene.differs_from(&self.scene) {
             self.wake();
         }
         self.scene = scene;
+    }
+
+    /// Returns the cluster without the write of this turn.
+    pub(crate) fn before(&self, turn: Turn) -> Cluster<'a> {
+        let mut cluster = self.cluster.clone();
+        cluster.replicas = turn.before;
+        cluster
     }
 
     pub(crate) fn wake(&mut self) {

@@ -10,14 +10,17 @@ pub(crate) enum Rule {
     OldPeak,
     KeptHistory,
     PromptSync,
+    ReversalHold,
     HeadStart,
     EarlyPods,
     EstimatedCount,
     UnclearFall,
+    RisingTotal,
+    UsedPolicy,
 }
 
 impl Rule {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::BelowTarget,
         Self::SpecReplicas,
         Self::AppliedOnce,
@@ -26,10 +29,13 @@ impl Rule {
         Self::OldPeak,
         Self::KeptHistory,
         Self::PromptSync,
+        Self::ReversalHold,
         Self::HeadStart,
         Self::EarlyPods,
         Self::EstimatedCount,
         Self::UnclearFall,
+        Self::RisingTotal,
+        Self::UsedPolicy,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -42,10 +48,13 @@ impl Rule {
             Self::OldPeak => "old-peak",
             Self::KeptHistory => "kept-history",
             Self::PromptSync => "prompt-sync",
+            Self::ReversalHold => "reversal-hold",
             Self::HeadStart => "head-start",
             Self::EarlyPods => "early-pods",
             Self::EstimatedCount => "estimated-count",
             Self::UnclearFall => "unclear-fall",
+            Self::RisingTotal => "rising-total",
+            Self::UsedPolicy => "used-policy",
         }
     }
 }

@@ -27,6 +27,10 @@ impl Schedule {
         self.is_overruled = true;
     }
 
+    pub(crate) fn next_sync(&self) -> Seconds {
+        self.last_good + SYNC_PERIOD
+    }
+
     pub(crate) fn is_due(&self, now: Seconds) -> bool {
         self.last_attempt
             .is_none_or(|last| now >= last + SYNC_PERIOD)

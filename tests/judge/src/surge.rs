@@ -20,7 +20,7 @@ pub(crate) fn amend(controller: &mut Controller, question: &mut Question) -> Res
                     rules.push(Rule::BelowTarget);
                 }
             }
-        } else if !metric.is_per_pod() && question.scene.status_replicas != replicas {
+        } else if metric.is_total() && question.scene.status_replicas != replicas {
             let mut alone = question.only_metric(index);
             let by_status = controller.probe(&alone)?.recommendation;
             alone.scene.status_replicas = replicas;

@@ -6,7 +6,7 @@ use crate::controller::{Amendment, Controller, Question};
 use crate::head_start::HeadStarts;
 use crate::leeway::{Leeway, Sides};
 use crate::neap::{Neap, Turn};
-use crate::record::Record;
+use crate::record::{Outcome, Record};
 use crate::rule::Rule;
 use crate::schedule::Schedule;
 use crate::world::{Cluster, DURATION, Event, Pace, SYNC_PERIOD, Seconds, Target, World};
@@ -24,9 +24,27 @@ pub(crate) fn run(world: &World, controller: &mut Controller, record: &mut Recor
         head_starts: HeadStarts::default(),
         writes: Vec::new(),
         has_led: false,
+        held: None,
         equal_at: 0,
     };
     (0..DURATION).try_for_each(|now| trial.pass_second(now))
+}
+
+/// Returns the outcome beside a controller that runs free. If `judged` does not show that, the world runs again.
+pub(crate) fn free_outcome(
+    world: &World,
+    controller: &mut Controller,
+    judged: &Record,
+) -> Result<Outcome> {
+    if !judged.has_followed_neap {
+        return Ok(judged.outcome);
+    }
+    let mut free = Record {
+        is_free: true,
+        ..Record::default()
+    };
+    run(world, controller, &mut free)?;
+    Ok(free.outcome)
 }
 
 struct Trial<'a> {
@@ -37,10 +55,12 @@ struct Trial<'a> {
     hpa: Cluster<'a>,
     schedule: Schedule,
     head_starts: HeadStarts,
-    /// When Neap has added pods, and how many.
+    /// When Neap has changed the replicas, and by how many.
     writes: Vec<(Seconds, i32)>,
     /// Whether there has been a head start. Until then, the clusters are the same.
     has_led: bool,
+    /// The result of the last sync, if the reversal hold delays it.
+    held: Option<i32>,
     /// When both last had the same replicas.
     equal_at: Seconds,
 }
@@ -66,11 +86,20 @@ impl Trial<'_> {
             {
                 self.sync(turn, now)?;
             }
-            self.compare(turn, now)?;
+            self.end_hold(now)?;
+            if let Some(turn) = turn {
+                trace::turn(self.record, &self.neap.cluster, turn);
+            }
+            if !self.record.is_free {
+                self.compare(turn, now)?;
+            }
         }
         if self.neap.cluster.replicas == self.hpa.replicas {
             self.equal_at = now;
         }
+        self.record
+            .outcome
+            .add_second(self.neap.cluster.replicas, self.hpa.replicas);
         self.head_starts.pass_second(self.neap.cluster.replicas);
         Ok(())
     }
@@ -84,6 +113,12 @@ impl Trial<'_> {
                 Event::ManualScale(to)
                     if to != self.hpa.replicas && to != self.neap.cluster.replicas =>
                 {
+                    if self.neap.cluster.replicas > self.hpa.replicas && !self.record.is_free {
+                        self.controller
+                            .force(&mut self.hpa, self.neap.cluster.replicas, now)?;
+                        self.record.apply(Rule::UsedPolicy);
+                        self.record.has_followed_neap = true;
+                    }
                     (self.hpa.replicas, self.neap.cluster.replicas) = (to, to);
                     self.overrule();
                 }
@@ -127,44 +162,68 @@ impl Trial<'_> {
 
     fn sync(&mut self, turn: Option<Turn>, now: Seconds) -> Result<()> {
         let mut question = Question::about(&self.hpa, now);
-        let before = question.replicas;
         for rule in surge::amend(self.controller, &mut question)? {
             self.record.apply(rule);
         }
-        if let Some(turn) = turn {
-            self.grant_leeway(&mut question, turn)?;
-        }
-        if self.schedule.is_waiting()
-            && question.manifest.behavior.is_null()
-            && question.is_within_bounds()
+        if let Some(turn) =
+            turn.filter(|_| !self.record.is_free && self.record.difference.is_none())
         {
-            // A prompt sync must not double the replicas twice within one period.
-            let recent = self.writes.iter().filter(|(at, _)| *at > now - SYNC_PERIOD);
-            let earlier = turn.map_or(before, |turn| turn.before)
-                - recent.map(|(_, pods)| pods.max(&0)).sum::<i32>();
-            question.manifest.max = question
-                .manifest
-                .max
-                .min((2 * earlier).max(4).max(before).max(question.manifest.min));
+            self.grant_leeway(&mut question, turn)?;
+            self.restrain_prompt_sync(&mut question, turn)?;
         }
         let answer = self
             .controller
             .sync(&question, self.schedule.amendment(&question))?;
+        trace::sync(self.record, &self.hpa, answer);
+        self.record.syncs += 1;
         if answer.limited {
             self.record.apply(Rule::OldPeak);
         }
-        trace::sync(self.record, &self.hpa, answer);
-        self.hpa.replicas = answer.replicas;
-        self.record.syncs += 1;
+        self.held =
+            Some(answer.replicas).filter(|to| question.is_refused && *to < question.replicas);
+        match self.held {
+            Some(_) => self.record.apply(Rule::ReversalHold),
+            None => self.hpa.replicas = answer.replicas,
+        }
         if self.schedule.is_in_gap(now) {
             self.head_starts.write_off();
         }
         self.schedule
             .note_sync(answer.recommendation.is_some(), self.record);
         if answer.recommendation.is_some() {
-            self.head_starts.settle(before.max(answer.replicas));
-            self.check_stay(now)?;
+            if self.neap.cluster.replicas > self.hpa.replicas && !self.record.is_free {
+                let sides = Sides {
+                    hpa: &self.hpa,
+                    neap: &self.neap.cluster,
+                    now,
+                    is_early: false,
+                    equal_at: self.equal_at,
+                };
+                self.head_starts
+                    .check_stay(self.controller, &sides, self.record)?;
+            }
+            self.head_starts
+                .settle(question.replicas.max(answer.replicas));
         }
+        Ok(())
+    }
+
+    /// Within one period of a rise, a prompt sync neither doubles the replicas again nor lowers them.
+    fn restrain_prompt_sync(&mut self, question: &mut Question, turn: Turn) -> Result<()> {
+        let (added, replicas) = (self.recently_added(question.at), question.replicas);
+        if added == 0 || turn.before != replicas {
+            return Ok(());
+        }
+        self.record.has_followed_neap = true;
+        let manifest = &mut question.manifest;
+        if manifest.behavior.is_null() {
+            manifest.max = manifest
+                .max
+                .min((2 * (replicas - added)).max(4).max(replicas));
+        }
+        let has_risen_last = self.writes.last().is_some_and(|(_, pods)| *pods > 0);
+        question.is_refused =
+            has_risen_last && self.controller.probe(question)?.recommendation < Some(replicas);
         Ok(())
     }
 
@@ -179,14 +238,14 @@ impl Trial<'_> {
             .any(|metric| metric.target == Target::Value);
         let may_differ =
             self.has_led || (has_value && (is_early || self.world.last_poll(now) < now));
-        if !may_differ
-            || self.record.difference.is_some()
-            || self.controller.probe(question)?.recommendation == turn.recommendation
-        {
+        if !may_differ {
             return Ok(());
         }
-        let mut neap = self.neap.cluster.clone();
-        neap.replicas = turn.before;
+        let own = self.controller.probe(question)?.recommendation;
+        if own == turn.recommendation {
+            return Ok(());
+        }
+        let neap = self.neap.before(turn);
         let sides = Sides {
             hpa: &self.hpa,
             neap: &neap,
@@ -198,7 +257,7 @@ impl Trial<'_> {
         for &rule in sides.rules() {
             let leeway = Leeway::of(rule, self.controller, &sides)?;
             if leeway.allows(turn.recommendation) {
-                self.record.apply(rule);
+                self.record.grant(rule, turn.recommendation < own);
                 question.recommend(turn.recommendation);
                 return Ok(());
             }
@@ -208,39 +267,28 @@ impl Trial<'_> {
         Ok(())
     }
 
-    fn check_stay(&mut self, now: Seconds) -> Result<()> {
-        if self.neap.cluster.replicas <= self.hpa.replicas {
-            return Ok(());
+    /// Lets the controller follow a scale-down that the reversal hold has delayed, at most to the result of its own sync.
+    fn end_hold(&mut self, now: Seconds) -> Result<()> {
+        let replicas = self.neap.cluster.replicas;
+        match self.held {
+            Some(held) if (held..self.hpa.replicas).contains(&replicas) => {
+                self.head_starts.write_off();
+                self.controller.force(&mut self.hpa, replicas, now)
+            }
+            _ => Ok(()),
         }
-        let sides = Sides {
-            hpa: &self.hpa,
-            neap: &self.neap.cluster,
-            now,
-            is_early: false,
-            equal_at: self.equal_at,
-        };
-        let leeway = Leeway::of(Rule::UnclearFall, self.controller, &sides)?;
-        let has_unread = self.neap.scene.has_unread();
-        if has_unread
-            || leeway.may_fail
-            || leeway
-                .range
-                .is_none_or(|range| *range.end() > self.hpa.replicas)
-        {
-            self.head_starts.renew_stay();
-        } else {
-            self.head_starts
-                .check_stay(self.world.manifest(now), &self.neap.scene, self.record);
-        }
-        Ok(())
+    }
+
+    /// Returns how many pods Neap has added within the last sync period.
+    fn recently_added(&self, now: Seconds) -> i32 {
+        let recent = self.writes.iter().filter(|(at, _)| *at > now - SYNC_PERIOD);
+        recent.map(|(_, pods)| pods.max(&0)).sum()
     }
 
     fn compare(&mut self, turn: Option<Turn>, now: Seconds) -> Result<()> {
         let (neap, hpa) = (self.neap.cluster.replicas, self.hpa.replicas);
-        if let Some(turn) = turn {
-            trace::turn(self.record, &self.neap.cluster, turn);
-        }
-        if neap < hpa || (neap > hpa && self.world.pace == Pace::AtSyncs) {
+        let has_head_start = self.equal_at < now - 1 || turn.is_some_and(|turn| neap > turn.before);
+        if neap < hpa || (neap > hpa && !(has_head_start && self.world.pace == Pace::AnyTime)) {
             self.record.differ(format!(
                 "Neap has {neap} replicas, and the controller {hpa}"
             ));
@@ -256,12 +304,21 @@ impl Trial<'_> {
         }
         if neap > hpa.max(turn.before) && self.record.difference.is_none() {
             self.has_led = true;
-            let seen = Question {
-                replicas: turn.before,
-                ..Question::about(&self.neap.cluster, now)
+            let before = self.neap.before(turn);
+            let sides = Sides {
+                hpa: &self.hpa,
+                neap: &before,
+                now,
+                is_early: false,
+                equal_at: self.equal_at,
             };
-            self.head_starts
-                .check_rise(self.controller, self.world, &seen, neap, self.record)?;
+            self.head_starts.check_rise(
+                self.controller,
+                &sides,
+                neap,
+                self.schedule.next_sync(),
+                self.record,
+            )?;
         }
         Ok(())
     }

@@ -98,6 +98,11 @@ impl Metric {
         self.target == Target::Value || self.resource() == Some(Resource::Memory)
     }
 
+    /// Whether its value is divided by the replicas.
+    pub(crate) fn is_total(&self) -> bool {
+        !self.is_per_pod() && self.target == Target::AverageValue
+    }
+
     pub(crate) fn is_per_pod(&self) -> bool {
         !matches!(self.source, Source::Object | Source::External)
     }
