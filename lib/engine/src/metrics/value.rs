@@ -111,8 +111,12 @@ fn of_ratio(
     let ratio = value.get() as f64 / target.get() as f64;
 
     let others = split.others_of(pods);
-    let needed = apply_ratio(builder, ratio, &others, reading);
-    let replicas = if tolerances(builder.spec).contain(ratio) {
+    // From zero, the HPA takes the ratio itself, without a tolerance.
+    let needed = match counts.hpa {
+        0 => ratio,
+        _ => apply_ratio(builder, ratio, &others, reading),
+    };
+    let replicas = if counts.hpa > 0 && tolerances(builder.spec).contain(ratio) {
         counts.hpa
     } else {
         whole_pods(needed)

@@ -134,6 +134,10 @@ pub(crate) struct Target {
     pub(crate) replicas: i32,
     /// Ready pods beyond the replicas, as in a rollout.
     pub(crate) surge: i32,
+    /// How many of the newest pods have not started.
+    pub(crate) pending: usize,
+    /// Pods that match the selector, but are not in `status.replicas`.
+    pub(crate) others: Vec<Pod>,
 }
 
 impl Target {
@@ -143,13 +147,18 @@ impl Target {
             state: DecisionState::default(),
             replicas,
             surge: 0,
+            pending: 0,
+            others: Vec::new(),
         }
     }
 
     /// Returns an evaluation without applying it.
     pub(crate) fn evaluate(&self, readings: &[Reading<'_>], now: Timestamp) -> Evaluation {
-        let pods = pods(usize::try_from(self.replicas + self.surge).unwrap());
-        let pods: Vec<&Pod> = pods.iter().collect();
+        let mut pods = pods(usize::try_from(self.replicas + self.surge).unwrap());
+        for pod in pods.iter_mut().rev().take(self.pending) {
+            (pod.phase, pod.started, pod.ready) = (PodPhase::Pending, None, None);
+        }
+        let pods: Vec<&Pod> = pods.iter().chain(&self.others).collect();
         let observation = Observation {
             spec_replicas: self.replicas,
             status_replicas: self.replicas + self.surge,

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use neap_engine::{
     Behavior, DecisionState, FirstStep, MetricSpec, Observation, PodReadings, PolicyKind, Reading,
-    Restraint, ScalingPolicy, Timing, ValueReading, ValueTarget, WorkInProgress, evaluate,
+    Restraint, ScalingPolicy, Step, Timing, ValueReading, ValueTarget, WorkInProgress, evaluate,
 };
 use neap_units::MilliValue;
 
-use crate::support::{Target, at, cpu, external, failed, pods, samples, spec, units};
+use crate::support::{Target, at, cpu, external, failed, pods, samples, spec, units, value};
 
 /// Returns a target that needs one replica per unit of load. It has had 10 until second 20, and syncs at 30, 45 and so on.
 fn ten() -> Target {
@@ -282,4 +282,111 @@ fn the_first_step_from_zero_enters_the_window() {
     target.spec.first_step = FirstStep::Value;
     assert_eq!(target.run(&[30], 0..1), [(0, 30)]);
     assert_eq!(target.run(&[1], 1..400), [(315, 1)]);
+}
+
+#[test]
+fn small_additions_to_a_head_start_are_collected() {
+    // The write at 30 is that of a sync.
+    for (first, load, second) in [(20, 17, 22), (20, 18, 21), (30, 14, 31)] {
+        let mut target = ten();
+        assert_eq!(target.run(&[12], first..first + 1), [(first, 12)]);
+        target.pending = 2;
+        assert_eq!(
+            target.run(&[load.into()], first + 1..first + 5),
+            [(second, load)]
+        );
+    }
+}
+
+#[test]
+fn a_load_at_the_edge_of_the_tolerance_is_not_called_noise() {
+    assert_eq!(restraint(&mut ten(), 11, 20), None);
+}
+
+#[test]
+fn a_failing_source_prevents_a_head_start_but_unread_cpu_does_not() {
+    for (other, write) in [(external("other", 1), None), (cpu(50), Some(18))] {
+        let mut target = ten();
+        target.spec.triggers.push(other);
+        let evaluation = target.step(&[value(&[units(18)], at(20)), failed(20)[0]], at(20));
+        assert_eq!(evaluation.write, write);
+    }
+}
+
+#[test]
+fn neither_an_outage_nor_a_failing_source_uses_up_the_budget() {
+    for failing in [0..0, 21..600] {
+        let mut target = ten();
+        target.run(&[12], 20..21);
+        target.spec.triggers.push(external("other", 1));
+        for second in failing {
+            target.step(
+                &[value(&[units(10)], at(second)), failed(second)[0]],
+                at(second),
+            );
+        }
+        target.run(&[10, 0], 600..650);
+        assert_eq!(
+            (target.replicas, target.run(&[18, 0], 650..651)),
+            (10, vec![(650, 18)])
+        );
+    }
+}
+
+#[test]
+fn the_limit_of_a_head_start_is_explained() {
+    let mut target = Target::new(spec(vec![cpu(50)]), 10);
+    let [_, steps] = [(0, 500, 500), (1, 600, 1500)].map(|(second, mean, recent)| {
+        let readings = PodReadings {
+            samples: &samples(10, mean, at(second)),
+            unknown: &[],
+            arrival_rate: None,
+            recent: &[Some(MilliValue::new(recent)); 10],
+        };
+        target
+            .step(&[Reading::Pods(readings)], at(second))
+            .explanation
+            .steps
+    });
+    assert_eq!(
+        steps.last(),
+        Some(&Step::LimitedToDouble { from: 30, to: 20 })
+    );
+}
+
+#[test]
+fn between_syncs_a_schedule_enters_the_window_only_if_it_adds_pods() {
+    for (scheduled, until) in [(15, 345), (10, 330)] {
+        let mut target = ten();
+        target.spec.settings.downscale_stabilization = Duration::from_secs(310);
+        target.spec.triggers.push(external("schedule", 1));
+        target.spec.triggers[1].kind = "cron".to_owned();
+        target.run(&[1, scheduled], 25..26);
+        assert_eq!(target.run(&[1, 0], 26..400), [(until, 1)]);
+    }
+}
+
+#[test]
+fn a_long_reversal_hold_delays_both_the_way_back_and_the_count() {
+    let mut target = ten();
+    target.spec.settings.reversal_hold = Duration::from_secs(60);
+    target.run(&[12], 20..21);
+    assert_eq!(target.run(&[10], 21..90), [(80, 10)]);
+    assert_eq!(target.run(&[20], 90..139), []);
+    assert_eq!(target.step_values(&[20], at(139)).deadline, Some(at(140)));
+    assert_eq!(target.run(&[20], 140..141), [(140, 20)]);
+}
+
+#[test]
+fn workers_that_have_not_started_go_first_except_in_a_rollout() {
+    for (surge, writes) in [(0, &[(45, 13)][..]), (2, &[])] {
+        let mut target = ten();
+        target.spec.settings.work_in_progress = WorkInProgress::Hidden;
+        target.spec.settings.downscale_stabilization = Duration::from_secs(100);
+        target.run(&[18], 20..21);
+        (target.surge, target.pending) = (surge, 5);
+        assert_eq!(target.run(&[10], 21..46), writes);
+        target.pending = 0;
+        assert_eq!(target.run(&[10], 46..200), [(120, 10)]);
+    }
 }

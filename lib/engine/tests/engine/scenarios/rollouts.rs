@@ -2,9 +2,15 @@
 
 use std::ops::Range;
 
-use neap_engine::{Evaluation, MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget};
+use neap_engine::{
+    Evaluation, MetricSpec, PodPhase, PodReadings, Reading, Resource, ResourceTarget, Restraint,
+    Timing, TriggerSpec, ValueReading, ValueTarget, ZeroHandling,
+};
+use neap_units::MilliValue;
 
-use crate::support::{Target, at, external, failed, of_pods, per_pod, samples, spec, units};
+use crate::support::{
+    Target, at, cpu, external, failed, of_pods, per_pod, pods, samples, spec, units,
+};
 
 /// Returns a memory and a `Value` trigger, each with a target of 100.
 fn levels() -> [TriggerSpec; 2] {
@@ -29,7 +35,7 @@ fn step(target: &mut Target, value: i32, second: i64) -> Evaluation {
     if matches!(target.spec.triggers[0].metric, MetricSpec::External { .. }) {
         return target.step_values(&[value.into()], at(second));
     }
-    let pods = (target.replicas + target.surge) as usize;
+    let pods = (target.replicas + target.surge) as usize + target.others.len();
     let samples = samples(pods, units(value.into()).get(), at(second));
     target.step(&[of_pods(&samples)], at(second))
 }
@@ -113,7 +119,12 @@ fn pods_that_do_not_lower_a_metric_ask_for_no_more() {
     for mut target in steady(0) {
         assert_eq!(run(&mut target, |_| 130, 20..30), [(20, 13)]);
         let count = step(&mut target, 130, 30).explanation.hpa_count.unwrap();
-        assert_eq!(count.replicas, 13);
+        // Now that the HPA would have them too, the next head start is a part of the same write. A Value counts once per sync.
+        let is_value = matches!(target.spec.triggers[0].metric, MetricSpec::External { .. });
+        assert_eq!(
+            (count.replicas, target.replicas),
+            (13, if is_value { 13 } else { 17 })
+        );
     }
 }
 
@@ -205,4 +216,131 @@ fn a_total_that_outgrows_the_pods_counts_in_full() {
     run(&mut target, |_| 1000, 0..20);
     assert_eq!(run(&mut target, |_| 1300, 20..21), [(20, 13)]);
     assert_eq!(run(&mut target, |_| 1700, 21..400), [(30, 17)]);
+}
+
+/// Returns a steady target with a metric that pods share.
+fn steady_work() -> Target {
+    steady(0).last().unwrap()
+}
+
+#[test]
+fn no_pod_is_taken_back_from_a_metric_above_the_tolerance() {
+    for mut target in steady(0).take(2) {
+        assert_eq!(run(&mut target, |_| 200, 20..24), [(20, 20)]);
+        assert_eq!(run(&mut target, |_| 115, 24..60), []);
+    }
+}
+
+#[test]
+fn canaries_allow_larger_steps_back() {
+    let mut target = steady(0).next().unwrap();
+    (target.others, target.spec.max_replicas) = (pods(10), 16);
+    assert_eq!(run(&mut target, |_| 130, 20..24), [(20, 16)]);
+    assert_eq!(
+        run(&mut target, |_| 99, 24..200),
+        [(45, 14), (60, 12), (75, 10)]
+    );
+}
+
+#[test]
+fn a_canary_is_not_taken_for_a_pod_that_the_quota_refuses() {
+    let mut target = steady_work();
+    target.others = pods(1);
+    run(&mut target, |_| 100, 20..21);
+    assert_eq!(run(&mut target, |_| 130, 21..22), [(21, 15)]);
+    target.surge = -5;
+    assert_eq!(run(&mut target, |_| 105, 22..46), [(45, 11)]);
+}
+
+#[test]
+fn a_fall_before_the_pods_are_ready_confirms_nothing() {
+    let mut target = steady_work();
+    assert_eq!(run(&mut target, |_| 130, 20..21), [(20, 13)]);
+    (target.pending, target.others) = (3, pods(1));
+    run(&mut target, |_| 99, 21..25);
+    target.pending = 0;
+    run(&mut target, |_| 99, 25..100);
+    assert_eq!(target.replicas, 10);
+}
+
+#[test]
+fn each_metric_has_its_own_response() {
+    let [_, level] = levels();
+    let mut target = Target::new(spec(vec![external("idle", 1), level]), 10);
+    target.run(&[0, 100], 0..20);
+    assert_eq!(target.run(&[0, 150], 20..21), [(20, 15)]);
+    assert_eq!(target.run(&[0, 100], 21..100), []);
+}
+
+#[test]
+fn pods_that_have_ended_do_not_delay_a_head_start() {
+    let mut target = steady_work();
+    target.others = pods(2);
+    (target.others[0].deleting, target.others[1].phase) = (true, PodPhase::Failed);
+    assert_eq!(run(&mut target, |_| 115, 20..21), [(20, 12)]);
+}
+
+#[test]
+fn surge_pods_do_not_lift_a_load_above_the_noise() {
+    let mut target = steady(2).last().unwrap();
+    for second in 20..200 {
+        step(&mut target, 100 - second % 3 * 40, second.into());
+    }
+    let count = step(&mut target, 150, 200).explanation.hpa_count.unwrap();
+    assert_eq!(count.restraint, Some(Restraint::Noise));
+}
+
+#[test]
+fn a_second_evaluation_adds_nothing_to_a_sync_in_a_rollout() {
+    let mut target = Target::new(spec(vec![cpu(50)]), 10);
+    let readings = [Reading::Pods(PodReadings {
+        samples: &samples(15, 600, at(0)),
+        unknown: &[],
+        arrival_rate: None,
+        recent: &[Some(MilliValue::new(680)); 15],
+    })];
+    for (second, write) in [(0, Some(18)), (0, None), (2, Some(20))] {
+        target.surge = 15 - target.replicas;
+        let evaluation = target.step(&readings, at(second));
+        assert_eq!(evaluation.write, write);
+        assert!(second > 0 || evaluation.deadline == Some(at(2)));
+    }
+}
+
+#[test]
+fn only_a_clear_rise_of_a_complete_total_is_put_down_to_the_new_pods() {
+    for (totals, unread_share, timing, writes) in [
+        ([1310, 1310], 0.0, Timing::Live, &[(30, 14)][..]),
+        ([1340, 1340], 0.0, Timing::Live, &[]),
+        ([1400, 1400], 0.0, Timing::Urgent, &[(21, 14)]),
+        ([1300, 1400], 0.2, Timing::Live, &[]),
+    ] {
+        let mut target = Target::new(spec(vec![external("total", 100)]), 10);
+        target.run(&[1000], 0..20);
+        target.run(&[1300], 20..21);
+        let values = [units(totals[0])];
+        let first = ValueReading {
+            unread_share,
+            timing,
+            ..ValueReading::new(&values, at(21))
+        };
+        let first = target.step(&[Reading::Values(first)], at(21)).write;
+        let mut found = Vec::from_iter(first.map(|to| (21, to)));
+        found.extend(target.run(&[totals[1]], 22..31));
+        assert_eq!(found, writes, "{totals:?} {timing:?}");
+    }
+}
+
+#[test]
+fn the_count_of_an_hpa_follows_its_head_start_from_zero() {
+    for (value, replicas) in [(50, 1), (100, 1), (300, 3)] {
+        let [_, trigger] = levels();
+        let mut target = Target::new(spec(vec![trigger]), 0);
+        target.spec.zero = ZeroHandling::HpaScaleToZero;
+        target.state.set_scaled_to_zero(true);
+        run(&mut target, |_| 0, 0..20);
+        assert_eq!(run(&mut target, |_| value, 20..30), [(20, replicas)]);
+        let count = step(&mut target, value, 30).explanation.hpa_count.unwrap();
+        assert_eq!(count.replicas, replicas);
+    }
 }

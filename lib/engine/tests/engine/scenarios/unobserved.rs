@@ -111,3 +111,16 @@ fn a_cooldown_does_not_begin_in_a_gap() {
     target.spec.cooldown = Duration::from_secs(12);
     assert_eq!(target.run(&[0], 100..200), [(113, 0)]);
 }
+
+#[test]
+fn new_activity_ends_the_extension_of_a_cooldown() {
+    for active in [100, 101] {
+        let mut target = busy(0);
+        target.run(&[0], 100..101);
+        target.run(&[10], active..active + 1);
+        assert_eq!(
+            target.run(&[0], active + 1..300).pop(),
+            Some((active + 41, 0))
+        );
+    }
+}
