@@ -327,7 +327,13 @@ impl<'a> EvaluationBuilder<'a> {
         let sync_period = self.spec.settings.sync_period;
         let longest_period = match rules {
             Some(rules) => rules.longest_period().max(offset_for),
-            None if !sync_period.is_zero() => sync_period,
+            None if !sync_period.is_zero() => {
+                self.state
+                    .pacing
+                    .without_behavior_since
+                    .get_or_insert(self.now);
+                sync_period
+            }
             None => return,
         };
         let delta = to.saturating_sub(from).saturating_abs();

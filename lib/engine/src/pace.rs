@@ -16,6 +16,7 @@ use crate::head_start::{Ahead, head_start};
 use crate::hpa_count::{self, Count, hpa_count};
 use crate::metrics::{self, Demand, TriggerInputs};
 use crate::pacing::CooldownWatch;
+use crate::pause::effective_behavior;
 use crate::reversal::Reversal;
 use crate::trend;
 
@@ -27,7 +28,7 @@ pub(crate) struct Paced {
     held: Option<Reversal>,
 }
 
-/// Brings the stored counts in line with the observed replicas.
+/// Brings the state in line with the observed replicas, the spec and the time that has passed.
 pub(crate) fn resume(builder: &mut EvaluationBuilder<'_>) {
     let (mut counts, now) = (builder.counts(), builder.now);
     let state = &mut builder.state;
@@ -38,6 +39,14 @@ pub(crate) fn resume(builder: &mut EvaluationBuilder<'_>) {
             at: now,
             extension: Duration::ZERO,
         });
+    }
+    if effective_behavior(builder.spec).is_some()
+        && let Some(since) = state.pacing.without_behavior_since.take()
+    {
+        // The HPA would not have recorded them.
+        for events in [&mut state.up_events, &mut state.down_events] {
+            events.retain(|event| event.at < since);
+        }
     }
     counts.hpa = counts.hpa.max(builder.spec.hpa_min().min(counts.replicas));
     state.pacing.counts = Some(counts);

@@ -17,6 +17,8 @@ pub(crate) struct Pacing {
     pub(crate) cooldown: Option<CooldownWatch>,
     /// Recommendations from before this time may keep pods, but add none.
     pub(crate) resumed_at: Option<Timestamp>,
+    /// Changes from this time on were made without `behavior`. They limit the doubling, but count for no later policy.
+    pub(crate) without_behavior_since: Option<Timestamp>,
     /// One for each measured metric, while the replicas are ahead. At most MAX_TRIGGERS + 1.
     pub(crate) responses: Vec<Response>,
 }

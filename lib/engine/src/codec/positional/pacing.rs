@@ -87,16 +87,17 @@ pub(super) fn from_slots(slots: &[Rate], last_sync: Option<Timestamp>) -> Option
     })
 }
 
-/// Returns the slots of `#responses`: two times, and then five numbers for each response. `None` if there is nothing to
+/// Returns the slots of `#responses`: three times in two slots, and then five numbers for each response. `None` if there is nothing to
 /// store. They cannot be appended to `#pacing`, where 0.2.0 would take them for leads.
 pub(super) fn responses_to_slots(
     pacing: &Pacing,
     last_sync: Option<Timestamp>,
 ) -> Option<Vec<Rate>> {
-    if pacing.resumed_at.is_none() && pacing.responses.is_empty() {
+    let since = pacing.without_behavior_since.map(Timestamp::as_millis);
+    if since.is_none() && pacing.resumed_at.is_none() && pacing.responses.is_empty() {
         return None;
     }
-    let times = [(None, last_sync), (None, pacing.resumed_at)];
+    let times = [(None, last_sync), (since, pacing.resumed_at)];
     let numbers = pacing.responses.iter().flat_map(|response| {
         [
             response.metric.into(),
@@ -130,6 +131,8 @@ pub(super) fn with_responses(
         && time(synced) == last_sync
     {
         pacing.resumed_at = time(resumed);
+        let since = Some(resumed.per_pod.get()).filter(|millis| *millis != -1);
+        pacing.without_behavior_since = since.map(Timestamp::from_millis);
         pacing.responses = numbers.as_chunks().0.iter().filter_map(response).collect();
     }
     pacing

@@ -24,6 +24,8 @@ pub(super) struct StoredPacing {
     resumed_at: Option<i64>,
     #[prost(message, repeated, tag = "7")]
     responses: Vec<StoredResponse>,
+    #[prost(sint64, optional, tag = "8")]
+    without_behavior_since: Option<i64>,
 }
 
 impl StoredPacing {
@@ -38,6 +40,7 @@ impl StoredPacing {
                 let millis = i64::try_from(watch.extension.as_millis()).ok()?;
                 Some(Timed::new(millis, watch.at))
             }),
+            without_behavior_since: pacing.without_behavior_since.map(Timestamp::as_millis),
             resumed_at: pacing.resumed_at.map(Timestamp::as_millis),
             responses: pacing.responses.iter().map(StoredResponse::new).collect(),
         }
@@ -56,6 +59,10 @@ impl StoredPacing {
                 at,
                 extension: Duration::from_millis(millis),
             }),
+            // Format 2 cannot store this one time.
+            without_behavior_since: optional_time(
+                self.without_behavior_since.filter(|millis| *millis != -1),
+            ),
             resumed_at: optional_time(self.resumed_at),
             responses: self
                 .responses

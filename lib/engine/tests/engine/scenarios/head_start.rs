@@ -390,3 +390,25 @@ fn workers_that_have_not_started_go_first_except_in_a_rollout() {
         assert_eq!(target.run(&[10], 46..200), [(120, 10)]);
     }
 }
+
+#[test]
+fn changes_from_before_a_behavior_do_not_count_for_its_policies() {
+    let mut target = Target::new(spec(vec![external("load", 1)]), 8);
+    assert_eq!(target.run(&[16], 0..15), [(0, 16)]);
+    let mut behavior = Behavior::default();
+    behavior.scale_down.stabilization_window = Some(Duration::ZERO);
+    behavior.scale_down.policies = vec![ScalingPolicy {
+        kind: PolicyKind::Pods,
+        value: 1,
+        period: Duration::from_secs(60),
+    }];
+    target.spec.behavior = Some(behavior.clone());
+    target.state = DecisionState::decode(&target.state.encode()).unwrap();
+    assert_eq!(target.run(&[4], 15..30), [(15, 15)]);
+
+    // That step was made under the policy, so it counts again when the policy returns.
+    target.spec.behavior = None;
+    assert_eq!(target.run(&[20], 30..45), [(30, 20)]);
+    target.spec.behavior = Some(behavior);
+    assert_eq!(target.run(&[4], 45..80), [(75, 19)]);
+}
