@@ -63,11 +63,12 @@ impl Leeway {
                         .min(sides.hpa.replicas)
                         .max(proposals[0].unwrap_or(0))
                 }));
-                if rule == Rule::RisingTotal
-                    && metric.is_total()
-                    && with_all > Some(sides.neap.replicas)
-                {
-                    proposals.push(with_all);
+                let has_risen = with_all > Some(sides.neap.replicas)
+                    || proposals.iter().any(|one| *one > Some(sides.hpa.replicas));
+                if rule == Rule::RisingTotal && metric.is_total() && has_risen {
+                    let mut whole = sides.view(sides.neap, index);
+                    whole.replicas = sides.hpa.replicas;
+                    proposals.push(surge::recommendation(controller, whole)?);
                 }
             }
             has_failure |= proposals.contains(&None);

@@ -79,9 +79,14 @@ fn of_total(
         limit: Load::limit_of(&all),
         ..Load::of(pods(rest))
     };
-    // A load that grows while pods join looks as if they had brought it. So all of it counts once they are not enough.
-    let without = if counts.is_ahead() && !all.is_above_tolerance() {
-        formula(counts.hpa, rest)
+    let without = if counts.is_ahead() {
+        // A load that grows while pods join looks as if they had brought it. So all of it counts if it has really risen.
+        let of_rest = formula(counts.hpa, rest);
+        if of_rest.is_above_tolerance() || all.is_above_tolerance() {
+            formula(counts.hpa, total)
+        } else {
+            of_rest
+        }
     } else {
         all
     };

@@ -211,11 +211,13 @@ fn a_total_that_rises_with_the_pods_does_not_confirm_them() {
 }
 
 #[test]
-fn a_total_that_outgrows_the_pods_counts_in_full() {
-    let mut target = Target::new(spec(vec![external("queue", 100)]), 10);
-    run(&mut target, |_| 1000, 0..20);
-    assert_eq!(run(&mut target, |_| 1300, 20..21), [(20, 13)]);
-    assert_eq!(run(&mut target, |_| 1700, 21..400), [(30, 17)]);
+fn a_total_that_goes_on_growing_counts_in_full() {
+    for (total, replicas) in [(1400, 14), (1700, 17)] {
+        let mut target = Target::new(spec(vec![external("queue", 100)]), 10);
+        run(&mut target, |_| 1000, 0..20);
+        assert_eq!(run(&mut target, |_| 1300, 20..21), [(20, 13)]);
+        assert_eq!(run(&mut target, |_| total, 21..400), [(30, replicas)]);
+    }
 }
 
 /// Returns a steady target with a metric that pods share.
@@ -309,25 +311,32 @@ fn a_second_evaluation_adds_nothing_to_a_sync_in_a_rollout() {
 
 #[test]
 fn only_a_clear_rise_of_a_complete_total_is_put_down_to_the_new_pods() {
-    for (totals, unread_share, timing, writes) in [
-        ([1310, 1310], 0.0, Timing::Live, &[(30, 14)][..]),
-        ([1340, 1340], 0.0, Timing::Live, &[]),
-        ([1400, 1400], 0.0, Timing::Urgent, &[(21, 14)]),
-        ([1300, 1400], 0.2, Timing::Live, &[]),
+    // The total is back at the edge of the tolerance before the pods join.
+    for (totals, unread_share, timing, count) in [
+        ([1110, 1110], 0.0, Timing::Live, 12),
+        ([1140, 1140], 0.0, Timing::Live, 10),
+        ([1140, 1140], 0.0, Timing::Urgent, 12),
+        ([1095, 1140], 0.2, Timing::Live, 10),
     ] {
         let mut target = Target::new(spec(vec![external("total", 100)]), 10);
         target.run(&[1000], 0..20);
         target.run(&[1300], 20..21);
+        target.pending = 3;
+        target.run(&[1095], 21..22);
+        target.pending = 0;
         let values = [units(totals[0])];
         let first = ValueReading {
             unread_share,
             timing,
-            ..ValueReading::new(&values, at(21))
+            ..ValueReading::new(&values, at(22))
         };
-        let first = target.step(&[Reading::Values(first)], at(21)).write;
-        let mut found = Vec::from_iter(first.map(|to| (21, to)));
-        found.extend(target.run(&[totals[1]], 22..31));
-        assert_eq!(found, writes, "{totals:?} {timing:?}");
+        target.step(&[Reading::Values(first)], at(22));
+        let why = target.step_values(&[totals[1]], at(30)).explanation;
+        assert_eq!(
+            why.hpa_count.unwrap().replicas,
+            count,
+            "{totals:?} {timing:?}"
+        );
     }
 }
 
