@@ -19,7 +19,6 @@ use crate::explanation::{Direction, Restraint};
 use crate::metrics::{Demand, Load, latest_load, loads, tolerances, whole_pods};
 use crate::normalize::{Moving, Normalized, normalize};
 use crate::observation::RECENT_WINDOW;
-use crate::pace::Paced;
 use crate::pacing::HeadStart;
 use crate::pause::is_disabled;
 use crate::spec::MetricSpec;
@@ -179,10 +178,10 @@ fn has_failing_source(builder: &EvaluationBuilder<'_>) -> bool {
 }
 
 impl Ahead {
-    /// Keeps what the next evaluation needs, now that this one has ended in `paced`.
-    pub(crate) fn record(&self, builder: &mut EvaluationBuilder<'_>, paced: &Paced) {
+    /// Keeps what the next evaluation needs, now that this one has ended with these counts.
+    pub(crate) fn record(&self, builder: &mut EvaluationBuilder<'_>, replicas: i32, hpa: i32) {
         let (before, now, mut memory) = (builder.counts(), builder.now, self.memory);
-        let adds_pods = paced.replicas > paced.hpa.max(before.replicas);
+        let adds_pods = replicas > hpa.max(before.replicas);
         if adds_pods {
             memory.since = memory.since.filter(|_| before.is_ahead()).or(Some(now));
             memory.needed_at = Some(now);

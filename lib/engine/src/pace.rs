@@ -92,7 +92,7 @@ pub(crate) fn follow(
     if let Some(reversal) = paced.held {
         reversal.report(builder);
     }
-    ahead.record(builder, &paced);
+    ahead.record(builder, paced.replicas, paced.hpa);
     builder.set_hpa_count(paced.hpa, count.replicas);
     if is_measured && !builder.spec.settings.sync_interval().is_zero() {
         builder.facts.hpa_count = Some(paced.hpa);
