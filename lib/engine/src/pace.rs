@@ -14,7 +14,7 @@ use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::HpaCount;
 use crate::head_start::{Ahead, head_start};
 use crate::hpa_count::{self, Count, hpa_count};
-use crate::metrics::{self, Demand, TriggerInputs};
+use crate::metrics::{self, Demand, TriggerInputs, latest_load, recommendation};
 use crate::pacing::CooldownWatch;
 use crate::pause::effective_behavior;
 use crate::reversal::Reversal;
@@ -79,7 +79,12 @@ pub(crate) fn follow(
 
     let count = hpa_count(builder, demands, is_sync);
     count.record(builder);
-    trend::update(builder, demands, is_sync);
+    trend::update(
+        builder,
+        latest_load(demands),
+        recommendation(demands),
+        is_sync,
+    );
 
     // Demands leave out the pods that are ahead, and a new count changes which those are.
     let renewed = (before.is_ahead() && count.replicas != before.hpa)

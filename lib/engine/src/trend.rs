@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::{Direction, direction_of};
-use crate::metrics::{Demand, latest_load, recommendation};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trend {
@@ -51,8 +50,12 @@ impl Default for ProposalRange {
 }
 
 /// Updates the trend at a sync, and when the metrics propose to scale up. Each change of the state has to be committed.
-pub(crate) fn update(builder: &mut EvaluationBuilder<'_>, demands: &[Demand], is_sync: bool) {
-    let (load, recommendation) = (latest_load(demands), recommendation(demands));
+pub(crate) fn update(
+    builder: &mut EvaluationBuilder<'_>,
+    load: f64,
+    recommendation: i32,
+    is_sync: bool,
+) {
     let asks = direction_of(builder.observation.spec_replicas, recommendation);
     if !is_sync && asks != Some(Direction::Up) {
         return;
