@@ -229,7 +229,8 @@ fn quick_scaling() -> Value {
         "maxReplicaCount": 100,
         "pollingInterval": 1,
         "advanced": {"horizontalPodAutoscalerConfig": {"behavior": {
-            "scaleUp": {"policies": policies},
+            // From ten replicas on, one more is within the default tolerance.
+            "scaleUp": {"tolerance": "0", "policies": policies},
             "scaleDown": {"stabilizationWindowSeconds": 0, "policies": policies},
         }}},
     })
