@@ -164,6 +164,7 @@ fn engine_pod(info: &PodInfo, base: UtilizationBase) -> Pod {
         containers,
         pod_requests: info.spec.pod_requests.as_ref().map(requests),
         overhead: requests(&info.spec.overhead),
+        foreign: false,
     }
 }
 

@@ -394,6 +394,11 @@ fn refresh_pods(target: &mut Target, context: &Context) -> bool {
         &decision_clock,
         context.parts.clock.as_ref(),
     );
+    for view in &mut target.pods {
+        let (workload, own) = (&view.info.workload, &target.reference);
+        view.pod.foreign =
+            workload.name != own.name || !workload.kind.eq_ignore_ascii_case(&own.kind);
+    }
     // Without the workload, its selector is unknown, and `current` is empty.
     target.pods_listed = (target.pods_listed || pods_listed) && target.workload.is_some();
     let mut pods = target.pods.iter();

@@ -71,24 +71,7 @@ pub(crate) fn head_start(
         }
         memory.needed_at = is_needed.then_some(now).or(memory.needed_at);
     }
-    let up = tolerances(builder.spec).up;
-    let is_high = |load: &Load| {
-        load.limit > replicas
-            && load.latest > load.tolerated(replicas, up)
-            && memory.exceeds_noise(load.latest - load.surplus, replicas)
-    };
-    // Until the pods of a sync's write exist, surplus pods stand in for them.
-    let loads = loads(demands).map(|load| Load {
-        surplus: (load.surplus - f64::from(replicas - counts.replicas)).max(0.0),
-        ..load
-    });
-    let is_beyond = loads
-        .clone()
-        .any(|load| load.least > load.tolerated(replicas, up));
-    let sizes = loads.filter(is_high);
-    let high = sizes
-        .map(|load| load.latest.min(load.limit.into()))
-        .reduce(f64::max);
+    let (high, is_beyond) = high_load(builder, demands, &memory, replicas);
     memory.high_since = high.map(|_| memory.high_since.unwrap_or(now));
 
     let mut ahead = Ahead {
@@ -121,6 +104,36 @@ pub(crate) fn head_start(
     ahead
 }
 
+/// Returns the largest load that exceeds both the tolerance and the noise, and whether any load exceeds the tolerance over
+/// its whole window.
+fn high_load(
+    builder: &EvaluationBuilder<'_>,
+    demands: &[Demand],
+    memory: &HeadStart,
+    replicas: i32,
+) -> (Option<f64>, bool) {
+    let counts = builder.counts();
+    let up = tolerances(builder.spec).up;
+    let is_high = |load: &Load| {
+        load.limit > replicas
+            && load.latest > load.tolerated(replicas, up)
+            && memory.exceeds_noise(load.latest - load.surplus, replicas)
+    };
+    // Until the pods of a sync's write exist, surplus pods stand in for them.
+    let loads = loads(demands).map(|load| Load {
+        surplus: (load.surplus - f64::from(replicas - counts.replicas)).max(0.0),
+        ..load
+    });
+    let is_beyond = loads
+        .clone()
+        .any(|load| load.least > load.tolerated(replicas, up));
+    let sizes = loads.filter(is_high);
+    let high = sizes
+        .map(|load| load.latest.min(load.limit.into()))
+        .reduce(f64::max);
+    (high, is_beyond)
+}
+
 /// Returns the largest proposal of the readings that the next sync will see too. It cannot be a false start.
 fn certain(builder: &EvaluationBuilder<'_>, demands: &[Demand]) -> i32 {
     let last_sync = builder.state.last_sync.unwrap_or(builder.now);
@@ -131,8 +144,7 @@ fn certain(builder: &EvaluationBuilder<'_>, demands: &[Demand]) -> i32 {
     lasting.map(Demand::replicas).fold(0, i32::max)
 }
 
-/// `high` is the largest load that exceeds both the tolerance and the noise. With `is_beyond`, a load exceeds the tolerance
-/// over its whole window.
+/// Answers the results of [`high_load`].
 fn uncertain(
     builder: &EvaluationBuilder<'_>,
     memory: &HeadStart,

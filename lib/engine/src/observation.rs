@@ -64,6 +64,9 @@ pub struct Pod {
     pub pod_requests: Option<Requests>,
     /// `spec.overhead`.
     pub overhead: Requests,
+    /// Whether it seems to belong to another workload under the same selector, such as a canary or a Job.
+    #[serde(default)]
+    pub foreign: bool,
 }
 
 /// `status.phase` of a pod.

@@ -30,40 +30,51 @@ pub(crate) struct Paced {
 
 /// Brings the state in line with the observed replicas, the spec and the time that has passed.
 pub(crate) fn resume(builder: &mut EvaluationBuilder<'_>) {
-    let (mut counts, now) = (builder.counts(), builder.now);
-    let state = &mut builder.state;
+    adopt_earlier_state(builder);
+    forget_changes_before_behavior(builder);
+    let mut counts = builder.counts();
+    counts.hpa = counts.hpa.max(builder.spec.hpa_min().min(counts.replicas));
+    builder.state.pacing.counts = Some(counts);
+    resume_responses(builder);
+}
+
+/// Earlier releases do not evaluate a steady target, so its state cannot tell which time was unobserved.
+fn adopt_earlier_state(builder: &mut EvaluationBuilder<'_>) {
+    let (state, now) = (&mut builder.state, builder.now);
     if state.pacing.counts.is_none() && state.last_sync.is_some() {
-        // Earlier releases do not evaluate a steady target, so its state cannot tell which time was unobserved.
         state.last_sync = Some(now);
         state.pacing.cooldown = Some(CooldownWatch {
             at: now,
             extension: Duration::ZERO,
         });
     }
+}
+
+/// The HPA records its changes only while it has a `behavior`.
+fn forget_changes_before_behavior(builder: &mut EvaluationBuilder<'_>) {
+    let state = &mut builder.state;
     if effective_behavior(builder.spec).is_some()
         && let Some(since) = state.pacing.without_behavior_since.take()
     {
-        // The HPA would not have recorded them.
         for events in [&mut state.up_events, &mut state.down_events] {
             events.retain(|event| event.at < since);
         }
     }
-    counts.hpa = counts.hpa.max(builder.spec.hpa_min().min(counts.replicas));
-    state.pacing.counts = Some(counts);
-    if !counts.is_ahead() {
-        state.pacing.responses.clear();
-    }
-    if builder
-        .spec
-        .settings
-        .is_gap(state.last_sync.unwrap_or(now), now)
-    {
+}
+
+fn resume_responses(builder: &mut EvaluationBuilder<'_>) {
+    let (is_ahead, now) = (builder.counts().is_ahead(), builder.now);
+    let last_sync = builder.state.last_sync.unwrap_or(now);
+    let responses = &mut builder.state.pacing.responses;
+    if !is_ahead {
+        responses.clear();
+    } else if builder.spec.settings.is_gap(last_sync, now) {
         // A fall across a gap says nothing about the pods that joined in it.
-        for response in &mut state.pacing.responses {
+        for response in responses.iter_mut() {
             (response.before, response.last) = (MilliValue::ZERO, MilliValue::ZERO);
         }
     }
-    builder.responses.clone_from(&state.pacing.responses);
+    builder.responses.clone_from(responses);
 }
 
 /// Decides from the `demands` that the metrics have made of these `inputs`.

@@ -116,6 +116,7 @@ fn pod(world: &World, pod: &Pod) -> neap_engine::Pod {
             since: Some(timestamp(pod.since)),
         }),
         containers: world.templates[pod.template].containers(),
+        foreign: pod.is_foreign(),
         ..neap_engine::Pod::default()
     }
 }

@@ -21,14 +21,14 @@ use crate::replica_calculator::Calculation;
 
 /// What more pods usually do to a metric.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Nature {
+pub(super) enum MetricKind {
     /// They share it, like CPU usage or requests. It may take a whole window to show that.
     Work,
     /// Often nothing, as with memory or a latency. A fall that comes later than they do may be the end of a spike.
     Level,
 }
 
-impl Nature {
+impl MetricKind {
     /// A metric that leaves its tolerance while a head start is being taken back has shown that pods share it.
     pub(super) fn observed(self, builder: &EvaluationBuilder<'_>, all: &Calculation) -> Self {
         let direction = builder.state.last_change.map(|last| last.direction);
@@ -53,19 +53,27 @@ pub(super) struct Split {
 }
 
 impl Split {
-    /// Takes the newest pods for those of the head start.
+    /// Takes the target's newest pods for those of the head start.
     pub(super) fn new(builder: &EvaluationBuilder<'_>, at: Timestamp) -> Self {
         let (pods, counts) = (builder.observation.pods, builder.counts());
         let live = (0..pods.len()).filter(|index| is_live(pods[*index]));
         let count = |number: i32| usize::try_from(number).unwrap_or(0);
-        let beyond = live.clone().count().saturating_sub(count(counts.hpa));
+        let is_ready = |index: &usize| was_ready(pods[*index], at);
+        let (all, ready) = live.clone().fold((0_usize, 0), |(all, ready), index| {
+            (all + 1, ready + usize::from(is_ready(&index)))
+        });
+        let beyond = all.saturating_sub(count(counts.hpa));
         let mut ahead = Vec::new();
         if counts.is_ahead() {
-            ahead.extend(live.clone());
+            ahead.extend(live);
             ahead.sort_unstable_by_key(|index| {
                 let pod = pods[*index];
                 let changed = pod.ready.and_then(|ready| ready.since);
-                std::cmp::Reverse((pod.started.unwrap_or(Timestamp::MAX), changed, &pod.name))
+                let started = pod.started.unwrap_or(Timestamp::MAX);
+                (
+                    pod.foreign,
+                    std::cmp::Reverse((started, changed, &pod.name)),
+                )
             });
             // A surge grows with the replicas.
             let with_surge = builder.observation.status_replicas.max(counts.replicas);
@@ -74,11 +82,10 @@ impl Split {
             ahead.truncate(beyond.min(lead));
             ahead.sort_unstable();
         }
-        let is_ready = |index: &usize| was_ready(pods[*index], at);
         let joined = ahead.iter().copied().filter(is_ready).count();
         Self {
             joined: joined as f64,
-            others: (live.filter(is_ready).count() - joined) as f64,
+            others: (ready - joined) as f64,
             surplus: (beyond - ahead.len()) as f64,
             ahead,
         }
@@ -103,7 +110,7 @@ impl Split {
     pub(super) fn observe(
         &self,
         responses: &mut Vec<Response>,
-        (metric, nature): (usize, Nature),
+        (metric, kind): (usize, MetricKind),
         value: MilliValue,
     ) -> Response {
         let (metric, pods) = (metric as u32, (self.others + self.joined) as u32);
@@ -126,10 +133,10 @@ impl Split {
             let fall = response.before.as_f64() / value.as_f64() - 1.0;
             // A metric that stays at 0 gives a NaN, which the conversion makes 0.
             let share = MilliValue::new(((fall / in_proportion).clamp(0.0, 1.0) * 1000.0) as i64);
-            match nature {
-                Nature::Work => response.share = response.share.max(share),
-                Nature::Level if have_pods_joined => response.share = share,
-                Nature::Level => {}
+            match kind {
+                MetricKind::Work => response.share = response.share.max(share),
+                MetricKind::Level if have_pods_joined => response.share = share,
+                MetricKind::Level => {}
             }
         }
         response.pods = pods;
@@ -140,7 +147,7 @@ impl Split {
 
 /// Returns the thousandths by which the total of the metric at `index` rose with the pods of the head start, like a sum of
 /// their heaps. Most totals do not depend on the pods, so a rise has to exceed the noise.
-pub(super) fn brought(
+pub(super) fn own_part(
     builder: &mut EvaluationBuilder<'_>,
     index: usize,
     (total, target): (MilliValue, MilliValue),
@@ -154,13 +161,17 @@ pub(super) fn brought(
     }
     let per_pod = total.get() as f64 / (split.others + split.joined);
     let value = MilliValue::new(per_pod as i64);
-    let response = split.observe(&mut builder.responses, (index, Nature::Level), value);
-    let brought = per_pod * split.joined * (1.0 - response.share.as_f64());
+    let response = split.observe(&mut builder.responses, (index, MetricKind::Level), value);
+    let unshared = split.joined * (1.0 - response.share.as_f64());
+    let rise_at_arrival = response.before.get() as f64 / (1.0 + split.relief(response)) * unshared;
     // The spike that caused the head start is a part of the noise, although the total may have been steady since.
     let memory = builder.state.pacing.head_start;
     let noise = memory.noise.min(memory.fall).as_f64().max(LEAST);
-    let is_shown = response.before > MilliValue::ZERO && brought > noise * target.get() as f64;
-    if is_shown { brought } else { 0.0 }
+    if rise_at_arrival > noise * target.get() as f64 {
+        per_pod * unshared
+    } else {
+        0.0
+    }
 }
 
 fn is_live(pod: &Pod) -> bool {
@@ -175,14 +186,14 @@ pub(super) fn raised(value: MilliValue, by: f64) -> MilliValue {
 /// Returns the proposal for the HPA's count, from the calculations with `all` pods and `without` those of the head start.
 pub(super) fn proposal(
     builder: &mut EvaluationBuilder<'_>,
-    nature: Nature,
+    kind: MetricKind,
     all: Calculation,
     without: &Calculation,
 ) -> Calculation {
     let hpa = builder.counts().hpa;
     // A share that was taken for too low must not remove pods.
     let mut replicas = without.replicas.max(all.replicas.min(hpa));
-    let is_met = nature == Nature::Level && without.ratio <= 1.0;
+    let is_met = kind == MetricKind::Level && without.ratio <= 1.0;
     if is_met && hpa > 0 && replicas > hpa && !builder.spec.settings.counts_surplus_pods {
         builder.note_surplus_pods(replicas);
         replicas = hpa;

@@ -2,7 +2,7 @@
 
 use neap_units::{MilliValue, Timestamp};
 
-use super::extra_pods::{self, Nature, Split, raised};
+use super::extra_pods::{self, MetricKind, Split, raised};
 use super::{Load, tolerances};
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::messages::{self, MetricError};
@@ -32,16 +32,16 @@ pub(super) fn compute_pods(
     let (pods, counts) = (builder.observation.pods, builder.counts());
     let all = calculate(builder, target, pods, &readings, counts.replicas)
         .map_err(|error| messages::calculation_error(&builder.spec.triggers[index], &error))?;
-    let nature = match target.resource() {
-        Some(Resource::Memory) => Nature::Level,
-        Some(Resource::Cpu) | None => Nature::Work,
+    let kind = match target.resource() {
+        Some(Resource::Memory) => MetricKind::Level,
+        Some(Resource::Cpu) | None => MetricKind::Work,
     };
     let read_at = newest(&readings).map_or(builder.now, |sample| sample.at);
     let split = Split::new(builder, read_at);
     let limit = Load::limit_of(&all.latest);
 
     let without = if counts.is_ahead() {
-        let metric = (index, nature.observed(builder, &all.whole));
+        let metric = (index, kind.observed(builder, &all.whole));
         without_head_start(builder, metric, target, &readings, &split, &all)
             // Only the pods of the head start have been read.
             .unwrap_or_else(|_| Windows {
@@ -49,7 +49,7 @@ pub(super) fn compute_pods(
                 ..all
             })
     } else {
-        split.observe(&mut builder.responses, (index, nature), all.latest.usage);
+        split.observe(&mut builder.responses, (index, kind), all.latest.usage);
         all
     };
 
@@ -70,14 +70,14 @@ pub(super) fn compute_pods(
         surplus: split.surplus,
         limit,
     };
-    let proposal = extra_pods::proposal(builder, nature, all.whole, &without.whole);
+    let proposal = extra_pods::proposal(builder, kind, all.whole, &without.whole);
     Ok((proposal, load))
 }
 
 /// Returns what the HPA would compute: without the pods of the head start, and with the load that they took from the others.
 fn without_head_start(
     builder: &mut EvaluationBuilder<'_>,
-    metric: (usize, Nature),
+    metric: (usize, MetricKind),
     target: PodTarget<'_>,
     readings: &PodReadings<'_>,
     split: &Split,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use neap_units::{MilliValue, Timestamp};
 
 use super::demand::{Demand, Load, whole_pods};
-use super::extra_pods::{self, Nature, Split, raised};
+use super::extra_pods::{self, MetricKind, Split, raised};
 use super::tolerances;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::observation::{Pod, Timing, ValueReading};
@@ -34,10 +34,10 @@ pub(super) fn calculate(
         ValueTarget::AverageValue(target) => {
             let tolerances = measurement.map_or(Tolerances::NONE, |_| tolerances);
             let formula = |replicas, value| average(replicas, value, target, tolerances);
-            let brought = measurement.map_or(0.0, |reading| {
-                extra_pods::brought(builder, index, (value, target), &reading)
+            let own_part = measurement.map_or(0.0, |reading| {
+                extra_pods::own_part(builder, index, (value, target), &reading)
             });
-            Ok(of_total(builder, (value, target), brought, formula))
+            Ok(of_total(builder, (value, target), own_part, formula))
         }
         ValueTarget::Value(target) => {
             let pods = builder.observation.pods;
@@ -50,12 +50,12 @@ pub(super) fn calculate(
     }
 }
 
-/// Computes a total, of which the pods of a head start have `brought` a part themselves. The HPA compares it with
+/// Computes a total, in which the pods of a head start have their `own_part`. The HPA compares it with
 /// `status.replicas`, and within the tolerance adopts that number, surge pods included.
 fn of_total(
     builder: &mut EvaluationBuilder<'_>,
     (total, target): (MilliValue, MilliValue),
-    brought: f64,
+    own_part: f64,
     formula: impl Fn(i32, MilliValue) -> Calculation,
 ) -> (Calculation, Load) {
     let (counts, existing) = (builder.counts(), builder.observation.status_replicas);
@@ -73,14 +73,14 @@ fn of_total(
         builder.note_surplus_pods(of_hpa.replicas);
     }
     let pods = |value: MilliValue| value.get() as f64 / target.get() as f64;
-    let rest = raised(total, -brought);
+    let rest = raised(total, -own_part);
     let load = Load {
         of_all: pods(total),
         limit: Load::limit_of(&all),
         ..Load::of(pods(rest))
     };
     let without = if counts.is_ahead() {
-        // A load that grows while pods join looks as if they had brought it. So all of it counts if it has really risen.
+        // A load that grows while pods join looks as if they had caused it. So all of it counts if it has really risen.
         let of_rest = formula(counts.hpa, rest);
         if of_rest.is_above_tolerance() || all.is_above_tolerance() {
             formula(counts.hpa, total)
@@ -91,7 +91,7 @@ fn of_total(
         all
     };
     (
-        extra_pods::proposal(builder, Nature::Work, all, &without),
+        extra_pods::proposal(builder, MetricKind::Work, all, &without),
         load,
     )
 }
@@ -105,13 +105,13 @@ fn of_ratio(
     reading: &ValueReading<'_>,
 ) -> (Calculation, Load) {
     if builder.spec.settings.sync_period.is_zero() {
-        let proposal = extra_pods::proposal(builder, Nature::Level, all, &all);
+        let proposal = extra_pods::proposal(builder, MetricKind::Level, all, &all);
         return (proposal, Load::of(proposal.replicas.into()));
     }
     let (pods, counts) = (builder.observation.pods, builder.counts());
     let split = Split::new(builder, reading.at);
-    let nature = Nature::Level.observed(builder, &all);
-    let relief = split.relief(split.observe(&mut builder.responses, (index, nature), all.usage));
+    let kind = MetricKind::Level.observed(builder, &all);
+    let relief = split.relief(split.observe(&mut builder.responses, (index, kind), all.usage));
     let value = raised(all.usage, all.usage.get() as f64 * relief);
     let ratio = value.get() as f64 / target.get() as f64;
 
@@ -139,7 +139,7 @@ fn of_ratio(
         limit: Load::limit_of(&all),
         ..Load::of(needed)
     };
-    let proposal = extra_pods::proposal(builder, Nature::Level, all, &without);
+    let proposal = extra_pods::proposal(builder, MetricKind::Level, all, &without);
     (proposal, load)
 }
 

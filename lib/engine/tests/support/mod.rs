@@ -93,6 +93,7 @@ pub(crate) fn pod(name: &str) -> Pod {
         }],
         pod_requests: None,
         overhead: Requests::default(),
+        foreign: false,
     }
 }
 

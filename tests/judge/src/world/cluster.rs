@@ -41,9 +41,13 @@ pub(crate) struct Pod {
 }
 
 impl Pod {
+    pub(crate) fn is_foreign(&self) -> bool {
+        !matches!(self.owner, Owner::Revision(_))
+    }
+
     /// Whether it counts for `status.replicas`.
     pub(super) fn is_replica(&self) -> bool {
-        matches!(self.owner, Owner::Revision(_)) && !self.deleting && self.phase != PodPhase::Failed
+        !self.is_foreign() && !self.deleting && self.phase != PodPhase::Failed
     }
 
     pub(super) fn serving_from(&self, world: &World) -> Option<Seconds> {

@@ -170,6 +170,7 @@ impl VectorPod {
                 memory: requests.get("memory").copied().map(MilliValue::new),
             }),
             overhead: requests(resource, self.overhead_milli),
+            foreign: false,
         }
     }
 }

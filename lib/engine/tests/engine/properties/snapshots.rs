@@ -167,6 +167,7 @@ impl PodState {
             }],
             pod_requests: None,
             overhead: Requests::default(),
+            foreign: false,
         }
     }
 }

@@ -353,3 +353,21 @@ fn the_count_of_an_hpa_follows_its_head_start_from_zero() {
         assert_eq!(count.replicas, replicas);
     }
 }
+
+#[test]
+fn the_newer_pods_of_a_job_are_not_taken_for_those_of_a_head_start() {
+    let count_with = |foreign| {
+        let mut target = steady_work();
+        assert_eq!(run(&mut target, |_| 200, 20..21), [(20, 20)]);
+        target.others = pods(10);
+        for pod in &mut target.others {
+            (pod.phase, pod.started, pod.ready) = (PodPhase::Pending, None, None);
+            pod.foreign = foreign;
+        }
+        run(&mut target, |_| 200, 21..30);
+        let why = step(&mut target, 200, 30).explanation;
+        why.hpa_count.unwrap().replicas
+    };
+    // The HPA would have ten pods at twice the target, and count the Job's as idle.
+    assert_eq!((count_with(true), count_with(false)), (10, 20));
+}
