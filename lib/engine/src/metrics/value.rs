@@ -161,6 +161,10 @@ fn apply_ratio(
         pods: measured,
         at: now,
     });
+    if base.at == now {
+        // Metrics share the base, and an older reading of another must not lower it for this one.
+        base.pods = base.pods.max(measured);
+    }
     let (base, ready) = (base.pods as f64, ready_pods_at(pods, Timestamp::MAX) as f64);
     // Pods that have come or gone since are a part of the change, and never reverse it.
     if ratio > 1.0 {

@@ -371,3 +371,17 @@ fn the_newer_pods_of_a_job_are_not_taken_for_those_of_a_head_start() {
     // The HPA would have ten pods at twice the target, and count the Job's as idle.
     assert_eq!((count_with(true), count_with(false)), (10, 20));
 }
+
+#[test]
+fn an_older_reading_of_another_value_metric_does_not_shorten_a_step() {
+    let [_, level] = levels();
+    let mut target = Target::new(spec(vec![level.clone(), level]), 8);
+    (target.surge, target.others) = (-4, pods(4));
+    for pod in &mut target.others {
+        pod.ready.as_mut().unwrap().since = Some(at(10));
+    }
+    let (steady, high) = ([units(100)], [units(150)]);
+    let readings = [(&steady, 5), (&high, 15)]
+        .map(|(values, second)| Reading::Values(ValueReading::new(values, at(second))));
+    assert_eq!(target.step(&readings, at(15)).write, Some(12));
+}
