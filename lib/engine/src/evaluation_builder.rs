@@ -38,6 +38,8 @@ pub(crate) struct EvaluationBuilder<'a> {
     pub(crate) facts: Facts,
     /// The responses of the metrics, up to these readings. They enter the state only with a head start.
     pub(crate) responses: Vec<Response>,
+    /// The time of the reading from which this evaluation has taken the base of `Value` metrics.
+    pub(crate) base_read_at: Option<Timestamp>,
     pub(crate) queue_needs: Vec<QueueNeed>,
     pub(crate) with_surplus_pods: Option<i32>,
     /// Up to these replicas, no policy limits scaling up.
@@ -95,6 +97,7 @@ impl<'a> EvaluationBuilder<'a> {
                 ..Facts::default()
             },
             responses: Vec::new(),
+            base_read_at: None,
             queue_needs: Vec::new(),
             with_surplus_pods: None,
             unlimited_up_to: 0,

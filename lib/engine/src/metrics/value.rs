@@ -156,15 +156,15 @@ fn apply_ratio(
     let period = builder.spec.settings.sync_period;
     let base = &mut builder.state.pacing.ratio_base;
     base.take_if(|base| is_for_sync && reading.at > base.at && now + JITTER >= base.at + period);
+    // Metrics share the base, so an evaluation takes it from the newest of their readings.
+    if base.is_none() || builder.base_read_at.is_some_and(|at| at < reading.at) {
+        (*base, builder.base_read_at) = (None, Some(reading.at));
+    }
     let measured = ready_pods_at(pods, reading.at);
     let base = base.get_or_insert(RatioBase {
         pods: measured,
         at: now,
     });
-    if base.at == now {
-        // Metrics share the base, and an older reading of another must not lower it for this one.
-        base.pods = base.pods.max(measured);
-    }
     let (base, ready) = (base.pods as f64, ready_pods_at(pods, Timestamp::MAX) as f64);
     // Pods that have come or gone since are a part of the change, and never reverse it.
     if ratio > 1.0 {
