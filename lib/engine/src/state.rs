@@ -197,12 +197,13 @@ impl DecisionState {
             at: event.at,
         });
         state.last_change = up.chain(down).max_by_key(|change| change.at);
+        let had_head_start = !state.pacing.responses.is_empty();
         if let Some(counts) = &mut state.pacing.counts {
             counts.replicas = observed;
             counts.hpa = match last.direction {
-                Direction::Up => counts.hpa.min(observed),
                 // The pods that wait for this write are no false start.
-                Direction::Down => observed,
+                Direction::Down if !had_head_start => observed,
+                Direction::Up | Direction::Down => counts.hpa.min(observed),
             };
         }
         // An HPA changes a target from zero only if it has scaled it to zero before.

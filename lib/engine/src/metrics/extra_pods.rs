@@ -16,7 +16,7 @@ use crate::evaluation_builder::EvaluationBuilder;
 use crate::explanation::Direction;
 use crate::observation::{Pod, PodPhase, Timing, ValueReading};
 use crate::pacing::Response;
-use crate::pods::was_ready;
+use crate::pods::{ready_pods_at, was_ready};
 use crate::replica_calculator::Calculation;
 
 /// What more pods usually do to a metric.
@@ -31,8 +31,7 @@ pub(super) enum MetricKind {
 impl MetricKind {
     /// A metric that leaves its tolerance while a head start is being taken back has shown that pods share it.
     pub(super) fn observed(self, builder: &EvaluationBuilder<'_>, all: &Calculation) -> Self {
-        let direction = builder.state.last_change.map(|last| last.direction);
-        if direction == Some(Direction::Down) && all.is_above_tolerance() {
+        if has_scaled_down(builder) && all.is_above_tolerance() {
             Self::Work
         } else {
             self
@@ -50,6 +49,8 @@ pub(super) struct Split {
     pub(super) others: f64,
     /// By how many the others exceed the HPA's count.
     pub(super) surplus: f64,
+    /// All pods that have not ended and are not being deleted.
+    live: u32,
 }
 
 impl Split {
@@ -88,6 +89,7 @@ impl Split {
             others: (ready - joined) as f64,
             surplus: (beyond - ahead.len()) as f64,
             ahead,
+            live: all as u32,
         }
     }
 
@@ -139,39 +141,84 @@ impl Split {
                 MetricKind::Level => {}
             }
         }
-        response.pods = pods;
+        // A pod that was unready for a moment does not join again.
+        response.pods = pods.max(response.pods.min(self.live));
         response.last = raised(value, value.get() as f64 * self.relief(*response));
         *response
     }
 }
 
-/// Returns the thousandths by which the total of the metric at `index` rose with the pods of the head start, like a sum of
-/// their heaps. Most totals do not depend on the pods, so a rise has to exceed the noise.
+/// The thousandths of a total that the pods of a head start cause themselves, as in a sum of their heaps.
+#[derive(Clone, Copy, Default)]
+pub(super) struct OwnPart {
+    pub(super) staying: f64,
+    /// Of those that were taken back, and are still ready.
+    pub(super) leaving: f64,
+}
+
+/// Returns that part of the metric at `index`.
 pub(super) fn own_part(
     builder: &mut EvaluationBuilder<'_>,
     index: usize,
     (total, target): (MilliValue, MilliValue),
     reading: &ValueReading<'_>,
-) -> f64 {
+) -> OwnPart {
+    let split = Split::new(builder, reading.at);
+    if split.others == 0.0 || reading.timing == Timing::Urgent {
+        return OwnPart::default();
+    }
+    let ready = split.others + split.joined;
+    if reading.unread_share <= 0.0 {
+        let per_pod = MilliValue::new((total.get() as f64 / ready) as i64);
+        observe_total(builder, &split, index, (per_pod, target));
+    }
+    let leaving = if builder.counts().is_ahead() && has_scaled_down(builder) {
+        ready_pods_at(builder.observation.pods, reading.at) as f64 - ready
+    } else {
+        0.0
+    };
+    let share = response_of(builder, index).map_or(1.0, |response| response.share.as_f64());
+    let per_pod = total.get() as f64 / (ready + leaving) * (1.0 - share);
+    OwnPart {
+        staying: per_pod * split.joined,
+        leaving: per_pod * leaving,
+    }
+}
+
+/// Most totals do not depend on the pods. So they count as shared, unless they rise by more than the noise as pods join.
+fn observe_total(
+    builder: &mut EvaluationBuilder<'_>,
+    split: &Split,
+    index: usize,
+    (per_pod, target): (MilliValue, MilliValue),
+) {
     /// In pods. Less may be an error of rounding.
     const LEAST: f64 = 0.25;
-    let split = Split::new(builder, reading.at);
-    if split.others == 0.0 || reading.unread_share > 0.0 || reading.timing == Timing::Urgent {
-        return 0.0;
-    }
-    let per_pod = total.get() as f64 / (split.others + split.joined);
-    let value = MilliValue::new(per_pod as i64);
-    let response = split.observe(&mut builder.responses, (index, MetricKind::Level), value);
-    let unshared = split.joined * (1.0 - response.share.as_f64());
-    let rise_at_arrival = response.before.get() as f64 / (1.0 + split.relief(response)) * unshared;
+    let pods_before = response_of(builder, index).map(|response| response.pods);
+    let seen = split.observe(&mut builder.responses, (index, MetricKind::Level), per_pod);
+    let rise = per_pod.get() as f64 * split.joined * (1.0 - seen.share.as_f64());
     // The spike that caused the head start is a part of the noise, although the total may have been steady since.
     let memory = builder.state.pacing.head_start;
     let noise = memory.noise.min(memory.fall).as_f64().max(LEAST);
-    if rise_at_arrival > noise * target.get() as f64 {
-        per_pod * unshared
-    } else {
-        0.0
+    let is_shown = seen.before > MilliValue::ZERO && rise > noise * target.get() as f64;
+    if Some(seen.pods) > pods_before
+        && !is_shown
+        && let Some(response) = response_of(builder, index)
+    {
+        response.share = MilliValue::new(1000);
     }
+}
+
+fn response_of<'a>(
+    builder: &'a mut EvaluationBuilder<'_>,
+    index: usize,
+) -> Option<&'a mut Response> {
+    let mut responses = builder.responses.iter_mut();
+    responses.find(|response| response.metric as usize == index)
+}
+
+fn has_scaled_down(builder: &EvaluationBuilder<'_>) -> bool {
+    builder.state.last_change.map(|last| last.direction) == Some(Direction::Down)
 }
 
 fn is_live(pod: &Pod) -> bool {

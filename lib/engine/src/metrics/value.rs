@@ -5,7 +5,7 @@ use std::time::Duration;
 use neap_units::{MilliValue, Timestamp};
 
 use super::demand::{Demand, Load, whole_pods};
-use super::extra_pods::{self, MetricKind, Split, raised};
+use super::extra_pods::{self, MetricKind, OwnPart, Split, raised};
 use super::tolerances;
 use crate::evaluation_builder::EvaluationBuilder;
 use crate::observation::{Pod, Timing, ValueReading};
@@ -34,7 +34,7 @@ pub(super) fn calculate(
         ValueTarget::AverageValue(target) => {
             let tolerances = measurement.map_or(Tolerances::NONE, |_| tolerances);
             let formula = |replicas, value| average(replicas, value, target, tolerances);
-            let own_part = measurement.map_or(0.0, |reading| {
+            let own_part = measurement.map_or(OwnPart::default(), |reading| {
                 extra_pods::own_part(builder, index, (value, target), &reading)
             });
             Ok(of_total(builder, (value, target), own_part, formula))
@@ -55,11 +55,12 @@ pub(super) fn calculate(
 fn of_total(
     builder: &mut EvaluationBuilder<'_>,
     (total, target): (MilliValue, MilliValue),
-    own_part: f64,
+    own_part: OwnPart,
     formula: impl Fn(i32, MilliValue) -> Calculation,
 ) -> (Calculation, Load) {
     let (counts, existing) = (builder.counts(), builder.observation.status_replicas);
     let of_hpa = formula(existing, total);
+    let total = raised(total, -own_part.leaving);
     let all = if builder.spec.settings.counts_surplus_pods {
         of_hpa
     } else {
@@ -73,7 +74,7 @@ fn of_total(
         builder.note_surplus_pods(of_hpa.replicas);
     }
     let pods = |value: MilliValue| value.get() as f64 / target.get() as f64;
-    let rest = raised(total, -own_part);
+    let rest = raised(total, -own_part.staying);
     let load = Load {
         of_all: pods(total),
         limit: Load::limit_of(&all),

@@ -385,3 +385,60 @@ fn an_older_reading_of_another_value_metric_does_not_shorten_a_step() {
         .map(|(values, second)| Reading::Values(ValueReading::new(values, at(second))));
     assert_eq!(target.step(&readings, at(15)).write, Some(12));
 }
+
+/// Returns a target at second 31, with a false start from 10 to 13 on a total of 105 per pod.
+fn heaps_after_a_spike() -> Target {
+    let mut target = Target::new(spec(vec![external("heaps", 100)]), 10);
+    run(&mut target, |pods| 105 * pods, 0..20);
+    assert_eq!(run(&mut target, |pods| 130 * pods, 20..28), [(20, 13)]);
+    assert_eq!(run(&mut target, |pods| 105 * pods, 28..31), []);
+    target
+}
+
+fn ends_at_ten(mut target: Target, from: i64) {
+    let writes = run(&mut target, |pods| 105 * pods, from..400);
+    assert_eq!(target.replicas, 10, "{writes:?}");
+}
+
+#[test]
+fn a_gap_does_not_confirm_pods_that_raise_a_total() {
+    ends_at_ten(heaps_after_a_spike(), 100);
+}
+
+#[test]
+fn an_unread_pod_does_not_confirm_pods_that_raise_a_total() {
+    let (mut target, values) = (heaps_after_a_spike(), [units(12 * 105)]);
+    let reading = ValueReading {
+        unread_share: 1.0 / 13.0,
+        ..ValueReading::new(&values, at(45))
+    };
+    target.step(&[Reading::Values(reading)], at(45));
+    ends_at_ten(target, 46);
+}
+
+#[test]
+fn a_pod_that_is_ready_again_does_not_confirm_pods_that_raise_a_total() {
+    let mut target = heaps_after_a_spike();
+    target.pending = 1;
+    run(&mut target, |pods| 105 * pods, 31..33);
+    target.pending = 0;
+    ends_at_ten(target, 33);
+}
+
+#[test]
+fn terminating_pods_do_not_confirm_pods_that_raise_a_total() {
+    let mut target = heaps_after_a_spike();
+    assert_eq!(run(&mut target, |_| 13 * 105, 31..46), [(45, 12)]);
+    target.others = pods(1);
+    target.others[0].deleting = true;
+    assert_eq!(run(&mut target, |_| 13 * 105, 46..61), [(60, 11)]);
+}
+
+#[test]
+fn a_failover_before_the_write_that_takes_pods_back_does_not_confirm_them() {
+    let mut target = heaps_after_a_spike();
+    assert_eq!(run(&mut target, |pods| 105 * pods, 31..46), [(45, 12)]);
+    target.state = target.state.without_unwritten_change(12, 13).unwrap();
+    target.replicas = 13;
+    ends_at_ten(target, 46);
+}
