@@ -66,21 +66,20 @@ impl Split {
         let beyond = all.saturating_sub(count(counts.hpa));
         let mut ahead = Vec::new();
         if counts.is_ahead() {
-            ahead.extend(live);
+            // The pods of a custom resource may all seem foreign.
+            let has_own = live.clone().any(|index| !pods[index].foreign);
+            ahead.extend(live.filter(|index| !(has_own && pods[*index].foreign)));
             ahead.sort_unstable_by_key(|index| {
                 let pod = pods[*index];
                 let changed = pod.ready.and_then(|ready| ready.since);
                 let started = pod.started.unwrap_or(Timestamp::MAX);
-                (
-                    pod.foreign,
-                    std::cmp::Reverse((started, changed, &pod.name)),
-                )
+                std::cmp::Reverse((started, changed, &pod.name))
             });
             // A surge grows with the replicas.
             let with_surge = builder.observation.status_replicas.max(counts.replicas);
             let lead = count(counts.replicas - counts.hpa) * count(with_surge)
                 / count(counts.replicas).max(1);
-            ahead.truncate(beyond.min(lead));
+            ahead.truncate(ahead.len().saturating_sub(count(counts.hpa)).min(lead));
             ahead.sort_unstable();
         }
         let joined = ahead.iter().copied().filter(is_ready).count();
