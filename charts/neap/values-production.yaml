@@ -1,17 +1,13 @@
 # Values for production; docs/operate/production.md explains how to use them. They need nodes in three zones (the label
 # topology.kubernetes.io/zone), a default StorageClass and the Prometheus operator.
 #
-# The memory of the coordinators depends on the cluster, so it comes from "neap doctor -o values".
+# The CPU and memory of the coordinators depend on the cluster, so they come from "neap doctor -o values".
 
 coordinator:
   podAntiAffinity: required
   # An upgrade alone cannot turn this on; see docs/operate/upgrade.md.
   persistence:
     enabled: true
-  resources:
-    requests:
-      # On a busy node, late heartbeats would cause elections.
-      cpu: 200m
   # A volume usually keeps its pod in the first zone for good, so a preference is not enough.
   topologySpreadConstraints:
     - topologyKey: topology.kubernetes.io/zone

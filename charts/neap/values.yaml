@@ -1,9 +1,10 @@
 # Settings of Neap. values.schema.json rejects settings that are not listed here.
 # docs/start/install.md describes the most important ones, and docs/operate/platforms.md those that a platform needs.
-# Each duration also takes a unit: 500ms, 3s, 1m30s, 2h or 7d. A number alone is seconds, except in http.timeout.
+# Each duration also takes a unit: 500ms, 3s, 1m30s, 2h or 7d. A number alone is seconds, except in http.timeout and
+# coordinator.raftLease.
 
 # Not a setting. It shows the chart that "helm upgrade --reuse-values" has replaced this file by an older one.
-valuesVersion: 11
+valuesVersion: 12
 
 global:
   # Registry of all images. Overrides image.registry. KEDA's global.image.registry and global.dnsConfig work too.
@@ -364,11 +365,15 @@ coordinator:
     storageClassName: ""
   emptyDir:
     sizeLimit: 1Gi
-  # "neap doctor -o values" sizes the memory for your cluster. The budgets that all namespaces share follow from the
-  # limit; see docs/operate/memory.md. A limit below 128Mi also lowers the default request.
+  # The leader's lease, from 600ms to 3s; 1200ms if empty. A leader whose process ends is replaced after one lease, and
+  # one that falls silent after three. Raise it if slow nodes, disks or networks cause elections.
+  raftLease: ""
+  # "neap doctor -o values" sizes CPU and memory for your cluster. On a busy node, the leader gets CPU in proportion to
+  # its request. The budgets that all namespaces share follow from the memory limit; see docs/operate/memory.md. A limit
+  # below a default request also lowers that request.
   resources:
     requests:
-      cpu: 50m
+      cpu: 250m
       memory: 128Mi
     limits:
       memory: 1Gi

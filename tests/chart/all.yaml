@@ -56,6 +56,7 @@ coordinator:
   hostAliases: [{ip: 192.0.2.1, hostnames: [broker]}]
   livenessProbe: {failureThreshold: 6}
   replicas: 5
+  raftLease: 2s
   ports: {nodes: 7700, peers: 7701, http: 8443, webhook: 4443, resourceMetrics: 6443}
   hostNetwork: true
   podSecurityContext: {supplementalGroups: [1]}

@@ -1,6 +1,6 @@
 # The defaults of all settings that the first release did not have, for templates/_defaults.tpl. Add each new setting here
 # too, and raise valuesVersion in both files. tests/chart/run compares this file with values.yaml.
-valuesVersion: 11
+valuesVersion: 12
 logLevel: info
 clusterDomain: cluster.local
 assignedUsers: false
@@ -71,6 +71,7 @@ coordinator:
   extraCaBundle: {configMapName: '', key: ca.crt}
   allowLocalAddresses: false
   guardUpdates: true
+  raftLease: ''
   extraContainers: []
   extraInitContainers: []
   extraVolumes: []

@@ -16,6 +16,7 @@ polling.fast: {min: 0, word: auto}
 decision.downscaleStabilizationSeconds: {min: 0, max: 3600}
 decision.reversalHoldSeconds: {min: 0, max: 3600}
 decision.cpuWindowSeconds: {min: 1, max: 600}
+coordinator.raftLease: {min: 600, max: 3000, unit: ms, word: ''}
 coordinator.terminationGracePeriodSeconds: {min: 1, max: 600}
 coordinator.startupProbe.initialDelaySeconds: {min: 0}
 coordinator.startupProbe.periodSeconds: {min: 1}

@@ -32,7 +32,7 @@ impl Default for Values {
                 "hostNetwork": false,
                 "ports": {"nodes": 9700, "peers": 9701, "http": 9702, "webhook": 9443, "resourceMetrics": 9444},
                 "priorityClassName": "system-cluster-critical",
-                "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
+                "resources": {"requests": {"cpu": "250m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
             },
             "agent": {
                 "enabled": true,

@@ -91,6 +91,10 @@ spec:
               value: {{ include "neap.coordinator" . }}
             - name: NEAP_PEERS_SERVICE
               value: {{ include "neap.peers" . }}
+            {{- with .Values.coordinator.raftLease }}
+            - name: NEAP_RAFT_LEASE
+              value: {{ int . }}ms
+            {{- end }}
             - name: NEAP_WATCH_NAMESPACES
               value: {{ .Values.watchNamespaces | uniq | sortAlpha | join "," | quote }}
             # ServiceAccounts whose tokens identify an agent.
