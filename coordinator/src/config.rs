@@ -9,6 +9,7 @@ use clap::Parser;
 use clap::builder::RangedU64ValueParser;
 use neap_admission::ObjectBudget;
 use neap_cluster::{ClusterCache, RouteSize};
+use neap_consensus::Timings;
 use neap_membership::{dns_label, ordinal_name};
 use neap_process::LogFormat;
 use neap_resource_metrics::MetricsApi;
@@ -41,6 +42,10 @@ pub struct Config {
     /// Address for other coordinators (Raft over mutual TLS).
     #[arg(long, env = "NEAP_PEER_LISTEN", default_value_t = any_address(9701))]
     pub peer_listen: SocketAddr,
+    /// Length of the leader's lease, from 600ms to 3s. A leader whose process has ended is replaced after this time, and
+    /// a silent one after three times as long.
+    #[arg(long, env = "NEAP_RAFT_LEASE", default_value = "1200ms", value_parser = parse_lease)]
+    pub raft_lease: Duration,
     /// Address for metrics, health checks and the read-only API (plain HTTP).
     #[arg(long, env = "NEAP_HTTP_LISTEN", default_value_t = any_address(9702))]
     pub http_listen: SocketAddr,
@@ -395,6 +400,14 @@ impl Config {
     }
 }
 
+fn parse_lease(text: &str) -> Result<Duration, String> {
+    let (shortest, longest) = (Timings::SHORTEST_LEASE, Timings::LONGEST_LEASE);
+    neap_units::parse_go_duration(text)
+        .and_then(|(is_negative, nanos)| (!is_negative).then_some(Duration::from_nanos(nanos)))
+        .filter(|lease| (shortest..=longest).contains(lease))
+        .ok_or_else(|| format!("allowed is a duration from {shortest:?} to {longest:?}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -409,6 +422,18 @@ mod tests {
         ];
         args.extend(more);
         Config::try_parse_from(args)
+    }
+
+    #[test]
+    fn the_lease_has_a_unit_and_limits() {
+        assert_eq!(parse(&[]).unwrap().raft_lease, Timings::default().lease);
+        assert_eq!(parse_lease("2.5s"), Ok(Duration::from_millis(2_500)));
+        for text in ["2", "-2s", "599ms", "1m"] {
+            assert_eq!(
+                parse_lease(text).unwrap_err(),
+                "allowed is a duration from 600ms to 3s"
+            );
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use neap_cluster::ClusterCache;
-use neap_consensus::ports::Storage;
+use neap_consensus::ports::{Ports as LogPorts, Storage};
 use neap_consensus::{Bootstrap, PeerConfig, RecoverError};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_durability::Peers;
@@ -24,11 +24,14 @@ use neap_membership::{
 use neap_poller::PollLimits;
 use neap_recommender::ImportError;
 use neap_resource_metrics::MetricsApi;
-use neap_service::{Ports, Service, ServiceConfig, ServiceError, follow_routes, serve_agents};
+use neap_service::{
+    Ports, Service, ServiceConfig, ServiceError, follow_routes, serve_agents, trigger_context,
+};
 use neap_signals::SignalLimits;
 use neap_signals::ingest::CoordinatorAddresses;
-use neap_units::clock::Clock;
+use neap_units::clock::{Clock, SystemClock};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::capacity::Capacity;
@@ -78,13 +81,14 @@ struct Prerequisites {
     pods: BootstrapPods,
 }
 
-/// Runs the coordinator until `shutdown` is cancelled or it fails.
+/// Runs the coordinator until `shutdown` is cancelled or it fails. Raft runs on `raft_runtime`.
 ///
 /// # Errors
 /// [`RunError`]. The process has to end, so that Kubernetes starts it again.
 pub async fn run(
     config: Config,
     clock: Arc<dyn Clock>,
+    raft_runtime: Handle,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
     let Some(prerequisites) = Box::pin(obtain_prerequisites(config, clock, &shutdown)).await?
@@ -93,7 +97,7 @@ pub async fn run(
     };
     // The process continues after a recovery. Kubernetes may wait for minutes before it restarts a container, and without
     // an answer from this replica, those with empty disks form another cluster after one minute.
-    while let Some(request) = serve(&prerequisites, &shutdown).await? {
+    while let Some(request) = serve(&prerequisites, &raft_runtime, &shutdown).await? {
         // The log is closed now. The next service opens the recovered one.
         let config = &prerequisites.config;
         let address = config.own_address();
@@ -148,6 +152,7 @@ async fn obtain_prerequisites(
 /// this replica.
 async fn serve(
     prerequisites: &Prerequisites,
+    raft_runtime: &Handle,
     shutdown: &CancellationToken,
 ) -> Result<Option<RecoveryRequest>, RunError> {
     let Prerequisites {
@@ -175,7 +180,19 @@ async fn serve(
     let mut ports = ports(config, client, clock, controllers.api());
     ports.scaler = capacity.scaler(ports.scaler);
     let service_config = service_config(config, pods, identity);
-    let mut service = Service::start(service_config, ports, cache.clone()).await?;
+    let log_ports = LogPorts {
+        runtime: Some(raft_runtime.clone()),
+        ..LogPorts::default()
+    };
+    let mut service = Service::start_on(
+        service_config,
+        ports,
+        trigger_context(),
+        cache.clone(),
+        log_ports,
+        Arc::new(SystemClock),
+    )
+    .await?;
     let standing = Standing::new(
         service.consensus.clone(),
         stateful_set.clone(),
@@ -419,6 +436,7 @@ fn ports(
 
 fn service_config(config: &Config, pods: &BootstrapPods, identity: &Identity) -> ServiceConfig {
     let mut consensus = neap_consensus::Config::single(&config.data_dir, FORMAT);
+    consensus.timings.lease = config.raft_lease;
     if pods.may_have_leader {
         consensus.form_after = DELETED_POD_TIMEOUT;
     }

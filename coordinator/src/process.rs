@@ -30,6 +30,12 @@ pub enum ProcessError {
 /// [`ProcessError`].
 pub fn run(clock: Arc<dyn Clock>) -> Result<(), ProcessError> {
     let config = Config::parse();
+    // Heartbeats and votes must not wait behind other work. The second thread answers them while entries are applied.
+    let raft = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .thread_name("raft")
+        .enable_all()
+        .build()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
@@ -45,6 +51,7 @@ pub fn run(clock: Arc<dyn Clock>) -> Result<(), ProcessError> {
             pod = config.pod_name,
             "starting the coordinator"
         );
-        Ok(Box::pin(kubernetes::run(config, clock, shutdown)).await?)
+        let running = kubernetes::run(config, clock, raft.handle().clone(), shutdown);
+        Ok(Box::pin(running).await?)
     })
 }

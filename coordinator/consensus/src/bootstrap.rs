@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::cluster_id::ClusterId;
 use crate::codec::Identity;
-use crate::config::PeerConfig;
+use crate::config::{PeerConfig, Timings};
 use crate::error::OpenError;
 use crate::leadership::Leadership;
 use crate::log_store::LogStore;
@@ -21,7 +21,7 @@ use crate::raft_client::RaftClientFactory;
 use crate::state_machine_adapter::StateMachineAdapter;
 use crate::tombstone::Discard;
 use crate::types::{Peer, Raft};
-use crate::{broadcast, election, log_size, membership, raft_watch};
+use crate::{broadcast, election, heartbeat, log_size, membership, raft_watch};
 
 /// Time limit for asking one member which cluster it is in.
 pub(crate) const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -252,8 +252,13 @@ pub(crate) async fn start_raft(
     raft.runtime_config().elect(!is_refilling);
 
     let now = Instant::now();
-    let abstains_until = if restarted {
-        now + node.lease_length()
+    // A member that has last voted for itself has granted no lease.
+    let supported = raft
+        .with_raft_state(|state| state.vote_ref().leader_id.node_id)
+        .await;
+    let supported = supported.map_err(|error| start_error(&error))?;
+    let abstains_until = if restarted && supported != identity.node {
+        now + Timings::LONGEST_LEASE
     } else {
         now
     };
@@ -280,10 +285,7 @@ pub(crate) async fn start_raft(
     node.spawn("raft watch", raft_watch::follow_raft_metrics(node.clone()));
     node.spawn("raft log size", log_size::limit_log_size(node.clone()));
     node.spawn("raft broadcasts", broadcast::send_broadcasts(node.clone()));
-    node.spawn(
-        "raft restart",
-        election::abstain_after_restart(node.clone()),
-    );
+    node.spawn("raft heartbeats", heartbeat::send_heartbeats(node.clone()));
     node.spawn("raft registration", register(node.clone()));
     Ok(())
 }
@@ -293,21 +295,21 @@ fn raft_config(node: &Node) -> Result<openraft::Config, openraft::ConfigError> {
     let timings = &node.config.timings;
     openraft::Config {
         cluster_name: "neap".into(),
-        heartbeat_interval: millis(timings.heartbeat),
-        election_timeout_min: millis(timings.election_min),
-        election_timeout_max: millis(timings.election_max),
+        // See the module `heartbeat`.
+        enable_heartbeat: false,
+        // These three must ascend. They are also the time limit of a heartbeat, that of a vote, and the lease.
+        heartbeat_interval: millis(timings.lease * 3 / 4),
+        election_timeout_min: millis(timings.lease * 4 / 5),
+        election_timeout_max: millis(timings.lease),
         // Until `start_raft` has examined the log.
         enable_elect: false,
         enable_pre_vote: Some(true),
         // A restarted leader must be elected again. Its state machine was in memory, and the stored
         // committed position may be old, so it does not know what it had already applied.
         enable_leader_restore: Some(false),
-        // Without this, a leader that reaches one follower but no majority blocks elections forever
-        // (openraft issue 2080). Openraft's minimum is twice the election timeout.
-        quorum_loss_probe_interval: Some(millis(timings.election_max * 5 / 2)),
         // A follower loses entries that it has acknowledged if its disk is restored, or its log has diverged.
         allow_log_reversion: Some(true),
-        removed_leader_step_down: StepDownPolicy::After(millis(timings.election_max)),
+        removed_leader_step_down: StepDownPolicy::After(millis(timings.lease)),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(node.config.snapshot_every),
         max_in_snapshot_log_to_keep: node.config.snapshot_every / 5,
         replication_lag_threshold: node.config.snapshot_every * 2,

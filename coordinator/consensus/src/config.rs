@@ -174,15 +174,14 @@ impl std::fmt::Debug for PeerTls {
     }
 }
 
-/// Intervals and time limits of a member. They must be the same on all members of a cluster.
+/// Intervals and time limits of a member. They may differ between the members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timings {
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Minimum of the randomised election timeout.
-    pub election_min: Duration,
-    /// Maximum of the randomised election timeout. Also the length of a lease.
-    pub election_max: Duration,
+    /// How long this member votes for nobody else after a message of its leader. A leader whose process has ended is
+    /// replaced after this time. It writes without a break while messages are acknowledged within about half of it.
+    pub lease: Duration,
     /// Time limit of `propose`.
     pub propose: Duration,
     /// Time limit of `hand_over`.
@@ -195,16 +194,26 @@ impl Default for Timings {
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(100),
-            election_min: Duration::from_millis(300),
-            election_max: Duration::from_millis(600),
+            lease: Duration::from_millis(1_200),
             propose: Duration::from_secs(5),
-            hand_over: Duration::from_secs(1),
+            hand_over: Duration::from_secs(2),
             snapshot: Duration::from_secs(30),
         }
     }
 }
 
 impl Timings {
+    /// The lease of the releases up to 0.2.0, which take it for granted that each member has it.
+    pub const SHORTEST_LEASE: Duration = Duration::from_millis(600);
+    /// A restarted member has forgotten its earlier timings, so it assumes that it has granted this lease.
+    pub const LONGEST_LEASE: Duration = Duration::from_secs(3);
+    pub(crate) const LEASES_PER_ELECTION_TIMEOUT: u32 = 3;
+
+    /// How long a leader may be silent before it is replaced. It may only be slow, and its successor would be slower at first.
+    pub fn election_timeout(&self) -> Duration {
+        self.lease * Self::LEASES_PER_ELECTION_TIMEOUT
+    }
+
     fn validate(&self) -> Result<(), ConfigError> {
         let invalid = |field, value: Duration, allowed: String| {
             Err(ConfigError::new(field, format!("{value:?}"), allowed))
@@ -212,13 +221,13 @@ impl Timings {
         if self.heartbeat < Duration::from_millis(10) {
             return invalid("timings.heartbeat", self.heartbeat, "at least 10ms".into());
         }
-        if self.election_min < self.heartbeat * 2 {
-            let allowed = format!("at least twice timings.heartbeat ({:?})", self.heartbeat);
-            return invalid("timings.election_min", self.election_min, allowed);
+        if !(Self::SHORTEST_LEASE..=Self::LONGEST_LEASE).contains(&self.lease) {
+            let allowed = format!("{:?} to {:?}", Self::SHORTEST_LEASE, Self::LONGEST_LEASE);
+            return invalid("timings.lease", self.lease, allowed);
         }
-        if self.election_max <= self.election_min {
-            let allowed = format!("more than timings.election_min ({:?})", self.election_min);
-            return invalid("timings.election_max", self.election_max, allowed);
+        if self.heartbeat > self.lease / 4 {
+            let allowed = format!("at most a quarter of timings.lease ({:?})", self.lease);
+            return invalid("timings.heartbeat", self.heartbeat, allowed);
         }
         for (field, value) in [
             ("timings.propose", self.propose),

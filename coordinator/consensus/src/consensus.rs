@@ -1,5 +1,7 @@
 //! The public interface of this crate.
 
+mod leases;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use neap_units::clock::{BootClock, BootTime};
+use neap_units::clock::BootClock;
 use neap_units::{LeaderId, NodeId};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
@@ -16,9 +18,9 @@ use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::bootstrap::Forming;
 use crate::broadcast::Broadcast;
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, ConfigError, Timings};
 use crate::error::{HandOverError, LeaveError, OpenError, ProposeError, RemoveError};
-use crate::leadership::{Leadership, Lease};
+use crate::leadership::Leadership;
 use crate::log_store::{LogStore, LogWriter, RedbFile};
 use crate::net::{Channels, TlsSource};
 use crate::node::{LEADER_TIMEOUT, Member, Node};
@@ -83,7 +85,19 @@ impl Consensus {
         clock: Arc<dyn BootClock>,
         ports: Ports,
     ) -> BoxFuture<'static, Result<Self, OpenError>> {
-        Box::pin(Self::start(config, state_machine, clock, ports))
+        let runtime = ports.runtime.clone();
+        let starting: BoxFuture<'static, _> =
+            Box::pin(Self::start(config, state_machine, clock, ports));
+        let Some(runtime) = runtime else {
+            return starting;
+        };
+        // Tasks, timers and sockets belong to the runtime on which they are created.
+        let started = runtime.spawn(starting);
+        Box::pin(async {
+            started
+                .await
+                .map_err(|error| OpenError::Start(error.to_string()))?
+        })
     }
 
     async fn start(
@@ -115,7 +129,7 @@ impl Consensus {
                 })?)
             }
         };
-        let channels = Channels::new(ports.transport.clone(), tls.clone());
+        let channels = Channels::new(ports.transport.clone(), tls.clone(), config.timings.clone());
         let (lost_connections, losses) = mpsc::channel(LOST_CONNECTIONS_QUEUE);
         let node = Node::new(
             config,
@@ -147,7 +161,7 @@ impl Consensus {
     }
 
     /// Proposes one command in the given format, and waits until it is committed and applied by
-    /// this member. Works on the leader only.
+    /// this member. Works on the leader only, and waits out a lapse of its lease.
     ///
     /// # Errors
     /// See [`ProposeError`]. After `LeadershipLost`, `Timeout` and `Stopped` the command may still be
@@ -170,7 +184,23 @@ impl Consensus {
             return Err(ProposeError::Format { format, readable });
         }
         let after = self.node.config.timings.propose;
-        let write = member.raft.client_write(Command::App(command));
+        let tenure = self.tenure();
+        let write = async {
+            loop {
+                let result = member
+                    .raft
+                    .client_write(Command::App(command.clone()))
+                    .await;
+                let is_lapse = matches!(&result, Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) if to.reason == ForwardReason::LeaseExpired);
+                if !is_lapse || tenure.is_none() {
+                    return result;
+                }
+                tokio::time::sleep(self.node.config.timings.heartbeat).await;
+                if self.tenure() != tenure {
+                    return result;
+                }
+            }
+        };
         match tokio::time::timeout(after, write).await {
             Err(_) => Err(ProposeError::Timeout { after }),
             Ok(Ok(written)) => Ok(position(&written.log_id)),
@@ -192,47 +222,6 @@ impl Consensus {
     /// The current leader as far as this member knows, and each change of it.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.node.leadership.subscribe()
-    }
-
-    /// Returns the lease of this member's own leadership, or `None` if it has none. Costs a few
-    /// atomic reads; check it before each external write.
-    pub fn lease(&self) -> Option<Lease> {
-        let lease = self.raft_lease()?;
-        let limit = BootTime::from_micros(self.node.lease_limit.load(Ordering::Relaxed));
-        let remaining = lease.remaining.min(limit.since(self.node.clock.boottime()));
-        (!remaining.is_zero()).then_some(Lease { remaining, ..lease })
-    }
-
-    /// Returns the lease as the voters have granted it, whatever [`limit_lease`](Self::limit_lease) says. It shows that
-    /// this member leads a majority, but allows no external write.
-    pub fn raft_lease(&self) -> Option<Lease> {
-        self.node.lease.get(&*self.node.clock)
-    }
-
-    /// Withholds the [`lease`](Self::lease) once `remaining` has passed, until the next call. The voters cannot know
-    /// whether another cluster has replaced theirs.
-    pub fn limit_lease(&self, remaining: Duration) {
-        let limit = self.node.clock.boottime() + remaining;
-        self.node
-            .lease_limit
-            .store(limit.as_micros(), Ordering::Relaxed);
-    }
-
-    /// Completes once this member has no lease for the leadership `leader`: it was not renewed in
-    /// time, or a hand-over or a stop revoked it. Cancel external writes then.
-    pub async fn lease_ended(&self, leader: LeaderId) {
-        let mut leadership = self.leadership();
-        while let Some(lease) = self.lease().filter(|lease| lease.leader() == leader) {
-            tokio::select! {
-                () = tokio::time::sleep(lease.remaining) => {}
-                // A revocation changes the leadership right after it.
-                changed = leadership.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                }
-            }
-        }
     }
 
     /// Returns the latest version of the command format that every member can read. Later versions
@@ -302,6 +291,12 @@ impl Consensus {
         {
             tracing::warn!(after = ?SHUTDOWN_TIMEOUT, "log file is still open at shutdown; a commit has not ended");
         }
+        // The next process may be an earlier release, which abstains only for the shortest lease.
+        let contact = *self.node.leader_contact.borrow();
+        if let Some(last) = contact {
+            let excess = self.node.lease_length() - Timings::SHORTEST_LEASE;
+            tokio::time::sleep_until(last.at + excess).await;
+        }
     }
 
     /// Returns whether this member continues with a log that it found on its disk.
@@ -320,6 +315,7 @@ impl Consensus {
             fsync: self.node.stats.get(),
             log_bytes: self.node.log.bytes(),
             last_log: self.node.log.last().as_ref().map(position),
+            elections: self.node.elections.counts(),
             stopped: self.node.stop_reason(),
             ..Status::default()
         };

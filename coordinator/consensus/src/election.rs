@@ -1,12 +1,12 @@
-//! Fast elections after the leader's process has ended.
+//! When a leader is replaced: soon if its process has ended, and late if it is only silent.
 //!
-//! When a process ends, its connections end with it, so the other members notice immediately.
-//! Voters grant no pre-vote before the leader's lease has expired. From then on each voter requests
-//! pre-votes every [`PRE_VOTE_INTERVAL`] until there is a leader. The voter with the lowest id
-//! begins at once, and each following one [`RANK_DELAY`] later.
+//! When a process ends, its connections end with it, so the other members notice immediately. They
+//! wait only for its lease. A silent leader may just be slow, so they [wait](awaits_leader) for the
+//! election timeout.
 //!
-//! All other failures are left to openraft's election timeout, which adds a random delay to the
-//! lease.
+//! From then on each voter requests pre-votes every [`PRE_VOTE_INTERVAL`] until there is a leader.
+//! The voter with the lowest id begins at once, and each following one [`RANK_DELAY`] later.
+//! Openraft's own timer covers the other cases, such as a restart of all members.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,19 +19,20 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::node::{LeaderContact, Member, Node};
+use crate::status::ElectionCause;
 use crate::types::{LogId, Raft, RaftLeaderId, TypeConfig};
 
 /// Interval at which a voter requests pre-votes.
 const PRE_VOTE_INTERVAL: Duration = Duration::from_millis(25);
 /// Delay between the first requests of two voters, so that they do not split the votes.
-const RANK_DELAY: Duration = Duration::from_millis(50);
+const RANK_DELAY: Duration = Duration::from_millis(100);
 /// How long a voter supports a candidate that it voted for: enough for two fsyncs and two round
 /// trips. A candidate has no lease, so without this time another voter would get a pre-vote
 /// immediately, and the two would keep deposing each other.
-const VOTE_SUPPORT: Duration = Duration::from_millis(200);
+const VOTE_SUPPORT: Duration = Duration::from_millis(400);
 /// How long a voter supports a candidate to which it granted a pre-vote.
-const PRE_VOTE_SUPPORT: Duration = Duration::from_millis(75);
-/// After this time, openraft's election timeout has taken over.
+const PRE_VOTE_SUPPORT: Duration = Duration::from_millis(150);
+/// After this time, openraft's timer has taken over.
 const CAMPAIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The candidate that this voter supports at the moment, and until when. The voter grants no
@@ -61,7 +62,24 @@ impl RecentGrant {
     }
 }
 
-/// Starts an election whenever the connection to the leader ends.
+/// Whether this member neither requests nor grants pre-votes, because its leader may still be at work.
+pub(crate) fn awaits_leader(node: &Node) -> bool {
+    let Some(member) = node.member() else {
+        return true;
+    };
+    let (contact, timeout) = (
+        *node.leader_contact.borrow(),
+        node.config.timings.election_timeout(),
+    );
+    let vote = member.raft.metrics().borrow_watched().vote;
+    let follows =
+        contact.is_some_and(|last| last.leader == vote.leader_id && last.at.elapsed() < timeout);
+    (follows && !node.elections.has_leader_left())
+        || node.lease.tenure(&*node.clock).is_some()
+        || Instant::now() < member.abstains_until
+}
+
+/// Starts an election whenever the connection to the leader ends, or the leader falls silent.
 pub(crate) async fn replace_lost_leaders(
     node: Arc<Node>,
     mut lost_connections: mpsc::Receiver<u64>,
@@ -70,21 +88,49 @@ pub(crate) async fn replace_lost_leaders(
         () = abstain_while_log_is_refilled(&node) => {}
         () = node.cancel.cancelled() => return,
     }
+    let mut handled = None;
     loop {
-        let peer = tokio::select! {
-            peer = lost_connections.recv() => peer,
+        let disconnected = tokio::select! {
+            Some(peer) = lost_connections.recv() => Some(peer),
+            () = silence(&node, handled) => None,
             () = node.cancel.cancelled() => return,
         };
-        let Some(peer) = peer else { return };
         let (Some(member), Some(contact)) = (node.member(), *node.leader_contact.borrow()) else {
             continue;
         };
-        if contact.leader.node_id != peer || is_replaced(member, &contact.leader) {
+        if disconnected.is_some_and(|peer| peer != contact.leader.node_id) {
             continue;
+        }
+        handled = Some(contact);
+        if is_replaced(member, &contact.leader) {
+            continue;
+        }
+        // Later, it is the silence that has ended the connection.
+        if disconnected.is_some() && contact.at.elapsed() < node.config.timings.election_timeout() {
+            node.elections
+                .note_departure(contact.leader.term, ElectionCause::Stopped);
         }
         tokio::select! {
             () = campaign(&node, member, contact) => {}
             () = node.cancel.cancelled() => return,
+        }
+    }
+}
+
+/// Completes once a message other than `handled` has been the last one for the election timeout.
+async fn silence(node: &Node, handled: Option<LeaderContact>) {
+    let mut contacts = node.leader_contact.subscribe();
+    loop {
+        let last = *contacts.borrow_and_update();
+        match last.filter(|_| last != handled) {
+            Some(contact) => {
+                sleep_until(contact.at + node.config.timings.election_timeout()).await;
+                if *contacts.borrow() == last {
+                    return;
+                }
+            }
+            // `node` keeps the sender alive.
+            None => drop(contacts.changed().await),
         }
     }
 }
@@ -165,7 +211,8 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
         drop(message.await);
     };
     let campaigning = async {
-        let mut next_request = (lease_end() + RANK_DELAY * rank).max(member.abstains_until);
+        let mut next_request =
+            lease_end().max(lost_at).max(member.abstains_until) + RANK_DELAY * rank;
         // A new term shows that a voter stands for election, perhaps this one. It gets some time to
         // win. That time doubles with each candidate that fails, because the disks may be slow.
         let mut latest_term = lost.leader.term;
@@ -201,20 +248,5 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
     tokio::select! {
         () = leader_returned => tracing::info!("a leader is reachable again"),
         () = campaigning => {}
-    }
-}
-
-/// Prevents a restarted member from standing for election while it may still have granted a leader
-/// a lease. Openraft does not remember leases across a restart.
-pub(crate) async fn abstain_after_restart(node: Arc<Node>) {
-    let Some(member) = node.member() else { return };
-    let is_only_voter = crate::membership::current(member).voter_ids().count() <= 1;
-    if is_only_voter || member.abstains_until <= Instant::now() {
-        return;
-    }
-    member.raft.runtime_config().elect(false);
-    tokio::select! {
-        () = sleep_until(member.abstains_until) => member.raft.runtime_config().elect(true),
-        () = node.cancel.cancelled() => {}
     }
 }

@@ -16,9 +16,10 @@ use tokio::time::{Instant, timeout_at};
 use crate::error::{HandOverError, LeaveError};
 use crate::membership::is_reachable;
 use crate::node::{Member, Node};
+use crate::status::ElectionCause;
 
 /// Time limit for asking the other voters whether they are fit to lead.
-const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(300);
+const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Once a suitable successor is known, how long to wait for further answers. A voter that does
 /// not answer must not delay the hand-over.
 const FURTHER_ANSWER_TIMEOUT: Duration = Duration::from_millis(20);
@@ -48,6 +49,7 @@ pub(crate) async fn hand_over(node: &Arc<Node>) -> Result<NodeId, HandOverError>
     // Revoked before the request is sent: the successor may be elected at once, in spite of the
     // lease.
     node.lease.revoke(term);
+    node.elections.note_departure(term, ElectionCause::HandOver);
     node.leadership
         .send_modify(|leadership| leadership.is_self = false);
     let mut leadership = node.leadership.subscribe();

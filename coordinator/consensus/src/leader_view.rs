@@ -1,7 +1,7 @@
 //! Who leads, as published to agents, to other replicas and to users.
 //!
 //! The view differs from Raft's own state:
-//! * A leader without a lease is not published.
+//! * A leader is published only during its [tenure](Consensus::tenure).
 //! * A leader that has been silent for long is not published.
 //! * A vacancy, the time without a leader, is published only if it lasts.
 //! * Members are ordered by how likely they are to lead next.
@@ -31,8 +31,8 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The published leadership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderView {
-    /// The leader, as far as this member knows. A member names itself only while it holds its lease: a leader that is
-    /// cut off from the others does not know that it was replaced.
+    /// The leader, as far as this member knows. A member names itself only during its tenure: a leader that is
+    /// cut off from the others does not know that it was replaced. A write needs a lease as well.
     pub leadership: Leadership,
     /// Names of all members: the leader first, then the others in the order in which they are likely to succeed it.
     pub members: Arc<[String]>,
@@ -175,8 +175,11 @@ fn publishable_leadership(
         current.leader = current.leader.filter(|leader| !is_self(leader) && !is_lost);
         return (current, None);
     }
-    match consensus.lease().filter(|lease| lease.term == current.term) {
-        Some(lease) => (current, Some(lease.remaining)),
+    match consensus
+        .rest_of_tenure()
+        .filter(|rest| rest.term == current.term)
+    {
+        Some(rest) => (current, Some(rest.remaining)),
         None => {
             let vacant = Leadership {
                 leader: None,

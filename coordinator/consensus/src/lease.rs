@@ -1,4 +1,6 @@
 //! The leader lease: how long this member can be sure that no other member leads.
+//!
+//! Its *tenure* is longer: the time for which it can expect to get the lease back, because the voters still wait for it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use arc_swap::ArcSwapOption;
 use neap_units::LeaderId;
 use neap_units::clock::{BootClock, BootTime};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::config::Timings;
@@ -22,9 +25,7 @@ const DRIFT_MARGIN_DIVISOR: u32 = 20;
 /// normal, because the clocks are read one after the other.
 const SUSPEND_TOLERANCE: Duration = Duration::from_millis(10);
 
-/// Remaining time of a lease of the only voter, which never expires. No other member can lead while
-/// its requests are in progress, so a slow API server gets more time than the length of a normal
-/// lease.
+/// Remaining time of a lease of the only voter, which never expires.
 const SINGLE_VOTER_LEASE: Duration = Duration::from_secs(2);
 
 /// Tracks the lease of one member. Reading it takes no lock.
@@ -32,8 +33,9 @@ pub(crate) struct LeaseTracker {
     lease: ArcSwapOption<HeldLease>,
     /// Leases of this term and earlier ones are never valid again.
     revoked_term: AtomicU64,
-    /// Length of a lease, already reduced by the margin for clock drift.
-    length: Duration,
+    /// Notified at each renewal.
+    pub(crate) renewed: Notify,
+    election_timeout: Duration,
     /// Origin of the clock offsets.
     epoch: Instant,
     /// The latest offsets of CLOCK_BOOTTIME from CLOCK_MONOTONIC, each with the time of its
@@ -45,14 +47,21 @@ pub(crate) struct LeaseTracker {
 /// leases.
 const MAX_OFFSETS: usize = 64;
 /// An unchanged offset is recorded at most once in this interval.
-const OFFSET_INTERVAL: Duration = Duration::from_millis(20);
+const OFFSET_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The latest messages that a majority has acknowledged.
+#[derive(Clone, Copy)]
+pub(crate) struct Acknowledged {
+    pub(crate) sent_at: Instant,
+    /// The shortest lease that one of that majority grants.
+    pub(crate) lease: Duration,
+}
 
 /// The lease as it was last renewed. It may have expired.
 struct HeldLease {
     leader: LeaderId,
-    /// When the messages were sent that a majority has acknowledged. `None` for the only voter,
-    /// whose lease never expires.
-    acknowledged: Option<Instant>,
+    /// `None` for the only voter, whose lease never expires.
+    acknowledged: Option<Acknowledged>,
     /// Offset of CLOCK_BOOTTIME from CLOCK_MONOTONIC when those messages were sent, or earlier.
     clock_offset: Duration,
 }
@@ -62,7 +71,8 @@ impl LeaseTracker {
         Self {
             lease: ArcSwapOption::empty(),
             revoked_term: AtomicU64::new(0),
-            length: timings.election_max - timings.election_max / DRIFT_MARGIN_DIVISOR,
+            renewed: Notify::new(),
+            election_timeout: timings.election_timeout(),
             epoch: Instant::now(),
             offsets: Mutex::default(),
         }
@@ -77,21 +87,22 @@ impl LeaseTracker {
             .saturating_sub(self.epoch.elapsed())
     }
 
-    /// Renews the lease of the leadership `leader`. `acknowledged` is when the messages were sent
-    /// that a majority has acknowledged, or `None` if this member is the only voter.
+    /// Renews the lease of the leadership `leader`. `acknowledged` is `None` if this member is the only voter.
     pub(crate) fn renew(
         &self,
         leader: LeaderId,
-        acknowledged: Option<Instant>,
+        acknowledged: Option<Acknowledged>,
         clock: &dyn BootClock,
     ) {
-        let clock_offset = self.record_offset(acknowledged, self.clock_offset(clock));
+        let sent_at = acknowledged.map(|acknowledged| acknowledged.sent_at);
+        let clock_offset = self.record_offset(sent_at, self.clock_offset(clock));
         let lease = HeldLease {
             leader,
             acknowledged,
             clock_offset,
         };
         self.lease.store(Some(Arc::new(lease)));
+        self.renewed.notify_waiters();
     }
 
     /// Records the current clock offset and returns the one at time `at`. A suspend between sending
@@ -140,19 +151,32 @@ impl LeaseTracker {
 
     /// Returns the lease, or `None` if it has expired or this member does not lead.
     pub(crate) fn get(&self, clock: &dyn BootClock) -> Option<Lease> {
+        self.remainder(clock, |granted| granted - granted / DRIFT_MARGIN_DIVISOR)
+    }
+
+    /// Returns what is left of the tenure. It allows no write.
+    pub(crate) fn tenure(&self, clock: &dyn BootClock) -> Option<Lease> {
+        self.remainder(clock, |_| self.election_timeout)
+    }
+
+    fn remainder(
+        &self,
+        clock: &dyn BootClock,
+        length: impl Fn(Duration) -> Duration,
+    ) -> Option<Lease> {
         let lease = self.lease.load();
         let lease = lease.as_ref()?;
         if self.is_revoked(lease.leader.term) {
             return None;
         }
         let remaining = match lease.acknowledged {
-            None => self.length.max(SINGLE_VOTER_LEASE),
-            Some(at) => {
+            None => SINGLE_VOTER_LEASE,
+            Some(acknowledged) => {
                 let suspended = self.clock_offset(clock).saturating_sub(lease.clock_offset);
                 if suspended > SUSPEND_TOLERANCE {
                     return None;
                 }
-                self.length.checked_sub(at.elapsed())?
+                length(acknowledged.lease).checked_sub(acknowledged.sent_at.elapsed())?
             }
         };
         (!remaining.is_zero()).then_some(Lease {
@@ -187,6 +211,11 @@ mod tests {
         (LeaseTracker::new(&Timings::default()), clock)
     }
 
+    fn granted(sent_at: Instant) -> Option<Acknowledged> {
+        let lease = Timings::SHORTEST_LEASE;
+        Some(Acknowledged { sent_at, lease })
+    }
+
     const LEADER: LeaderId = LeaderId {
         term: 3,
         node: NodeId(1),
@@ -196,7 +225,7 @@ mod tests {
     async fn a_lease_starts_when_the_acknowledged_message_was_sent() {
         let (tracker, clock) = tracker();
         assert_eq!(tracker.get(&clock), None);
-        tracker.renew(LEADER, Some(Instant::now()), &clock);
+        tracker.renew(LEADER, granted(Instant::now()), &clock);
         tokio::time::advance(Duration::from_millis(500)).await;
         let lease = tracker.get(&clock).unwrap();
         assert_eq!(
@@ -205,7 +234,9 @@ mod tests {
         );
         tokio::time::advance(Duration::from_millis(70)).await;
         assert_eq!(tracker.get(&clock), None);
-        tracker.renew(LEADER, Some(Instant::now()), &clock);
+        let tenure = tracker.tenure(&clock).unwrap();
+        assert_eq!(tenure.remaining, Duration::from_millis(3_600 - 570));
+        tracker.renew(LEADER, granted(Instant::now()), &clock);
         assert!(tracker.get(&clock).is_some());
         tracker.clear();
         assert_eq!(tracker.get(&clock), None);
@@ -214,13 +245,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_revoked_lease_is_never_valid_again() {
         let (tracker, clock) = tracker();
-        tracker.renew(LEADER, Some(Instant::now()), &clock);
+        tracker.renew(LEADER, granted(Instant::now()), &clock);
         tracker.revoke(LEADER.term);
         assert_eq!(tracker.get(&clock), None);
-        tracker.renew(LEADER, Some(Instant::now()), &clock);
+        tracker.renew(LEADER, granted(Instant::now()), &clock);
         assert_eq!(tracker.get(&clock), None);
         let next = LeaderId { term: 4, ..LEADER };
-        tracker.renew(next, Some(Instant::now()), &clock);
+        tracker.renew(next, granted(Instant::now()), &clock);
         assert_eq!(tracker.get(&clock).unwrap().leader(), next);
     }
 
@@ -228,16 +259,16 @@ mod tests {
     async fn a_lease_ends_when_the_machine_was_suspended() {
         let (tracker, clock) = tracker();
         let acknowledged = Instant::now();
-        tracker.renew(LEADER, Some(acknowledged), &clock);
+        tracker.renew(LEADER, granted(acknowledged), &clock);
         tokio::time::advance(Duration::from_millis(5)).await;
         let sent_before = Instant::now();
         *clock.suspended.lock() = Duration::from_secs(30);
         assert_eq!(tracker.get(&clock), None);
         // Acknowledged after the suspend, but sent before it.
-        tracker.renew(LEADER, Some(sent_before), &clock);
+        tracker.renew(LEADER, granted(sent_before), &clock);
         assert_eq!(tracker.get(&clock), None);
         tokio::time::advance(Duration::from_millis(5)).await;
-        tracker.renew(LEADER, Some(Instant::now()), &clock);
+        tracker.renew(LEADER, granted(Instant::now()), &clock);
         assert!(tracker.get(&clock).is_some());
     }
 
@@ -252,7 +283,7 @@ mod tests {
             tokio::time::advance(Duration::from_micros(100)).await;
             tracker.sample_clocks(&clock);
         }
-        tracker.renew(LEADER, Some(sent), &clock);
+        tracker.renew(LEADER, granted(sent), &clock);
         assert_eq!(tracker.get(&clock), None);
     }
 

@@ -19,12 +19,15 @@ mod config;
 mod consensus;
 mod divergence;
 mod election;
+mod election_log;
 mod error;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 #[cfg(test)]
 mod golden_test;
+mod grants;
 mod hand_over;
+mod heartbeat;
 mod isolated;
 mod leader_view;
 mod leadership;
@@ -69,4 +72,4 @@ pub use pages::{MAX_PAGE, PageError, PageReader, PageSource};
 pub use position::LogPosition;
 pub use recover::{RecoverError, Recovered, recover, recover_on};
 pub use state_machine::{ApplyError, RestoreError, SnapshotWriter, StateMachine};
-pub use status::{FsyncStats, MemberStatus, Role, Status};
+pub use status::{ElectionCause, ElectionCount, FsyncStats, MemberStatus, Role, Status};

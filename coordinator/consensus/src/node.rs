@@ -20,6 +20,8 @@ use crate::cluster_id::ClusterId;
 use crate::codec::Identity;
 use crate::config::Config;
 use crate::election::RecentGrant;
+use crate::election_log::ElectionLog;
+use crate::grants::Grants;
 use crate::leadership::{Leader, Leadership};
 use crate::lease::LeaseTracker;
 use crate::log_store::{CommitStats, LogReader};
@@ -50,6 +52,8 @@ pub(crate) struct Node {
     member: OnceLock<Member>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) lease: LeaseTracker,
+    pub(crate) grants: Grants,
+    pub(crate) elections: ElectionLog,
     /// The time of `clock`, in microseconds, from which the user of this crate gets no lease.
     pub(crate) lease_limit: AtomicI64,
     /// Whether this member is fit to lead, as set by the user of this crate.
@@ -119,6 +123,8 @@ impl Node {
     ) -> Arc<Self> {
         let lease = LeaseTracker::new(&config.timings);
         Arc::new(Self {
+            elections: ElectionLog::new(&config.timings),
+            grants: Grants::default(),
             config,
             storage,
             forming: parking_lot::Mutex::default(),
@@ -200,16 +206,28 @@ impl Node {
         self.fit.load(Ordering::Relaxed) && !is_ending
     }
 
-    /// Whether this member leads under a lease, or has recently received a message from a leader.
+    /// Whether this member leads, or has recently received a message from a leader.
     pub(crate) fn has_leader(&self) -> bool {
         let contact = *self.leader_contact.borrow();
         let is_recent = contact.is_some_and(|last| last.at.elapsed() < LEADER_TIMEOUT);
-        is_recent || self.lease.get(&*self.clock).is_some()
+        is_recent || self.lease.tenure(&*self.clock).is_some()
     }
 
-    /// Length of the lease that followers grant to a leader.
+    /// Records a message of the leader. Messages can be finished out of order.
+    pub(crate) fn record_contact(&self, leader: RaftLeaderId, at: Instant) {
+        self.elections.note_leader(leader, at);
+        self.leader_contact.send_if_modified(|last| {
+            let is_later = last.is_none_or(|last| (last.leader, last.at) < (leader, at));
+            if is_later {
+                *last = Some(LeaderContact { leader, at });
+            }
+            is_later
+        });
+    }
+
+    /// Length of the lease that this member grants to a leader.
     pub(crate) fn lease_length(&self) -> Duration {
-        self.config.timings.election_max
+        self.config.timings.lease
     }
 
     /// Stops the member permanently because of an error. Has no effect if it has already stopped.

@@ -10,6 +10,7 @@ use neap_proto::peer as pb;
 use neap_proto::peer::peer_server::{Peer, PeerServer};
 use neap_server::{Connection, Handshakes};
 use neap_units::{LeaderId, NodeId};
+use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -22,14 +23,15 @@ use crate::broadcast::Broadcast;
 use crate::codec::Record;
 use crate::divergence::{LeaderLog, read_checksum};
 use crate::net::{CLUSTER_HEADER, Caller, Io, Listener, MAX_MESSAGE, PeerId, TlsSource, wire};
-use crate::node::{LeaderContact, Member, Node};
+use crate::node::{Member, Node};
 use crate::pages::MAX_PAGE;
+use crate::status::ElectionCause;
 use crate::types::{Snapshot, SnapshotMeta, Vote};
-use crate::{membership, other_voters};
+use crate::{election, grants, membership, other_voters};
 
 /// Maximum number of unfinished handshakes. Further connections wait in the listener's queue.
 const MAX_HANDSHAKES: usize = 4_096;
-/// Interval of HTTP/2 pings and time limit for their answers, as in the client.
+/// Interval of HTTP/2 pings, as in the client.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of a received snapshot or broadcast, in bytes.
 const MAX_STREAM: u64 = 512 << 20;
@@ -101,7 +103,7 @@ pub(crate) async fn serve(
         .max_encoding_message_size(MAX_PAGE);
     let serving = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(PING_INTERVAL))
-        .http2_keepalive_timeout(Some(PING_INTERVAL))
+        .http2_keepalive_timeout(Some(node.config.timings.election_timeout()))
         // Each request has a task of its own, so a panic ends only that request.
         .layer(MapFutureLayer::new(|request| {
             neap_tasks::counted("peer request", request)
@@ -311,8 +313,11 @@ impl Peer for Service {
     ) -> Result<Response<pb::VoteReply>, Status> {
         let member = self.check_route(request.extensions().get(), request.get_ref().route.as_ref());
         let member = member.map_err(|status| *status)?;
-        self.check_may_vote(member, false)
-            .map_err(|status| *status)?;
+        if election::awaits_leader(&self.node) {
+            return Err(Status::unavailable(
+                "this member still waits for its leader",
+            ));
+        }
         let request = wire::to_vote_request(request.into_inner())?;
         let candidate = request.vote.leader_id.node_id;
         if self.node.recent_grant.is_for_other_than(candidate) {
@@ -341,22 +346,24 @@ impl Peer for Service {
             .await
             .map_err(|status| *status)?;
         let leader = request.vote.leader_id;
+        // The answer waits for this member's disk, perhaps for longer than the leader does. That is no silence of the leader.
+        if member.raft.metrics().borrow_watched().vote == request.vote {
+            self.node.record_contact(leader, received_at);
+        }
         let response = member
             .raft
             .append_entries(request)
             .await
             .map_err(unavailable)?;
+        let mut reply = Response::new(wire::from_append_response(&response));
         if !matches!(
             response,
             openraft::raft::AppendEntriesResponse::HigherVote(_)
         ) {
-            let contact = LeaderContact {
-                leader,
-                at: received_at,
-            };
-            self.node.leader_contact.send_replace(Some(contact));
+            self.node.record_contact(leader, received_at);
+            grants::announce(self.node.lease_length(), reply.metadata_mut());
         }
-        Ok(Response::new(wire::from_append_response(&response)))
+        Ok(reply)
     }
 
     async fn snapshot(
@@ -401,6 +408,10 @@ impl Peer for Service {
         let member = self.check_route(request.extensions().get(), request.get_ref().route.as_ref());
         let member = member.map_err(|status| *status)?;
         let request = wire::to_transfer_request(request.into_inner())?;
+        let term = request.from_leader().leader_id.term;
+        self.node
+            .elections
+            .note_departure(term, ElectionCause::HandOver);
         let taken = member
             .raft
             .handle_transfer_leader(request)

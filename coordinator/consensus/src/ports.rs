@@ -21,6 +21,8 @@ pub struct Ports {
     /// Random number that becomes the name of a new cluster. `None` asks the operating system for
     /// one.
     pub cluster_seed: Option<u64>,
+    /// Runs Raft and its connections, so that they do not wait behind other work. `None` is the caller's runtime.
+    pub runtime: Option<tokio::runtime::Handle>,
 }
 
 impl Default for Ports {
@@ -31,6 +33,7 @@ impl Default for Ports {
             storage: Storage::Disk,
             before_commit: None,
             cluster_seed: None,
+            runtime: None,
         }
     }
 }

@@ -20,6 +20,7 @@ use tonic::transport::Channel;
 
 use crate::codec::Record;
 use crate::divergence::add_checksum;
+use crate::election::awaits_leader;
 use crate::net::{CLUSTER_HEADER, CallError, Channels, Purpose, chunks, from_status, wire};
 use crate::node::Node;
 use crate::types::{Peer, Snapshot, TypeConfig, Vote};
@@ -83,9 +84,9 @@ impl RaftClient {
         action: RPCTypes,
         timeout: Duration,
         request: impl Future<Output = Result<tonic::Response<T>, Status>>,
-    ) -> Result<T, Rpc> {
+    ) -> Result<tonic::Response<T>, Rpc> {
         let error = match tokio::time::timeout(timeout, request).await {
-            Ok(Ok(response)) => return Ok(response.into_inner()),
+            Ok(Ok(response)) => return Ok(response),
             Ok(Err(status)) => {
                 if let Some(cluster) = status.metadata().get(CLUSTER_HEADER) {
                     self.node
@@ -119,17 +120,18 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
         let request = wire::from_append_request(&rpc, self.route.clone());
         let mut request = tonic::Request::new(request.map_err(|error| invalid_message(&error))?);
         add_checksum(&self.node, rpc.prev_log_id, request.metadata_mut());
         let mut client = self.client(Purpose::Requests);
         let request = client.append(request);
-        let reply = self
-            .send(RPCTypes::AppendEntries, option.soft_ttl(), request)
-            .await?;
-        wire::to_append_response(reply).map_err(|error| invalid_message(&error))
+        // Entries that are sent again only add to the work of a slow member. Openraft itself limits a heartbeat.
+        let timeout = self.node.config.timings.election_timeout();
+        let reply = self.send(RPCTypes::AppendEntries, timeout, request).await?;
+        self.node.grants.record(self.route.to, reply.metadata());
+        wire::to_append_response(reply.into_inner()).map_err(|error| invalid_message(&error))
     }
 
     async fn vote(
@@ -140,9 +142,9 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let mut client = self.client(Purpose::Requests);
         let request = client.vote(wire::from_vote_request(&rpc, self.route.clone()));
         let reply = self
-            .send(RPCTypes::Vote, option.soft_ttl(), request)
+            .send(RPCTypes::Vote, option.hard_ttl(), request)
             .await?;
-        wire::to_vote_response(reply).map_err(|error| invalid_message(&error))
+        wire::to_vote_response(reply.into_inner()).map_err(|error| invalid_message(&error))
     }
 
     async fn pre_vote(
@@ -150,12 +152,16 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
+        if awaits_leader(&self.node) {
+            let reason = std::io::Error::other("this member still waits for its leader");
+            return Err(Rpc::Network(NetworkError::new(&reason)));
+        }
         let mut client = self.client(Purpose::Requests);
         let request = client.pre_vote(wire::from_vote_request(&rpc, self.route.clone()));
         let reply = self
-            .send(RPCTypes::Vote, option.soft_ttl(), request)
+            .send(RPCTypes::Vote, option.hard_ttl(), request)
             .await?;
-        wire::to_vote_response(reply).map_err(|error| invalid_message(&error))
+        wire::to_vote_response(reply.into_inner()).map_err(|error| invalid_message(&error))
     }
 
     async fn full_snapshot(
@@ -187,7 +193,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             closed = cancel => return Err(StreamingError::Closed(closed)),
             reply = self.send(RPCTypes::InstallSnapshot, option.soft_ttl(), request) => reply?,
         };
-        let vote = wire::to_vote(reply.vote, "SnapshotReply.vote");
+        let vote = wire::to_vote(reply.into_inner().vote, "SnapshotReply.vote");
         Ok(SnapshotResponse::new(
             vote.map_err(|error| invalid_message(&error))?,
         ))
@@ -204,7 +210,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let reply = self
             .send(RPCTypes::TransferLeader, option.soft_ttl(), request)
             .await?;
-        Ok(match reply.outcome {
+        Ok(match reply.into_inner().outcome {
             Some(Outcome::Taken(_)) => Ok(()),
             other => {
                 tracing::info!(

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use neap_units::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{Instant as _, ServerState};
+use openraft::{Instant as _, RaftMetrics, ServerState};
+use tokio::time::Instant;
 
 use crate::leadership::Leadership;
+use crate::lease::Acknowledged;
 use crate::node::Node;
-use crate::types::leader_id;
+use crate::types::{TypeConfig, leader_id};
 
 /// Publishes the leadership and renews or clears the lease whenever openraft's metrics change. Stops the member if
 /// openraft stops. Runs until the member has stopped.
@@ -49,21 +51,17 @@ pub(crate) async fn follow_raft_metrics(node: Arc<Node>) {
             ticks_enabled = needs_ticks;
         }
         if is_leader {
+            node.elections.note_leader(vote.leader_id, Instant::now());
             let id = leader_id(&vote.leader_id);
             let mut voters = membership.voter_ids();
             let is_only_voter = voters.next() == Some(own_id) && voters.next().is_none();
             if is_only_voter {
                 // The lease of an only voter does not expire.
                 node.lease.renew(id, None, &*node.clock);
+            } else if let Some(acknowledged) = acknowledged(&node, &metrics) {
+                node.lease.renew(id, Some(acknowledged), &*node.clock);
             } else {
-                // Converts openraft's instant to one of tokio. `now` is read before `elapsed()`, so the result is never
-                // later than openraft's own instant, and the lease never longer.
-                let now = tokio::time::Instant::now();
-                let acked = metrics.last_quorum_acked;
-                match acked.and_then(|acked| now.checked_sub(acked.elapsed())) {
-                    Some(acked_at) => node.lease.renew(id, Some(acked_at), &*node.clock),
-                    None => node.lease.clear(),
-                }
+                node.lease.clear();
             }
         } else {
             node.lease.clear();
@@ -114,4 +112,18 @@ pub(crate) async fn follow_raft_metrics(node: Arc<Node>) {
             () = node.cancel.cancelled() => return,
         }
     }
+}
+
+fn acknowledged(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> Option<Acknowledged> {
+    let sent_at = metrics.last_quorum_acked?;
+    // These members and the leader include a majority.
+    let members = metrics.heartbeat.as_ref()?.iter();
+    let majority =
+        members.filter(|(id, at)| **id != metrics.id && at.is_some_and(|at| *at >= *sent_at));
+    let granted = majority.map(|(id, _)| node.grants.of(*id)).min()?;
+    Some(Acknowledged {
+        // The clock is read before `elapsed()`, so the result is never later than openraft's own instant.
+        sent_at: Instant::now().checked_sub(sent_at.elapsed())?,
+        lease: granted.min(node.lease_length()),
+    })
 }

@@ -85,6 +85,8 @@ pub struct Status {
     pub fsync: FsyncStats,
     /// Size of the commands in the log in bytes. The log is also kept in memory.
     pub log_bytes: usize,
+    /// The changes of leader that this member has seen, with one item for each cause.
+    pub elections: Vec<ElectionCount>,
     /// Why the member has stopped. `None` while it runs.
     pub stopped: Option<String>,
 }
@@ -135,4 +137,52 @@ impl FsyncStats {
         Duration::from_millis(500),
         Duration::from_secs(2),
     ];
+}
+
+/// The likely cause of a change of leader, as far as one member can tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ElectionCause {
+    /// The leader handed over.
+    HandOver,
+    /// Its process ended.
+    Stopped,
+    /// This member lacked CPU time.
+    Cpu,
+    /// This member's disk was slow.
+    Disk,
+    /// Messages did not arrive, and nothing was wrong with this member. Another may know better.
+    Network,
+}
+
+impl ElectionCause {
+    /// All causes.
+    pub const ALL: [Self; 5] = [
+        Self::HandOver,
+        Self::Stopped,
+        Self::Cpu,
+        Self::Disk,
+        Self::Network,
+    ];
+
+    /// Returns the cause as metrics and the HTTP API show it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::HandOver => "hand_over",
+            Self::Stopped => "stopped",
+            Self::Cpu => "cpu",
+            Self::Disk => "disk",
+            Self::Network => "network",
+        }
+    }
+}
+
+/// How often the leader has changed for one cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ElectionCount {
+    /// The cause.
+    pub cause: ElectionCause,
+    /// Since this member was opened.
+    pub total: u64,
+    /// Within the last hour.
+    pub last_hour: u64,
 }

@@ -256,6 +256,7 @@ impl Sim {
             storage: Storage::Memory(coordinator.disk.clone()),
             before_commit: None,
             cluster_seed: Some(self.random.u64(..)),
+            runtime: None,
         };
         let shutdown = CancellationToken::new();
         let result = Arc::new(Mutex::new(None));

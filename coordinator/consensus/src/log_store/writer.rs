@@ -100,7 +100,7 @@ impl CommitStats {
         self.0.lock().clone()
     }
 
-    fn record(&self, duration: Duration) {
+    pub(crate) fn record(&self, duration: Duration) {
         let mut stats = self.0.lock();
         stats.count += 1;
         stats.total += duration;

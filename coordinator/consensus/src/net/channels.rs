@@ -10,16 +10,15 @@ use hyper_util::rt::TokioIo;
 use neap_proto::peer as pb;
 use neap_proto::peer::peer_client::PeerClient;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Status};
 
 use super::tls::TlsSource;
 use super::transport::Transport;
+use crate::config::Timings;
 
-/// Time limit for connecting, including the TLS handshake. It is short, so that a member is reached
-/// soon after the network has recovered.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// Interval of HTTP/2 pings and time limit for their answers. Without them, a connection that the
+/// Interval of HTTP/2 pings. Without them, a connection that the
 /// network silently dropped would block requests until TCP times out.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of the data in one message of a stream, in bytes.
@@ -60,16 +59,25 @@ pub(crate) struct Channels(Arc<Inner>);
 struct Inner {
     transport: Arc<dyn Transport>,
     tls: Option<Arc<TlsSource>>,
+    timings: Timings,
+    /// Runs all connections, whichever task opens them.
+    runtime: Handle,
     open: Mutex<BTreeMap<(String, Purpose), Channel>>,
 }
 
 impl Channels {
     /// Creates the set of connections. Without `tls` they are not encrypted, which only simulations
     /// use.
-    pub(crate) fn new(transport: Arc<dyn Transport>, tls: Option<Arc<TlsSource>>) -> Self {
+    pub(crate) fn new(
+        transport: Arc<dyn Transport>,
+        tls: Option<Arc<TlsSource>>,
+        timings: Timings,
+    ) -> Self {
         Self(Arc::new(Inner {
             transport,
             tls,
+            timings,
+            runtime: Handle::current(),
             open: Mutex::default(),
         }))
     }
@@ -92,13 +100,15 @@ impl Channels {
 
     /// Returns a connection that no other request shares.
     pub(crate) fn open_channel(&self, address: &str) -> Channel {
+        let _runtime = self.0.runtime.enter();
         let inner = self.0.clone();
         let address: Arc<str> = address.into();
         let connect = tower::service_fn(move |_: Uri| {
             let inner = inner.clone();
             let address = address.clone();
             async move {
-                let connected = tokio::time::timeout(CONNECT_TIMEOUT, async {
+                // The limit is short, so that a member is reached soon after the network has recovered.
+                let connected = tokio::time::timeout(inner.timings.lease, async {
                     let io = inner.transport.connect(address.to_string()).await?;
                     match &inner.tls {
                         Some(tls) => tls.connect(&address, io).await,
@@ -114,7 +124,7 @@ impl Channels {
         // The connector ignores the URI.
         Endpoint::from_static("http://peer")
             .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_INTERVAL)
+            .keep_alive_timeout(self.0.timings.election_timeout())
             .keep_alive_while_idle(true)
             .connect_with_connector_lazy(connect)
     }

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use neap_consensus::ports::{CommitHook, Ports};
-use neap_consensus::{Bootstrap, Config, Consensus, OpenError, PeerConfig, PeerTls, ProposeError};
+use neap_consensus::{
+    Bootstrap, Config, Consensus, OpenError, PeerConfig, PeerTls, ProposeError, Timings,
+};
 use neap_units::clock::{BootClock, SystemClock};
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -30,6 +32,7 @@ pub struct Replica {
     pub member: Option<(Consensus, ListView)>,
     pub before_commit: Arc<Mutex<Option<CommitHook>>>,
     pub format: u8,
+    pub timings: Timings,
 }
 
 /// The replicas of a cluster and their common settings.
@@ -41,6 +44,7 @@ pub struct Cluster {
     pub snapshot_every: u64,
     pub form_without_minority_after: Duration,
     pub form_after: Duration,
+    pub runtime: Option<tokio::runtime::Handle>,
     root: TempDir,
 }
 
@@ -57,6 +61,7 @@ impl Cluster {
             snapshot_every: 200,
             form_without_minority_after: Duration::MAX,
             form_after: Duration::ZERO,
+            runtime: None,
             root: tempfile::tempdir().unwrap(),
         };
         for _ in 0..expected {
@@ -80,6 +85,7 @@ impl Cluster {
             member: None,
             before_commit: Arc::default(),
             format: 1,
+            timings: Timings::default(),
         });
         replica
     }
@@ -120,6 +126,7 @@ impl Cluster {
                 },
                 tls: this.tls.subscribe(),
             }),
+            timings: this.timings.clone(),
             snapshot_every: self.snapshot_every,
             form_after: self.form_after,
             ..Config::single(&this.dir, this.format)
@@ -135,6 +142,7 @@ impl Cluster {
                 let hook = hook.lock().unwrap().clone();
                 hook.map_or(Ok(()), |hook| hook())
             })),
+            runtime: self.runtime.clone(),
             ..Ports::default()
         };
         let (list, view) = List::new();

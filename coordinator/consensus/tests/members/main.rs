@@ -9,5 +9,6 @@ mod cluster;
 mod crash;
 mod leader_view;
 mod membership;
+mod overload;
 mod restore;
 mod single;

@@ -191,12 +191,12 @@ async fn a_command_that_cannot_be_applied_stops_the_member() {
 async fn the_configuration_is_checked_before_any_file_is_created() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::single(dir.path().join("data"), 1);
-    config.timings.election_max = config.timings.election_min;
+    config.timings.lease /= 4;
     let refused = open(config.clone(), Ports::default()).await.err().unwrap();
     assert!(
         refused
             .to_string()
-            .starts_with("timings.election_max is \"300ms\""),
+            .starts_with("timings.lease is \"300ms\""),
         "{refused}"
     );
     assert!(!config.data_dir.exists());

@@ -1,0 +1,59 @@
+//! The lengths of the leases that other members grant. Each acknowledgement names its own.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tonic::metadata::MetadataMap;
+
+use crate::config::Timings;
+
+/// Name of the metadata with the length in milliseconds. Releases up to 0.2.0 do not send it.
+const LEASE_HEADER: &str = "neap-lease-millis";
+/// Ids are never reused, so beyond this number the oldest are forgotten.
+const MAX_MEMBERS: usize = 64;
+
+/// Adds the length of a lease to the acknowledgement that grants it.
+pub(crate) fn announce(lease: Duration, metadata: &mut MetadataMap) {
+    metadata.insert(LEASE_HEADER, (lease.as_millis() as u64).into());
+}
+
+/// What each member has announced last.
+#[derive(Default)]
+pub(crate) struct Grants(Mutex<BTreeMap<u64, Duration>>);
+
+impl Grants {
+    /// Must be called before openraft learns of the acknowledgement.
+    pub(crate) fn record(&self, member: u64, metadata: &MetadataMap) {
+        let millis = metadata
+            .get(LEASE_HEADER)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        let lease = millis.map_or(Timings::SHORTEST_LEASE, Duration::from_millis);
+        let mut grants = self.0.lock();
+        if grants.len() >= MAX_MEMBERS {
+            grants.pop_first();
+        }
+        grants.insert(member, lease.min(Timings::LONGEST_LEASE));
+    }
+
+    pub(crate) fn of(&self, member: u64) -> Duration {
+        let announced = self.0.lock().get(&member).copied();
+        announced.unwrap_or(Timings::SHORTEST_LEASE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_is_rolled_back_grants_the_shortest_lease_again() {
+        let (grants, mut metadata) = (Grants::default(), MetadataMap::new());
+        announce(Duration::from_secs(2), &mut metadata);
+        grants.record(4, &metadata);
+        assert_eq!(grants.of(4), Duration::from_secs(2));
+        assert_eq!(grants.of(5), Timings::SHORTEST_LEASE);
+        grants.record(4, &MetadataMap::new());
+        assert_eq!(grants.of(4), Timings::SHORTEST_LEASE);
+    }
+}

@@ -1,0 +1,100 @@
+//! Slow members, and members with different timings.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use neap_consensus::{Timings, leader_view_channel, publish_leader_view};
+
+use crate::common::Cluster;
+use crate::common::cluster::wait;
+use crate::common::list::command;
+
+/// Starts all replicas, and returns the leader.
+async fn start(cluster: &mut Cluster, leases: &[Duration]) -> usize {
+    for (replica, lease) in leases.iter().enumerate() {
+        cluster.replicas[replica].timings.lease = *lease;
+        cluster.open(replica).await;
+    }
+    cluster.wait_voters(leases.len()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_goes_on_after_a_lapse_of_its_lease() {
+    let mut cluster = Cluster::new(3);
+    let leader = start(&mut cluster, &[Timings::LONGEST_LEASE; 3]).await;
+    let member = cluster.member(leader).clone();
+    let (id, sender) = (member.tenure().unwrap(), leader_view_channel(&member));
+    let view = sender.subscribe();
+    tokio::spawn(publish_leader_view(member.clone(), sender));
+
+    cluster.links.isolate(leader, 3);
+    member.lease_ended(id).await;
+    // Long enough for openraft's own timer.
+    tokio::time::sleep(Timings::LONGEST_LEASE + Duration::from_millis(500)).await;
+    assert_eq!(view.borrow().own_leadership(), Some(id));
+    let (proposed, lease, ()) = tokio::join!(
+        member.propose(1, command(7)),
+        member.await_lease(id),
+        async { cluster.links.heal() }
+    );
+    proposed.unwrap();
+    assert_eq!(lease.unwrap().leader(), id);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_is_as_short_as_its_majority_grants_it() {
+    let mut cluster = Cluster::new(3);
+    let (short, long) = (Timings::SHORTEST_LEASE, Timings::LONGEST_LEASE);
+    assert_eq!(start(&mut cluster, &[long, short, long]).await, 0);
+    cluster.links.isolate(1, 3);
+    wait("the long lease", || {
+        cluster
+            .member(0)
+            .lease()
+            .filter(|lease| lease.remaining > short)
+    })
+    .await;
+    cluster.links.heal();
+    cluster.links.isolate(2, 3);
+    tokio::time::sleep(long).await;
+    let lease = wait("a lease", || cluster.member(0).lease()).await;
+    assert!(lease.remaining < short, "{lease:?}");
+    cluster.links.heal();
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_disks_cause_no_election() {
+    let cluster = Cluster::formed(3).await;
+    let leader = cluster.member(cluster.wait_leader().await);
+    let term = leader.status().term;
+    for replica in &cluster.replicas {
+        *replica.before_commit.lock().unwrap() = Some(Arc::new(|| {
+            std::thread::sleep(Duration::from_millis(700));
+            Ok(())
+        }));
+    }
+    for value in 0..4 {
+        leader.propose(1, command(value)).await.unwrap();
+    }
+    assert_eq!(leader.status().term, term);
+    cluster.shutdown().await;
+}
+
+#[test]
+fn heartbeats_do_not_wait_for_the_runtime_of_the_caller() {
+    let raft = tokio::runtime::Runtime::new().unwrap();
+    let caller = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    caller.unwrap().block_on(async {
+        let (mut cluster, timings) = (Cluster::new(3), Timings::default());
+        cluster.runtime = Some(raft.handle().clone());
+        let leader = start(&mut cluster, &[timings.lease; 3]).await;
+        let id = cluster.member(leader).tenure().unwrap();
+        std::thread::sleep(timings.election_timeout() + timings.lease);
+        assert_eq!(cluster.member(leader).tenure(), Some(id));
+        cluster.shutdown().await;
+    });
+}
