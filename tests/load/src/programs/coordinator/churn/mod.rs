@@ -5,6 +5,7 @@
 //! removes as many at the other. No name returns. So the cluster keeps its size, and whatever grows is a leak.
 
 mod api;
+mod cycles;
 mod growth;
 mod interceptor;
 mod manifests;
@@ -24,7 +25,8 @@ use world::World;
 use super::cluster::{MAX_REPLICAS, NODE_DISTANCE, TARGETS_PER_NAMESPACE, TARGETS_PER_NODE};
 use super::{memory_limit, parse_count};
 
-const PODS: &str = "1000000";
+/// Two hours at the default pace.
+const PODS: &str = "2160000";
 const PODS_PER_SECOND: &str = "300";
 /// So a million pods bring 50,000 targets. Agents read 30 of them; the others stand for pods that end before a reading.
 const PODS_PER_STEP: usize = 40;
@@ -34,10 +36,8 @@ const TARGETS_PER_REVIEW: usize = 7;
 const LIFETIME_SECONDS: usize = 6;
 /// Nodes are added this many steps before their targets, whose replicas also run on later nodes.
 const LEAD: usize = (MAX_REPLICAS - 1) * NODE_DISTANCE;
-/// Readings are a whole number of namespaces apart, so that all find the same objects.
+/// Readings are one namespace apart, so that all find the same objects.
 const STEPS_PER_NAMESPACE: usize = TARGETS_PER_NAMESPACE / TARGETS_PER_NODE;
-/// Each one renders all metrics.
-const MAX_READINGS: usize = 400;
 
 pub(super) async fn run(root: &Path, program: &Path, arguments: &[&str]) -> Result<()> {
     if arguments != ["tenants"] {
@@ -83,9 +83,6 @@ async fn churn(
     let mut pace = tokio::time::interval(Duration::from_secs_f64(
         PODS_PER_STEP as f64 / per_second as f64,
     ));
-    let steps_per_reading = steps
-        .div_ceil(MAX_READINGS)
-        .next_multiple_of(STEPS_PER_NAMESPACE);
     let targets_of = |node: usize| node * TARGETS_PER_NODE..(node + 1) * TARGETS_PER_NODE;
     let (mut readings, started) = (Readings::default(), Instant::now());
     for step in 0..steps {
@@ -109,7 +106,7 @@ async fn churn(
             targets_of(oldest).for_each(|target| world.remove_target(target));
             world.remove_node(oldest);
         }
-        if step.is_multiple_of(steps_per_reading) {
+        if step.is_multiple_of(STEPS_PER_NAMESPACE) {
             world.renew_tokens()?;
             readings
                 .take(&world, step * PODS_PER_STEP, started.elapsed())
