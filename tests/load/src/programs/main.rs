@@ -4,6 +4,7 @@
 
 mod agent;
 mod api_writes;
+mod cgroups;
 mod coordinator;
 mod decisions;
 mod failover_vs_hpa;

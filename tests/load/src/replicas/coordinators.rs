@@ -1,6 +1,7 @@
 //! Coordinators, each in its own process of the released program.
 
-use std::path::PathBuf;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -18,11 +19,49 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout of HTTP requests to a coordinator.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How each coordinator is started.
+pub struct Launch {
+    /// Further flags. In them, `{ip}` is the replica's address.
+    pub flags: Vec<String>,
+    /// A command such as `env` that replaces itself with the program, or nothing. In its arguments, `{name}` is the
+    /// replica's name.
+    pub wrapper: Vec<String>,
+    /// Returns the address at which the replica with an ordinal listens for its peers.
+    pub peer_listen: fn(u8) -> SocketAddr,
+}
+
+impl Launch {
+    /// Starts the program directly, with these further flags.
+    #[must_use]
+    pub fn with_flags(flags: &[&str]) -> Self {
+        Self {
+            flags: flags.iter().map(ToString::to_string).collect(),
+            wrapper: Vec::new(),
+            peer_listen: |ordinal| address(ordinal, PEER_PORT),
+        }
+    }
+
+    fn command(&self, program: &Path, name: &str) -> Command {
+        let Some((wrapper, arguments)) = self.wrapper.split_first() else {
+            return Command::new(program);
+        };
+        let mut command = Command::new(wrapper);
+        command
+            .args(
+                arguments
+                    .iter()
+                    .map(|argument| argument.replace("{name}", name)),
+            )
+            .arg(program);
+        command
+    }
+}
+
 /// The processes by ordinal.
 pub struct Coordinators {
     program: PathBuf,
     root: PathBuf,
-    flags: Vec<String>,
+    launch: Launch,
     running: Vec<Option<Child>>,
     http: reqwest::Client,
 }
@@ -55,10 +94,18 @@ impl Coordinators {
         replicas: u8,
         flags: &[&str],
     ) -> Result<Self> {
+        Self::launch(program, root, replicas, Launch::with_flags(flags))
+    }
+
+    /// Like [`start_replicas`](Self::start_replicas), in the way that `launch` describes.
+    ///
+    /// # Errors
+    /// A process cannot be started.
+    pub fn launch(program: PathBuf, root: PathBuf, replicas: u8, launch: Launch) -> Result<Self> {
         let mut started = Self {
             program,
             root,
-            flags: flags.iter().map(ToString::to_string).collect(),
+            launch,
             running: (0..replicas).map(|_| None).collect(),
             http: reqwest::Client::builder().timeout(HTTP_TIMEOUT).build()?,
         };
@@ -79,15 +126,17 @@ impl Coordinators {
             .append(true)
             .open(self.root.join(format!("{name}.log")))?;
         let ip = address(ordinal, 0).ip().to_string();
-        let child = Command::new(&self.program)
+        let launch = &self.launch;
+        let child = launch
+            .command(&self.program, &name)
             .env("KUBECONFIG", self.root.join("kubeconfig"))
             .arg("--data-dir")
             .arg(self.root.join(&name))
             .args(["--namespace", NAMESPACE, "--pod-name", &name])
             .args(["--node-listen", &address(ordinal, NODE_PORT).to_string()])
-            .args(["--peer-listen", &address(ordinal, PEER_PORT).to_string()])
+            .args(["--peer-listen", &(launch.peer_listen)(ordinal).to_string()])
             .args(["--http-listen", &address(ordinal, HTTP_PORT).to_string()])
-            .args(self.flags.iter().map(|flag| flag.replace("{ip}", &ip)))
+            .args(launch.flags.iter().map(|flag| flag.replace("{ip}", &ip)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

@@ -7,7 +7,6 @@
 //!
 //! Then another agent reads the metrics of 30 pods, for `scrape_cpu` and `scrape_memory` ([`scrapes`]).
 
-mod cgroups;
 mod coordinator;
 mod pod;
 mod scrapes;
@@ -19,9 +18,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use neap_load::{Usage, figure, usage};
 
-use self::cgroups::Cgroups;
 use self::coordinator::Coordinator;
 use self::pod::Pod;
+use crate::cgroups::Cgroups;
 
 const PODS: usize = 110;
 const BUSY: usize = 20;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 
-use super::cgroups::Cgroups;
+use crate::cgroups::Cgroups;
 
 /// A pod: a sandbox, which owns the network namespace and listens on the port, and two containers.
 pub(crate) struct Pod {

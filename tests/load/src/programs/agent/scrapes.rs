@@ -15,10 +15,10 @@ use anyhow::{Context, Result, bail, ensure};
 use neap_load::{figure, usage};
 use neap_proto::node::{LabelMatcher, ScrapeDirective, SeriesSelector};
 
-use super::cgroups::Cgroups;
 use super::coordinator::{Coordinator, Received};
 use super::pod::{self, Pod};
 use super::{Agent, PORT, SETTLE_TIME};
+use crate::cgroups::Cgroups;
 
 const PODS: usize = 30;
 const ANSWER_BYTES: usize = 64 * 1024;

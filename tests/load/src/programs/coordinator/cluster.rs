@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use neap_load::replicas::names::monotonic;
+use serde_json::Value;
 
 use crate::coordinator::scrapes::TARGETS_PER_POD_METRIC;
 
@@ -114,8 +115,8 @@ pub(crate) struct Cluster {
     pub(crate) nodes: usize,
     /// Number of nodes with an agent. The nodes after them run only replicas, whose targets follow a schedule.
     pub(crate) agents: usize,
-    /// Whether the targets have polled triggers instead. Then there are no other pods than theirs.
-    pub(crate) is_polled: bool,
+    /// Returns the trigger of a target, if all have polled triggers instead. Then there are no other pods than theirs.
+    pub(crate) polled_trigger: Option<fn(usize) -> Value>,
     /// Whether some targets have a `pod-metric` trigger.
     pub(crate) has_pod_metrics: bool,
     /// Whether the targets have VerticalPodAutoscalers instead of ScaledObjects. Then there are no other pods than theirs,
@@ -147,7 +148,7 @@ impl Cluster {
         Self {
             nodes,
             agents: nodes,
-            is_polled: false,
+            polled_trigger: None,
             has_pod_metrics: false,
             has_vpas: false,
             lacks_data: (0..targets).map(|_| false.into()).collect(),
@@ -217,7 +218,7 @@ impl Cluster {
     pub(crate) fn exists(&self, pod: Pod) -> bool {
         match pod {
             Pod::Replica { target, replica } => replica < self.replicas(target),
-            Pod::Other { node, .. } => !self.is_polled && node < self.agents,
+            Pod::Other { node, .. } => self.polled_trigger.is_none() && node < self.agents,
         }
     }
 

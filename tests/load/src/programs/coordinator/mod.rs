@@ -11,13 +11,14 @@
 //! `load coordinator run ROOT COORDINATOR triggers SCALEDOBJECTS` measures polled triggers instead; see [`triggers`].
 //! With `pod-metrics NODES [SECONDS]`, a tenth of the targets read the metrics of their pods; see [`scrapes`].
 //! `ui AGENTS` measures the web page; see [`ui`]. `size NODES [AGENTS]` measures the cost of sizing; see [`size`].
-//! `churn` looks for leaks; see [`churn`].
+//! `churn` looks for leaks; see [`churn`]. `overload CASE [WORKLOADS]` slows three coordinators down; see [`overload`].
 
 mod agents;
 mod api;
 mod churn;
 mod cluster;
 mod objects;
+mod overload;
 mod scrapes;
 mod size;
 mod triggers;
@@ -115,6 +116,10 @@ pub(crate) async fn main() -> Result<()> {
         ["run", root, program, "churn", rest @ ..] if rest.len() < 4 => {
             Box::pin(churn::run(Path::new(root), Path::new(program), rest)).await
         }
+        ["run", root, program, "overload", case, rest @ ..] if rest.len() < 2 => {
+            let workloads = parse_count(rest.first().unwrap_or(&overload::DEFAULT_WORKLOADS))?;
+            overload::run(Path::new(root), Path::new(program), case, workloads).await
+        }
         ["run", root, program, "ui", agents] => {
             ui::measure(Path::new(root), Path::new(program), parse_count(agents)?).await
         }
@@ -137,7 +142,7 @@ pub(crate) async fn main() -> Result<()> {
             );
             Ok(())
         }
-        ["run", root, program, nodes, rest @ ..] if rest.len() < 2 => {
+        ["run", root, program, nodes, rest @ ..] if rest.len() < 2 && *nodes != "overload" => {
             let cluster = Cluster::new(parse_count(nodes)?);
             let duration = parse_duration(rest.first().copied())?;
             let figures = measure(Path::new(root), Path::new(program), cluster, duration).await?;
@@ -145,7 +150,7 @@ pub(crate) async fn main() -> Result<()> {
             check_memory(&figures)
         }
         _ => bail!(
-            "usage: load coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS | size NODES [AGENTS] | churn [PODS [PODS PER SECOND [COORDINATORS]] | tenants]]"
+            "usage: load coordinator run ROOT COORDINATOR [[pod-metrics] NODES [SECONDS] | triggers SCALEDOBJECTS | ui AGENTS | size NODES [AGENTS] | overload cpu|disk|distance [WORKLOADS] | churn [PODS [PODS PER SECOND [COORDINATORS]] | tenants]]"
         ),
     }
 }
@@ -251,9 +256,19 @@ impl Agents {
 
 /// Starts the fake API server, and writes its kubeconfig and this number of tokens into `root`.
 async fn start_api(root: &Path, cluster: &Arc<Cluster>, agents: usize) -> Result<ApiServer> {
+    start_api_for(1, root, cluster, agents).await
+}
+
+/// Like [`start_api`], for any number of coordinators.
+async fn start_api_for(
+    coordinators: u8,
+    root: &Path,
+    cluster: &Arc<Cluster>,
+    agents: usize,
+) -> Result<ApiServer> {
     let tokens = Tokens::new()?;
     tokens.write(root, agents)?;
-    let rest = ApiServer::new(Vec::new(), &tokens)?.with_replicas(1);
+    let rest = ApiServer::new(Vec::new(), &tokens)?.with_replicas(coordinators);
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let kubeconfig = api_server::kubeconfig(listener.local_addr()?)?;
     std::fs::write(root.join("kubeconfig"), kubeconfig)?;

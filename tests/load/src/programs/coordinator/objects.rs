@@ -8,7 +8,6 @@ use crate::coordinator::cluster::{
     target_name,
 };
 use crate::coordinator::scrapes;
-use crate::coordinator::triggers::polled_trigger;
 
 const CREATED: &str = "2026-01-01T00:00:00Z";
 const READY: &str = "2026-01-01T00:00:10Z";
@@ -140,7 +139,7 @@ pub(crate) fn scaled_object(
     version: u64,
 ) -> Value {
     let name = target_name(target);
-    let trigger = if cluster.is_polled {
+    let trigger = if let Some(polled_trigger) = cluster.polled_trigger {
         polled_trigger(target)
     } else if !cluster.has_agents(target) {
         // Not active, because the writes of lastActiveTime would hide the CPU time that is measured.
@@ -162,7 +161,7 @@ pub(crate) fn scaled_object(
                      "resourceVersion": version.to_string(), "creationTimestamp": CREATED},
         "spec": {
             "scaleTargetRef": {"name": name},
-            "minReplicaCount": if cluster.is_polled { 1 } else { MIN_REPLICAS }, "maxReplicaCount": MAX_REPLICAS,
+            "minReplicaCount": if cluster.polled_trigger.is_some() { 1 } else { MIN_REPLICAS }, "maxReplicaCount": MAX_REPLICAS,
             // So that a queue can be filled again soon.
             "advanced": {"horizontalPodAutoscalerConfig": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}}}},
             "triggers": [trigger],

@@ -16,8 +16,7 @@ use anyhow::{Result, ensure};
 use neap_load::replicas::coordinators::Coordinators;
 use tokio::time::{Instant, sleep};
 
-pub(crate) use self::queries::polled_trigger;
-use self::queries::{JOBS, Source, query_of};
+use self::queries::{JOBS, Source, polled_trigger, query_of};
 use self::relay::Relay;
 use self::servers::Servers;
 use crate::coordinator::cluster::{Cluster, TARGETS_PER_NODE};
@@ -41,7 +40,7 @@ pub(crate) async fn measure(root: &Path, program: &Path, targets: usize) -> Resu
     }
     let _servers = Servers::start(root, queries).await?;
     let mut cluster = Cluster::new(targets / TARGETS_PER_NODE);
-    cluster.is_polled = true;
+    cluster.polled_trigger = Some(polled_trigger);
     let mut seen = HashSet::new();
     for target in 0..targets {
         let is_first = seen.insert(query_of(target));

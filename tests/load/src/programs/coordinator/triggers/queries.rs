@@ -56,7 +56,7 @@ pub(super) fn query_of(target: usize) -> usize {
 }
 
 /// Returns the trigger of a target. It asks for one replica per job.
-pub(crate) fn polled_trigger(target: usize) -> Value {
+pub(super) fn polled_trigger(target: usize) -> Value {
     let query = query_of(target);
     let source = Source::of(query);
     match source {

@@ -7,6 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 const ROOT: &str = "/sys/fs/cgroup";
+/// The default of the kernel and of the kubelet.
+const CPU_PERIOD_MICROSECONDS: u64 = 100_000;
 
 /// The cgroups. They are removed when this is dropped, once the processes in them have ended.
 pub(crate) struct Cgroups {
@@ -75,6 +77,38 @@ impl Cgroups {
                 .with_context(|| format!("cannot move process {pid} to {}", group.display()))?;
         }
         Ok(())
+    }
+
+    /// Returns the path of the cgroup `name` in the hierarchy that has CPU quotas.
+    pub(crate) fn cpu_group(&self, name: &str) -> Result<PathBuf> {
+        let mut tops = self
+            .hierarchies
+            .iter()
+            .map(|hierarchy| hierarchy.join(&self.name));
+        let top =
+            tops.find(|top| top.join("cpu.max").exists() || top.join("cpu.cfs_quota_us").exists());
+        Ok(top
+            .with_context(|| format!("{self} has no CPU quotas"))?
+            .join(name))
+    }
+
+    /// Creates the cgroup `name` with the quota of a container that has this CPU limit.
+    pub(crate) fn limit_cpu(&self, name: &str, millicores: u64) -> Result<()> {
+        let group = self.cpu_group(name)?;
+        std::fs::create_dir(&group)?;
+        let is_v2 = group.join("cpu.max").exists();
+        let file = group.join(if is_v2 { "cpu.max" } else { "cpu.cfs_quota_us" });
+        let quota = CPU_PERIOD_MICROSECONDS * millicores / 1_000;
+        std::fs::write(&file, quota.to_string())
+            .with_context(|| format!("cannot write {}", file.display()))
+    }
+
+    /// Returns a counter in `cpu.stat` of the cgroup `name`.
+    pub(crate) fn cpu_stat(&self, name: &str, counter: &str) -> Result<u64> {
+        let stat = std::fs::read_to_string(self.cpu_group(name)?.join("cpu.stat"))?;
+        stat.lines()
+            .find_map(|line| line.strip_prefix(counter)?.trim().parse().ok())
+            .with_context(|| format!("cpu.stat of {name} lacks {counter}"))
     }
 }
 
