@@ -57,6 +57,7 @@ mod storage_suite_test;
 mod sync_dir;
 mod tombstone;
 mod types;
+mod under_lease;
 
 pub use bootstrap::Forming;
 pub use broadcast::Broadcast;
