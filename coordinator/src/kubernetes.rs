@@ -230,7 +230,11 @@ async fn serve(
     let listener = listen(config.node_listen).await?;
     let routes = has_interceptors.then(|| {
         let controller = RouteController::new(controllers.api(), cache.clone(), clock.clone());
-        let running = controller.run(service.leader_view.clone(), service.stop.clone());
+        let running = controller.run(
+            service.consensus.clone(),
+            service.leader_view.clone(),
+            service.stop.clone(),
+        );
         service.spawn("route controller", running);
         let namespace = Some(config.namespace.clone());
         let reader = Arc::new(KubeReader::new(client.clone()));
@@ -247,7 +251,7 @@ async fn serve(
     renew_certificates(&mut service, identity.clone());
 
     let remover = FinalizerRemover::new(controllers.watcher(&service), controllers.api());
-    let removing = remover.run(service.leader_view.clone());
+    let removing = remover.run(service.consensus.clone());
     service.spawn("finalizer remover", removing);
     let labeler = LeaderLabeler::new(
         client.clone(),
@@ -255,7 +259,13 @@ async fn serve(
         &config.namespace,
         &config.pod_name,
     );
-    let labeling = labeler.run(service.leader_view.clone(), service.stop.clone());
+    let consensus = service.consensus.clone();
+    let holds_lease = move || consensus.lease().is_some();
+    let labeling = labeler.run(
+        service.leader_view.clone(),
+        holds_lease,
+        service.stop.clone(),
+    );
     service.spawn("leader labeler", labeling);
     let consensus = service.consensus.clone();
     let probe = ApiServerProbe::new(client.clone(), cache, consensus.clone(), clock.clone());

@@ -48,7 +48,7 @@ pub struct BypassController {
     pub clock: Arc<dyn Clock>,
 }
 
-/// What outlasts a lease, because it has to be withdrawn later.
+/// What outlasts a tenure, because it has to be withdrawn later.
 #[derive(Debug, Default)]
 struct State {
     routes: HashMap<ObjectKey, RouteState>,
@@ -82,11 +82,8 @@ impl BypassController {
         let mut state = State::default();
         loop {
             if let Some(lease) = consensus.lease().filter(|_| self.cache.is_synced()) {
-                tokio::select! {
-                    biased;
-                    () = consensus.lease_ended(lease.leader()) => {}
-                    () = self.lead(&mut state, &mut leaving) => {}
-                }
+                let leading = Box::pin(self.lead(&mut state, &mut leaving));
+                consensus.under_lease(lease.leader(), leading).await;
             }
             if *leaving.borrow() {
                 return;

@@ -11,6 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Interval between probes, and the timeout of one.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// A timer that is later than this shows that the process lacks CPU time.
+const MAX_TIMER_DELAY: Duration = Duration::from_millis(100);
 /// A replica that has had no answer for this time no longer vouches for the addresses of pods.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(6);
 /// A leader that has been unfit for this time hands over.
@@ -82,10 +84,16 @@ impl ApiServerProbe {
 
     /// Returns whether the API server responds. A 4xx response is a success, a 5xx response is a failure.
     async fn probe(&self) -> bool {
-        let timeout = self
-            .clock
-            .sleep_until(self.clock.boottime() + PROBE_INTERVAL);
+        let started = self.clock.boottime();
+        let timeout = async {
+            self.clock.sleep_until(started + PROBE_INTERVAL).await;
+            // A leader that is only overloaded should stay, because its successor would get the same load.
+            if self.clock.boottime().since(started) > PROBE_INTERVAL + MAX_TIMER_DELAY {
+                self.clock.sleep_until(started + CUT_OFF_AFTER).await;
+            }
+        };
         tokio::select! {
+            biased;
             response = self.client.apiserver_version() => match response {
                 Ok(_) => true,
                 Err(kube::Error::Api(status)) => status.code < 500,
@@ -111,6 +119,7 @@ impl ApiServerProbe {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
     use neap_cluster::ObjectKind;
     use neap_fakes::ApiServer;
     use neap_replicas::Replicas;
@@ -218,6 +227,23 @@ mod tests {
         // One of the followers can list them again and becomes the leader.
         caches[first].mark_recovered(ObjectKind::Pods);
         advance_until(&clock, &servers, || replicas.leads(first)).await;
+    }
+
+    #[tokio::test]
+    async fn a_process_that_lacks_cpu_time_waits_longer_for_the_answer() {
+        let replicas = Replicas::formed(1).await;
+        let (server, client) = ApiServer::new();
+        serve_version(&server);
+        let clock = ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH);
+        let member = replicas.members()[0].clone();
+        let probe = ApiServerProbe::new(client, synced_cache(), member, Arc::new(clock.clone()));
+        for (delay, is_answered) in [(Duration::ZERO, false), (2 * MAX_TIMER_DELAY, true)] {
+            // The server shares the only thread, so it answers only when this test waits.
+            let mut probing = Box::pin(probe.probe());
+            assert_eq!(probing.as_mut().now_or_never(), None);
+            clock.advance(PROBE_INTERVAL + delay);
+            assert_eq!(probing.await, is_answered);
+        }
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -73,32 +73,40 @@ impl AuthenticationController {
             self.clock
                 .sleep_until(self.clock.boottime() + INTERVAL)
                 .await;
-            let (namespaced, global) = (
-                self.cache.trigger_authentications(),
-                self.cache.cluster_trigger_authentications(),
-            );
-            if self.consensus.lease().is_none() || (namespaced.is_empty() && global.is_empty()) {
-                continue;
+            if let Some(leader) = self.consensus.tenure() {
+                self.consensus
+                    .under_lease(leader, Box::pin(self.write_all()))
+                    .await;
             }
-            let users = self.users();
-            let mut failed = None;
-            for object in namespaced {
-                failed = self
-                    .write(&*object, object.status.as_ref(), &users)
-                    .await
-                    .err()
-                    .or(failed);
-            }
-            for object in global {
-                failed = self
-                    .write(&*object, object.status.as_ref(), &users)
-                    .await
-                    .err()
-                    .or(failed);
-            }
-            if let Some(error) = failed {
-                tracing::warn!(%error, "cannot update an authentication; retrying");
-            }
+        }
+    }
+
+    async fn write_all(&self) {
+        let (namespaced, global) = (
+            self.cache.trigger_authentications(),
+            self.cache.cluster_trigger_authentications(),
+        );
+        if namespaced.is_empty() && global.is_empty() {
+            return;
+        }
+        let users = self.users();
+        let mut failed = None;
+        for object in namespaced {
+            failed = self
+                .write(&*object, object.status.as_ref(), &users)
+                .await
+                .err()
+                .or(failed);
+        }
+        for object in global {
+            failed = self
+                .write(&*object, object.status.as_ref(), &users)
+                .await
+                .err()
+                .or(failed);
+        }
+        if let Some(error) = failed {
+            tracing::warn!(%error, "cannot update an authentication; retrying");
         }
     }
 

@@ -23,8 +23,9 @@ pub enum ClientError {
     Client(#[from] kube::Error),
 }
 
-/// Maximum time to connect. A dead address must not delay a failover.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time to connect. A dead address must not use up the time of a write. But it includes the TLS handshake, and a
+/// process that lacks CPU time may have dozens of those at once.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time without data while a response is expected. It is longer than the time after which the API server ends a
 /// watch, because a watch may have no events.
 const READ_TIMEOUT: Duration = Duration::from_secs(150);

@@ -14,9 +14,9 @@ use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_api::keys::FINALIZER;
 use neap_api::{ClusterTriggerAuthentication, ScaledJob, TriggerAuthentication};
 use neap_cluster::ApiError;
-use neap_consensus::LeaderView;
+use neap_consensus::Consensus;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use crate::ObjectWatcher;
 use crate::api_client::ApiClient;
@@ -80,8 +80,8 @@ impl FinalizerRemover {
     }
 
     /// Runs until the watcher stops.
-    pub async fn run(self, leader_view: watch::Receiver<LeaderView>) {
-        let leads = || leader_view.borrow().own_leadership().is_some();
+    pub async fn run(self, consensus: Consensus) {
+        let leads = || consensus.lease().is_some();
         let removing = self.remove_while(leads);
         tokio::join!(
             self.watch(),
@@ -124,7 +124,7 @@ impl FinalizerRemover {
                 self.deleted.added.notified().await;
             }
             if leads() {
-                self.remove_finalizers().await;
+                self.remove_finalizers(&leads).await;
             }
             let next_attempt = self.watcher.clock.boottime() + RETRY_INTERVAL;
             self.watcher.clock.sleep_until(next_attempt).await;
@@ -132,7 +132,7 @@ impl FinalizerRemover {
     }
 
     /// Tries once to remove the finalizer from each deleted object that no KEDA owns.
-    async fn remove_finalizers(&self) {
+    async fn remove_finalizers(&self, leads: &impl Fn() -> bool) {
         for (kind, _) in kinds() {
             let paths = self.ownerless_objects(&kind.plural);
             if paths.is_empty() {
@@ -140,6 +140,9 @@ impl FinalizerRemover {
             }
             let definition = self.api.check_definition(&definition_of(&kind)).await;
             for path in paths {
+                if !leads() {
+                    return;
+                }
                 let result = match &definition {
                     Ok(()) => self.api.remove_keda_finalizer(&path).await,
                     Err(error) => Err(error.clone()),

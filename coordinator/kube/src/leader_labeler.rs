@@ -30,6 +30,8 @@ const ROLE_LABEL: &str = "neap.dev/role";
 const LEASE_SECONDS: i32 = 60;
 /// Interval between renewals: a third of the duration.
 const RENEW_INTERVAL: Duration = Duration::from_secs(20);
+/// Interval at which a leader checks whether a lapse of its Raft lease has ended.
+const LAPSE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay after a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
@@ -59,10 +61,12 @@ impl LeaderLabeler {
         }
     }
 
-    /// Publishes changes of `leader_view` until `stop` is cancelled, then removes this pod's label.
+    /// Publishes changes of `leader_view` until `stop` is cancelled, then removes this pod's label. While this replica
+    /// leads and `holds_lease` is false, the label stays and nothing is written.
     pub async fn run(
         mut self,
         mut leader_view: watch::Receiver<LeaderView>,
+        holds_lease: impl Fn() -> bool,
         stop: CancellationToken,
     ) {
         // The last leadership of this replica that was published without an error.
@@ -73,6 +77,13 @@ impl LeaderLabeler {
         loop {
             let leadership = leader_view.borrow_and_update().own_leadership();
             let result = match leadership {
+                Some(_) if !holds_lease() => {
+                    let next_check = self.clock.boottime() + LAPSE_CHECK_INTERVAL;
+                    tokio::select! {
+                        () = stop.cancelled() => break,
+                        () = self.clock.sleep_until(next_check) => continue,
+                    }
+                }
                 Some(id) => {
                     may_have_label = true;
                     self.publish(id, published != Some(id)).await

@@ -1,3 +1,5 @@
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use http::Method;
 use neap_consensus::{Leader, Leadership, NodeId};
 use neap_fakes::ApiServer;
@@ -177,7 +179,14 @@ async fn label_is_removed(server: ApiServer, labeler: LeaderLabeler) {
     };
     let (sender, receiver) = watch::channel(leader_view(true));
     let stop = CancellationToken::new();
-    let running = tokio::spawn(labeler.run(receiver, stop.clone()));
+    // The first check falls into a lapse of the lease.
+    let (checks, observed) = (AtomicUsize::new(0), server.clone());
+    let holds_lease = move || {
+        let check = checks.fetch_add(1, Ordering::Relaxed);
+        assert!(check > 1 || observed.all(&Method::POST).is_empty());
+        check > 0
+    };
+    let running = tokio::spawn(labeler.run(receiver, holds_lease, stop.clone()));
     let pod = format!("{PODS}/neap-coordinator-1");
     let written_label = |server: &ApiServer| {
         (server.count(&pod) > 0)

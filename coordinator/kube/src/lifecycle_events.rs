@@ -36,10 +36,17 @@ pub struct LifecycleEvents {
 impl LifecycleEvents {
     /// Runs until it is dropped.
     pub async fn run(self, consensus: Consensus) {
-        self.create_while(|| consensus.lease().is_some()).await;
+        let consensus = &consensus;
+        let leads = || async move {
+            match consensus.tenure() {
+                Some(leader) => consensus.await_lease(leader).await.is_some(),
+                None => false,
+            }
+        };
+        self.create_while(leads).await;
     }
 
-    async fn create_while(self, leads: impl Fn() -> bool) {
+    async fn create_while<F: Future<Output = bool>>(self, leads: impl Fn() -> F) {
         self.cache.wait_until_synced().await;
         let mut scaled_objects = self.cache.watch_route_objects();
         let mut authentications = self.cache.watch_authentications();
@@ -60,7 +67,7 @@ impl LifecycleEvents {
                 let count = counts.entry(namespace.clone()).or_default();
                 *count += 1;
                 if *count <= MAX_EVENTS
-                    && leads()
+                    && leads().await
                     && self.cache.keda_presence_in(namespace).is_gone()
                     && let Err(error) = self
                         .api
@@ -194,7 +201,7 @@ mod tests {
             scaled_jobs,
             clock: clock.clone(),
         };
-        let running = tokio::spawn(events.create_while(|| true));
+        let running = tokio::spawn(events.create_while(|| std::future::ready(true)));
         let mut seen = 0;
         let mut next_reasons = async || {
             let moment = Duration::from_millis(10);

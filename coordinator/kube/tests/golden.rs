@@ -137,7 +137,7 @@ async fn the_lease_and_the_label_of_the_leader_are_recognised() {
         members,
     });
     let labeler = LeaderLabeler::new(client, Arc::new(SystemClock), "neap", POD);
-    tokio::spawn(labeler.run(view.subscribe(), CancellationToken::new()));
+    tokio::spawn(labeler.run(view.subscribe(), || true, CancellationToken::new()));
     server.asked(&pod_path, 1).await;
 
     let renewal = server.last(lease_path).body;

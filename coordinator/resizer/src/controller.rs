@@ -24,7 +24,8 @@ const LEASE_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which the presence of the real VPA is published. Each write checks it anyway.
 const PRESENCE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Serves VerticalPodAutoscalers until it is dropped. Requests are cancelled when the lease ends.
+/// Serves VerticalPodAutoscalers until it is dropped. Requests wait during a lapse of the lease, and are cancelled when the
+/// tenure ends.
 pub async fn run(context: ResizerContext, consensus: Consensus) {
     let clock = &*context.clock;
     context.cache.wait_until_synced().await;
@@ -36,11 +37,9 @@ pub async fn run(context: ResizerContext, consensus: Consensus) {
             if leader.replace(id) != Some(id) {
                 term = Term::new(clock.boottime());
             }
-            tokio::select! {
-                biased;
-                () = consensus.lease_ended(id) => {}
-                () = lead(&context, &mut term) => {}
-            }
+            consensus
+                .under_lease(id, Box::pin(lead(&context, &mut term)))
+                .await;
             context.watches.objects.lock().stop_tracking_changes();
             context.recommender.clear_verdicts();
             context.metrics.clear_gauges();

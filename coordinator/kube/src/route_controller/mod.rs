@@ -19,7 +19,7 @@ use neap_cluster::{
     ApiError, ClusterCache, EventRecord, EventSeverity, HostOwners, RouteEntry, RouteHosts,
     RouteObject,
 };
-use neap_consensus::LeaderView;
+use neap_consensus::{Consensus, LeaderView};
 use neap_units::clock::Clock;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -71,12 +71,21 @@ impl RouteController {
     }
 
     /// Runs until `stop` is cancelled.
-    pub async fn run(self, leader_view: watch::Receiver<LeaderView>, stop: CancellationToken) {
-        stop.run_until_cancelled(self.write_while_leading(leader_view))
+    pub async fn run(
+        self,
+        consensus: Consensus,
+        leader_view: watch::Receiver<LeaderView>,
+        stop: CancellationToken,
+    ) {
+        stop.run_until_cancelled(self.write_while_leading(&consensus, leader_view))
             .await;
     }
 
-    async fn write_while_leading(&self, mut leader_view: watch::Receiver<LeaderView>) {
+    async fn write_while_leading(
+        &self,
+        consensus: &Consensus,
+        mut leader_view: watch::Receiver<LeaderView>,
+    ) {
         self.cache.wait_until_synced().await;
         let mut objects = self.cache.watch_route_objects();
         objects.mark_changed();
@@ -88,11 +97,18 @@ impl RouteController {
                 changed = leader_view.changed() => if changed.is_err() { return },
                 () = self.clock.sleep_until(retry_at), if retry => {}
             }
-            if leader_view.borrow_and_update().own_leadership().is_none() {
+            let Some(leader) = leader_view.borrow_and_update().own_leadership() else {
                 continue;
-            }
+            };
             objects.mark_unchanged();
-            let remaining = self.write_all().await;
+            let Some(remaining) = consensus
+                .under_lease(leader, Box::pin(self.write_all()))
+                .await
+            else {
+                // The tenure may return before the view has shown its end.
+                retry = true;
+                continue;
+            };
             retry = remaining.has_failed;
             if remaining.has_postponed {
                 objects.mark_changed();
