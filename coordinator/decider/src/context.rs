@@ -11,7 +11,7 @@ use neap_metrics::Metrics;
 use neap_outcomes::{DecisionSink, Report, StatusSink, Verdict};
 use neap_poller::{AuthContext, PollEvent, Poller};
 use neap_signals::SignalStore;
-use neap_units::clock::Clock;
+use neap_units::clock::{BootTime, Clock};
 use neap_units::{AutoscalerKind, ObjectKey, Timestamp};
 use tokio::sync::mpsc;
 
@@ -19,6 +19,7 @@ use super::decision_clock::{DecisionClock, LogOpenTime};
 use super::decision_table::DecisionTable;
 use super::evaluation_schedule::EvaluationSchedule;
 use super::failed_check::failed_check;
+use super::scale_up_priority::ScaleUpPriority;
 use super::target::Target;
 use super::tasks::Tasks;
 
@@ -106,6 +107,7 @@ pub(super) struct Context {
     /// Whether every kind of object has been listed. Before that, the owner of a target may be unknown.
     pub(super) cache_synced: bool,
     pub(super) schedule: EvaluationSchedule,
+    pub(super) priority: ScaleUpPriority,
     pub(super) tasks: Tasks,
 }
 
@@ -123,6 +125,26 @@ impl Context {
             .last_evaluated
             .map_or(now, |last| (last + interval).max(now));
         self.schedule.schedule_by(&target.key, at);
+    }
+
+    /// See [`ScaleUpPriority`].
+    pub(super) fn record_activation(&mut self) {
+        let now = self.parts.clock.boottime();
+        self.priority.record_activation(now);
+        self.pause_status(now);
+    }
+
+    /// See [`ScaleUpPriority::record_backlog`].
+    pub(super) fn record_backlog(&mut self) {
+        let now = self.parts.clock.boottime();
+        self.priority.record_backlog(now);
+        self.pause_status(now);
+    }
+
+    fn pause_status(&self, now: BootTime) {
+        if let Some(end) = self.priority.status_paused_until(now) {
+            self.parts.status_reporter.pause_until(end);
+        }
     }
 
     /// Returns the clock of the current leader term. A follower's clock continues from the last entry that

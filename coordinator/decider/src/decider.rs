@@ -42,7 +42,8 @@ use super::context::{Context, DeciderParts, LeaderTerm, has_keda_metrics};
 use super::decision_table::TargetRecord;
 use super::evaluation::Evaluator;
 use super::evaluation_schedule::EvaluationSchedule;
-use super::scale_client::ScaleClient;
+use super::scale_client::{SLOTS_OF_NAMESPACE, ScaleClient};
+use super::scale_up_priority::ScaleUpPriority;
 use super::scale_writes::{self, PlannedWrite, ScaleWriter};
 use super::target_set::TargetSet;
 use super::tasks::{TaskResult, Tasks};
@@ -55,13 +56,15 @@ const USAGE_INTERVAL: Duration = Duration::from_millis(500);
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(100);
 /// From this number of targets on, these times are twice as long. Observed HPAs do not count.
 const MANY_TARGETS: usize = 5_000;
+/// Evaluations leave the thread to other tasks after this time. With a low CPU limit, the writes and watches have no other.
+const MAX_TURN: Duration = Duration::from_millis(10);
 /// Sleep time when nothing is scheduled.
 const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
 /// Delay before a failed commit or an unsent write is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Interval at which a leader without a lease checks for one.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
-/// After this time without a lease, a leader waits for agents and interceptors as after its election. They report only to
+/// After this time without a tenure, a leader waits for agents and interceptors as after its election. They report only to
 /// a leader that has one.
 const LONG_LAPSE: Duration = Duration::from_secs(5);
 
@@ -77,7 +80,7 @@ pub struct Decider {
     stop: CancellationToken,
     /// A leader without a lease checks for one again at this time.
     next_lease_check: BootTime,
-    /// Since when this leader has had no lease.
+    /// Since when this leader has had no tenure.
     lapsed_at: Option<BootTime>,
 }
 
@@ -101,6 +104,7 @@ impl Decider {
                 term: None,
                 cache_synced: false,
                 schedule: EvaluationSchedule::default(),
+                priority: ScaleUpPriority::default(),
                 tasks,
             },
             targets: TargetSet::new(Compiler::new(trigger_context)),
@@ -228,6 +232,10 @@ impl Decider {
         self.context.schedule.clear();
         self.targets
             .start_term(&term, now, &self.committer, &mut self.context);
+        if self.targets.len() > SLOTS_OF_NAMESPACE + self.context.schedule.observed_count() {
+            // The former leader may have left one. That shows only when the first readings arrive.
+            self.context.record_backlog();
+        }
         self.context.parts.status_reporter.set_leading(true);
         tracing::info!(leader = %id, targets = self.targets.len(), "started leading");
     }
@@ -290,6 +298,9 @@ impl Decider {
                 });
             }
             TaskResult::WriteFinished(write) => {
+                if self.writer.advances_backlog(&write) {
+                    context.record_backlog();
+                }
                 let committer = &mut self.committer;
                 targets.isolate(TASK, key, context, |targets, context| {
                     let target = targets.get_mut(key);
@@ -334,7 +345,9 @@ impl Decider {
         let now = self.context.parts.clock.boottime();
         if !self.holds_lease(&term) {
             self.next_lease_check = now + LEASE_CHECK_INTERVAL;
-            self.lapsed_at.get_or_insert(now);
+            if self.context.parts.consensus.tenure() != Some(term.id) {
+                self.lapsed_at.get_or_insert(now);
+            }
             return;
         }
         let lapsed_at = self.lapsed_at.take();
@@ -345,26 +358,43 @@ impl Decider {
                 self.context.schedule.schedule_by(&target.key, now);
             }
         }
-        let mut writes = Vec::new();
-        let delay = self
-            .context
-            .schedule
-            .next_due()
-            .map_or(Duration::ZERO, |due| now.since(due));
-        for key in self.context.schedule.take_due(now) {
-            if has_keda_metrics(&key) {
-                self.context.parts.metrics.compat.record_delay(&key, delay);
-            }
-            writes.extend(self.evaluate_target(&key, &term, now));
-        }
+        let writes = self.evaluate_batch(&term, now).await;
         if writes.is_empty() && now < self.committer.due_at(&self.context) {
             return;
         }
-        if self.holds_lease(&term) {
-            self.commit_and_write(writes, &term, now).await;
-        } else {
-            self.postpone(&writes, now);
+        self.commit_and_write(writes, &term, now).await;
+    }
+
+    /// Evaluates all targets that are due, so that one commit covers them however slow it is. Returns their writes.
+    async fn evaluate_batch(&mut self, term: &LeaderTerm, now: BootTime) -> Vec<PlannedWrite> {
+        let due_since = self.context.schedule.next_due().unwrap_or(now);
+        let delay = now.since(due_since);
+        let (mut writes, mut scale_ups) = (Vec::new(), 0);
+        let mut turn_end = now + MAX_TURN;
+        let mut due = self.context.schedule.take_due(now).into_iter();
+        for key in due.by_ref() {
+            if has_keda_metrics(&key) {
+                self.context.parts.metrics.compat.record_delay(&key, delay);
+            }
+            if let Some(write) = self.evaluate_target(&key, term, now) {
+                scale_ups += usize::from(write.to > write.from);
+                if scale_ups > SLOTS_OF_NAMESPACE {
+                    self.context.record_backlog();
+                }
+                writes.push(write);
+            }
+            if self.context.parts.clock.boottime() >= turn_end {
+                tokio::task::yield_now().await;
+                if !self.holds_lease(term) {
+                    break;
+                }
+                turn_end = self.context.parts.clock.boottime() + MAX_TURN;
+            }
         }
+        for key in due {
+            self.context.schedule.schedule_by(&key, due_since);
+        }
+        writes
     }
 
     /// Evaluates one batch of observed HPAs. No write follows from that.
@@ -413,17 +443,21 @@ impl Decider {
     }
 
     /// Commits the decision state, then sends the writes. Writes from zero are sent before the commit,
-    /// because a request may be waiting for the first pod.
+    /// because a request may be waiting for the first pod. Scale-downs are sent last.
     async fn commit_and_write(
         &mut self,
         mut writes: Vec<PlannedWrite>,
         term: &LeaderTerm,
         now: BootTime,
     ) {
-        writes.sort_by_key(|write| write.from != 0);
+        let evaluated_at = self.context.parts.clock.boottime();
+        if !self.await_lease(term).await {
+            return self.postpone(&writes, now);
+        }
+        writes.sort_by_key(|write| (write.from != 0, write.to < write.from));
         let (from_zero, others) = writes.split_at(writes.partition_point(|write| write.from == 0));
         for write in from_zero {
-            self.context.parts.status_reporter.record_activation();
+            self.context.record_activation();
             self.send_write(write, term);
         }
         let committed = self.commit(term, now, &writes).await;
@@ -436,9 +470,10 @@ impl Decider {
             return;
         }
         // During the commit, the lease may have ended, scaling may have been paused, and an HPA edited.
-        let holds_lease = self.holds_lease(term);
+        let holds_lease = self.await_lease(term).await;
+        let wait = self.context.parts.clock.boottime().since(evaluated_at);
         for write in others {
-            if holds_lease && self.may_still_write(&write.key) {
+            if holds_lease && !write.is_outdated_after(wait) && self.may_still_write(&write.key) {
                 self.send_write(write, term);
             } else {
                 self.revert_write(write);
@@ -510,6 +545,16 @@ impl Decider {
         lease.is_some_and(|lease| lease.leader() == term.id)
     }
 
+    /// Like [`holds_lease`](Self::holds_lease), but waits out a lapse, so that finished evaluations are not lost.
+    async fn await_lease(&mut self, term: &LeaderTerm) -> bool {
+        self.context
+            .parts
+            .consensus
+            .await_lease(term.id)
+            .await
+            .is_some()
+    }
+
     /// Sets the targets' decision state to the one that includes the write.
     fn apply_states(&mut self, writes: &[PlannedWrite]) {
         for write in writes {
@@ -530,7 +575,7 @@ impl Decider {
     }
 
     /// Postpones the unsent writes and the next commit. The rest of the schedule stays: this replica may
-    /// still lead, because a commit also fails while the lease is only late.
+    /// still lead, because a commit also fails if it takes too long.
     fn on_commit_failed(&mut self, error: &ProposeError, unsent: &[PlannedWrite]) {
         tracing::warn!(%error, "cannot commit the decision state; retrying");
         self.postpone(unsent, self.context.parts.clock.boottime());

@@ -290,11 +290,13 @@ impl Evaluator {
         let bounded_until = evaluation
             .write
             .and_then(|to| target.request_bounds(to, now));
+        let backlog_end = context.priority.scale_downs_paused_until(now);
         let restraints = Restraints {
             is_owned: target.owner.is_neap() && adoption_problem.is_none(),
             is_mass_scale_down: target.scale_down_held.is_some(),
             target_delay: throttled_until
                 .max(bounded_until)
+                .max(backlog_end.filter(|_| scales_down))
                 .max(target.handover_end(now)),
             server_delay: self.client.delayed_until(now),
         };

@@ -7,6 +7,7 @@ use neap_answers::Sample;
 use neap_cluster::{EventRecord, Owner};
 use neap_engine::{Evaluation, MetricTargets};
 use neap_outcomes::{DecisionSink, Report, StatusSink};
+use neap_units::clock::BootTime;
 use neap_units::{FailureKind, ObjectKey};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -64,7 +65,7 @@ impl StatusSink for FakeSinks {
         self.events.send_modify(|events| events.push(event));
     }
 
-    fn record_activation(&self) {}
+    fn pause_until(&self, _: BootTime) {}
 
     fn forget(&self, _: &ObjectKey) {}
 

@@ -15,7 +15,7 @@
 //!
 //! The order of 3 and 4 lets the next leader continue with the same state. Scaling up from zero is the
 //! exception: commit and write run concurrently, because a request may be waiting. A write also needs a
-//! valid lease, which proves that no other replica leads, and is cancelled when that ends. It carries the resource
+//! valid lease, which proves that no other replica leads, and waits out a short lapse. It carries the resource
 //! version that the decision was based on. A new leader scales nothing down until the writes of the former one have
 //! ended.
 //!
@@ -76,6 +76,7 @@ mod recovered_state;
 mod references;
 mod restoration;
 mod scale_client;
+mod scale_up_priority;
 mod scale_view;
 mod scale_writes;
 mod served_values;

@@ -1,5 +1,6 @@
 //! Sends the scale writes of all targets to the API server: under a valid lease, and no more at once than it can take.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -9,22 +10,26 @@ use neap_cluster::{
     UpdatedScale,
 };
 use neap_consensus::{Consensus, LeaderId};
-use neap_limits::FairSlots;
+use neap_limits::{FairSlot, FairSlots};
 use neap_signals::requests::Drain;
 use neap_tasks::isolate_future;
 use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
 
-/// Maximum number of concurrent writes.
+/// Maximum number of concurrent requests.
 const SLOTS: usize = 64;
+/// The most that [`FairSlots`] gives to one namespace.
+pub(super) const SLOTS_OF_NAMESPACE: usize = SLOTS / 2;
 
 /// Maximum duration of a request that writes a scale. The API server ends it then, too.
 pub(super) const MAX_WRITE_TIME: Duration = Duration::from_secs(10);
 /// Maximum duration of a request that scales down. It is short, because the load may rise in the meantime.
-const MAX_SCALE_DOWN_TIME: Duration = Duration::from_secs(2);
+pub(super) const MAX_SCALE_DOWN_TIME: Duration = Duration::from_secs(2);
 /// A write that takes longer gives its slot to the next one. So slow writes, however many, never stop the others, and
 /// more of them run at the same time the slower the API server is.
 const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
+/// A timer that is later than this shows that the process lacks CPU time.
+const MAX_TIMER_DELAY: Duration = Duration::from_millis(100);
 /// Maximum time until all interceptors have confirmed a drain.
 const MAX_DRAIN_TIME: Duration = Duration::from_secs(1);
 /// Time after a write from zero in which the cache learns which of the former pods are being deleted.
@@ -46,9 +51,13 @@ pub(super) struct ScaleWrite {
 }
 
 impl ScaleWrite {
+    pub(super) fn scales_down(&self) -> bool {
+        self.to < self.from
+    }
+
     /// Returns how long each request for the write may take.
     pub(super) fn max_time(&self) -> Duration {
-        if self.to < self.from {
+        if self.scales_down() {
             MAX_SCALE_DOWN_TIME
         } else {
             MAX_WRITE_TIME
@@ -73,6 +82,8 @@ pub(super) struct ScaleClient {
     consensus: Consensus,
     clock: Arc<dyn Clock>,
     slots: FairSlots,
+    /// Each scale-up holds a weak reference while it waits for a slot.
+    queued_scale_ups: Arc<()>,
     /// The API server asked to send no writes before this time ([`BootTime::as_micros`]). Applies to all
     /// targets.
     retry_at_micros: Arc<AtomicI64>,
@@ -89,6 +100,7 @@ impl ScaleClient {
             consensus,
             clock,
             slots: FairSlots::new(SLOTS),
+            queued_scale_ups: Arc::default(),
             retry_at_micros: Arc::new(AtomicI64::new(i64::MIN)),
         }
     }
@@ -99,10 +111,14 @@ impl ScaleClient {
         (retry_at > now).then_some(retry_at)
     }
 
+    pub(super) fn has_queued_scale_ups(&self) -> bool {
+        Arc::weak_count(&self.queued_scale_ups) > 0
+    }
+
     /// Writes the replicas, if nobody has changed them since the decision.
     ///
-    /// The write may have to wait for others. It is cancelled when the leader loses its lease, and not sent if the
-    /// API server has asked to wait ([`ScaleError::Throttled`]).
+    /// The write may have to wait for others. It is not sent if the API server has asked to wait
+    /// ([`ScaleError::Throttled`]). A scale-up waits out a lapse of the lease, and is cancelled when the tenure ends.
     pub(super) async fn write(&self, write: &ScaleWrite) -> Result<UpdatedScale, ScaleError> {
         self.write_with_costs(None, write).await
     }
@@ -112,12 +128,7 @@ impl ScaleClient {
         cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
     ) -> Result<UpdatedScale, ScaleError> {
-        let result = tokio::select! {
-            // The lease is checked first, also before the write is sent.
-            biased;
-            () = self.consensus.lease_ended(write.leader) => Err(ScaleError::Cancelled),
-            result = self.write_in_slot(cost_write, write) => result,
-        };
+        let result = self.write_in_slot(cost_write, write).await;
         if let Err(ScaleError::Throttled { retry_after }) = &result {
             let retry_at = self.clock.boottime() + *retry_after;
             self.retry_at_micros
@@ -178,7 +189,7 @@ impl ScaleClient {
     ) -> Result<UpdatedScale, ScaleError> {
         let decided_at = self.clock.boottime();
         let slot = tokio::select! {
-            slot = self.slots.acquire(&write.target.namespace) => slot,
+            slot = self.await_turn(write) => slot.ok_or(ScaleError::NotSent)?,
             // The decision is outdated.
             () = self.clock.sleep_until(decided_at + write.max_time()) => {
                 return Err(ScaleError::NotSent);
@@ -195,12 +206,45 @@ impl ScaleClient {
             }
             self.send(write).await
         };
-        tokio::pin!(sending);
+        let sending = pin!(self.in_slot(slot, Box::pin(sending)));
         tokio::select! {
-            result = &mut sending => return result,
-            () = self.clock.sleep_until(now + MAX_SLOT_TIME) => drop(slot),
+            biased;
+            // After a lapse, the pods may no longer be idle.
+            () = self.consensus.lease_ended(write.leader), if write.scales_down() => Err(ScaleError::Cancelled),
+            result = self.consensus.under_lease(write.leader, sending) => result.unwrap_or(Err(ScaleError::Cancelled)),
         }
-        sending.await
+    }
+
+    /// Waits for a slot and for the lease. Returns `None` if the tenure has ended.
+    async fn await_turn(&self, write: &ScaleWrite) -> Option<FairSlot> {
+        let queued = (!write.scales_down()).then(|| Arc::downgrade(&self.queued_scale_ups));
+        let slot = self.slots.acquire(&write.target.namespace).await;
+        drop(queued);
+        self.consensus.await_lease(write.leader).await?;
+        Some(slot)
+    }
+
+    /// Runs `request`, and frees its slot after [`MAX_SLOT_TIME`] unless this process is what makes it slow. Further
+    /// requests would then slow down each other until all of them time out.
+    async fn in_slot<T>(&self, slot: FairSlot, mut request: impl Future<Output = T> + Unpin) -> T {
+        loop {
+            let free_at = self.clock.boottime() + MAX_SLOT_TIME;
+            tokio::select! {
+                biased;
+                result = &mut request => return result,
+                () = self.clock.sleep_until(free_at) => {}
+            }
+            if self.clock.boottime().since(free_at) <= MAX_TIMER_DELAY {
+                drop(slot);
+                return request.await;
+            }
+        }
+    }
+
+    /// Reads the scale, after the writes of its namespace that already wait.
+    async fn read(&self, target: &TargetRef) -> Result<Scale, ScaleError> {
+        let slot = self.slots.acquire(&target.namespace).await;
+        self.in_slot(slot, self.scaler.read(target)).await
     }
 
     /// Writes deletion costs. The API server has stored them before it gets the replicas, so the ReplicaSet controller
@@ -272,7 +316,7 @@ impl ScaleClient {
     pub(super) async fn read_after(&self, write: &ScaleWrite) -> Option<Scale> {
         loop {
             // After a panic, the write still has to end.
-            let reading = async { self.scaler.read(&write.target).await };
+            let reading = self.read(&write.target);
             let error = match isolate_future("scale read", reading).await.ok()? {
                 Ok(scale) => return Some(scale),
                 Err(error) => error,

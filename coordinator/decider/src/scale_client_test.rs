@@ -1,3 +1,4 @@
+use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use neap_replicas::Replicas;
 use neap_units::clock::{BootClock, ManualClock, SystemClock};
@@ -187,13 +188,13 @@ async fn a_hand_over_cancels_the_writes_and_no_further_one_is_sent() {
     let hand_over = async {
         scaler.wait_for(1).await;
         // On a busy machine the successor may not answer in time.
-        while member.lease().is_some() {
+        while member.tenure().is_some() {
             drop(member.hand_over().await);
         }
     };
     let (result, ()) = tokio::join!(client.write(&write), hand_over);
     assert_eq!(result, Err(ScaleError::Cancelled));
-    assert_eq!(client.write(&write).await, Err(ScaleError::Cancelled));
+    assert_eq!(client.write(&write).await, Err(ScaleError::NotSent));
     assert_eq!(*scaler.in_flight.borrow(), 1);
 }
 
@@ -204,4 +205,70 @@ async fn a_panic_of_the_read_after_a_failed_write_leaves_the_scale_unknown() {
     let write = write(member.lease().expect("a lease").leader());
     let client = ScaleClient::new(Arc::new(PanickingScaler), member, Arc::new(SystemClock));
     assert!(client.read_after(&write).await.is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_process_that_lacks_cpu_time_starts_no_further_requests() {
+    let replicas = Replicas::formed(1).await;
+    let member = replicas.members()[0].clone();
+    let write = write(member.lease().expect("a lease").leader());
+    let scaler = SlowScaler::new(usize::MAX, Err(ScaleError::NotFound));
+    let clock = ManualClock::new(BootTime::default(), jiff::Timestamp::UNIX_EPOCH);
+    let client = ScaleClient::new(scaler.clone(), member, Arc::new(clock.clone()));
+    let start = |_| Box::pin(tokio::task::unconstrained(client.write(&write)));
+    let mut writes: Vec<_> = (0..=OF_ONE_NAMESPACE).map(start).collect();
+    for (step, is_queued) in [
+        (Duration::ZERO, true),
+        (MAX_SLOT_TIME + 2 * MAX_TIMER_DELAY, true),
+        (MAX_SLOT_TIME, false),
+    ] {
+        clock.advance(step);
+        for write in &mut writes {
+            assert_eq!(write.now_or_never(), None);
+        }
+        assert_eq!(client.has_queued_scale_ups(), is_queued, "{step:?}");
+    }
+}
+
+#[test]
+fn a_lapse_of_the_lease_suspends_scale_ups_and_cancels_scale_downs() {
+    let runtime = || {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        builder.worker_threads(1).enable_all().build().unwrap()
+    };
+    let raft = runtime();
+    let replicas = raft.block_on(Replicas::formed(3));
+    runtime().block_on(async {
+        let member = replicas.members()[replicas.leader().await].clone();
+        let up = write(member.tenure().expect("a tenure"));
+        let down = ScaleWrite {
+            from: 3,
+            ..up.clone()
+        };
+        let written = Ok(UpdatedScale {
+            replicas: 2,
+            resource_version: "2".into(),
+        });
+        let scaler = SlowScaler::new(3, written.clone());
+        let client = ScaleClient::new(scaler.clone(), member.clone(), Arc::new(SystemClock));
+        // Nothing renews the lease while Raft's only thread is blocked.
+        let (resume, resumed) = std::sync::mpsc::channel::<()>();
+        let block_raft = async {
+            scaler.wait_for(2).await;
+            raft.spawn(async move { resumed.recv() });
+        };
+        let during_lapse = async {
+            assert_eq!(client.write(&down).await, Err(ScaleError::Cancelled));
+            let work = std::future::ready(());
+            assert_eq!(member.under_lease(up.leader, work).now_or_never(), None);
+            let mut later = pin!(client.write(&up));
+            assert_eq!(later.as_mut().now_or_never(), None);
+            assert_eq!(*scaler.in_flight.borrow(), 2, "nothing is sent");
+            drop(resume);
+            later.await
+        };
+        let (first, later, ()) = tokio::join!(client.write(&up), during_lapse, block_raft);
+        assert_eq!((&first, &later), (&written, &written));
+        assert_eq!(*scaler.in_flight.borrow(), 3, "nothing is sent twice");
+    });
 }

@@ -1,6 +1,7 @@
 //! Scale writes: sending them and processing their results.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use neap_cluster::{ApiError, ClusterCache, EventRecord, EventSeverity, ScaleError, UpdatedScale};
 use neap_engine::{Evaluation, EventKind};
@@ -12,7 +13,7 @@ use neap_units::{FailureKind, ObjectKey};
 use super::busy_pods::{self, Removal};
 use super::commit::Committer;
 use super::context::{Context, LeaderTerm};
-use super::scale_client::{ScaleClient, ScaleWrite};
+use super::scale_client::{MAX_SCALE_DOWN_TIME, ScaleClient, ScaleWrite};
 use super::target::Target;
 use super::tasks::{FinishedWrite, TaskResult};
 use super::unconfirmed_writes::UnconfirmedWrite;
@@ -34,6 +35,14 @@ pub(super) struct PlannedWrite {
     pub(super) removal: Option<Removal>,
 }
 
+impl PlannedWrite {
+    /// Whether it may remove only idle pods, and those that it has chosen may have become busy during `wait`.
+    pub(super) fn is_outdated_after(&self, wait: Duration) -> bool {
+        wait > MAX_SCALE_DOWN_TIME
+            && matches!(self.removal, Some(Removal::Chosen { is_required, .. }) if is_required)
+    }
+}
+
 /// Starts scale writes, and numbers them.
 pub(super) struct ScaleWriter {
     client: ScaleClient,
@@ -47,6 +56,11 @@ impl ScaleWriter {
             client,
             writes_sent: 0,
         }
+    }
+
+    /// Whether `write` has scaled up, and further scale-ups wait for a slot.
+    pub(super) fn advances_backlog(&self, write: &FinishedWrite) -> bool {
+        write.result.is_ok() && !write.sent.scales_down() && self.client.has_queued_scale_ups()
     }
 
     /// Sends a scale write in a task of its own. Its result is for [`on_write_finished`].

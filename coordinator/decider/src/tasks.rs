@@ -215,6 +215,6 @@ impl fmt::Display for Cleanup {
 pub(super) enum CompanionOutcome {
     Applied,
     Failed(String),
-    /// It was outdated before it was sent, or the lease ended before the answer. It does not count as an attempt.
+    /// It was outdated before it was sent, or the tenure ended before the answer. It does not count as an attempt.
     Abandoned,
 }

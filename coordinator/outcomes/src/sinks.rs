@@ -6,6 +6,7 @@ use neap_answers::Sample;
 use neap_answers::jobs::{JobRound, JobState};
 use neap_cluster::{EventRecord, Owner};
 use neap_engine::{Evaluation, MetricTargets};
+use neap_units::clock::BootTime;
 use neap_units::{FailureKind, ObjectKey};
 
 use crate::Report;
@@ -41,8 +42,8 @@ pub trait StatusSink: Send + Sync {
     /// Queues an event. One about an HPA is dropped if it is a repeat, or if Neap only observes the HPA.
     fn record_event(&self, event: EventRecord);
 
-    /// Records that a target is being scaled from zero. Status and events wait for a burst of those.
-    fn record_activation(&self);
+    /// Lets status and events wait until `end`, because scale-ups come first.
+    fn pause_until(&self, end: BootTime);
 
     /// Drops everything about a deleted target.
     fn forget(&self, key: &ObjectKey);

@@ -2,7 +2,6 @@
 //!
 //! Status and events are derived from the [`Report`](neap_outcomes::Report)s that the decider publishes.
 
-mod activation_burst;
 mod compat_series;
 mod hpa_table;
 mod keda_events;

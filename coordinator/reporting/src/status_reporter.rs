@@ -16,7 +16,6 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::activation_burst::ActivationBurst;
 use crate::compat_series::target_series;
 use crate::hpa_table::HpaTable;
 use crate::metrics::FailingHpas;
@@ -32,6 +31,8 @@ const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum time between two updates from reports. Busy targets are evaluated several times a second, and only the latest
 /// report of each counts.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+/// Other tasks get the thread after so many reports. With a low CPU limit, the process has only one for all of them.
+const REPORTS_PER_TURN: usize = 32;
 /// Wake-up interval while nothing is queued.
 const IDLE_INTERVAL: Duration = Duration::from_secs(3_600);
 
@@ -42,7 +43,7 @@ struct Pending {
     reports: HashMap<ObjectKey, Report>,
     deleted: HashSet<ObjectKey>,
     events: VecDeque<EventRecord>,
-    burst: ActivationBurst,
+    paused_until: Option<BootTime>,
     is_leading: bool,
     /// Set when a term of this replica starts. It may follow an earlier one whose end was not reported.
     leadership_started: bool,
@@ -98,13 +99,15 @@ impl StatusReporter {
         loop {
             let now = self.clock.boottime();
             let mut wake_at = now + IDLE_INTERVAL;
+            let paused_until = self.pending.lock().paused_until.filter(|end| *end > now);
+            // Computing a status takes CPU time from the scale-ups, too.
+            update_at = paused_until.map_or(update_at, |end| end.max(update_at));
             if self.has_leadership_changed() || (now >= update_at && self.has_reports()) {
-                self.apply_pending(&mut table);
+                self.apply_pending(&mut table).await;
                 update_at = now + UPDATE_INTERVAL;
             } else if self.has_reports() {
                 wake_at = update_at;
             }
-            let paused_until = self.pending.lock().burst.paused_until(now);
             if let Some(end) = paused_until {
                 wake_at = wake_at.min(end);
             } else if self.consensus.lease().is_some() {
@@ -216,7 +219,7 @@ impl StatusReporter {
     }
 
     /// Updates the table and the metrics from the reports received since the last call.
-    fn apply_pending(&self, table: &mut StatusTable) {
+    async fn apply_pending(&self, table: &mut StatusTable) {
         let (reports, mut deleted, started, ended) = {
             let mut pending = self.pending.lock();
             if !pending.is_leading {
@@ -247,7 +250,13 @@ impl StatusReporter {
             self.hpas.lock().remove(&key);
             self.metrics.compat.forget(&key);
         }
-        for (key, report) in reports {
+        for (index, (key, report)) in reports.into_iter().enumerate() {
+            if (index + 1).is_multiple_of(REPORTS_PER_TURN) {
+                tokio::task::yield_now().await;
+                if self.has_leadership_changed() {
+                    break;
+                }
+            }
             let events = match key.kind {
                 AutoscalerKind::ScaledObject => {
                     let (events, series) = render(report, table, self.clock.as_ref());
@@ -326,11 +335,8 @@ impl StatusSink for StatusReporter {
         self.changed.notify_one();
     }
 
-    fn record_activation(&self) {
-        self.pending
-            .lock()
-            .burst
-            .record_activation(self.clock.boottime());
+    fn pause_until(&self, end: BootTime) {
+        self.pending.lock().paused_until = Some(end);
     }
 
     fn forget(&self, key: &ObjectKey) {

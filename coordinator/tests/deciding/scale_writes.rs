@@ -419,3 +419,30 @@ async fn conflicts_that_do_not_end_are_reported() {
     assert!(metrics.contains("neap_scale_writes_failing_total 1\n"));
     coordinator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_and_events_follow_a_backlog_of_scale_ups() {
+    const TARGETS: usize = 100;
+    let coordinator = TestCoordinator::start().await;
+    coordinator.pod("producer", 0);
+    for n in 0..TARGETS {
+        coordinator.deployment(&format!("web-{n}"), 1);
+        coordinator.scaled_object(&format!("web-{n}"), spec());
+    }
+    let status = &coordinator.status_writer;
+    coordinator
+        .advance_until(status.wait_for_events("ScaledObjectReady", TARGETS))
+        .await;
+    // Ends the pause of a new leader, if there was one.
+    coordinator.advance(Duration::from_secs(10));
+    coordinator.evaluate("web-0").await;
+    coordinator.pod("producer", 1);
+    coordinator.advance(Duration::from_millis(25));
+    coordinator.scaler.write(TARGETS - 1).await;
+    coordinator.evaluate("web-0").await;
+    assert_eq!(status.events("SuccessfulRescale").len(), 0);
+    coordinator
+        .advance_until(status.wait_for_events("SuccessfulRescale", TARGETS))
+        .await;
+    coordinator.stop().await;
+}

@@ -128,11 +128,8 @@ impl CompanionWriter {
         };
         let consensus = context.parts.consensus.clone();
         let under_lease = async move {
-            tokio::select! {
-                biased;
-                () = consensus.lease_ended(leader) => CompanionOutcome::Abandoned,
-                outcome = Box::pin(in_slot) => outcome,
-            }
+            let outcome = consensus.under_lease(leader, Box::pin(in_slot)).await;
+            outcome.unwrap_or(CompanionOutcome::Abandoned)
         };
         let key = target.key.clone();
         let finished = |result: Result<_, Panic>| TaskResult::CompanionWritten {

@@ -156,3 +156,18 @@ async fn an_observed_hpa_is_not_due_with_other_targets_and_has_no_record() {
         5
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_scale_downs_wait_for_a_backlog() {
+    let mut test = TestDecider::start().await;
+    test.set_leader(1, 1);
+    test.apply_spec("first", &spec(2));
+    test.observe_replicas(1);
+    test.clock.advance(crate::scale_client::MAX_WRITE_TIME);
+    test.decider.context.record_backlog();
+    assert_eq!(evaluate(&mut test), Some(2));
+    test.observe_replicas(9);
+    assert_eq!(evaluate(&mut test), None);
+    test.clock.advance(Duration::from_secs(2));
+    assert_eq!(evaluate(&mut test), Some(5));
+}
