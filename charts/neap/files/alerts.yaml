@@ -190,6 +190,24 @@ groups:
           summary: A Neap coordinator is missing
           description: 'Scaling goes on with only {{ $value }} of the coordinators. Another loss may interrupt it.'
           runbook: docs/runbook.md#neapcoordinatorlost
+      - record: instance_cause:neap_unplanned_elections:increase1h
+        expr: round(increase(neap_raft_elections_total{cause!="hand_over"}[1h]))
+      - alert: NeapRepeatedElections
+        # One alert for each likely cause. Only a slow coordinator knows that it was slow, and the others count that
+        # election as "network". "neap doctor" has the same rules.
+        expr: >-
+          max by (namespace, cause) (
+          instance_cause:neap_unplanned_elections:increase1h{cause!="network"} > 0
+          or instance_cause:neap_unplanned_elections:increase1h{cause="network"} > on (namespace) group_left
+          sum by (namespace) (instance_cause:neap_unplanned_elections:increase1h{cause=~"cpu|disk"}))
+          and on (namespace) sum without (cause) (instance_cause:neap_unplanned_elections:increase1h) >= 3
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The leader of Neap keeps changing
+          description: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: {{ $labels.cause }}.'
+          runbook: docs/runbook.md#neaprepeatedelections
       - alert: NeapNoInterceptor
         # Coordinators export routes only if interceptors are enabled.
         expr: sum(neap_http_routes and on (job, instance) neap_leader == 1) unless on () neap_interceptor_connected

@@ -1,4 +1,4 @@
-//! The memory that a coordinator needs for a cluster. `tests/load/coordinator` compares it with a real leader.
+//! The CPU and memory that a coordinator needs for a cluster. `tests/load/coordinator` compares the memory with a real leader.
 
 /// Kibibytes that the leader takes without a cluster, and for each of its parts.
 const BASE: u64 = 40 << 10;
@@ -10,7 +10,16 @@ const HISTORY_PER_POD: u64 = 1;
 const HISTORY_PER_OBJECT: u64 = 64;
 const MAX_HISTORIES: u64 = 138 << 10;
 
-/// What the memory of a coordinator depends on.
+/// Millionths of a core for each part of a cluster. Only their sum is measured, at 5,000 nodes; the shares are estimates.
+const CPU_PER_NODE: u64 = 50;
+const CPU_PER_POD: u64 = 2;
+const CPU_PER_OBJECT: u64 = 30;
+/// Thousandths of a core on top of that, for many workloads that rise together.
+const CPU_FOR_BURSTS: u64 = 150;
+/// The chart's default request, in thousandths of a core.
+const MIN_CPU: u64 = 250;
+
+/// What the CPU and memory of a coordinator depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClusterSize {
     /// Nodes.
@@ -22,6 +31,15 @@ pub struct ClusterSize {
 }
 
 impl ClusterSize {
+    /// Returns the thousandths of a core that the leader needs on a busy node.
+    pub fn cpu_request(self) -> u64 {
+        let steady =
+            self.nodes * CPU_PER_NODE + self.pods * CPU_PER_POD + self.objects * CPU_PER_OBJECT;
+        (steady / 1_000 + CPU_FOR_BURSTS)
+            .next_multiple_of(50)
+            .max(MIN_CPU)
+    }
+
     /// Returns the mebibytes that the leader uses once its histories are full.
     pub fn memory_request(self) -> u64 {
         let all = BASE + self.nodes * PER_NODE + self.pods * PER_POD + self.objects * PER_OBJECT;

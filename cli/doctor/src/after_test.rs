@@ -29,7 +29,7 @@ fn event(reason: &str, object: &str, message: &str) -> Value {
 fn stateful_set(replicas: u32, second_port: &str) -> Value {
     let ports = json!([{"name": "http", "containerPort": 9702}, {"name": second_port, "containerPort": 9443}]);
     let env = json!([{"name": "NEAP_SCALED_JOBS", "value": "true"}]);
-    let resources = json!({"limits": {"memory": "1Gi"}});
+    let resources = json!({"requests": {"cpu": "250m"}, "limits": {"memory": "1Gi"}});
     let pod = json!({"serviceAccountName": "neap-coordinator", "containers": [{"name": "coordinator", "ports": ports, "env": env, "resources": resources}]});
     json!({"spec": {"replicas": replicas, "template": {"spec": pod}}})
 }
@@ -83,7 +83,8 @@ impl FakeCluster {
     fn report_status(&self, changes: &Value) {
         let name = "neap-coordinator-0";
         let mut status = json!({"name": name, "leads": true, "leader": {"id": "1.1", "name": name},
-            "members": [{"name": name, "voter": true}], "objects": {"Pod": {"synced": true}}});
+            "members": [{"name": name, "voter": true}], "objects": {"Pod": {"synced": true}},
+            "electionsLastHour": {"network": 0}});
         merge(&mut status, changes);
         self.get(&format!("{COORDINATOR}/api/v1/status"), status);
     }
@@ -292,6 +293,75 @@ async fn the_status_of_the_coordinator_is_checked() {
     let report = cluster.doctor().await;
     report.assert("leader", Failed, &["there is no leader"]);
     report.assert("triggers", Unknown, &[]);
+}
+
+#[tokio::test]
+async fn repeated_elections_are_reported_with_the_causes_of_all_replicas() {
+    let cluster = FakeCluster::installed();
+    // The last one does not answer.
+    let names = ["neap-coordinator-0", "c-1", "c-2"];
+    let pods = names.map(|name| {
+        let mut pod = pod("coordinator", ready());
+        pod["metadata"]["name"] = json!(name);
+        pod
+    });
+    cluster.list(PODS, json!(pods));
+    let members = names.map(|name| json!({"name": name}));
+    for (of_leader, of_follower, expected, text) in [
+        (
+            json!({"hand_over": 9, "stopped": 2}),
+            json!({"stopped": 2}),
+            Status::Ok,
+            "hand-overs: 2",
+        ),
+        (
+            json!({"network": 3}),
+            json!({"cpu": 3}),
+            Warning,
+            "3; likely cause: too little CPU for c-1 Raise",
+        ),
+        (
+            json!({"disk": 2}),
+            json!({"network": 3}),
+            Warning,
+            "disk of neap-coordinator-0; likely cause: the network",
+        ),
+        (
+            json!({}),
+            json!({"stopped": 4}),
+            Warning,
+            "4; likely cause: the leader's process ended",
+        ),
+        (
+            json!({"network": 3}),
+            json!({}),
+            Warning,
+            "coordinator.raftLease",
+        ),
+    ] {
+        cluster.report_status(&json!({"members": members, "electionsLastHour": of_leader}));
+        cluster.get(
+            &format!("{PODS}/c-1:9702/proxy/api/v1/status"),
+            json!({"name": "c-1", "electionsLastHour": of_follower}),
+        );
+        cluster
+            .doctor()
+            .await
+            .assert("elections", expected, &[text]);
+    }
+}
+
+#[tokio::test]
+async fn the_elections_of_older_coordinators_are_unknown() {
+    let cluster = FakeCluster::installed();
+    cluster.get(
+        &format!("{COORDINATOR}/api/v1/status"),
+        json!({"leads": true}),
+    );
+    cluster
+        .doctor()
+        .await
+        .assert("elections", Unknown, &["too old"]);
 }
 
 #[tokio::test]

@@ -9,11 +9,13 @@ use crate::api::Api;
 use crate::coordinator::Leader;
 use crate::installation::{self, Installation};
 use crate::nodes::Nodes;
+use crate::outcome::Checked;
 use crate::pods::Workloads;
 use crate::report::Report;
+use crate::resources::{Resource, Sizing};
 use crate::values::Values;
 use crate::{
-    adopted_hpas, definitions, flagger, keda, memory, network_policies, ports, rights, selinux,
+    adopted_hpas, definitions, elections, flagger, keda, network_policies, ports, rights, selinux,
     served_metrics, sizes, triggers, webhook,
 };
 
@@ -70,10 +72,7 @@ async fn before(api: &Api, given: &Values, nodes: &Nodes, report: &mut Report) {
     );
     let installs = given.flag("crds.install");
     report.add("definitions", definitions::check(api, installs).await);
-    report.add(
-        "memory",
-        Box::pin(memory::check_values(api, nodes, given)).await,
-    );
+    add_resources(Box::pin(Sizing::of_values(api, nodes, given)).await, report);
 
     report.section("Network");
     report.add(
@@ -128,8 +127,8 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
         }
     };
     report.add("coordinator-pods", Ok(workloads.check_coordinators()));
-    let memory = memory::check_installed(api, nodes, &workloads);
-    report.add("memory", Box::pin(memory).await);
+    let sizing = Sizing::of_installed(api, nodes, &workloads);
+    add_resources(Box::pin(sizing).await, report);
     report.add("agent-pods", workloads.check_agents(api, nodes).await);
     report.add("selinux", selinux::check(nodes, &workloads.values()));
     report.add("interceptors", workloads.check_interceptors(api).await);
@@ -149,6 +148,8 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     let leader = Box::pin(Leader::find(api, namespace, request.token.clone())).await;
     report.add("leader", Ok(leader.check()));
     report.add("members", leader.check_members(workloads.replicas()));
+    let replicas = Box::pin(leader.status_of_each_replica()).await;
+    report.add("elections", replicas.and_then(|all| elections::check(&all)));
     report.add("watches", leader.check_watches());
     report.add(
         "agents",
@@ -170,6 +171,13 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     let vpas = sizes::check_vpas(api, namespace, &workloads, answer);
     report.add("vpa", Box::pin(vpas).await);
     values
+}
+
+fn add_resources(sizing: Checked<Sizing>, report: &mut Report) {
+    for resource in Resource::ALL {
+        let outcome = sizing.clone().and_then(|sizing| sizing.check(resource));
+        report.add(resource.key(), outcome);
+    }
 }
 
 async fn add_served_metrics(

@@ -63,6 +63,28 @@ impl Leader {
         answer.map_err(|error| Unchecked::new(error.message(), "Run this again."))
     }
 
+    /// Leaves out the replicas that do not answer.
+    pub(crate) async fn status_of_each_replica(&self) -> Checked<Vec<Status>> {
+        let (coordinator, first) = self.answering()?;
+        let mut all = vec![first.clone()];
+        for member in &first.members {
+            let name = Some(member.name.as_str());
+            if name == first.name.as_deref() || !coordinator.follow(name) {
+                continue;
+            }
+            let answer = Box::pin(coordinator.get::<Status>("/api/v1/status")).await;
+            // Another replica may have answered in its place.
+            all.extend(
+                answer
+                    .ok()
+                    .flatten()
+                    .filter(|status| status.name.as_deref() == name),
+            );
+        }
+        coordinator.follow(first.name.as_deref());
+        Ok(all)
+    }
+
     pub(crate) fn check(&self) -> Outcome {
         let status = match &self.found {
             Ok((_, status)) => status,

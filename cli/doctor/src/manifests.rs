@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::memory;
+use crate::resources;
 use crate::values::{Values, merge};
 
 /// Returns a pod of the coordinator, without its priority class.
@@ -15,7 +15,7 @@ pub(crate) fn coordinator(values: &Values) -> Value {
         );
     }
     let mut pod = pod(values, "coordinator", security, json!({}));
-    pod["spec"]["containers"][0]["resources"] = memory::resources(values);
+    pod["spec"]["containers"][0]["resources"] = resources::rendered(values);
     pod["spec"]["hostNetwork"] = values.flag("coordinator.hostNetwork").into();
     pod["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
     pod["spec"]["containers"][0]["volumeMounts"] =

@@ -210,6 +210,11 @@ impl HttpState {
             as_of: self.as_of(),
             role: consensus.role.as_str().to_owned(),
             term: consensus.term,
+            elections_last_hour: consensus
+                .elections
+                .iter()
+                .map(|count| (count.cause.as_str().to_owned(), count.last_hour))
+                .collect(),
             committed: consensus.committed_index,
             scaled_objects: sizes.scaled_objects,
             pods: sizes.pods,

@@ -60,6 +60,10 @@ pub struct Status {
     pub role: String,
     /// Raft term.
     pub term: u64,
+    /// Changes of leader that the replica has seen in the last hour, by their likely cause: `hand_over`, `stopped`, `cpu`,
+    /// `disk` or `network`. Older coordinators do not report them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub elections_last_hour: BTreeMap<String, u64>,
     /// Index of the last committed log entry.
     pub committed: u64,
     /// Number of ScaledObjects.

@@ -95,6 +95,48 @@
         labels: {severity: critical}
         says: 3 ScaledObjects are being deleted. If their CustomResourceDefinition is being deleted, all of them will be lost.
 
+- name: rolling updates and two crashes are not repeated elections
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      <<: &updated
+        neap_raft_elections_total{cause="hand_over"}: 0+1x20
+        neap_raft_elections_total{cause="stopped"}: 0x4 1x4 2x10
+    neap-coordinator-1: *updated
+  firing: {20: []}
+
+- name: elections are blamed on the coordinator that was slow, for an hour
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_raft_elections_total{cause="network"}: 0x4 1 2 3x70
+    neap-coordinator-1:
+      neap_raft_elections_total{cause="cpu"}: 0x4 1 2 3x70
+      neap_raft_elections_total{cause="disk"}: 0
+  firing:
+    6: []
+    10:
+      - alert: NeapRepeatedElections
+        labels: {severity: warning, namespace: neap, cause: cpu}
+        says: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: cpu.'
+    70: []
+
+- name: elections of different causes add up
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_raft_elections_total{cause="cpu"}: 0
+      neap_raft_elections_total{cause="network"}: 0x4 2x10
+      neap_raft_elections_total{cause="stopped"}: 0x4 1x10
+  firing:
+    10:
+      - alert: NeapRepeatedElections
+        labels: {severity: warning, namespace: neap, cause: network}
+        says: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: network.'
+      - alert: NeapRepeatedElections
+        labels: {severity: warning, namespace: neap, cause: stopped}
+        says: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: stopped.'
+
 - name: a node never had an agent
   exported:
     neap-coordinator-0: {neap_leader: 1, neap_nodes_silent: 0, neap_pods_without_agent: 1}

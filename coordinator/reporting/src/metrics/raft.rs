@@ -8,6 +8,7 @@ use neap_metrics::MetricWriter;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use tokio::sync::watch;
 
@@ -81,7 +82,7 @@ impl Collector for RaftCollector {
         for (name, help, value) in [
             (
                 "neap_leader",
-                "1 while this replica leads and holds its lease",
+                "1 while this replica leads, also during a short lapse of its lease",
                 usize::from(self.leader_view.borrow().leadership.is_self),
             ),
             (
@@ -142,6 +143,13 @@ impl Collector for RaftCollector {
         ] {
             out.gauge(name, help, value)?;
         }
+        out.family(
+            "neap_raft_elections",
+            "Changes of leader that this member has seen, by likely cause: hand_over, stopped, cpu, disk or network",
+            status.elections.iter().map(|count| {
+                ([("cause", count.cause.as_str())], ConstCounter::new(count.total))
+            }),
+        )?;
         let others = || {
             status
                 .members
