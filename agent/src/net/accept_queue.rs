@@ -181,7 +181,7 @@ pub fn is_listening(diag: &mut DiagSocket, port: u16, pod_ips: &[IpAddr]) -> io:
 
 #[cfg(test)]
 mod tests {
-    use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+    use std::net::{Ipv4Addr, SocketAddr, TcpStream};
     use std::os::fd::OwnedFd;
 
     use rustix::net::{AddressFamily, SocketType, sockopt};
@@ -194,22 +194,35 @@ mod tests {
         BootTime::from_nanos(seconds * 1_000_000_000)
     }
 
-    fn reuseport(address: SocketAddr, backlog: i32) -> (OwnedFd, u16) {
+    /// Takes a port on all addresses, without listening. Otherwise another test could get the same port on another
+    /// address, and its listener would be counted.
+    fn reserve_port() -> (OwnedFd, u16) {
         let socket = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
+        rustix::net::bind(&socket, &SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))).unwrap();
+        sockopt::set_socket_reuseport(&socket, true).unwrap();
+        let address = SocketAddr::try_from(rustix::net::getsockname(&socket).unwrap()).unwrap();
+        (socket, address.port())
+    }
+
+    fn reuseport(address: SocketAddr, backlog: i32) -> OwnedFd {
+        let socket = rustix::net::socket_with(
+            AddressFamily::INET,
+            SocketType::STREAM,
+            rustix::net::SocketFlags::CLOEXEC,
+            None,
+        )
+        .unwrap();
         sockopt::set_socket_reuseport(&socket, true).unwrap();
         rustix::net::bind(&socket, &address).unwrap();
         rustix::net::listen(&socket, backlog).unwrap();
-        let port = SocketAddr::try_from(rustix::net::getsockname(&socket).unwrap())
-            .unwrap()
-            .port();
-        (socket, port)
+        socket
     }
 
     #[test]
     fn the_backlog_follows_a_server_that_restarts() {
         let mut diag = DiagSocket::open().unwrap();
-        let server = TcpListener::bind((LOCAL, 0)).unwrap();
-        let port = server.local_addr().unwrap().port();
+        let (_reserved, port) = reserve_port();
+        let server = reuseport((LOCAL, port).into(), 16);
         let mut queue = AcceptQueue::new(port);
         assert_eq!(
             queue.read(&mut diag, &[], at(1)).unwrap().unwrap().backlog,
@@ -226,25 +239,30 @@ mod tests {
         drop(server);
         assert_eq!(queue.read(&mut diag, &[], at(2)).unwrap(), None);
         // The restarted server has another socket on the same port.
-        let (_again, _) = reuseport((LOCAL, port).into(), 7);
+        let _again = reuseport((LOCAL, port).into(), 7);
         assert_eq!(queue.read(&mut diag, &[], at(3)).unwrap().unwrap().limit, 7);
     }
 
     #[test]
     fn all_members_of_a_reuseport_group_are_summed() {
         let mut diag = DiagSocket::open().unwrap();
-        let (_first, port) = reuseport((LOCAL, 0).into(), 16);
+        let (_reserved, port) = reserve_port();
+        // The kernel picks a member by a hash, so each needs room for all clients.
+        let _first = reuseport((LOCAL, port).into(), 40);
         let mut queue = AcceptQueue::new(port);
         assert_eq!(
             queue.read(&mut diag, &[], at(1)).unwrap().unwrap().limit,
-            16
+            40
         );
         let _more: Vec<_> = (0..3)
-            .map(|_| reuseport((LOCAL, port).into(), 16))
+            .map(|_| reuseport((LOCAL, port).into(), 40))
             .collect();
         // The next search finds new members of the group.
         let late = at(1) + SEARCH_INTERVAL;
-        assert_eq!(queue.read(&mut diag, &[], late).unwrap().unwrap().limit, 64);
+        assert_eq!(
+            queue.read(&mut diag, &[], late).unwrap().unwrap().limit,
+            160
+        );
         let _clients: Vec<_> = (0..40)
             .map(|_| TcpStream::connect((LOCAL, port)).unwrap())
             .collect();
@@ -257,8 +275,9 @@ mod tests {
     #[test]
     fn listeners_of_one_port_on_several_addresses_are_summed() {
         let mut diag = DiagSocket::open().unwrap();
-        let (_one, port) = reuseport((LOCAL, 0).into(), 10);
-        let (_two, _) = reuseport((Ipv4Addr::new(127, 0, 0, 2), port).into(), 20);
+        let (_reserved, port) = reserve_port();
+        let _one = reuseport((LOCAL, port).into(), 10);
+        let _two = reuseport((Ipv4Addr::new(127, 0, 0, 2), port).into(), 20);
         let mut queue = AcceptQueue::new(port);
         for second in 1..3 {
             assert_eq!(
@@ -277,7 +296,8 @@ mod tests {
     fn a_listener_that_is_bound_to_the_pods_address_is_found() {
         let mut diag = DiagSocket::open().unwrap();
         let pod_ip = IpAddr::V4(Ipv4Addr::new(127, 9, 9, 9));
-        let (_server, port) = reuseport((pod_ip, 0).into(), 4);
+        let (_reserved, port) = reserve_port();
+        let _server = reuseport((pod_ip, port).into(), 4);
         let mut queue = AcceptQueue::new(port);
         assert_eq!(queue.read(&mut diag, &[], at(1)).unwrap(), None);
         assert_eq!(
@@ -293,7 +313,8 @@ mod tests {
     #[test]
     fn a_full_queue_holds_one_more_than_its_limit() {
         let mut diag = DiagSocket::open().unwrap();
-        let (_server, port) = reuseport((LOCAL, 0).into(), 1);
+        let (_reserved, port) = reserve_port();
+        let _server = reuseport((LOCAL, port).into(), 1);
         let mut queue = AcceptQueue::new(port);
         queue.read(&mut diag, &[], at(1)).unwrap();
         let _clients: Vec<_> = (0..6)

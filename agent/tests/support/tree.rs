@@ -1,5 +1,7 @@
 //! A cgroup tree made of plain files.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::PathBuf;
 
 /// A cgroup v2 tree with one pod and one container.
@@ -40,11 +42,17 @@ impl Tree {
         std::fs::remove_dir_all(self.pod(uid)).unwrap();
     }
 
+    /// Overwrites the number in place. An agent that read a truncated file would drop the series, and one that keeps the
+    /// file open would miss a replacement.
     pub(crate) fn set_usage(&self, usage: u64) {
-        std::fs::write(
-            self.container().join("cpu.stat"),
-            format!("usage_usec {usage}\n"),
-        )
-        .unwrap();
+        let path = self.container().join("cpu.stat");
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path)
+            .unwrap();
+        let line = format!("usage_usec {usage:020}\n");
+        file.write_all(line.as_bytes()).unwrap();
     }
 }

@@ -228,8 +228,15 @@ async fn a_bad_answer_costs_only_its_own_pod() {
 #[ignore = "needs cgroups, ip: tests/run unit"]
 async fn a_namespace_that_fills_the_parser_does_not_stop_another() {
     isolate();
-    // Each query holds 300 KiB while it waits for the end of the answer. All of them would need 70 MiB.
-    let line = |number| format!("queue{{model=\"{number:0>250}\"}} 1\n");
+    // Each query holds 2 MiB while it waits for the end of the answer. Long series take the least work for that, so
+    // that a busy machine too reaches the limit of memory before that of time.
+    let labels = Vec::from_iter(('a'..='h').map(String::from));
+    let line = |number| {
+        let pairs = labels
+            .iter()
+            .map(|name| format!("{name}=\"{number:0>250}\""));
+        format!("queue{{{}}} 1\n", Vec::from_iter(pairs).join(","))
+    };
     let answer = "HTTP/1.1 200 OK\r\n\r\n".to_owned() + &(0..1_000).map(line).collect::<String>();
     let greedy = Server::start(move |stream, _| stream.write_all(answer.as_bytes()));
     let (good, tree) = (Server::start(count), tree());
@@ -237,6 +244,7 @@ async fn a_namespace_that_fills_the_parser_does_not_stop_another() {
     let directives = (0..240).map(|id| ScrapeDirective {
         id,
         path: format!("/{}", id / 16),
+        labels: labels.clone(),
         ..directive(1, greedy.port)
     });
     node.direct(directives.chain([directive(0, good.port)]).collect());
