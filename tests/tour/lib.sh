@@ -4,7 +4,7 @@
 # prepare_tour, installs Neap with values.yaml, and calls run_step for each step that it wants.
 #
 # The step NAME is the function step_NAME in steps/NAME.sh. It gets a new namespace $ns with Pod Security "restricted",
-# so steps may run in any order, and more than once. Its objects stay there, without load.
+# so steps may run in any order, and more than once. If it passes, its objects stay there, without load.
 # shellcheck shell=bash disable=SC2154  # the suite and its lib.sh set the variables
 
 for file in "$neap_root/tests/suites/api.sh" "$neap_root"/tests/tour/steps/*.sh; do
@@ -96,7 +96,8 @@ prepare_tour() {
   start_redis
 }
 
-# run_step NAME: runs a step. If it fails, prints its pods and the warnings of the cluster and of Neap.
+# run_step NAME: runs a step. If it fails, prints its pods and the warnings of the cluster and of Neap, and deletes
+# its namespace, because its pods could keep the room or the CPU time that other steps need.
 run_step() {
   local began=$SECONDS failed_before=$failed
   echo "--- $1"
@@ -108,5 +109,6 @@ run_step() {
   k get events --all-namespaces --field-selector type=Warning | tail -n 20
   k -n "$neap_namespace" logs -l app.kubernetes.io/instance=neap --prefix --tail 100 --max-log-requests 20 |
     grep -vE ' INFO | openraft::' | tail -n 40
+  k delete namespace "$ns" --ignore-not-found --timeout 120s
   return 1
 }

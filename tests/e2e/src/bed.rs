@@ -16,10 +16,14 @@ use tokio::sync::OnceCell;
 
 use crate::coordinators::COORDINATOR_PODS;
 use crate::driver::send_request;
+use crate::undo::{Changes, Undo};
 use crate::wait::{Probe, ready_if, until};
 use crate::{Audit, drive};
 
 /// A running test bed with Neap installed in the namespace `neap-system`.
+///
+/// When its last clone is dropped, it takes back what a failed test has left: namespaces, suspended processes, rules of
+/// nftables, and killed daemons. For other changes, a test holds an [`Undo`].
 #[derive(Clone)]
 pub struct Bed {
     /// Kubernetes client with the rights of a cluster administrator.
@@ -29,6 +33,7 @@ pub struct Bed {
     http: reqwest::Client,
     /// Token for the HTTP API of the coordinators.
     viewer_token: Arc<OnceCell<String>>,
+    pub(crate) changes: Arc<Changes>,
 }
 
 /// Namespace in which Neap is installed.
@@ -52,6 +57,7 @@ impl Bed {
             audit: Audit::new(PathBuf::from(audit)),
             http: reqwest::Client::new(),
             viewer_token: Arc::default(),
+            changes: Arc::default(),
         })
     }
 
@@ -73,6 +79,13 @@ impl Bed {
                 String::from_utf8_lossy(&output.stderr)
             );
         }
+        let (change, service) = (format!("daemon {service}"), service.to_owned());
+        if action == "kill" {
+            let start = async move || Self::connect().await?.service("start", &service);
+            self.changes.add(change, Undo::new(start));
+        } else {
+            self.changes.forget(&change);
+        }
         Ok(())
     }
 
@@ -81,25 +94,38 @@ impl Bed {
     /// # Errors
     /// The API server rejects a request, or the old namespace still exists after a minute.
     pub async fn namespace(&self, name: &str) -> Result<()> {
+        self.remove_namespace(name).await?;
         let api: Api<Namespace> = Api::all(self.client.clone());
-        if api.get_opt(name).await?.is_some() {
-            let _ = api.delete(name, &DeleteParams::default()).await;
-            until(
-                "deletion of the old namespace",
-                Duration::from_secs(60),
-                || async { ready_if(api.get_opt(name).await?.map(|n| n.status), Option::is_none) },
-            )
-            .await?;
-        }
         let object = serde_json::from_value(json!({"metadata": {"name": name}}))?;
         api.create(&PostParams::default(), &object).await?;
+        let (change, name) = (format!("namespace {name}"), name.to_owned());
+        let remove = async move || Self::connect().await?.remove_namespace(&name).await;
+        self.changes.add(change, Undo::new(remove));
         Ok(())
+    }
+
+    /// Deletes a namespace if it exists, and waits until it is gone. The API server may still be starting.
+    async fn remove_namespace(&self, name: &str) -> Result<()> {
+        let api: Api<Namespace> = Api::all(self.client.clone());
+        let what = format!("deletion of the namespace {name}");
+        until(&what, Duration::from_mins(1), || async {
+            let Some(namespace) = api.get_opt(name).await? else {
+                return Ok(Probe::Ready(()));
+            };
+            if namespace.metadata.deletion_timestamp.is_none() {
+                api.delete(name, &DeleteParams::default()).await?;
+            }
+            Ok(Probe::Pending(format!("{:?}", namespace.status)))
+        })
+        .await
     }
 
     /// Deletes a namespace and does not wait for the deletion.
     pub async fn drop_namespace(&self, name: &str) {
         let api: Api<Namespace> = Api::all(self.client.clone());
-        let _ = api.delete(name, &DeleteParams::default()).await;
+        if api.delete(name, &DeleteParams::default()).await.is_ok() {
+            self.changes.forget(&format!("namespace {name}"));
+        }
     }
 
     /// Returns a client for objects of `kind` in `namespace`.
@@ -372,6 +398,11 @@ impl Bed {
         Ok(self.viewer_token.get_or_try_init(create).await?)
     }
 
+    /// Makes [`viewer_token`](Self::viewer_token) create a new token.
+    pub fn forget_viewer_token(&mut self) {
+        self.viewer_token = Arc::default();
+    }
+
     /// Returns the coordinator's explanation of a target, from `/api/v1/targets/NAMESPACE/NAME`.
     ///
     /// # Errors
@@ -443,6 +474,16 @@ impl Bed {
             .status()?;
         if !output.success() {
             bail!("kill -{signal} {id}: {output}");
+        }
+        let change = format!("suspension of {id}");
+        match signal {
+            "STOP" => {
+                let (pod, program) = (pod.clone(), program.to_owned());
+                let resume = async move || Self::connect().await?.signal(&pod, &program, "CONT");
+                self.changes.add(change, Undo::new(resume));
+            }
+            "CONT" | "KILL" => self.changes.forget(&change),
+            _ => {}
         }
         Ok(())
     }

@@ -11,12 +11,16 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::bed::NEAP;
-use crate::{Bed, Probe, until};
+use crate::{Bed, Probe, Undo, until};
 
 /// Name of the coordinator's program.
 pub const COORDINATOR: &str = "neap-coordinator";
 /// Label selector of the coordinator pods.
 pub const COORDINATOR_PODS: &str = "app.kubernetes.io/name=neap-coordinator";
+/// The program that holds the network namespace of a pod, also while its container restarts.
+const SANDBOX: &str = "pause";
+/// Adding the table first makes this succeed if there is none.
+const REMOVE_RULES: &str = "add table inet neap_test\ndelete table inet neap_test\n";
 /// A member that has not answered its leader for this long is considered unreachable.
 const MAX_SILENCE_MILLIS: u64 = 1_000;
 
@@ -159,18 +163,30 @@ impl Bed {
     /// # Errors
     /// `nft` fails.
     pub fn heal(&self, coordinator: &Coordinator) -> Result<()> {
-        self.nft(
-            &coordinator.pod,
-            COORDINATOR,
-            "delete table inet neap_test\n",
-        )
+        self.run_nft(&coordinator.pod, COORDINATOR, REMOVE_RULES)
     }
 
-    /// Applies nftables rules in the network namespace of the pod in which `program` runs.
+    /// Applies nftables rules in the network namespace of the pod in which `program` runs. They belong in the table
+    /// `inet neap_test`, which is removed at the end of the test.
     ///
     /// # Errors
     /// There is no such process, or `nft` fails.
     pub fn nft(&self, pod: &Pod, program: &str, rules: &str) -> Result<()> {
+        let affected = pod.clone();
+        let remove = async move || {
+            let bed = Self::connect().await?;
+            // The rules of a deleted pod have gone with it.
+            if bed.process(&affected, SANDBOX).is_ok() {
+                bed.run_nft(&affected, SANDBOX, REMOVE_RULES)?;
+            }
+            Ok(())
+        };
+        self.changes
+            .add(format!("rules of {:?}", pod.uid()), Undo::new(remove));
+        self.run_nft(pod, program, rules)
+    }
+
+    fn run_nft(&self, pod: &Pod, program: &str, rules: &str) -> Result<()> {
         let process = self.process(pod, program)?;
         let mut nft = Command::new("nsenter")
             .arg(format!("--net=/proc/{process}/ns/net"))

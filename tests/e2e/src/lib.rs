@@ -12,6 +12,7 @@ mod fake_llm;
 mod fleet;
 mod http_server;
 mod objects;
+mod undo;
 mod wait;
 mod worker_server;
 
@@ -22,5 +23,6 @@ pub use driver::{Load, LoadReport, drive, send_request};
 pub use fake_llm::{FakeLlm, LAST_EVENT};
 pub use http_server::{close_connections, serve_http};
 pub use objects::{REFUSING_SOURCE, Workload, paused_deployment, scaled_object, service};
+pub use undo::Undo;
 pub use wait::{Probe, ready_if, until};
 pub use worker_server::WorkerServer;

@@ -11,11 +11,12 @@ use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, ResourceExt};
 use neap_e2e::{
-    Bed, COORDINATOR, COORDINATOR_PODS, NEAP, REFUSING_SOURCE, paused_deployment, ready_if,
+    Bed, COORDINATOR, COORDINATOR_PODS, NEAP, REFUSING_SOURCE, Undo, paused_deployment, ready_if,
     scaled_object, until,
 };
 use serde_json::{Value, json};
 
+use crate::release::kubectl;
 use crate::targets::{COORDINATORS, MINUTE, Targets, await_agents, scale_by_pod_count};
 
 const NS: &str = "alerts";
@@ -292,6 +293,8 @@ async fn check_throttling_alert(targets: &mut Targets, prometheus: &Prometheus) 
         },
     });
     let params = PatchParams::apply("e2e").force();
+    let end_throttling =
+        Undo::new(async || kubectl("delete flowschema,prioritylevelconfiguration no-scales"));
     levels
         .patch("no-scales", &params, &Patch::Apply(&level))
         .await?;
@@ -299,12 +302,8 @@ async fn check_throttling_alert(targets: &mut Targets, prometheus: &Prometheus) 
         .patch("no-scales", &params, &Patch::Apply(&schema))
         .await?;
     targets.increase_load().await?;
-    let fired = prometheus.await_firing("NeapApiThrottled").await;
-    schemas
-        .delete("no-scales", &DeleteParams::default())
-        .await?;
-    levels.delete("no-scales", &DeleteParams::default()).await?;
-    fired?;
+    prometheus.await_firing("NeapApiThrottled").await?;
+    end_throttling.run().await?;
     targets.await_scaled().await
 }
 

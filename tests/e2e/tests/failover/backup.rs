@@ -76,7 +76,8 @@ impl Backup {
     /// Deletes the namespace, and creates it again from the backup.
     pub(crate) async fn restore(self) -> Result<()> {
         kubectl(&format!("delete namespace {NEAP} --timeout=3m"))?;
-        self.bed.namespace(NEAP).await?;
+        // `Bed::namespace` would delete it at the end of the test.
+        kubectl(&format!("create namespace {NEAP}"))?;
         for (api, object) in self.objects {
             match api.create(&PostParams::default(), &object).await {
                 // What exists already is left as it is, such as the default ServiceAccount.

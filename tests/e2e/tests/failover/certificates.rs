@@ -6,13 +6,13 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::api::{Api, DeleteParams, Patch, PatchParams};
+use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use neap_e2e::{Bed, COORDINATOR_PODS, NEAP, ready_if, until};
+use neap_e2e::{Bed, COORDINATOR_PODS, NEAP, Undo, ready_if, until};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::release::{increase_load_until, upgrade};
+use crate::release::{increase_load_until, kubectl, restore_value, upgrade};
 use crate::targets::{COORDINATORS, MINUTE, Targets};
 
 const SECRET: &str = "given-tls";
@@ -200,6 +200,8 @@ async fn zz_certificates_from_a_secret_are_adopted_renewed_and_dropped() -> Resu
     let bed = targets.bed.clone();
     let issuer = Issuer::new()?;
     issuer.renew(&bed.client, "1001").await?;
+    let delete_secret = Undo::new(async || kubectl(&format!("delete secret {SECRET}")));
+    let restore_certificates = restore_value("coordinator.tls.secretName=");
     let increases = change_secret(&mut targets, SECRET).await?;
     await_serial(&bed, "1001").await?;
     println!(
@@ -219,6 +221,7 @@ async fn zz_certificates_from_a_secret_are_adopted_renewed_and_dropped() -> Resu
     println!("observed: all coordinators use the renewed certificate, without a restart");
 
     let increases = change_secret(&mut targets, "").await?;
+    restore_certificates.cancel();
     for pod in bed.pods(NEAP, COORDINATOR_PODS).await? {
         let serial = certificate_serial(&pod)?;
         ensure!(
@@ -231,8 +234,7 @@ async fn zz_certificates_from_a_secret_are_adopted_renewed_and_dropped() -> Resu
         "observed: all coordinators use their own certificates, while the load increased {increases} times"
     );
     targets.check().await?;
-    let secrets: Api<Secret> = Api::namespaced(bed.client.clone(), NEAP);
-    secrets.delete(SECRET, &DeleteParams::default()).await?;
+    delete_secret.run().await?;
     bed.drop_namespace(targets.ns).await;
     Ok(())
 }

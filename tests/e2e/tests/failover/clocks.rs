@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use neap_e2e::{COORDINATOR, paused_deployment};
 
-use crate::release::{increase_load_until_image, upgrade};
+use crate::release::{increase_load_until_image, restore_value, upgrade};
 use crate::targets::{
     COORDINATORS, MINUTE, SECOND, TARGETS, Targets, scale_by_pod_count, target_name,
 };
@@ -21,6 +21,7 @@ const KILLS: usize = 3;
 async fn zz_wrong_clocks_do_not_change_stabilisation_windows() -> Result<()> {
     let mut targets = Targets::start("clocks").await?;
     let (bed, ns) = (targets.bed.clone(), targets.ns);
+    let restore_image = restore_value("image.tag=test");
     upgrade(&["--set", "image.tag=clocks"])?;
     let increases = increase_load_until_image(&mut targets, "clocks").await?;
     println!("observed: all clocks shifted, while the load increased {increases} times");
@@ -64,7 +65,7 @@ async fn zz_wrong_clocks_do_not_change_stabilisation_windows() -> Result<()> {
         );
     }
     bed.drop_namespace(ns).await;
-    upgrade(&["--set", "image.tag=test"])?;
+    restore_image.run().await?;
     bed.await_healthy(COORDINATORS, 3 * MINUTE).await?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
-use neap_e2e::{Bed, COORDINATOR, Coordinator};
+use neap_e2e::{Bed, COORDINATOR, Coordinator, Undo};
 
 use crate::targets::{COORDINATORS, MINUTE, SECOND, TARGETS, Targets};
 
@@ -124,12 +124,12 @@ async fn scaling_continues_while_the_leaders_disk_is_full() -> Result<()> {
     let dir = data_dir(&targets.bed, &all[0])?;
     // The file stays open, because its path disappears if the process ends.
     let filler = fill(&dir)?;
+    // The path may be gone, so the file is truncated and not deleted.
+    let free_space = Undo::new(async move || Ok(filler.set_len(0)?));
     let fault_at = Timestamp::now();
     targets.increase_load().await?;
     let scaled = targets.await_scaled().await;
-    // The path may be gone, so the file is truncated and not deleted.
-    filler.set_len(0)?;
-    drop(filler);
+    free_space.run().await?;
     scaled.with_context(|| format!("the disk of {} was full", all[0].name()))?;
     let writes = targets.first_requests(fault_at).await?;
     ensure!(writes.len() == TARGETS);

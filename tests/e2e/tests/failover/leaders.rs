@@ -14,7 +14,7 @@ use neap_e2e::{Bed, COORDINATOR, COORDINATOR_PODS, Coordinator, NEAP, Partition,
 use serde_json::json;
 
 use crate::late::Suspension;
-use crate::release::upgrade;
+use crate::release::{restore_value, upgrade};
 use crate::targets::{COORDINATORS, MINUTE, SECOND, TARGETS, Targets};
 
 /// Time that the next leader needed after a fault.
@@ -227,12 +227,15 @@ async fn pods(bed: &Bed) -> Result<Vec<(String, Option<String>)>> {
 async fn zz_the_cluster_grows_and_shrinks_with_its_replicas() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.await_healthy(COORDINATORS, 3 * MINUTE).await?;
+    let restore_replicas = restore_value("coordinator.replicas=3");
     scale(&bed, 5).await?;
     // Surplus members leave the cluster before their pods stop, also if one of them is the leader.
     scale(&bed, COORDINATORS).await?;
     // From three to one and back: two members leave one after the other, and the quorum is kept.
     scale(&bed, 1).await?;
-    scale(&bed, COORDINATORS).await
+    scale(&bed, COORDINATORS).await?;
+    restore_replicas.cancel();
+    Ok(())
 }
 
 /// Checks that the Lease, the pod label and an Event name the leader.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use neap_e2e::{Bed, COORDINATOR, Coordinator, NEAP, ready_if, until};
+use neap_e2e::{Bed, COORDINATOR, Coordinator, NEAP, Undo, ready_if, until};
 use serde_json::json;
 
 use crate::losses::{await_no_leader, check_recovered};
@@ -20,9 +20,26 @@ fn node_of(coordinator: &Coordinator) -> &str {
         .unwrap_or_default()
 }
 
-/// Sets the link of a coordinator's node `up` or `down`.
-fn set_link(coordinator: &Coordinator, state: &str) -> Result<()> {
-    run(Command::new("ip").args(["link", "set", node_of(coordinator), state]))
+/// Disconnects the node of a coordinator. Returns the action that connects it again.
+fn disconnect_node(coordinator: &Coordinator) -> Result<Undo> {
+    let node = node_of(coordinator).to_owned();
+    let set_link = move |state: &str| run(Command::new("ip").args(["link", "set", &node, state]));
+    set_link("down")?;
+    Ok(Undo::new(async move || set_link("up")))
+}
+
+/// Cordons the node of a coordinator, and kills its kubelet. Returns the action that takes both back.
+fn stop_kubelet(coordinator: &Coordinator) -> Result<Undo> {
+    let kubelet = |action: &str, node: &str| {
+        run(bed_command("NEAP_BED_SERVICE")?.args([action, node, "kubelet"]))
+    };
+    let node = node_of(coordinator).to_owned();
+    kubectl(&format!("cordon {node}"))?;
+    kubelet("kill", &node)?;
+    Ok(Undo::new(async move || {
+        kubelet("start", &node)?;
+        kubectl(&format!("uncordon {node}"))
+    }))
 }
 
 /// Creates the targets, and a ScaledJob with one Job for each pod of their load. Also returns the coordinators.
@@ -160,7 +177,7 @@ async fn zz_a_silent_node_holds_up_an_update_and_a_second_loss_is_recovered() ->
     // An update begins with the last pod.
     all.sort_by_key(Coordinator::name);
     let (silent, survivor, replaced) = (&all[0], &all[1], &all[2]);
-    set_link(silent, "down")?;
+    let reconnect = disconnect_node(silent)?;
     let needed = || async {
         let mut pods = bed.pods(NEAP, "neap.dev/quorum=needed").await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
@@ -179,7 +196,7 @@ async fn zz_a_silent_node_holds_up_an_update_and_a_second_loss_is_recovered() ->
     await_event(&bed, "CoordinatorFenced", &silent.name()).await?;
     await_event(&bed, "ClusterRecovered", "decisions may be lost").await?;
 
-    set_link(silent, "up")?;
+    reconnect.run().await?;
     kubectl("rollout status statefulset/neap-coordinator --timeout=4m")?;
     check_writes(targets, [silent, replaced], since).await
 }
@@ -195,13 +212,10 @@ async fn zz_behind_a_split_a_leader_with_the_vote_of_a_deleted_pod_is_fenced() -
         .await?;
     let all = bed.await_healthy(COORDINATORS, MINUTE).await?;
     let (leader, deleted, survivor) = (&all[0], &all[1], &all[2]);
-    let kubelet = |action: &str, coordinator: &Coordinator| {
-        run(bed_command("NEAP_BED_SERVICE")?.args([action, node_of(coordinator), "kubelet"]))
-    };
+    let mut stopped = Vec::new();
     // Both keep each other and the API server, and no kubelet ends them.
     for (one, other) in [(leader, deleted), (deleted, leader)] {
-        kubectl(&format!("cordon {}", node_of(one)))?;
-        kubelet("kill", one)?;
+        stopped.push((one, stop_kubelet(one)?));
         let rule = format!(
             "ip saddr 10.244.0.0/16 ip saddr != {} drop;",
             other.address()?
@@ -231,10 +245,9 @@ async fn zz_behind_a_split_a_leader_with_the_vote_of_a_deleted_pod_is_fenced() -
     let has_lease = metrics.map(|text| text.contains("\nneap_raft_lease 1"));
     println!("observed: whether the former leader still has its lease: {has_lease:?}");
 
-    for coordinator in [leader, deleted] {
+    for (coordinator, start_kubelet) in stopped {
         bed.heal(coordinator)?;
-        kubelet("start", coordinator)?;
-        kubectl(&format!("uncordon {}", node_of(coordinator)))?;
+        start_kubelet.run().await?;
     }
     check_recovered(&bed, survivor).await?;
     check_writes(targets, [leader, deleted], since).await
@@ -247,7 +260,7 @@ async fn zz_from_a_release_an_upgrade_beside_a_silent_node_is_recovered() -> Res
     all.sort_by_key(Coordinator::name);
     let (silent, survivor, replaced) = (&all[0], &all[1], &all[2]);
     apply_definitions()?;
-    set_link(silent, "down")?;
+    let reconnect = disconnect_node(silent)?;
     upgrade(&["--set", "image.tag=test"])?;
     // A release that labels its pods holds the update up.
     kubectl(&format!(
@@ -261,7 +274,7 @@ async fn zz_from_a_release_an_upgrade_beside_a_silent_node_is_recovered() -> Res
         2 * MINUTE,
     )
     .await?;
-    set_link(silent, "up")?;
+    reconnect.run().await?;
     kubectl("rollout status statefulset/neap-coordinator --timeout=4m")?;
     check_writes(targets, [silent, replaced], since).await
 }

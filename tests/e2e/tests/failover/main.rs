@@ -5,6 +5,7 @@
 mod alerts;
 mod backup;
 mod certificates;
+mod cleanup;
 mod clocks;
 mod disks;
 mod goal;

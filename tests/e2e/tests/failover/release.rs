@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use neap_e2e::NEAP;
+use neap_e2e::{NEAP, Undo};
 
 use crate::targets::{COORDINATORS, MINUTE, SECOND, Targets, await_agents};
 
@@ -23,6 +23,14 @@ const MAX_UPDATE_TIME: Duration = Duration::from_secs(360);
 pub(crate) fn upgrade(arguments: &[&str]) -> Result<()> {
     let chart = ["../../charts/neap", "--reuse-values"];
     helm("upgrade", &[&chart[..], arguments].concat())
+}
+
+/// Returns the action that sets a value of the release back, such as `image.tag=test`, and waits for the coordinators.
+pub(crate) fn restore_value(assignment: &'static str) -> Undo {
+    Undo::new(async move || {
+        upgrade(&["--set", assignment])?;
+        kubectl("rollout status statefulset/neap-coordinator --timeout=4m")
+    })
 }
 
 /// Rolls the release back to its previous revision. Does not wait for the pods.

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use kube::ResourceExt;
-use neap_e2e::{Bed, Coordinator, NEAP, paused_deployment, ready_if, until};
+use neap_e2e::{Coordinator, NEAP, paused_deployment, ready_if, until};
 use tokio::time::Instant;
 
 use crate::backup::Backup;
@@ -70,7 +70,7 @@ async fn zz_scaling_goes_on_with_a_restored_namespace() -> Result<()> {
         backup.restore().await?;
 
         // The former token belongs to a ServiceAccount that is gone.
-        targets.bed = Bed::connect().await?;
+        targets.bed.forget_viewer_token();
         targets.increase_load().await?;
         let after = await_scaling(&mut targets, name).await?;
         let is_same_cluster = before[0].status["cluster"] == after[0].status["cluster"];

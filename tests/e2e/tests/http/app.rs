@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use k8s_openapi::api::core::v1::Pod;
-use neap_e2e::{Bed, COORDINATOR, COORDINATOR_PODS, NEAP, Workload, ready_if, service, until};
+use neap_e2e::{
+    Bed, COORDINATOR, COORDINATOR_PODS, NEAP, Undo, Workload, ready_if, service, until,
+};
 use serde_json::{Value, json};
 
 use crate::ingress::address;
@@ -65,18 +67,20 @@ pub(crate) async fn await_zero(bed: &Bed, ns: &str, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Scales the coordinators to zero, and waits until their pods are gone.
-pub(crate) async fn stop_coordinators(bed: &Bed) -> Result<()> {
+/// Scales the coordinators to zero, and waits until their pods are gone. Returns the action that starts them again.
+pub(crate) async fn stop_coordinators(bed: &Bed) -> Result<Undo> {
+    let restart = Undo::new(start_coordinators);
     scale(bed, "StatefulSet", COORDINATOR, 0).await?;
     until("the end of the coordinators", PATIENCE, || async {
         ready_if(bed.pods(NEAP, COORDINATOR_PODS).await?.len(), |n| *n == 0)
     })
     .await?;
-    Ok(())
+    Ok(restart)
 }
 
-/// Ends all coordinators as a crash does: none of them writes anything more.
-pub(crate) async fn kill_coordinators(bed: &Bed) -> Result<()> {
+/// Like [`stop_coordinators`], but as in a crash: none of them writes anything more.
+pub(crate) async fn kill_coordinators(bed: &Bed) -> Result<Undo> {
+    let restart = Undo::new(start_coordinators);
     let pods = bed.pods(NEAP, COORDINATOR_PODS).await?;
     for pod in &pods {
         bed.suspend(pod, COORDINATOR).await?;
@@ -90,12 +94,14 @@ pub(crate) async fn kill_coordinators(bed: &Bed) -> Result<()> {
     })
     .await?;
     pods.iter().try_for_each(|pod| bed.kill(pod, COORDINATOR))?;
+    restart.cancel();
     stop_coordinators(bed).await
 }
 
 /// Starts three coordinators. Their disks are empty, so they know only what the API server has.
-pub(crate) async fn start_coordinators(bed: &Bed) -> Result<()> {
-    scale(bed, "StatefulSet", COORDINATOR, 3).await?;
+async fn start_coordinators() -> Result<()> {
+    let bed = Bed::connect().await?;
+    scale(&bed, "StatefulSet", COORDINATOR, 3).await?;
     bed.await_healthy(3, PATIENCE).await?;
     Ok(())
 }

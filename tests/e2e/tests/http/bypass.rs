@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use kube::ResourceExt;
 use kube::api::Patch;
-use neap_e2e::{Bed, NEAP, ready_if, until};
+use neap_e2e::{Bed, NEAP, Undo, ready_if, until};
 use serde_json::json;
 
 use crate::app::{Client, PATIENCE, await_zero, deploy, route};
@@ -200,20 +200,17 @@ async fn the_endpoints_are_never_missing_or_stale() -> Result<()> {
     await_interceptors(&bed, NS).await?;
     ensure!(slices.get("warm-bypass-neap").await?.uid() == slice);
 
+    let turn_on = Undo::new(async || set_bypass(&Bed::connect().await?, true).await);
     set_bypass(&bed, false).await?;
-    let follows = async {
-        let pod = interceptors(&bed).await?.remove(0).name_any();
-        let pods = bed.objects("v1", "Pod", NEAP)?;
-        pods.delete(&pod, &Default::default()).await?;
-        until("the end of the interceptor", PATIENCE, || async {
-            ready_if(pods.get_opt(&pod).await?.is_none(), |is_gone| *is_gone)
-        })
-        .await?;
-        await_interceptors(&bed, NS).await
-    }
-    .await;
-    set_bypass(&bed, true).await?;
-    follows?;
+    let pod = interceptors(&bed).await?.remove(0).name_any();
+    let pods = bed.objects("v1", "Pod", NEAP)?;
+    pods.delete(&pod, &Default::default()).await?;
+    until("the end of the interceptor", PATIENCE, || async {
+        ready_if(pods.get_opt(&pod).await?.is_none(), |is_gone| *is_gone)
+    })
+    .await?;
+    await_interceptors(&bed, NS).await?;
+    turn_on.run().await?;
 
     // With a selector, a request wakes the workload, the pod takes over, and the workload returns to zero.
     let selector =

@@ -7,14 +7,11 @@ use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
 use kube::api::ListParams;
-use neap_e2e::{Bed, NEAP, ready_if, until};
+use neap_e2e::{Bed, NEAP, Undo, ready_if, until};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
-use crate::app::{
-    Client, PATIENCE, deploy, kill_coordinators, route, scale, start_coordinators,
-    stop_coordinators,
-};
+use crate::app::{Client, PATIENCE, deploy, kill_coordinators, route, scale, stop_coordinators};
 use crate::ingress::{INTERCEPTOR, INTERCEPTOR_PODS, Ingress, address, causes, interceptors};
 
 const NS: &str = "http-outage";
@@ -86,12 +83,12 @@ async fn no_request_is_lost_without_coordinators() -> Result<()> {
     let ingress = Ingress::start(&interceptors, "POST", APP, 500)?;
     ingress.carry_on(Duration::from_secs(2)).await?;
 
-    stop_coordinators(&bed).await?;
-    let result = during_the_outage(&bed, &ingress, &interceptors).await;
-    // The next tests need them, also if this one has failed.
-    scale(&bed, "Deployment", INTERCEPTOR, 2).await?;
-    start_coordinators(&bed).await?;
-    result?;
+    let restart = stop_coordinators(&bed).await?;
+    let remove_interceptor =
+        Undo::new(async || scale(&Bed::connect().await?, "Deployment", INTERCEPTOR, 2).await);
+    during_the_outage(&bed, &ingress, &interceptors).await?;
+    remove_interceptor.run().await?;
+    restart.run().await?;
     ingress.carry_on(Duration::from_secs(3)).await?;
 
     let failures = ingress.stop().await;
@@ -154,34 +151,28 @@ async fn a_bypass_without_a_selector_outlives_its_pods_after_a_crash() -> Result
     })
     .await?;
 
-    let result = async {
-        kill_coordinators(&bed).await?;
-        let found = bypass_addresses(&bed, NS).await?;
-        ensure!(
-            found == old,
-            "the crash has to leave the pods {old:?}: {found:?}"
-        );
-        roll_out(&bed, NS, "2").await?;
-        until("the garbage collector", PATIENCE, || async {
-            ready_if(bypass_addresses(&bed, NS).await?, BTreeSet::is_empty)
+    let restart = kill_coordinators(&bed).await?;
+    let found = bypass_addresses(&bed, NS).await?;
+    ensure!(
+        found == old,
+        "the crash has to leave the pods {old:?}: {found:?}"
+    );
+    roll_out(&bed, NS, "2").await?;
+    until("the garbage collector", PATIENCE, || async {
+        ready_if(bypass_addresses(&bed, NS).await?, BTreeSet::is_empty)
+    })
+    .await?;
+    until("an answer through an interceptor", PATIENCE, || async {
+        let response = timeout(CONNECT, client.post(HOST, "/")).await??;
+        ready_if(response.error_for_status()?.headers().clone(), |headers| {
+            headers.contains_key("x-keda-http-cold-start")
         })
-        .await?;
-        until("an answer through an interceptor", PATIENCE, || async {
-            let response = timeout(CONNECT, client.post(HOST, "/")).await??;
-            ready_if(response.error_for_status()?.headers().clone(), |headers| {
-                headers.contains_key("x-keda-http-cold-start")
-            })
-        })
-        .await?;
-        for _ in 0..20 {
-            client.answer(HOST).await?;
-        }
-        Ok(())
+    })
+    .await?;
+    for _ in 0..20 {
+        client.answer(HOST).await?;
     }
-    .await;
-    // The next tests need them, also if this one has failed.
-    start_coordinators(&bed).await?;
-    result?;
+    restart.run().await?;
     bed.drop_namespace(NS).await;
     Ok(())
 }

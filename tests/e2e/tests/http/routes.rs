@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use neap_e2e::{Bed, ready_if, until};
 use serde_json::{Value, json};
 
-use crate::app::{Client, PATIENCE, deploy, start_coordinators, stop_coordinators};
+use crate::app::{Client, PATIENCE, deploy, stop_coordinators};
 use crate::ingress::interceptors;
 
 fn route(host: &str, path: &str, response: &Value) -> Value {
@@ -94,8 +94,8 @@ async fn typo_costs_neither_traffic_nor_host_after_all_coordinators_restart() ->
     })
     .await?;
 
-    stop_coordinators(&bed).await?;
-    start_coordinators(&bed).await?;
+    let restart = stop_coordinators(&bed).await?;
+    restart.run().await?;
     // Once this route answers, the interceptor has the routes of the new coordinators.
     let mut later = route("later", "/", &json!({"body": "later"}));
     later["metadata"]["name"] = json!("later");

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use kube::api::{ListParams, Patch, PatchParams};
 use neap_e2e::{
-    Bed, COORDINATOR_PODS, NEAP, REFUSING_SOURCE, Workload, ready_if, scaled_object, until,
+    Bed, COORDINATOR_PODS, NEAP, REFUSING_SOURCE, Undo, Workload, ready_if, scaled_object, until,
 };
 use serde_json::{Value, json};
 
@@ -174,6 +174,7 @@ async fn zz_targets_are_handed_back_to_hpas_and_taken_back() -> Result<()> {
     bed.await_replicas("Deployment", ns, "app", MINUTE, |n| n == 3)
         .await?;
 
+    let restart = Undo::new(async || scale_coordinators(&Bed::connect().await?, 1).await);
     scale_coordinators(&bed, 0).await?;
     let stdout = neap(&["handback", "-n", ns]).await?;
     println!("observed: neap handback: {}", stdout.trim());
@@ -201,7 +202,7 @@ async fn zz_targets_are_handed_back_to_hpas_and_taken_back() -> Result<()> {
         error.contains("--force"),
         "taken back although no coordinator runs: {error}"
     );
-    scale_coordinators(&bed, 1).await?;
+    restart.run().await?;
     let since = Timestamp::now();
     until(
         "a coordinator that takes the target back",

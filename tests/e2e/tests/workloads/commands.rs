@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use neap_e2e::Undo;
 
 /// Runs `neap` and returns its output. If it fails, the error has the output.
 pub(super) async fn neap(arguments: &str) -> Result<String> {
@@ -22,6 +23,11 @@ pub(super) async fn helm(arguments: &str) -> Result<String> {
 /// The same for `tests/bed/service`, which kills and starts daemons.
 pub(super) async fn daemon(arguments: &str) -> Result<String> {
     run("NEAP_BED_SERVICE", arguments).await
+}
+
+/// Returns the action that runs `kubectl`, at the latest when the test ends.
+pub(super) fn undo_with_kubectl(arguments: String) -> Undo {
+    Undo::new(async move || kubectl(&arguments).await.map(drop))
 }
 
 /// Checks that a command has failed, and has printed `text`.

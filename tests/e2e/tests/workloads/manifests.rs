@@ -10,6 +10,8 @@ use jiff::Timestamp;
 use neap_e2e::{Bed, Workload, ready_if, until};
 use serde_json::json;
 
+use crate::commands::undo_with_kubectl;
+
 const MINUTE: Duration = Duration::from_secs(60);
 
 pub(crate) fn manifest(name: &str) -> Result<PathBuf> {
@@ -208,6 +210,9 @@ async fn a_manifest_with_cpu_and_cron_triggers_is_accepted() -> Result<()> {
         replicas: 1,
         cpu_request: Some("10m"),
     };
+    let delete_objects = undo_with_kubectl(
+        "-n default delete scaledobject/scaledobject-nginx deployment/keda-test".into(),
+    );
     bed.apply("default", &target.object()).await?;
     kubectl_apply(&manifest)?;
     // The coordinator's own tests check the ten replicas of the cron window, with a simulated clock.
@@ -224,13 +229,5 @@ async fn a_manifest_with_cpu_and_cron_triggers_is_accepted() -> Result<()> {
         "status: {}",
         so.data["status"]
     );
-    for (kind, version, name) in [
-        ("ScaledObject", "keda.sh/v1alpha1", "scaledobject-nginx"),
-        ("Deployment", "apps/v1", "keda-test"),
-    ] {
-        bed.objects(version, kind, "default")?
-            .delete(name, &kube::api::DeleteParams::default())
-            .await?;
-    }
-    Ok(())
+    delete_objects.run().await
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::app::{App, Metric, NAME, ONE_SYNC, TIMEOUT, Writer, poll};
-use crate::commands::{ensure_failed, kubectl, neap};
+use crate::commands::{ensure_failed, kubectl, neap, undo_with_kubectl};
 
 const API_SERVICE: &str = "v1beta1.external.metrics.k8s.io";
 
@@ -25,22 +25,19 @@ async fn zz_an_adapter_that_is_down_keeps_its_api_and_causes_no_scale_down() -> 
         "patch apiservice {API_SERVICE} --type merge -p '{patch}'"
     ))
     .await?;
-    let outage = async {
-        app.await_event("FailedGetExternalMetric", "").await?;
-        app.set_load(5).await?;
-        sleep(ONE_SYNC).await;
-        // Without its owner, the APIService also survives an uninstall of Neap.
-        let is_released = |object: &Value| {
-            object["metadata"]["ownerReferences"].is_null()
-                && object["spec"]["service"]["name"] == "other"
-        };
-        let path = format!("/apis/apiregistration.k8s.io/v1/apiservices/{API_SERVICE}");
-        app.await_answer(&path, is_released).await?;
-        app.ensure_writes(|_| false)
+    let remove_adapter = undo_with_kubectl(format!("delete apiservice {API_SERVICE}"));
+    app.await_event("FailedGetExternalMetric", "").await?;
+    app.set_load(5).await?;
+    sleep(ONE_SYNC).await;
+    // Without its owner, the APIService also survives an uninstall of Neap.
+    let is_released = |object: &Value| {
+        object["metadata"]["ownerReferences"].is_null()
+            && object["spec"]["service"]["name"] == "other"
     };
-    let result = Box::pin(outage).await;
-    kubectl(&format!("delete apiservice {API_SERVICE}")).await?;
-    result?;
+    let path = format!("/apis/apiregistration.k8s.io/v1/apiservices/{API_SERVICE}");
+    app.await_answer(&path, is_released).await?;
+    app.ensure_writes(|_| false)?;
+    remove_adapter.run().await?;
 
     // Now the API is free, and Neap serves it again.
     app.scales(5, 1, Writer::Neap).await?;
@@ -72,26 +69,23 @@ async fn zz_without_any_coordinator_an_hpa_is_named_and_handed_back() -> Result<
     app.adopt().await?;
     let scale = format!("-n {NEAP} scale statefulset {COORDINATOR} --replicas");
     kubectl(&format!("{scale} 0")).await?;
-    let outage = async {
-        poll("the end of all coordinators", || async {
-            ready_if(app.bed.pods(NEAP, COORDINATOR_PODS).await?.len(), |pods| {
-                *pods == 0
-            })
+    let restart = undo_with_kubectl(format!("{scale} 3"));
+    poll("the end of all coordinators", || async {
+        ready_if(app.bed.pods(NEAP, COORDINATOR_PODS).await?.len(), |pods| {
+            *pods == 0
         })
-        .await?;
-        app.set_load(16).await?;
-        let name = format!("{}/{NAME}", app.namespace);
-        ensure_failed(neap(&format!("doctor -n {NEAP}")).await, &name)?;
-        app.await_condition("ScaleUpLimit").await?;
-        app.ensure_writes(|_| false)?;
+    })
+    .await?;
+    app.set_load(16).await?;
+    let name = format!("{}/{NAME}", app.namespace);
+    ensure_failed(neap(&format!("doctor -n {NEAP}")).await, &name)?;
+    app.await_condition("ScaleUpLimit").await?;
+    app.ensure_writes(|_| false)?;
 
-        let output = neap("handback --hpas -A").await?;
-        ensure!(output.contains("handed back"), "{output}");
-        app.scales(16, 2, Writer::Controller).await
-    };
-    let result = Box::pin(outage).await;
-    kubectl(&format!("{scale} 3")).await?;
-    result?;
+    let output = neap("handback --hpas -A").await?;
+    ensure!(output.contains("handed back"), "{output}");
+    app.scales(16, 2, Writer::Controller).await?;
+    restart.run().await?;
     app.bed.await_healthy(3, TIMEOUT).await?;
     app.remove().await
 }

@@ -117,10 +117,9 @@ async fn run(resource: Resource, change: Change) -> Result<()> {
         Twin::start(&namespace, resource, Writer::Controller),
         Twin::start(&namespace, resource, Writer::Neap)
     )?;
-    let result = Box::pin(compare(&case, change, &plain, &adopted)).await;
-    // Also after a failure, because a twin at its maximum would slow the next tests down.
+    Box::pin(compare(&case, change, &plain, &adopted)).await?;
     try_join!(plain.app.remove(), adopted.app.remove())?;
-    result
+    Ok(())
 }
 
 async fn compare(case: &str, change: Change, plain: &Twin, adopted: &Twin) -> Result<()> {

@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::app::{App, Metric, NAME, TIMEOUT, Writer, poll};
-use crate::commands::{ensure_failed, kubectl};
+use crate::commands::{ensure_failed, kubectl, undo_with_kubectl};
 
 /// The controller's window, and two scrapes of metrics-server.
 const WHOLE_WINDOW: Duration = Duration::from_secs(210);
@@ -38,9 +38,9 @@ async fn zz_the_controller_scales_up_only_while_all_coordinators_are_dead() -> R
     let workload = format!("statefulset {COORDINATOR} -n {NEAP}");
     let count = app.bed.pods(NEAP, COORDINATOR_PODS).await?.len();
     kubectl(&format!("scale {workload} --replicas 0")).await?;
-    let result = Box::pin(scales_without_neap(&mut app)).await;
-    kubectl(&format!("scale {workload} --replicas {count}")).await?;
-    result?;
+    let restart = undo_with_kubectl(format!("scale {workload} --replicas {count}"));
+    Box::pin(scales_without_neap(&mut app)).await?;
+    restart.run().await?;
     app.bed.await_healthy(count, TIMEOUT).await?;
 
     app.neap("handback").await?;

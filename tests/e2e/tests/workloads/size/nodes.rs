@@ -1,7 +1,7 @@
 //! Faults of a node. The suite keeps `node2` for these tests, and gives it the static CPU manager.
 
 use anyhow::{Context, Result, ensure};
-use neap_e2e::{NEAP, ready_if};
+use neap_e2e::{NEAP, Undo, ready_if};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -75,16 +75,14 @@ async fn a_resize_is_stuck_while_the_kubelet_is_down() -> Result<()> {
     let app = App::start("stuck", &on_node(oversized())).await?;
     app.await_size(|size| size["heldMemory"].is_u64()).await?;
     daemon(&format!("kill {NODE} kubelet")).await?;
-    let outage = async {
-        app.set_vpa(policy(
-            json!({"minAllowed": {"memory": "200Mi"}, "controlledResources": ["memory"]}),
-        ))
-        .await?;
-        app.await_verdict("Stuck", "kubelet").await
-    };
-    let result = Box::pin(outage).await;
-    daemon(&format!("start {NODE} kubelet")).await?;
-    result?;
+    let start_kubelet =
+        Undo::new(async || daemon(&format!("start {NODE} kubelet")).await.map(drop));
+    app.set_vpa(policy(
+        json!({"minAllowed": {"memory": "200Mi"}, "controlledResources": ["memory"]}),
+    ))
+    .await?;
+    app.await_verdict("Stuck", "kubelet").await?;
+    start_kubelet.run().await?;
     app.await_container(|one| one.bytes == 200 * MIB).await?;
     app.await_verdict("Applied", "").await?;
     app.ensure_writes("resize", 1)?;
@@ -108,16 +106,12 @@ async fn nothing_shrinks_while_the_agent_is_silent() -> Result<()> {
     // A new leader also lacks this value before its first round, although its readings are current.
     app.await_size(|size| !size["heldMemory"].is_null()).await?;
     app.bed.suspend(agent, "neap-agent").await?;
-    let outage = async {
-        app.await_size(|size| size["heldMemory"].is_null()).await?;
-        app.set_vpa(json!({})).await?;
-        app.await_verdict("NotEnoughData", "no current reading")
-            .await?;
-        app.ensure_writes("resize", 0)
-    };
-    let result = Box::pin(outage).await;
+    app.await_size(|size| size["heldMemory"].is_null()).await?;
+    app.set_vpa(json!({})).await?;
+    app.await_verdict("NotEnoughData", "no current reading")
+        .await?;
+    app.ensure_writes("resize", 0)?;
     app.bed.signal(agent, "neap-agent", "CONT")?;
-    result?;
     let after = app.await_container(|one| one.bytes < 100 * MIB).await?;
     ensure!(after.bytes == 32 * MIB, "{after:?}");
     app.finish().await

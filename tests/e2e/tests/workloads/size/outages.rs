@@ -7,7 +7,7 @@ use neap_e2e::{COORDINATOR, COORDINATOR_PODS, NEAP};
 use serde_json::json;
 
 use super::app::{App, Container, MIB, SETTLE, TIMEOUT, deployment, oversized, pod_spec, policy};
-use crate::commands::kubectl;
+use crate::commands::{kubectl, undo_with_kubectl};
 
 #[tokio::test]
 #[ignore = "needs a bed: tests/run size"]
@@ -68,11 +68,12 @@ async fn zz_after_an_eviction_by_a_node_autoscaler_no_leader_shrinks_the_replace
     app.await_container(|one| one.bytes == 32 * MIB).await?;
 
     kubectl(TAINT).await?;
+    let remove_taint = undo_with_kubectl(format!("{TAINT}-"));
     let pods = Api::<Pod>::namespaced(app.bed.client.clone(), &app.namespace);
     let name = app.pods().await?[0].name_any();
     pods.evict(&name, &EvictParams::default()).await?;
     app.await_verdict("NodeAutoscaler", "--patch").await?;
-    kubectl(&format!("{TAINT}-")).await?;
+    remove_taint.run().await?;
     // Only a pod that is no longer new shows that the next leader is at work.
     tokio::time::sleep(SETTLE).await;
 

@@ -7,7 +7,7 @@ use neap_e2e::ready_if;
 use serde_json::{Value, json};
 
 use super::app::{App, MIB, SETTLE, oversized};
-use crate::commands::kubectl;
+use crate::commands::undo_with_kubectl;
 
 /// It is killed when this is dropped.
 struct Recommender(Child);
@@ -36,6 +36,8 @@ impl Drop for Recommender {
 #[tokio::test]
 #[ignore = "needs a bed: tests/run size"]
 async fn zz_nothing_is_written_while_the_real_vpa_runs() -> Result<()> {
+    let delete_lease =
+        undo_with_kubectl("-n kube-system delete lease vpa-recommender-lease".into());
     // One is known by its Lease. The other has none, and is known only by what it writes.
     let elected = Recommender::start(&["--leader-elect", "--vpa-object-namespace=default"])?;
     let _lone = Recommender::start(&["--vpa-object-namespace=size-theirs"])?;
@@ -52,7 +54,7 @@ async fn zz_nothing_is_written_while_the_real_vpa_runs() -> Result<()> {
     ensure!(table.contains("vpa-recommender-lease"), "{table}");
 
     drop(elected);
-    kubectl("-n kube-system delete lease vpa-recommender-lease").await?;
+    delete_lease.run().await?;
     app.await_container(|one| one.bytes == 32 * MIB).await?;
 
     theirs.set_vpa(json!({})).await?;
