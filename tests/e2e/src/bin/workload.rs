@@ -99,6 +99,8 @@ enum Mode {
         #[arg(long, default_value_t = 0)]
         peak_mib: usize,
     },
+    /// Keeps all processors busy until it receives SIGTERM.
+    Spin,
     /// Does nothing until it receives SIGTERM.
     Wait,
 }
@@ -210,6 +212,16 @@ async fn main() -> Result<()> {
                     _ = term.recv() => break,
                 }
             }
+        }
+        Mode::Spin => {
+            for _ in 0..std::thread::available_parallelism()?.get() {
+                std::thread::spawn(|| {
+                    loop {
+                        std::hint::black_box(0_u8);
+                    }
+                });
+            }
+            term.recv().await;
         }
         Mode::Wait => {
             term.recv().await;

@@ -4,6 +4,7 @@
 
 mod alerts;
 mod backup;
+mod busy_node;
 mod certificates;
 mod cleanup;
 mod clocks;

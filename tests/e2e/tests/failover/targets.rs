@@ -63,6 +63,31 @@ pub(crate) fn target_name(n: usize) -> String {
     format!("target-{n}")
 }
 
+/// A pod that cannot be scheduled. It is counted, but uses no resources.
+pub(crate) fn counted_pod(name: &str, load: &str) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "labels": {"load": load}},
+        "spec": {
+            "nodeSelector": {"neap.dev/nowhere": "true"},
+            "containers": [{"name": "none", "image": "localhost/none:none"}],
+        },
+    })
+}
+
+/// Creates paused Deployments that all follow the pods with the label `load=all`.
+pub(crate) async fn create_targets(bed: &Bed, ns: &str, count: usize) -> Result<()> {
+    stream::iter((0..count).map(target_name))
+        .map(|name| async move {
+            bed.apply(ns, &paused_deployment(&name, 1)).await?;
+            bed.apply(ns, &scale_by_pod_count(&name, "all", 300)).await
+        })
+        .buffer_unordered(8)
+        .try_collect()
+        .await
+}
+
 /// Targets in their own namespace.
 pub(crate) struct Targets {
     pub(crate) bed: Bed,
@@ -91,17 +116,7 @@ impl Targets {
             scaled_at: Instant::now(),
             suspensions: Vec::new(),
         };
-        let bed = &bed;
-        stream::iter(0..TARGETS)
-            .map(|n| async move {
-                bed.apply(ns, &paused_deployment(&target_name(n), 1))
-                    .await?;
-                bed.apply(ns, &scale_by_pod_count(&target_name(n), "all", 300))
-                    .await
-            })
-            .buffer_unordered(8)
-            .try_collect::<Vec<()>>()
-            .await?;
+        create_targets(&bed, ns, TARGETS).await?;
         this.increase_load().await?;
         this.increase_load().await?;
         this.await_scaled().await?;
@@ -109,16 +124,9 @@ impl Targets {
         Ok(this)
     }
 
-    /// Creates a pod that cannot be scheduled. It is counted, but uses no resources.
+    /// Creates a [`counted_pod`].
     pub(crate) async fn create_pod(&self, name: &str, load: &str) -> Result<()> {
-        let pod = json!({
-            "metadata": {"name": name, "labels": {"load": load}},
-            "spec": {
-                "nodeSelector": {"neap.dev/nowhere": "true"},
-                "containers": [{"name": "none", "image": "localhost/none:none"}],
-            },
-        });
-        let pod = serde_json::from_value(pod)?;
+        let pod = serde_json::from_value(counted_pod(name, load))?;
         self.pods.create(&PostParams::default(), &pod).await?;
         Ok(())
     }
