@@ -1,10 +1,18 @@
 # A workload outgrows its node. Neap reports the pressure, and asks for room with placeholder pods.
 # shellcheck shell=bash disable=SC2154  # run_step sets $ns
 
+# free_millicores NODE: prints the CPU that no pod has requested, except those that are ending.
+free_millicores() {
+  { api "/api/v1/nodes/$1" && api "/api/v1/pods?fieldSelector=spec.nodeName=$1,status.phase!=Succeeded,status.phase!=Failed"; } | jq -es '
+    def millicores: if endswith("m") then rtrimstr("m") | tonumber else tonumber * 1000 end;
+    [.[1].items[] | select(.metadata.deletionTimestamp | not).spec.containers[].resources.requests.cpu | values | millicores] as $requests
+    | (.[0].status.allocatable.cpu | millicores) - ($requests | add // 0)'
+}
+
 step_pressure() {
   local request placeholders=/api/v1/namespaces/neap-capacity/pods
-  # Two pods fit on the node, whatever its size.
-  request=$(api /api/v1/nodes/node1 | jq -r '.status.capacity.cpu | tonumber * 350')m
+  # Two pods fit on the node, whatever its size and whatever Neap requests.
+  request=$(($(free_millicores node1) * 2 / 5))m
   check "a workload and its ScaledObject are created" add <<YAML || return
 $(deployment web 1 "nodeSelector: {kubernetes.io/hostname: node1}, $(pod_spec '[/neap-workload, wait]' "$request")")
 $(redis_login)
