@@ -23,8 +23,6 @@ use crate::tombstone::Discard;
 use crate::types::{Peer, Raft};
 use crate::{broadcast, election, heartbeat, log_size, membership, raft_watch};
 
-/// Time limit for asking one member which cluster it is in.
-pub(crate) const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time limit for a request that makes the leader write to the log.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
 /// Delay between two rounds of requests to all members.
@@ -103,7 +101,7 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
         let peers = expected.iter().copied().chain(leaving);
         let requests = peers.clone().map(|(_, address)| {
             node.channels
-                .identify(address, peer.name.clone(), IDENTIFY_TIMEOUT)
+                .identify(address, peer.name.clone(), node.lease_length())
         });
         let answers = futures::future::join_all(requests).await;
         let mut without_cluster = 0;
@@ -418,7 +416,7 @@ async fn register_at(node: &Arc<Node>, member: &Member, peer: &PeerConfig, addre
             // its id.
             if let Ok(answer) = node
                 .channels
-                .identify(address, peer.name.clone(), IDENTIFY_TIMEOUT)
+                .identify(address, peer.name.clone(), node.lease_length())
                 .await
             {
                 node.stop_if_superseded_by(&answer.cluster);

@@ -214,6 +214,11 @@ impl Timings {
         self.lease * Self::LEASES_PER_ELECTION_TIMEOUT
     }
 
+    /// A member that has had no message from a leader for this long reports none. That leaves time for an election.
+    pub fn leader_timeout(&self) -> Duration {
+        (self.election_timeout() + self.lease).max(Duration::from_secs(5))
+    }
+
     fn validate(&self) -> Result<(), ConfigError> {
         let invalid = |field, value: Duration, allowed: String| {
             Err(ConfigError::new(field, format!("{value:?}"), allowed))

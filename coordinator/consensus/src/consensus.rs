@@ -23,7 +23,7 @@ use crate::error::{HandOverError, LeaveError, OpenError, ProposeError, RemoveErr
 use crate::leadership::Leadership;
 use crate::log_store::{LogStore, LogWriter, RedbFile};
 use crate::net::{Channels, TlsSource};
-use crate::node::{LEADER_TIMEOUT, Member, Node};
+use crate::node::{Member, Node};
 use crate::other_voters::{OtherVoter, VoterState};
 use crate::pages::{PageReader, PageSource};
 use crate::ports::{Ports, Storage};
@@ -309,6 +309,11 @@ impl Consensus {
         self.node.leader_contact.borrow().is_some()
     }
 
+    /// Returns this member's timings.
+    pub fn timings(&self) -> Timings {
+        self.node.config.timings.clone()
+    }
+
     /// Returns the current status of this member.
     pub fn status(&self) -> Status {
         let mut status = Status {
@@ -329,8 +334,8 @@ impl Consensus {
             status.last_contact = contact.filter(|_| status.role != Role::Leader);
             // A restarted member still has the last leader on its disk, so `status.leader` is no
             // evidence.
-            let has_leader =
-                contact.is_some_and(|ago| ago < LEADER_TIMEOUT) || status.role == Role::Leader;
+            let has_leader = contact.is_some_and(|ago| ago < self.timings().leader_timeout())
+                || status.role == Role::Leader;
             status.foreign_cluster = self
                 .node
                 .foreign_cluster
@@ -344,7 +349,7 @@ impl Consensus {
         status
     }
 
-    /// Asks the other voters for their state. Each has 500 ms to answer, and authenticates as for all
+    /// Asks the other voters for their state. Each has one lease to answer, and authenticates as for all
     /// messages between members. A member that has lost its leader learns from this whether the
     /// majority still exists.
     pub async fn ask_voters(&self) -> Vec<OtherVoter> {

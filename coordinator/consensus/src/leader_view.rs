@@ -15,7 +15,6 @@ use tokio::time::Instant;
 
 use crate::consensus::Consensus;
 use crate::leadership::{Leader, Leadership};
-use crate::node::LEADER_TIMEOUT;
 use crate::status::{Role, Status};
 
 /// How often a leader without a lease checks whether it got one.
@@ -171,7 +170,7 @@ fn publishable_leadership(
         // A member that was elected but has not applied the log yet does not lead yet.
         let is_self = |leader: &Leader| Some(leader.id.node) == current.node;
         // Raft names a lost leader until another one is elected, which never happens if most members are lost.
-        let is_lost = silent_for >= LEADER_TIMEOUT;
+        let is_lost = silent_for >= consensus.timings().leader_timeout();
         current.leader = current.leader.filter(|leader| !is_self(leader) && !is_lost);
         return (current, None);
     }

@@ -32,9 +32,6 @@ use crate::state_machine_adapter::Formats;
 use crate::tombstone::{self, Discard};
 use crate::types::{Peer, Raft, RaftLeaderId, leader_id};
 
-/// A member that has not received a message from a leader for this long reports no leader.
-pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// This replica, before and after it has joined a cluster.
 pub(crate) struct Node {
     pub(crate) config: Config,
@@ -209,7 +206,8 @@ impl Node {
     /// Whether this member leads, or has recently received a message from a leader.
     pub(crate) fn has_leader(&self) -> bool {
         let contact = *self.leader_contact.borrow();
-        let is_recent = contact.is_some_and(|last| last.at.elapsed() < LEADER_TIMEOUT);
+        let is_recent =
+            contact.is_some_and(|last| last.at.elapsed() < self.config.timings.leader_timeout());
         is_recent || self.lease.tenure(&*self.clock).is_some()
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use neap_proto::peer as pb;
 use neap_units::NodeId;
 
-use crate::bootstrap::IDENTIFY_TIMEOUT;
 use crate::membership;
 use crate::net::wire;
 use crate::node::{Member, Node};
@@ -77,10 +76,11 @@ pub(crate) async fn ask_replicas(node: &Node) -> BTreeMap<String, VoterState> {
     if let Some(peer) = &node.config.peer {
         for (name, address) in peer.bootstrap.members.iter().chain(&peer.bootstrap.leaving) {
             if *name != peer.name {
-                requests.push(
-                    node.channels
-                        .identify(address, peer.name.clone(), IDENTIFY_TIMEOUT),
-                );
+                requests.push(node.channels.identify(
+                    address,
+                    peer.name.clone(),
+                    node.lease_length(),
+                ));
             }
         }
     }
@@ -133,7 +133,7 @@ async fn identify_all(
     let answers = peers.map(|(id, peer)| async move {
         let answer = node
             .channels
-            .identify(&peer.address, node.peer().name, IDENTIFY_TIMEOUT)
+            .identify(&peer.address, node.peer().name, node.lease_length())
             .await;
         (NodeId(id), peer.name.clone(), answer.ok())
     });

@@ -48,6 +48,11 @@ impl Consensus {
         self.rest_of_tenure().map(|tenure| tenure.leader())
     }
 
+    /// Returns the [tenure](Self::tenure), whatever [`limit_lease`](Self::limit_lease) says.
+    pub fn raft_tenure(&self) -> Option<LeaderId> {
+        Some(self.node.lease.tenure(&*self.node.clock)?.leader())
+    }
+
     pub(crate) fn rest_of_tenure(&self) -> Option<Lease> {
         self.limited(self.node.lease.tenure(&*self.node.clock)?)
     }
