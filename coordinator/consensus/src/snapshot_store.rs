@@ -166,11 +166,23 @@ fn load_newest(dir: &Path) -> Result<Option<Snapshot>, OpenError> {
         action: format!("cannot read {}", path.display()),
         source,
     };
-    let Some(name) = names(dir).map_err(|source| failed(dir, source))?.pop() else {
-        return Ok(None);
+    let mut missing = None;
+    let (path, bytes) = loop {
+        let Some(name) = names(dir).map_err(|source| failed(dir, source))?.pop() else {
+            return Ok(None);
+        };
+        let path = dir.join(name);
+        match fs::read(&path) {
+            Ok(bytes) => break (path, bytes),
+            // A simultaneous `save` has replaced it.
+            Err(error)
+                if error.kind() == io::ErrorKind::NotFound && missing.as_ref() != Some(&path) =>
+            {
+                missing = Some(path)
+            }
+            Err(error) => return Err(failed(&path, error)),
+        }
     };
-    let path = dir.join(name);
-    let bytes = fs::read(&path).map_err(|source| failed(&path, source))?;
     // There is no fallback to an older snapshot, because the log entries after it have been purged.
     parse(Bytes::from(bytes))
         .map(Some)
