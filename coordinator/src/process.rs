@@ -30,9 +30,9 @@ pub enum ProcessError {
 /// [`ProcessError`].
 pub fn run(clock: Arc<dyn Clock>) -> Result<(), ProcessError> {
     let config = Config::parse();
-    // Heartbeats and votes must not wait behind other work. The second thread answers them while entries are applied.
+    // Heartbeats and votes must not wait behind other work.
     let raft = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
+        .worker_threads(1)
         .thread_name("raft")
         .enable_all()
         .build()?;

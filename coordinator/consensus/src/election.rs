@@ -67,16 +67,13 @@ pub(crate) fn awaits_leader(node: &Node) -> bool {
     let Some(member) = node.member() else {
         return true;
     };
-    let (contact, timeout) = (
-        *node.leader_contact.borrow(),
-        node.config.timings.election_timeout(),
-    );
+    let (contact, now) = (*node.leader_contact.borrow(), Instant::now());
     let vote = member.raft.metrics().borrow_watched().vote;
     let follows =
-        contact.is_some_and(|last| last.leader == vote.leader_id && last.at.elapsed() < timeout);
+        contact.is_some_and(|last| last.leader == vote.leader_id && now < last.awaited_until);
     (follows && !node.elections.has_leader_left())
         || node.lease.tenure(&*node.clock).is_some()
-        || Instant::now() < member.abstains_until
+        || now < member.abstains_until
 }
 
 /// Starts an election whenever the connection to the leader ends, or the leader falls silent.
@@ -106,7 +103,7 @@ pub(crate) async fn replace_lost_leaders(
             continue;
         }
         // Later, it is the silence that has ended the connection.
-        if disconnected.is_some() && contact.at.elapsed() < node.config.timings.election_timeout() {
+        if disconnected.is_some() && Instant::now() < contact.awaited_until {
             node.elections
                 .note_departure(contact.leader.term, ElectionCause::Stopped);
         }
@@ -124,7 +121,7 @@ async fn silence(node: &Node, handled: Option<LeaderContact>) {
         let last = *contacts.borrow_and_update();
         match last.filter(|_| last != handled) {
             Some(contact) => {
-                sleep_until(contact.at + node.config.timings.election_timeout()).await;
+                sleep_until(contact.awaited_until).await;
                 if *contacts.borrow() == last {
                     return;
                 }

@@ -1,4 +1,4 @@
-//! The lengths of the leases that other members grant. Each acknowledgement names its own.
+//! The lengths of the leases that other members grant. Each append and each acknowledgement names that of its sender.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,9 +13,21 @@ const LEASE_HEADER: &str = "neap-lease-millis";
 /// Ids are never reused, so beyond this number the oldest are forgotten.
 const MAX_MEMBERS: usize = 64;
 
-/// Adds the length of a lease to the acknowledgement that grants it.
+/// Adds the length of the sender's lease to a message.
 pub(crate) fn announce(lease: Duration, metadata: &mut MetadataMap) {
     metadata.insert(LEASE_HEADER, (lease.as_millis() as u64).into());
+}
+
+fn announced(metadata: &MetadataMap) -> Option<Duration> {
+    let millis = metadata.get(LEASE_HEADER)?.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_millis(millis))
+}
+
+/// Returns how long a follower with the lease `own` waits for the leader that has sent this append: as long as that keeps
+/// its tenure. Releases up to 0.2.0 give up with their lease, and are then silent too briefly for an election timeout.
+pub(crate) fn patience(own: Duration, metadata: &MetadataMap) -> Duration {
+    let shared = announced(metadata).unwrap_or_default().min(own);
+    own.max(shared * Timings::LEASES_PER_ELECTION_TIMEOUT)
 }
 
 /// What each member has announced last.
@@ -25,10 +37,7 @@ pub(crate) struct Grants(Mutex<BTreeMap<u64, Duration>>);
 impl Grants {
     /// Must be called before openraft learns of the acknowledgement.
     pub(crate) fn record(&self, member: u64, metadata: &MetadataMap) {
-        let millis = metadata
-            .get(LEASE_HEADER)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
-        let lease = millis.map_or(Timings::SHORTEST_LEASE, Duration::from_millis);
+        let lease = announced(metadata).unwrap_or(Timings::SHORTEST_LEASE);
         let mut grants = self.0.lock();
         if grants.len() >= MAX_MEMBERS {
             grants.pop_first();
@@ -45,6 +54,16 @@ impl Grants {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_follower_waits_for_the_tenure_of_its_leader_and_at_least_for_its_own_lease() {
+        let (own, mut metadata) = (Duration::from_secs(2), MetadataMap::new());
+        assert_eq!(patience(own, &metadata), own);
+        for (of_leader, expected) in [(600, 2), (1_000, 3), (3_000, 6)] {
+            announce(Duration::from_millis(of_leader), &mut metadata);
+            assert_eq!(patience(own, &metadata), Duration::from_secs(expected));
+        }
+    }
 
     #[test]
     fn a_member_that_is_rolled_back_grants_the_shortest_lease_again() {

@@ -10,7 +10,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use tokio::time::Instant;
 
-use crate::config::Timings;
 use crate::membership;
 use crate::node::{Member, Node};
 
@@ -41,18 +40,17 @@ async fn beat(node: &Node, member: &Member) {
         }
         let leads_for = elected_at.get_or_insert_with(Instant::now).elapsed();
         let unanswered_for = acknowledged.map_or(leads_for, |at| at.elapsed());
-        let voters: Vec<u64> = membership::current(member).voter_ids().collect();
-        let leases = voters.iter().map(|voter| node.grants.of(*voter));
-        let timeout =
-            leases.fold(timings.lease, Duration::max) * Timings::LEASES_PER_ELECTION_TIMEOUT;
-        let is_due = voters == [member.identity.node] || !makes_way(unanswered_for, timeout);
+        let is_only_voter = membership::current(member)
+            .voter_ids()
+            .eq([member.identity.node]);
+        let is_due = is_only_voter || !makes_way(unanswered_for, timings.election_timeout());
         if is_due && member.raft.trigger().heartbeat().await.is_err() {
             return;
         }
     }
 }
 
-/// A leader that reaches one follower but no majority would keep that follower from voting for ever. So after each election
+/// A leader that is heard but gets no majority in time would keep its followers from voting for ever. So after each election
 /// timeout without a majority, it is silent for two.
 fn makes_way(unanswered_for: Duration, election_timeout: Duration) -> bool {
     !(unanswered_for.as_millis() / election_timeout.as_millis()).is_multiple_of(3)

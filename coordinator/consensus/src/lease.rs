@@ -35,7 +35,6 @@ pub(crate) struct LeaseTracker {
     revoked_term: AtomicU64,
     /// Notified at each renewal.
     pub(crate) renewed: Notify,
-    election_timeout: Duration,
     /// Origin of the clock offsets.
     epoch: Instant,
     /// The latest offsets of CLOCK_BOOTTIME from CLOCK_MONOTONIC, each with the time of its
@@ -67,12 +66,11 @@ struct HeldLease {
 }
 
 impl LeaseTracker {
-    pub(crate) fn new(timings: &Timings) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             lease: ArcSwapOption::empty(),
             revoked_term: AtomicU64::new(0),
             renewed: Notify::new(),
-            election_timeout: timings.election_timeout(),
             epoch: Instant::now(),
             offsets: Mutex::default(),
         }
@@ -156,7 +154,9 @@ impl LeaseTracker {
 
     /// Returns what is left of the tenure. It allows no write.
     pub(crate) fn tenure(&self, clock: &dyn BootClock) -> Option<Lease> {
-        self.remainder(clock, |_| self.election_timeout)
+        self.remainder(clock, |granted| {
+            granted * Timings::LEASES_PER_ELECTION_TIMEOUT
+        })
     }
 
     fn remainder(
@@ -208,7 +208,7 @@ mod tests {
             start: Instant::now(),
             suspended: Mutex::default(),
         };
-        (LeaseTracker::new(&Timings::default()), clock)
+        (LeaseTracker::new(), clock)
     }
 
     fn granted(sent_at: Instant) -> Option<Acknowledged> {
@@ -235,7 +235,7 @@ mod tests {
         tokio::time::advance(Duration::from_millis(70)).await;
         assert_eq!(tracker.get(&clock), None);
         let tenure = tracker.tenure(&clock).unwrap();
-        assert_eq!(tenure.remaining, Duration::from_millis(3_600 - 570));
+        assert_eq!(tenure.remaining, Duration::from_millis(1_800 - 570));
         tracker.renew(LEADER, granted(Instant::now()), &clock);
         assert!(tracker.get(&clock).is_some());
         tracker.clear();

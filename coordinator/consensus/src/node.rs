@@ -90,6 +90,8 @@ pub(crate) struct LeaderContact {
     /// Taken before openraft processed the message, so that a lease computed from it is never
     /// longer than openraft's own.
     pub(crate) at: Instant,
+    /// When this member stops waiting for the next message.
+    pub(crate) awaited_until: Instant,
 }
 
 /// The membership of this replica in a cluster: its identity and its running raft core.
@@ -118,7 +120,6 @@ impl Node {
         channels: Channels,
         lost_connections: mpsc::Sender<u64>,
     ) -> Arc<Self> {
-        let lease = LeaseTracker::new(&config.timings);
         Arc::new(Self {
             elections: ElectionLog::new(&config.timings),
             grants: Grants::default(),
@@ -131,7 +132,7 @@ impl Node {
             channels,
             member: OnceLock::new(),
             leadership: watch::Sender::new(Leadership::default()),
-            lease,
+            lease: LeaseTracker::new(),
             lease_limit: AtomicI64::new(i64::MAX),
             fit: AtomicBool::new(true),
             stopping: AtomicBool::new(false),
@@ -212,12 +213,13 @@ impl Node {
     }
 
     /// Records a message of the leader. Messages can be finished out of order.
-    pub(crate) fn record_contact(&self, leader: RaftLeaderId, at: Instant) {
+    pub(crate) fn record_contact(&self, contact: LeaderContact) {
+        let LeaderContact { leader, at, .. } = contact;
         self.elections.note_leader(leader, at);
         self.leader_contact.send_if_modified(|last| {
             let is_later = last.is_none_or(|last| (last.leader, last.at) < (leader, at));
             if is_later {
-                *last = Some(LeaderContact { leader, at });
+                *last = Some(contact);
             }
             is_later
         });

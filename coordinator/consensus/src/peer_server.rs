@@ -23,7 +23,7 @@ use crate::broadcast::Broadcast;
 use crate::codec::Record;
 use crate::divergence::{LeaderLog, read_checksum};
 use crate::net::{CLUSTER_HEADER, Caller, Io, Listener, MAX_MESSAGE, PeerId, TlsSource, wire};
-use crate::node::{Member, Node};
+use crate::node::{LeaderContact, Member, Node};
 use crate::pages::MAX_PAGE;
 use crate::status::ElectionCause;
 use crate::types::{Snapshot, SnapshotMeta, Vote};
@@ -339,16 +339,21 @@ impl Peer for Service {
         let received_at = Instant::now();
         let member = self.check_route(request.extensions().get(), request.get_ref().route.as_ref());
         let member = member.map_err(|status| *status)?;
+        let patience = grants::patience(self.node.lease_length(), request.metadata());
         let checksum = read_checksum(request.metadata());
         let request = wire::to_append_request(request.into_inner())?;
         LeaderLog::of_append(&request, checksum)
             .check(&self.node, member)
             .await
             .map_err(|status| *status)?;
-        let leader = request.vote.leader_id;
+        let contact = LeaderContact {
+            leader: request.vote.leader_id,
+            at: received_at,
+            awaited_until: received_at + patience,
+        };
         // The answer waits for this member's disk, perhaps for longer than the leader does. That is no silence of the leader.
         if member.raft.metrics().borrow_watched().vote == request.vote {
-            self.node.record_contact(leader, received_at);
+            self.node.record_contact(contact);
         }
         let response = member
             .raft
@@ -360,7 +365,7 @@ impl Peer for Service {
             response,
             openraft::raft::AppendEntriesResponse::HigherVote(_)
         ) {
-            self.node.record_contact(leader, received_at);
+            self.node.record_contact(contact);
             grants::announce(self.node.lease_length(), reply.metadata_mut());
         }
         Ok(reply)

@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 use crate::codec::Record;
 use crate::divergence::add_checksum;
 use crate::election::awaits_leader;
+use crate::grants::announce;
 use crate::net::{CLUSTER_HEADER, CallError, Channels, Purpose, chunks, from_status, wire};
 use crate::node::Node;
 use crate::types::{Peer, Snapshot, TypeConfig, Vote};
@@ -125,6 +126,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let request = wire::from_append_request(&rpc, self.route.clone());
         let mut request = tonic::Request::new(request.map_err(|error| invalid_message(&error))?);
         add_checksum(&self.node, rpc.prev_log_id, request.metadata_mut());
+        announce(self.node.lease_length(), request.metadata_mut());
         let mut client = self.client(Purpose::Requests);
         let request = client.append(request);
         // Entries that are sent again only add to the work of a slow member. Openraft itself limits a heartbeat.

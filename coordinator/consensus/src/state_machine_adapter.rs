@@ -10,6 +10,7 @@ use futures::{Stream, TryStreamExt};
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use parking_lot::Mutex;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::codec::FORMAT;
 use crate::isolated::isolated;
@@ -67,7 +68,7 @@ impl StateMachineAdapter {
     fn apply_command(&mut self, id: LogId, command: &Command) -> Result<(), io::Error> {
         match command {
             Command::App(bytes) => isolated("state machine", || {
-                let result = self.inner.apply(position(&id), bytes);
+                let result = aside(|| self.inner.apply(position(&id), bytes));
                 result.map_err(|error| io::Error::other(format!("entry {id}: {error}")))
             }),
             Command::RecordFormat { node, format } => {
@@ -142,7 +143,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
                 last_membership: self.membership.clone(),
             },
             formats: self.formats.clone(),
-            writer: Mutex::new(Some(self.inner.snapshot(format))),
+            writer: Mutex::new(Some(aside(|| self.inner.snapshot(format)))),
             store: self.store.clone(),
         }
     }
@@ -154,7 +155,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     ) -> Result<(), io::Error> {
         let (formats, state) = decode(&snapshot).map_err(io::Error::other)?;
         isolated("state machine", || {
-            self.inner.restore(&state).map_err(io::Error::other)
+            aside(|| self.inner.restore(&state)).map_err(io::Error::other)
         })?;
         if self.stored_snapshot.is_none() || self.stored_snapshot != meta.last_log_id {
             let snapshot = Snapshot {
@@ -226,6 +227,14 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         };
         save(self.store.clone(), snapshot.clone()).await?;
         Ok(snapshot)
+    }
+}
+
+/// Lets another thread take over Raft's tasks during `work`, which may be long or wait for a lock of the state's readers.
+fn aside<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }
 
