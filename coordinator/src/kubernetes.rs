@@ -18,7 +18,7 @@ use neap_kube::{
     StatefulSetClient, infer_client,
 };
 use neap_membership::{
-    DELETED_POD_TIMEOUT, Exit, Policy, Reconciler, RecoveryRequest, Standing, annotate_own_pod,
+    DELETED_POD_TIMEOUT, Exit, LeaseLimiter, Policy, Reconciler, RecoveryRequest, annotate_own_pod,
     label_while_needed, leave_if_surplus, recover, release_lease_if_alone, report_recovered,
 };
 use neap_poller::PollLimits;
@@ -193,13 +193,13 @@ async fn serve(
         Arc::new(SystemClock),
     )
     .await?;
-    let standing = Standing::new(
+    let limiter = LeaseLimiter::new(
         service.consensus.clone(),
         stateful_set.clone(),
         &config.pod_name,
         clock.clone(),
     );
-    service.spawn_until_stopped("standing", standing.run());
+    service.spawn_until_stopped("standing", limiter.run());
     controllers.start_cloud_events(&mut service);
     let scaled_jobs = controllers.start_scaled_jobs(&mut service, capacity.objects());
     controllers.start_lifecycle_events(&mut service, scaled_jobs.clone());

@@ -10,7 +10,7 @@ use super::RecoveryRequest;
 
 /// A member is dead after this time without an acknowledgement. A restart takes less.
 const DEAD_AFTER: Duration = Duration::from_secs(60);
-/// A replica may have to be recovered after this time without a leader. Elections take less.
+/// A replica may have to be recovered after this time without a leader, unless an election may take longer.
 const LEADERLESS_AFTER: Duration = Duration::from_secs(5);
 /// This long after a pod is gone, no write of its process can be in progress. The API server accepts its token for up to
 /// 10 s, and the longest write takes another 10 s.
@@ -25,10 +25,12 @@ pub(super) const READ_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct Observation {
     /// Raft status of this replica.
     pub(super) status: Status,
-    /// How long this replica has led. `None` without a valid lease.
+    /// How long this replica has led. A lapse of its lease does not end that.
     pub(super) leading_for: Option<Duration>,
     /// How long this replica has had no leader. Zero while it joins a cluster.
     pub(super) leaderless_for: Duration,
+    /// How long a majority may take to replace a silent leader.
+    pub(super) election_time: Duration,
     /// The StatefulSet, if it has been read.
     pub(super) stateful_set: Option<StatefulSetState>,
     /// How long the majority has been lost for good, or why that is not proven. `None` if it has not been checked.
@@ -94,7 +96,8 @@ impl Policy {
     /// Decides what to do. Requests the StatefulSet only if the decision depends on it.
     pub(super) fn next_action(&self, observation: &Observation) -> Action {
         let is_joining = observation.status.node.is_none();
-        let is_leaderless = observation.leaderless_for >= LEADERLESS_AFTER;
+        let is_leaderless =
+            observation.leaderless_for >= LEADERLESS_AFTER.max(observation.election_time);
         let dead_members = self.dead_members(observation);
         if !is_joining && !is_leaderless && dead_members.is_empty() {
             return Action::Wait;
@@ -259,6 +262,23 @@ mod tests {
             },
             leading_for: Some(Duration::from_secs(leading_for)),
             ..Observation::default()
+        }
+    }
+
+    #[test]
+    fn a_slow_election_is_no_reason_for_a_recovery() {
+        for (seconds, waits) in [(11, true), (12, false)] {
+            let observation = Observation {
+                status: Status {
+                    node: Some(NodeId(1)),
+                    ..Status::default()
+                },
+                leaderless_for: Duration::from_secs(seconds),
+                election_time: Duration::from_secs(12),
+                ..Observation::default()
+            };
+            let action = Policy::new("neap-coordinator-0", 0..3).next_action(&observation);
+            assert_eq!(action == Action::Wait, waits, "{seconds} s");
         }
     }
 

@@ -14,7 +14,7 @@ use super::{Action, Exit, Observation, Policy};
 
 /// Interval between observations of the Raft status.
 const OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
-/// A leader counts as lost after this time without a message. It sends ten per second.
+/// The time without a leader begins this long after its last message. It sends several per second.
 const LEADER_LOST_AFTER: Duration = Duration::from_secs(1);
 
 /// Removes dead members while this replica leads, and detects that this replica has to restart or recover the cluster.
@@ -108,7 +108,7 @@ impl Reconciler {
     fn observe(&mut self) -> Observation {
         let now = self.clock.boottime();
         let status = self.consensus.status();
-        let term = self.consensus.raft_lease().map(|lease| lease.term);
+        let term = self.consensus.raft_tenure().map(|leader| leader.term);
         self.leading_since = term.map(|term| match self.leading_since {
             Some((known_term, since)) if known_term == term => (term, since),
             _ => (term, now),
@@ -117,13 +117,15 @@ impl Reconciler {
         let has_leader = status
             .last_contact
             .is_some_and(|elapsed| elapsed < LEADER_LOST_AFTER);
-        // A leader that has lost its majority stays leader, but it has no lease.
+        // A leader that has lost its majority stays leader, but its tenure ends.
         if is_joining || has_leader || self.leading_since.is_some() {
             self.last_had_leader = now;
             self.majority_lost_since = None;
         }
+        let timings = self.consensus.timings();
         Observation {
             status,
+            election_time: timings.election_timeout() + timings.lease,
             leading_for: self.leading_since.map(|(_, since)| now.since(since)),
             leaderless_for: now.since(self.last_had_leader),
             stateful_set: None,

@@ -19,8 +19,8 @@ use common::cluster::{DEADLINE, wait};
 
 #[path = "fence_test.rs"]
 mod fence;
-#[path = "standing_test.rs"]
-mod standing;
+#[path = "lease_limiter_test.rs"]
+mod lease_limiter;
 
 const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/neap/statefulsets/member";
 const CLAIM: &str = "neap.dev/recover-claim";
@@ -210,7 +210,7 @@ async fn wait_until_leaderless(cluster: &Cluster, replica: usize) {
         let member = cluster.member(replica);
         let contact = member.status().last_contact;
         let is_lost = contact.is_none_or(|elapsed| elapsed >= LEADER_LOST_AFTER);
-        (is_lost && member.lease().is_none()).then_some(())
+        (is_lost && member.raft_tenure().is_none()).then_some(())
     })
     .await;
 }

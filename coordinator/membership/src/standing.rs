@@ -3,21 +3,17 @@
 //! The restore also removes every trace of the recovery. What remains is that the leader has been out of touch with a
 //! voter, and with the API server too. After such a gap, any silent pod may lead a newer cluster, and is fenced in turn.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use neap_consensus::{Consensus, NodeId, OtherVoter, VoterState};
-use neap_kube::{CoordinatorPod, StatefulSetClient, StatefulSetError};
-use neap_units::clock::{BootTime, Clock};
+use neap_consensus::{NodeId, OtherVoter, VoterState};
+use neap_kube::CoordinatorPod;
+use neap_units::clock::BootTime;
 
 use crate::fence_plan::{PATIENCE, PATIENCE_IN_DOUBT};
 use crate::policy::{DELETED_POD_TIMEOUT, READ_INTERVAL};
-use crate::problem_log::ProblemLog;
 
 /// Interval between checks while there is no doubt.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// As long as the longest write, so that an API server that is fast enough for scaling causes no gap.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A longer gap between two successful checks may hide a recovery and a restore.
 const MAX_GAP: Duration = Duration::from_secs(30);
 /// The API server accepts the token of a deleted pod for this much longer if a finalizer holds the pod.
@@ -40,214 +36,283 @@ enum Doubt {
     },
 }
 
-/// Withholds the lease of this replica unless its cluster is the only one that can write.
-pub struct Standing {
-    consensus: Consensus,
-    stateful_set: StatefulSetClient,
+/// Whether this replica leads, as far as its voters are concerned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leading {
+    No,
+    /// The voters are late, but not for so long that they would elect another leader.
+    LeaseLapsed,
+    WithLease,
+}
+
+/// The next step of a check.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    /// Continue with [`Standing::on_stateful_set`].
+    ReadStatefulSet,
+    /// Continue with [`Standing::on_pods`].
+    ReadPods,
+    /// Delete these pods by force. If that fails, read the Lease and continue with [`Standing::on_failed_deletion`].
+    Delete(Vec<CoordinatorPod>),
+    /// The check ends without a doubt. Call [`Standing::set_witnesses`].
+    Allow,
+    /// The check ends with a doubt, for this reason.
+    Warn(String),
+    /// The check ends with a doubt, and there is nothing new to report.
+    Wait,
+}
+
+/// Decides whether this replica's cluster is the only one that can write. It sends no request and reads no clock.
+#[derive(Debug)]
+pub(super) struct Standing {
     pod_name: String,
-    clock: Arc<dyn Clock>,
     doubt: Doubt,
+    /// Start of the latest check.
+    check_started: BootTime,
+    /// The names under which a member of this cluster has answered that check, with its id.
+    answers: Vec<(String, NodeId)>,
     /// Start of the last check that all voters or the API server answered.
     last_contact: BootTime,
     /// The members from before the doubt. A later one cannot speak for the pod that it has replaced.
     witnesses: Vec<NodeId>,
     /// While a suspect cannot be deleted: the last renewal of the Lease, and when this replica first saw it.
     lease_renewal: Option<(Option<String>, BootTime)>,
-    pub(super) problems: ProblemLog,
 }
 
 impl Standing {
-    /// Withholds the lease until the first check.
-    pub fn new(
-        consensus: Consensus,
-        stateful_set: StatefulSetClient,
-        pod_name: &str,
-        clock: Arc<dyn Clock>,
-    ) -> Self {
-        consensus.limit_lease(Duration::ZERO);
-        // A restart is a gap of unknown length.
-        let doubt = if consensus.has_restarted() {
-            Doubt::Unexamined
-        } else {
-            Doubt::None
-        };
+    pub(super) fn new(pod_name: &str, has_restarted: bool, now: BootTime) -> Self {
         Self {
-            consensus,
-            stateful_set: stateful_set.with_request_timeout(REQUEST_TIMEOUT),
             pod_name: pod_name.to_owned(),
-            doubt,
-            last_contact: clock.boottime(),
+            // A restart is a gap of unknown length.
+            doubt: if has_restarted {
+                Doubt::Unexamined
+            } else {
+                Doubt::None
+            },
+            check_started: now,
+            answers: Vec::new(),
+            last_contact: now,
             witnesses: Vec::new(),
             lease_renewal: None,
-            problems: ProblemLog::new("cannot rule out that another cluster has replaced this one"),
-            clock,
         }
     }
 
-    /// Runs until it is dropped. Followers run it too, so that a failover takes no longer.
-    pub async fn run(mut self) {
-        // Raft reports the members of a log shortly after it has opened it.
-        while self.consensus.status().last_log.is_some() && self.members().is_empty() {
-            let soon = self.clock.boottime() + Duration::from_millis(10);
-            self.clock.sleep_until(soon).await;
-        }
-        loop {
-            let started = self.clock.boottime();
-            Box::pin(self.check()).await;
-            let interval = match self.doubt {
-                Doubt::None => INTERVAL,
-                _ => READ_INTERVAL,
-            };
-            self.clock.sleep_until(started + interval).await;
-        }
-    }
-
-    /// Extends or withholds the lease.
-    pub(super) async fn check(&mut self) {
-        if self.witnesses.is_empty() {
-            self.witnesses = self.members();
-        }
-        match self.update_doubt().await {
-            Ok(()) if self.doubt == Doubt::None => {
-                self.witnesses = self.members();
-                self.problems.clear();
-            }
-            Ok(()) => {}
-            Err(error) => {
-                // Another leader may have been unable to renew the Lease too.
-                self.lease_renewal = None;
-                if error.is_unauthorized() {
-                    self.doubt = Doubt::Unexamined;
-                }
-                self.problems.warn(error.to_string());
-            }
-        }
-        self.consensus.limit_lease(match self.doubt {
-            Doubt::None => (self.last_contact + MAX_GAP).since(self.clock.boottime()),
+    /// Returns for how much longer this replica may write.
+    pub(super) fn lease_limit(&self, now: BootTime) -> Duration {
+        match self.doubt {
+            Doubt::None => (self.last_contact + MAX_GAP).since(now),
             _ => Duration::ZERO,
-        });
-    }
-
-    async fn update_doubt(&mut self) -> Result<(), StatefulSetError> {
-        let started = self.clock.boottime();
-        let voters = self.consensus.ask_voters().await;
-        self.notice_gap();
-        let vouches = |voter: &OtherVoter| {
-            self.answering_member(voter)
-                .is_some_and(|node| self.doubt == Doubt::None || self.witnesses.contains(&node))
-        };
-        // A healthy cluster sends no request.
-        let is_certain = voters.iter().all(vouches) || !self.can_be_fenced().await?;
-        self.notice_gap();
-        self.last_contact = started;
-        self.doubt = match self.doubt {
-            _ if is_certain => Doubt::None,
-            Doubt::Unexamined | Doubt::Suspects { .. } => self.fence_suspects(&voters).await?,
-            Doubt::Fading { until } if started < until => Doubt::Fading { until },
-            Doubt::Fading { .. } | Doubt::None => Doubt::None,
-        };
-        Ok(())
-    }
-
-    /// Only the pods of a StatefulSet with `emptyDir` volumes are fenced.
-    async fn can_be_fenced(&self) -> Result<bool, StatefulSetError> {
-        match self.stateful_set.read().await {
-            Err(StatefulSetError::NotFound) => Ok(false),
-            state => Ok(!state?.is_persistent),
         }
     }
 
-    fn notice_gap(&mut self) {
-        if self.clock.boottime().since(self.last_contact) >= MAX_GAP {
+    pub(super) fn next_check(&self) -> BootTime {
+        match self.doubt {
+            Doubt::None => self.check_started + INTERVAL,
+            _ => self.check_started + READ_INTERVAL,
+        }
+    }
+
+    /// Each check begins by asking the other voters, and continues with [`Self::on_voters`].
+    pub(super) fn begin_check(&mut self, members: Vec<NodeId>, now: BootTime) {
+        self.check_started = now;
+        if self.witnesses.is_empty() {
+            self.witnesses = members;
+        }
+    }
+
+    /// Records the members at a time without a doubt.
+    pub(super) fn set_witnesses(&mut self, members: Vec<NodeId>) {
+        self.witnesses = members;
+    }
+
+    /// A healthy cluster ends its check here, without a request to the API server.
+    pub(super) fn on_voters(
+        &mut self,
+        voters: &[OtherVoter],
+        own_cluster: &str,
+        now: BootTime,
+    ) -> Action {
+        self.notice_gap(now);
+        let answers = voters.iter().filter_map(|voter| match &voter.state {
+            Some(VoterState::Member { cluster, node, .. }) if cluster == own_cluster => {
+                Some((voter.name.clone(), *node))
+            }
+            _ => None,
+        });
+        self.answers = answers.collect();
+        let vouches = |(_, node): &(String, NodeId)| {
+            self.doubt == Doubt::None || self.witnesses.contains(node)
+        };
+        if self.answers.len() < voters.len() || !self.answers.iter().all(vouches) {
+            return Action::ReadStatefulSet;
+        }
+        self.last_contact = self.check_started;
+        self.end_doubt()
+    }
+
+    /// Any answer shows that the API server accepts this replica's token.
+    pub(super) fn on_stateful_set(&mut self, can_be_fenced: bool, now: BootTime) -> Action {
+        self.notice_gap(now);
+        self.last_contact = self.check_started;
+        match self.doubt {
+            _ if !can_be_fenced => self.end_doubt(),
+            Doubt::Unexamined | Doubt::Suspects { .. } => Action::ReadPods,
+            Doubt::Fading { until } if self.check_started < until => Action::Wait,
+            Doubt::Fading { .. } | Doubt::None => self.end_doubt(),
+        }
+    }
+
+    /// The suspects are deleted once this replica has led for a while without them.
+    pub(super) fn on_pods(
+        &mut self,
+        pods: Vec<CoordinatorPod>,
+        leading: Leading,
+        now: BootTime,
+    ) -> Action {
+        let suspects = pods.into_iter().filter(|pod| self.is_suspect(pod));
+        let (held, deletable): (Vec<_>, Vec<_>) = suspects.partition(|pod| pod.is_held);
+        let Some(first) = deletable.first() else {
+            let leeway = held.first().map_or(Duration::ZERO, |_| HELD_POD_LEEWAY);
+            let pause = leeway + DELETED_POD_TIMEOUT;
+            self.doubt = Doubt::Fading { until: now + pause };
+            return Action::Warn(format!(
+                "this replica writes nothing until all earlier voters answer or {} s have passed",
+                pause.as_secs()
+            ));
+        };
+        let delete_at = match self.doubt {
+            Doubt::Suspects { delete_at, .. } if leading != Leading::No => delete_at,
+            _ => now + PATIENCE,
+        };
+        let suspects = held.iter().chain(&deletable);
+        let uids = suspects.map(|pod| pod.uid.clone()).collect();
+        self.doubt = Doubt::Suspects { uids, delete_at };
+        if now < delete_at {
+            self.lease_renewal = None;
+            Action::Warn(format!(
+                "this replica writes nothing until {} answers or is gone",
+                first.name
+            ))
+        } else if leading == Leading::WithLease {
+            Action::Delete(deletable)
+        } else {
+            Action::Wait
+        }
+    }
+
+    /// A missing permission, or a webhook on the lost node, must not stop a majority for ever. So the doubt ends once
+    /// nobody has renewed the Lease for so long that no other leader reaches the API server.
+    pub(super) fn on_failed_deletion(
+        &mut self,
+        problem: String,
+        renewal: Option<String>,
+        now: BootTime,
+    ) -> Action {
+        self.lease_renewal.take_if(|(known, _)| *known != renewal);
+        let (_, since) = self.lease_renewal.get_or_insert((renewal, now));
+        if now.since(*since) >= PATIENCE_IN_DOUBT {
+            self.end_doubt()
+        } else {
+            Action::Warn(problem)
+        }
+    }
+
+    /// Ends a check in which a read has failed.
+    pub(super) fn on_error(&mut self, is_unauthorized: bool) {
+        // Another leader may have been unable to renew the Lease too.
+        self.lease_renewal = None;
+        if is_unauthorized {
             self.doubt = Doubt::Unexamined;
         }
     }
 
-    /// Deletes the suspects once this replica has led for a while without them. Returns the doubt that remains.
-    async fn fence_suspects(&mut self, voters: &[OtherVoter]) -> Result<Doubt, StatefulSetError> {
-        let mut suspects = self.stateful_set.read_pods().await?;
-        suspects.retain(|pod| !self.is_accounted_for(pod, voters));
-        let now = self.clock.boottime();
-        let mut delete_at = now + PATIENCE;
-        if let Doubt::Suspects {
-            uids,
-            delete_at: planned,
-        } = &self.doubt
-        {
-            suspects.retain(|pod| uids.contains(&pod.uid));
-            if self.consensus.raft_lease().is_some() {
-                delete_at = *planned;
-            }
-        }
-        if now < delete_at {
-            self.lease_renewal = None;
-        }
-        let Some(first) = suspects.iter().find(|pod| !pod.is_held) else {
-            let leeway = suspects.first().map_or(Duration::ZERO, |_| HELD_POD_LEEWAY);
-            let pause = leeway + DELETED_POD_TIMEOUT;
-            self.problems.warn(format!(
-                "this replica writes nothing until all earlier voters answer or {} s have passed",
-                pause.as_secs()
-            ));
-            return Ok(Doubt::Fading { until: now + pause });
-        };
-        if now < delete_at {
-            self.problems.warn(format!(
-                "this replica writes nothing until {} answers or is gone",
-                first.name
-            ));
-        }
-        for pod in suspects
-            .iter()
-            .filter(|pod| now >= delete_at && !pod.is_held)
-        {
-            if let Err(error) = self.stateful_set.force_delete(pod).await {
-                // A missing permission, or a webhook on the lost node, must not stop a majority for ever.
-                if self.is_lease_abandoned().await? {
-                    return Ok(Doubt::None);
-                }
-                self.problems
-                    .warn(format!("cannot delete {}: {error}", pod.name));
-                break;
-            }
-            let note = format!(
-                "deleted {}, which may have recovered the cluster while {} was out of touch",
-                pod.name, self.pod_name
-            );
-            self.stateful_set
-                .report_recovery(&self.pod_name, "CoordinatorFenced", &note)
-                .await;
-        }
-        let uids = suspects.into_iter().map(|pod| pod.uid).collect();
-        Ok(Doubt::Suspects { uids, delete_at })
+    fn end_doubt(&mut self) -> Action {
+        self.doubt = Doubt::None;
+        Action::Allow
     }
 
-    /// Whether nobody has renewed the Lease for so long that no other leader reaches the API server.
-    async fn is_lease_abandoned(&mut self) -> Result<bool, StatefulSetError> {
-        let renewal = self.stateful_set.read_lease_renewal().await?;
-        let now = self.clock.boottime();
-        self.lease_renewal.take_if(|(known, _)| *known != renewal);
-        let (_, since) = self.lease_renewal.get_or_insert((renewal, now));
-        Ok(now.since(*since) >= PATIENCE_IN_DOUBT)
+    fn notice_gap(&mut self, now: BootTime) {
+        if now.since(self.last_contact) >= MAX_GAP {
+            self.doubt = Doubt::Unexamined;
+        }
     }
 
-    fn is_accounted_for(&self, pod: &CoordinatorPod, voters: &[OtherVoter]) -> bool {
-        let answers =
-            |voter: &OtherVoter| voter.name == pod.name && self.answering_member(voter).is_some();
+    fn is_suspect(&self, pod: &CoordinatorPod) -> bool {
         // Without the annotation, the answer may come from the process of an earlier pod with this name.
-        pod.name == self.pod_name || (pod.first_member.is_some() && voters.iter().any(answers))
+        let has_answered =
+            pod.first_member.is_some() && self.answers.iter().any(|(name, _)| *name == pod.name);
+        let is_cleared =
+            matches!(&self.doubt, Doubt::Suspects { uids, .. } if !uids.contains(&pod.uid));
+        pod.name != self.pod_name && !has_answered && !is_cleared
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks a restarted replica beside a silent pod every 2 s. Deletions fail, and the Lease is renewed until the second
+    /// `renewed_until`. Returns the seconds of the first deletion and of the first write.
+    fn first_deletion_and_write(
+        leading: fn(i64) -> Leading,
+        renewed_until: i64,
+    ) -> (Option<i64>, Option<i64>) {
+        let voters = [OtherVoter {
+            name: "silent".into(),
+            node: NodeId(2),
+            state: None,
+        }];
+        let pods = vec![CoordinatorPod {
+            name: "silent".into(),
+            ..CoordinatorPod::default()
+        }];
+        let mut standing = Standing::new("own", true, BootTime::from_micros(0));
+        let mut deletion = None;
+        for second in (0..200).step_by(2) {
+            let now = BootTime::from_micros(second * 1_000_000);
+            standing.begin_check(vec![NodeId(1), NodeId(2)], now);
+            assert_eq!(
+                standing.on_voters(&voters, "a.1", now),
+                Action::ReadStatefulSet
+            );
+            assert_eq!(standing.on_stateful_set(true, now), Action::ReadPods);
+            if standing.on_pods(pods.clone(), leading(second), now) == Action::Delete(pods.clone())
+            {
+                deletion = deletion.or(Some(second));
+                let renewal = second.min(renewed_until).to_string();
+                standing.on_failed_deletion(String::new(), Some(renewal), now);
+            }
+            if !standing.lease_limit(now).is_zero() {
+                return (deletion, Some(second));
+            }
+        }
+        (deletion, None)
     }
 
-    /// Returns the member of this cluster that has answered under the voter's name.
-    fn answering_member(&self, voter: &OtherVoter) -> Option<NodeId> {
-        let Some(VoterState::Member { cluster, node, .. }) = &voter.state else {
-            return None;
+    #[test]
+    fn a_leader_that_cannot_delete_a_suspect_waits_until_the_lease_is_abandoned() {
+        for (renewed_until, write) in [(0, Some(50)), (60, Some(100)), (200, None)] {
+            let seconds = first_deletion_and_write(|_| Leading::WithLease, renewed_until);
+            assert_eq!(seconds, (Some(10), write));
+        }
+    }
+
+    #[test]
+    fn a_lapse_postpones_a_deletion_but_restarts_no_wait() {
+        let leading = |second| match second % 4 {
+            0 => Leading::WithLease,
+            _ => Leading::LeaseLapsed,
         };
-        (*cluster == self.consensus.status().cluster).then_some(*node)
+        assert_eq!(first_deletion_and_write(leading, 0), (Some(12), Some(52)));
     }
 
-    fn members(&self) -> Vec<NodeId> {
-        let members = self.consensus.status().members;
-        members.iter().map(|member| member.node).collect()
+    #[test]
+    fn the_end_of_a_leadership_restarts_both_waits() {
+        let leading = |second| match second {
+            30 => Leading::No,
+            _ => Leading::WithLease,
+        };
+        assert_eq!(first_deletion_and_write(leading, 0), (Some(10), Some(80)));
+        assert_eq!(first_deletion_and_write(|_| Leading::No, 0), (None, None));
     }
 }

@@ -1,14 +1,14 @@
 //! Members of real clusters lose touch with the fake API server of the parent module.
 
 use super::*;
-use crate::Standing;
+use crate::LeaseLimiter;
 
 /// A cluster of three in which replicas 0 and 1 check their standing. Either may lead.
 struct Scene {
     cluster: Cluster,
     objects: Arc<Mutex<Objects>>,
     api: Observer,
-    standings: Vec<Standing>,
+    limiters: Vec<LeaseLimiter>,
 }
 
 impl Scene {
@@ -19,7 +19,7 @@ impl Scene {
             cluster,
             objects,
             api,
-            standings: Vec::new(),
+            limiters: Vec::new(),
         };
         scene.restart_checks();
         scene.pass(6).await;
@@ -37,16 +37,16 @@ impl Scene {
         let start = |replica: usize| {
             let member = self.cluster.member(replica).clone();
             let name = &self.cluster.replicas[replica].name;
-            Standing::new(member, stateful_set.clone(), name, clock.clone())
+            LeaseLimiter::new(member, stateful_set.clone(), name, clock.clone())
         };
-        self.standings = vec![start(0), start(1)];
+        self.limiters = vec![start(0), start(1)];
     }
 
     async fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds / 2 {
             self.api.clock.advance(Duration::from_secs(2));
-            for standing in &mut self.standings {
-                Box::pin(standing.check()).await;
+            for limiter in &mut self.limiters {
+                Box::pin(limiter.check()).await;
             }
         }
     }
@@ -118,7 +118,7 @@ async fn a_pause_for_a_pod_that_is_already_gone_is_logged() {
     scene.pass(2).await;
     assert!(!scene.may_write().await);
     assert_eq!(
-        scene.standings[0].problems.last,
+        scene.limiters[0].problems.last,
         "this replica writes nothing until all earlier voters answer or 21 s have passed"
     );
     scene.cluster.shutdown().await;
