@@ -32,6 +32,8 @@ const LEASE_SECONDS: i32 = 60;
 const RENEW_INTERVAL: Duration = Duration::from_secs(20);
 /// Interval at which a leader checks whether a lapse of its Raft lease has ended.
 const LAPSE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// A Lease without a renewal for 40 s counts as abandoned, so a request that hangs must be repeated before then.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
@@ -127,7 +129,10 @@ impl LeaderLabeler {
         // A restore of etcd brings back the label of a former leader together with its Lease.
         if is_new || self.unrecorded_transition.is_some() {
             let selector = ListParams::default().labels(&format!("{ROLE_LABEL}=leader"));
-            for pod in self.pods.list_metadata(&selector).await? {
+            for pod in self
+                .with_timeout(self.pods.list_metadata(&selector))
+                .await?
+            {
                 let name = pod.name_any();
                 if name != self.pod_name {
                     self.set_role(&name, None).await?;
@@ -145,7 +150,7 @@ impl LeaderLabeler {
     /// Creates or renews the Lease. Returns the transition, or `None` if the Lease already named this leadership.
     async fn write_lease(&self, id: LeaderId) -> Result<Option<Transition>, kube::Error> {
         let now = self.clock.wall();
-        let Some(current) = self.leases.get_opt(LEASE).await? else {
+        let Some(current) = self.with_timeout(self.leases.get_opt(LEASE)).await? else {
             let lease = Lease {
                 metadata: ObjectMeta {
                     name: Some(LEASE.to_owned()),
@@ -165,7 +170,8 @@ impl LeaderLabeler {
                 field_manager: Some(FIELD_MANAGER.to_owned()),
                 ..PostParams::default()
             };
-            self.leases.create(&params, &lease).await?;
+            self.with_timeout(self.leases.create(&params, &lease))
+                .await?;
             return Ok(Some(Transition {
                 time: now,
                 former_holder: None,
@@ -184,8 +190,8 @@ impl LeaderLabeler {
             patch["spec"]["acquireTime"] = json!(MicroTime(now));
             patch["spec"]["leaseTransitions"] = json!(spec.lease_transitions.unwrap_or(0) + 1);
         }
-        self.leases
-            .patch(LEASE, &patch_params(), &Patch::Merge(patch))
+        let (params, patch) = (patch_params(), Patch::Merge(patch));
+        self.with_timeout(self.leases.patch(LEASE, &params, &patch))
             .await?;
         Ok((!is_renewal).then_some(Transition {
             time: now,
@@ -197,8 +203,7 @@ impl LeaderLabeler {
     async fn set_role(&self, pod_name: &str, role: Option<&str>) -> Result<(), kube::Error> {
         let patch = Patch::Merge(json!({"metadata": {"labels": {ROLE_LABEL: role}}}));
         let patched = self
-            .pods
-            .patch_metadata(pod_name, &patch_params(), &patch)
+            .with_timeout(self.pods.patch_metadata(pod_name, &patch_params(), &patch))
             .await;
         match patched {
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
@@ -228,7 +233,23 @@ impl LeaderLabeler {
             note: &note,
             warning: false,
         };
-        event.create(&self.client).await
+        self.with_timeout(event.create(&self.client)).await
+    }
+
+    fn with_timeout<T>(
+        &self,
+        request: impl Future<Output = kube::Result<T>>,
+    ) -> impl Future<Output = kube::Result<T>> {
+        let timeout = self
+            .clock
+            .sleep_until(self.clock.boottime() + REQUEST_TIMEOUT);
+        // Boxed, because a request is large.
+        Box::pin(async {
+            tokio::select! {
+                result = request => result,
+                () = timeout => Err(kube::Error::Service(format!("no answer within {REQUEST_TIMEOUT:?}").into())),
+            }
+        })
     }
 }
 
