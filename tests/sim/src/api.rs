@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use http::StatusCode;
 use neap_cluster::{ScaleError, UpdatedScale};
 use neap_consensus::LeaderId;
 use serde_json::{Value, json};
@@ -87,6 +88,8 @@ pub(crate) struct Api {
     pub(crate) health: Health,
     /// Whether it refuses connections, whatever its health.
     pub(crate) is_stopped: bool,
+    /// Its answer to a coordinator that deletes a pod, while it refuses that.
+    pub(crate) deletion_refusal: Option<StatusCode>,
     pub(crate) etcd: Etcd,
     /// The state before a restore. Used only with [`RememberedVersions`](crate::bug::Bug::RememberedVersions).
     pub(crate) remembered: Option<Etcd>,
@@ -104,6 +107,7 @@ impl Api {
         Self {
             health: Health::Healthy,
             is_stopped: false,
+            deletion_refusal: None,
             etcd: Etcd::new(),
             remembered: None,
             watches: Watches::default(),

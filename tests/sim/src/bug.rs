@@ -28,6 +28,10 @@ pub(crate) enum Bug {
     EternalTokens,
     /// Empty coordinators form a cluster at once, although an earlier one may still write.
     HastyForming,
+    /// The API server confirms renewals of the Lease, but does not store them.
+    LostRenewals,
+    /// Overloaded coordinators have the shortest lease, which leaves them no margin.
+    ShortLeases,
 }
 
 impl Bug {
@@ -43,6 +47,8 @@ impl Bug {
             Self::UnfencedVoters => Scenario::TwoLosses,
             Self::EternalTokens => Scenario::HiddenMajority,
             Self::HastyForming => Scenario::HiddenCluster,
+            Self::LostRenewals => Scenario::UnfencedRevival,
+            Self::ShortLeases => Scenario::Overload,
         }
     }
 
@@ -55,7 +61,8 @@ impl Bug {
             Self::CountedOutages => "after an outage or a recovery",
             Self::RememberedVersions => "replicas, but has",
             Self::UnfencedVoters => "no leader",
-            Self::EternalTokens | Self::HastyForming => "two leases",
+            Self::EternalTokens | Self::HastyForming | Self::LostRenewals => "two leases",
+            Self::ShortLeases => "during the overload",
         })
     }
 }

@@ -415,7 +415,7 @@ impl Sim {
                 since.clamp(earlier(MAX_OBJECT_AGE), earlier(MAX_SIGNAL_AGE))
             }
             // Only here can a leader write long after it has lost all agents.
-            (SignalSource::Files, _) if self.scenario == Scenario::RevivedMajority => {
+            (SignalSource::Files, _) if self.scenario.revives_majority() => {
                 earlier(MAX_SILENT_AGENT_AGE)
             }
             _ => earlier(MAX_SIGNAL_AGE),

@@ -10,7 +10,6 @@ use neap_consensus::LeaderId;
 use crate::api::{ScaleRequest, ScaleWrite};
 use crate::logs::Logs;
 use crate::net::Host;
-use crate::scenario::Scenario;
 use crate::sim::{COORDINATORS, Sim};
 use crate::time::Time;
 
@@ -90,7 +89,7 @@ impl Sim {
         if leases.iter().any(|(host, _)| has_rival(*host)) {
             self.report_violation(format!("two leases at the same time: {leases:?}"));
         }
-        if self.scenario == Scenario::RevivedMajority {
+        if self.scenario.revives_majority() {
             for (host, _) in leases {
                 self.note_revival(host);
             }

@@ -3,11 +3,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use http::StatusCode;
 use neap_consensus::ports::MemoryDisk;
 
 use crate::agent::AGENTS;
 use crate::api::{API, Health, MAX_LATENCY, MIN_LATENCY};
 use crate::checks::MAX_OBJECT_AGE;
+use crate::cpu::Cpu;
 use crate::net::{Host, NetworkConditions};
 use crate::process::COMMIT_TIME;
 use crate::queue::{Answers, QUEUES};
@@ -35,6 +37,8 @@ enum Repair {
     RestoreQueues,
     RestoreNetwork,
     RestoreDisk(Host),
+    RestoreCpu(Host),
+    RestoreDistance(Host),
     RestoreWallClock(Host),
 }
 
@@ -97,11 +101,13 @@ impl Sim {
         self.trace.log(format_args!("all faults have ended"));
     }
 
+    /// Returns the latest leader. An earlier one that is paused or cut off does not know that it was replaced.
     pub(crate) fn find_leader(&self) -> Option<Host> {
-        self.stateful_set.hosts().find(|host| {
-            let process = self.coordinators[*host].process.as_ref();
-            process.is_some_and(|process| process.leading.is_some())
-        })
+        let leaders = self.stateful_set.hosts().filter_map(|host| {
+            let process = self.coordinators[host].process.as_ref()?;
+            Some((process.leading?, host))
+        });
+        leaders.max().map(|(_, host)| host)
     }
 
     /// Picks the coordinator for a fault: with a probability of one half the leader, otherwise any.
@@ -120,7 +126,7 @@ impl Sim {
     fn start_fault(&mut self) {
         let host = self.pick_coordinator();
         let loses_disks = self.scenario == Scenario::LostDisks;
-        let choice = self.random.u32(0..if loses_disks { 26 } else { 21 });
+        let choice = self.random.u32(0..if loses_disks { 29 } else { 24 });
         // Short faults are more frequent than long ones.
         let max_millis = 2_u64 << self.random.u32(8..13);
         let span = ms(self.random.u64(100..=max_millis));
@@ -210,14 +216,29 @@ impl Sim {
                 self.change_answers(answers, until)
             }
             21 | 22 => {
+                let pause = ms(self.random.u64(80..2_000));
+                self.log_fault(
+                    &format!("coordinator {host} has pauses of up to {pause:?}"),
+                    until,
+                );
+                self.coordinators[host].cpu.throttle = Some(pause);
+                Repair::RestoreCpu(host)
+            }
+            23 => {
+                let distance = ms(self.random.u64(20..400));
+                self.log_fault(&format!("coordinator {host} is {distance:?} away"), until);
+                self.net.set_distance(host, distance);
+                Repair::RestoreDistance(host)
+            }
+            24 | 25 => {
                 self.delete_pod(host);
                 Repair::Nothing
             }
-            23 | 24 => {
+            26 | 27 => {
                 self.lose_pod(host);
                 Repair::Nothing
             }
-            25 => {
+            28 => {
                 self.log_fault(&format!("the node of coordinator {host} is reset"), until);
                 self.kill(host, until);
                 self.empty_disk(host);
@@ -272,6 +293,17 @@ impl Sim {
             sim.kill(leader, restart_at);
         });
         self.faults.next = restart_at;
+    }
+
+    /// Keeps the coordinators from deleting pods, as a missing permission or an unreachable webhook does.
+    pub(crate) fn refuse_deletions(&mut self, from: Time, until: Time) {
+        let codes = [StatusCode::FORBIDDEN, StatusCode::INTERNAL_SERVER_ERROR];
+        let code = codes[self.random.usize(..codes.len())];
+        self.schedule(from, move |sim| {
+            sim.log_fault(&format!("deletions of pods fail with {code}"), until);
+            sim.api.deletion_refusal = Some(code);
+        });
+        self.schedule(until, |sim| sim.api.deletion_refusal = None);
     }
 
     /// Ends a pod without warning, as when its node is reclaimed.
@@ -384,6 +416,8 @@ impl Sim {
             Repair::RestoreWallClock(host) => self.coordinators[host]
                 .wall_offset
                 .store(0, Ordering::Relaxed),
+            Repair::RestoreCpu(host) => self.coordinators[host].cpu = Cpu::default(),
+            Repair::RestoreDistance(host) => self.net.set_distance(host, Duration::ZERO),
             Repair::RestoreDisk(host) => self.coordinators[host].disk.set_commit_time(COMMIT_TIME),
         }
     }

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use neap_consensus::ports::Storage;
-use neap_kube::StatefulSetClient;
+use neap_kube::{LeaderLabeler, StatefulSetClient};
 use neap_membership::{
-    Exit, Policy, Reconciler, Standing, annotate_own_pod, label_while_needed, recover,
+    Exit, LeaseLimiter, Policy, Reconciler, annotate_own_pod, label_while_needed, recover,
 };
 use neap_service::Service;
 use neap_units::clock::Clock;
@@ -35,8 +35,17 @@ pub(crate) async fn run_member(
     let clock: Arc<dyn Clock> = Arc::new(client.clock.clone());
     let (name, consensus) = (pod_name(ordinal), service.consensus.clone());
     let set = StatefulSetClient::new(client.kube_client(), clock.clone(), OWN_NAMESPACE, NAME);
-    let standing = Standing::new(consensus.clone(), set.clone(), &name, clock.clone());
-    service.spawn_until_stopped("standing", standing.run());
+    let limiter = LeaseLimiter::new(consensus.clone(), set.clone(), &name, clock.clone());
+    service.spawn_until_stopped("standing", limiter.run());
+    let labeler = LeaderLabeler::new(client.kube_client(), clock.clone(), OWN_NAMESPACE, &name);
+    let member = consensus.clone();
+    let holds_lease = move || member.lease().is_some();
+    let publishing = labeler.run(
+        service.leader_view.clone(),
+        holds_lease,
+        service.stop.clone(),
+    );
+    service.spawn("leader labeler", publishing);
     let annotating = annotate_own_pod(consensus.clone(), set.clone(), name.clone(), clock.clone());
     let labeling = label_while_needed(consensus.clone(), set.clone(), name.clone(), clock.clone());
     let (reader, stop) = (set.clone(), service.stop.clone());

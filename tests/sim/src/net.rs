@@ -92,6 +92,8 @@ pub(crate) struct Inner<S> {
     now: Time,
     random: fastrand::Rng,
     conditions: NetworkConditions,
+    /// What each distant host adds to the delay of the packets from and to it.
+    distances: BTreeMap<Host, Time>,
     in_flight: BTreeMap<(Time, u64), Packet<S>>,
     sent: u64,
     /// When the last packet of each channel was sent, and when it arrives.
@@ -112,6 +114,7 @@ impl<S> Net<S> {
             now: 0,
             random: fastrand::Rng::with_seed(seed),
             conditions: NetworkConditions::GOOD,
+            distances: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             sent: 0,
             last_packets: BTreeMap::new(),
@@ -186,6 +189,10 @@ impl<S> Net<S> {
         self.inner().conditions = conditions;
     }
 
+    pub(crate) fn set_distance(&self, host: Host, delay: Duration) {
+        self.inner().distances.insert(host, micros(delay));
+    }
+
     /// Cuts the link in one direction.
     pub(crate) fn cut(&self, from: Host, to: Host) {
         *self.inner().cut.entry((from, to)).or_default() += 1;
@@ -236,7 +243,8 @@ impl<S> Inner<S> {
             return;
         }
         let (min, max) = self.conditions.delay;
-        let mut delay = self.random.u64(min..=max);
+        let distance = |host| self.distances.get(&host).copied().unwrap_or(0);
+        let mut delay = distance(from) + distance(to) + self.random.u64(min..=max);
         while self.random.u32(0..1_000) < self.conditions.loss {
             delay += micros(RETRANSMIT_DELAY);
         }

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use neap_cluster::ClusterCache;
 use neap_consensus::ports::{MemoryDisk, Ports as LogPorts, Storage};
-use neap_consensus::{Bootstrap, Config, Consensus, LeaderId, PeerConfig, PeerTls, Status};
+use neap_consensus::{
+    Bootstrap, Config, Consensus, LeaderId, PeerConfig, PeerTls, Status, Timings,
+};
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_kube::{Discovery, KubeSource, Scope};
 use neap_membership::DELETED_POD_TIMEOUT;
@@ -24,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::agent::{NODES, Report, Streams};
 use crate::bug::Bug;
+use crate::cpu::Cpu;
 use crate::load::REVERSAL_HOLD;
 use crate::membership::{End, run_member};
 use crate::net::Host;
@@ -48,6 +51,7 @@ const DISK_COPY_AGE: Duration = ms(1_500);
 /// The host of a coordinator, and its process while one runs.
 pub(crate) struct Coordinator {
     pub(crate) pod: Pod,
+    pub(crate) cpu: Cpu,
     pub(crate) disk: MemoryDisk,
     /// Commit count of the disk when its log was last checked.
     pub(crate) checked_commits: u64,
@@ -75,6 +79,8 @@ pub(crate) struct Process {
     /// Result of the service, once it has ended.
     result: Arc<Mutex<Option<Result<End, String>>>>,
     suspension: Option<Suspension>,
+    /// Whether it got no CPU in the last step, so that the clock of its runtime is behind.
+    is_paused: bool,
     /// Reports of agents that were not processed yet.
     pub(crate) inbox: Vec<Report>,
     streams: Streams,
@@ -102,6 +108,7 @@ impl Coordinator {
     pub(crate) fn new(pod: Pod, starts_at: Time) -> Self {
         Self {
             pod,
+            cpu: Cpu::default(),
             checked_commits: 0,
             disk: MemoryDisk::new(COMMIT_TIME),
             wall_offset: Arc::default(),
@@ -128,6 +135,18 @@ impl Coordinator {
 }
 
 impl Process {
+    /// Returns the simulation time `now` on the clock of the runtime.
+    fn instant(&self, now: Time) -> Instant {
+        self.started_instant + (Duration::from_micros(now - self.started) - self.machine_suspended)
+    }
+
+    /// Lets the clock of the runtime jump to `now`. The timers in between fire late, and all at once.
+    fn skip_to(&self, now: Time) {
+        let until = self.instant(now);
+        self.runtime
+            .block_on(async { tokio::time::advance(until - Instant::now()).await });
+    }
+
     /// Returns the Raft status, once the service has started.
     pub(crate) fn status(&self) -> Option<Status> {
         let _guard = self.runtime.enter();
@@ -135,8 +154,8 @@ impl Process {
     }
 }
 
-/// Returns the settings of the coordinator with this ordinal. `had_leader` stands for a Lease that names a holder.
-fn config(ordinal: usize, had_leader: bool, bug: Option<Bug>) -> ServiceConfig {
+/// Returns the settings of the coordinator with this ordinal. `had_leader` is whether the Lease names a holder.
+fn config(ordinal: usize, lease: Duration, had_leader: bool, bug: Option<Bug>) -> ServiceConfig {
     let unused = PeerTls {
         ca: String::new(),
         certificate: String::new(),
@@ -144,6 +163,7 @@ fn config(ordinal: usize, had_leader: bool, bug: Option<Bug>) -> ServiceConfig {
     };
     let members = (0..COORDINATORS).map(|n| (pod_name(n), address(n).to_string()));
     let mut consensus = Config::single("", FORMAT);
+    consensus.timings.lease = lease;
     consensus.snapshot_every = SNAPSHOT_EVERY;
     if had_leader && bug != Some(Bug::HastyForming) {
         consensus.form_after = DELETED_POD_TIMEOUT;
@@ -193,9 +213,34 @@ fn seeded_runtime(_seed: u64) -> Builder {
 }
 
 impl Sim {
+    /// Picks the length of the lease for a new process. The extremes are the most likely to break a rule.
+    fn pick_lease(&mut self) -> Duration {
+        let default = Timings::default().lease;
+        if self.bug == Some(Bug::ShortLeases) {
+            Timings::SHORTEST_LEASE
+        } else if self.has_mixed_leases {
+            let leases = [Timings::SHORTEST_LEASE, default, Timings::LONGEST_LEASE];
+            leases[self.random.usize(..leases.len())]
+        } else {
+            default
+        }
+    }
+
+    /// Returns the longest election timeout that a process of this run may have.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        let mut timings = Timings::default();
+        if self.has_mixed_leases {
+            timings.lease = Timings::LONGEST_LEASE;
+        }
+        timings.election_timeout()
+    }
+
     /// Starts a coordinator process on `host`.
     fn start(&mut self, host: Host) {
-        self.trace.log(format_args!("coordinator {host} starts"));
+        let lease = self.pick_lease();
+        self.trace.log(format_args!(
+            "coordinator {host} starts, with a lease of {lease:?}"
+        ));
         let seed = self.random.u64(..);
         let runtime = seeded_runtime(seed)
             .enable_time()
@@ -264,7 +309,12 @@ impl Sim {
             let (handles, shutdown) = (handles.clone(), shutdown.clone());
             let log_clock = Arc::new(clock.clone());
             let ordinal = coordinator.pod.ordinal;
-            let config = config(ordinal, self.checks.elections > 0, self.bug);
+            let config = config(
+                ordinal,
+                lease,
+                self.stateful_set.has_lease_holder(),
+                self.bug,
+            );
             async move {
                 let cache = Arc::new(ClusterCache::new());
                 let service = Service::start_on(config, ports, triggers, cache, log, log_clock);
@@ -292,6 +342,7 @@ impl Sim {
             shutdown,
             result,
             suspension: None,
+            is_paused: false,
             inbox: Vec::new(),
             streams: Streams::default(),
             leading: None,
@@ -351,7 +402,7 @@ impl Sim {
                 process.clock.add_suspension(span);
             }
         } else {
-            process.runtime.block_on(tokio::time::advance(span));
+            process.skip_to(self.now);
         }
         self.checks.suspensions.push((host, self.now));
     }
@@ -388,11 +439,20 @@ impl Sim {
     /// Delivers reports to a process, runs it up to the current time, and handles what has changed.
     fn step_coordinator(&mut self, host: Host) {
         let (now, ordinal) = (self.now, self.coordinators[host].pod.ordinal);
-        let Some(process) = &mut self.coordinators[host].process else {
+        let Coordinator { cpu, process, .. } = &mut self.coordinators[host];
+        let Some(process) = process else {
             return;
         };
         if process.suspension.is_some() {
             return;
+        }
+        cpu.step(now, &mut self.random);
+        if cpu.is_paused(now) {
+            process.is_paused = true;
+            return;
+        }
+        if std::mem::take(&mut process.is_paused) {
+            process.skip_to(now);
         }
         let reports = std::mem::take(&mut process.inbox);
         let mut replies = Vec::new();
@@ -403,8 +463,8 @@ impl Sim {
             let boottime = BootClock::boottime(&process.clock);
             let leader = handles.consensus.leadership().borrow().leader.clone();
             let leader = leader.and_then(|leader| ordinal_of(&leader.name));
-            // A leader closes its streams when its lease ends.
-            let leader = if leader == Some(ordinal) && handles.consensus.lease().is_none() {
+            // A leader closes its streams when its tenure ends.
+            let leader = if leader == Some(ordinal) && handles.consensus.tenure().is_none() {
                 None
             } else {
                 Some(leader)
@@ -417,8 +477,7 @@ impl Sim {
                 }
             }
         }
-        let running = Duration::from_micros(now - process.started) - process.machine_suspended;
-        let until = process.started_instant + running;
+        let until = process.instant(now);
         // The sleep is created inside the runtime, because it reads the runtime's clock.
         let step = async move { tokio::time::sleep_until(until).await };
         process.runtime.block_on(step);
@@ -519,8 +578,8 @@ impl Sim {
             let Some(process) = &coordinator.process else {
                 continue;
             };
-            if process.suspension.is_some() {
-                // A suspended process cannot act on its lease.
+            if process.suspension.is_some() || process.is_paused {
+                // A process that does not run cannot act on its lease.
                 continue;
             }
             let _guard = process.runtime.enter();

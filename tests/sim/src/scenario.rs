@@ -1,6 +1,6 @@
 //! What happens in a simulation beside the short, random faults.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use crate::api::API;
@@ -39,6 +39,13 @@ pub(crate) enum Scenario {
     HiddenCluster,
     /// A majority is hidden, and etcd is restored during or after the recovery. That makes the fenced tokens valid again.
     RevivedMajority,
+    /// The same after the recovery, but no pod can be deleted any more. Only the Lease keeps the revived leader from writing.
+    UnfencedRevival,
+    /// A majority is hidden, all pods but the leader's are replaced, and the new ones cannot delete that. Only the Lease keeps
+    /// them from forming a cluster.
+    UnfencedLeader,
+    /// All coordinators are slow, and the lease lapses again and again, while the load rises.
+    Overload,
     /// No majority runs for longer than all windows and cooldowns.
     Outage,
     /// etcd is restored from a snapshot.
@@ -49,7 +56,7 @@ pub(crate) enum Scenario {
 
 impl Scenario {
     /// Consecutive seeds take these in turn.
-    const ROUND: [Self; 14] = [
+    const ROUND: [Self; 16] = [
         Self::OutdatedData,
         Self::ShortFaults,
         Self::TwoLosses,
@@ -58,12 +65,14 @@ impl Scenario {
         Self::HiddenMajority,
         Self::LostDisks,
         Self::RollingUpdate,
-        Self::ShortFaults,
-        Self::TwoLosses,
+        Self::Overload,
+        Self::UnfencedRevival,
         Self::LostDisks,
         Self::ShortFaults,
         Self::HiddenCluster,
         Self::RevivedMajority,
+        Self::UnfencedLeader,
+        Self::Overload,
     ];
 
     /// Returns the scenario of a seed, and whether it is [calm](Sim::is_calm), as in each second round.
@@ -71,6 +80,19 @@ impl Scenario {
         let length = Self::ROUND.len() as u64;
         let scenario = Self::ROUND[(seed % length) as usize];
         (scenario, (seed / length).is_multiple_of(2))
+    }
+
+    pub(crate) fn revives_majority(self) -> bool {
+        matches!(self, Self::RevivedMajority | Self::UnfencedRevival)
+    }
+
+    /// Milliseconds for which a pod runs on after a restore of etcd has removed it.
+    pub(crate) fn orphan_lifetime(self) -> Range<u64> {
+        match self {
+            // The newer cluster outlasts the time after which a Lease counts as abandoned.
+            Self::UnfencedRevival => 60_000..65_000,
+            _ => 0..30_000,
+        }
     }
 }
 
@@ -84,6 +106,9 @@ impl Sim {
             Scenario::HiddenMajority => self.plan_recovery(|sim| sim.hide_majority(Some(API))),
             Scenario::HiddenCluster => self.plan_recovery(Self::hide_cluster),
             Scenario::RevivedMajority => self.plan_revival(),
+            Scenario::UnfencedRevival => self.plan_unfenced_revival(),
+            Scenario::UnfencedLeader => self.plan_unfenced_leader(),
+            Scenario::Overload => self.plan_overload(),
             Scenario::Outage => self.plan_outage(),
             Scenario::Restore => self.plan_restore(),
             Scenario::RollingUpdate => self.plan_rolling_update(),
@@ -104,14 +129,17 @@ impl Sim {
             // A restarted leader cannot know whether the silent pod leads a newer cluster. It deletes that pod after 10 s
             // and waits 21 s. Before that, a request may hang for 10 s.
             _ if self.has_restart_beside_silent_node() => ms(50_000),
-            _ => ms(5_000),
+            // The last fault may have silenced the leader just before it ended.
+            _ => self.election_timeout() + ms(4_000),
         }
     }
 
     /// Time from then within which the replicas of all targets must match their load.
     pub(crate) fn replicas_timeout(&self) -> Duration {
         match self.scenario {
-            Scenario::Restore | Scenario::RevivedMajority => ms(120_000),
+            Scenario::Restore | Scenario::RevivedMajority | Scenario::UnfencedRevival => {
+                ms(120_000)
+            }
             // Each further change of the leader delays scaling down.
             Scenario::RollingUpdate => ms(60_000),
             _ => ms(28_000),
@@ -147,7 +175,11 @@ impl Sim {
             let returns_at = EARLY_INCIDENT + self.random_time(1_000..40_000);
             self.schedule(returns_at, Self::return_nodes);
         }
-        self.disturb(EARLY_INCIDENT, ms(40_000))
+        let end = self.disturb(EARLY_INCIDENT, ms(40_000));
+        if !self.is_calm && self.random.u32(0..3) == 0 {
+            self.refuse_deletions(EARLY_INCIDENT, end);
+        }
+        end
     }
 
     fn lose_node_and_pod(&mut self) {
@@ -183,6 +215,44 @@ impl Sim {
         let returns_at = up_at + self.random_time(earliest..50_000);
         self.schedule(returns_at, Self::return_nodes);
         self.disturb(up_at, ms(20_000)).max(returns_at)
+    }
+
+    /// The split outlasts the newer cluster. The revived leader must wait for its end, and then continue.
+    fn plan_unfenced_revival(&mut self) -> Time {
+        self.schedule(EARLY_INCIDENT, |sim| sim.hide_majority(Some(API)));
+        let up_at = self.schedule_restore(FAULTS_START, EARLY_INCIDENT + micros(ms(55_000)));
+        // The newer leader may renew the Lease until its tenure ends. The revived one then waits 40 s, and reads every 2 s.
+        let orphans_end = up_at + micros(ms(self.scenario.orphan_lifetime().end));
+        let end = orphans_end + micros(self.election_timeout() + ms(47_000));
+        self.refuse_deletions(up_at, end);
+        self.schedule(end, |sim| {
+            if sim.is_calm && !sim.leases().iter().any(|(host, _)| sim.is_cut_off(*host)) {
+                sim.report_violation(
+                    "the revived majority has no leader, although the Lease is abandoned".into(),
+                );
+            }
+            sim.return_nodes();
+        });
+        let calm_from = self.disturb(up_at, ms(20_000));
+        self.schedule(calm_from, |sim| sim.faults.next = Time::MAX);
+        end
+    }
+
+    /// The split outlasts the minute after which empty replicas would form a cluster without a silent one.
+    fn plan_unfenced_leader(&mut self) -> Time {
+        self.schedule(EARLY_INCIDENT, |sim| {
+            sim.hide_majority(Some(API));
+            for host in sim.stateful_set.hosts() {
+                if !sim.is_cut_off(host) {
+                    sim.lose_pod(host);
+                }
+            }
+        });
+        let end = EARLY_INCIDENT + micros(ms(75_000));
+        self.refuse_deletions(EARLY_INCIDENT, end);
+        self.schedule(end, Self::return_nodes);
+        // An earlier fault could keep the hidden leader from renewing the Lease for 40 s, and then nothing is promised.
+        self.disturb(end - micros(ms(15_000)), ms(15_000)).max(end)
     }
 
     /// The load is at its maximum until the outage, and at its minimum after it. So all windows and cooldowns begin when

@@ -47,6 +47,8 @@ pub(crate) struct Sim {
     pub(crate) checks: Checks,
     /// Whether the faults include wrong wall clocks.
     pub(crate) wall_clock_faults: bool,
+    /// Whether each process gets a random length of the lease.
+    pub(crate) has_mixed_leases: bool,
     pub(crate) scenario: Scenario,
     /// Whether the main event of the scenario comes without short faults. Some promises hold only then.
     pub(crate) is_calm: bool,
@@ -102,6 +104,7 @@ pub(crate) fn run(seed: u64, bug: Option<Bug>, print: bool) -> Outcome {
         faults: Faults::default(),
         checks: Checks::default(),
         wall_clock_faults: random.u32(0..4) == 0,
+        has_mixed_leases: random.bool() && scenario != Scenario::Overload,
         scenario,
         is_calm,
         phase: Phase::Faults,
@@ -211,7 +214,7 @@ impl Sim {
     }
 
     /// Sets the load of each target, and ends its random changes.
-    pub(crate) fn hold_load(&mut self, load: fn(&Target, &mut fastrand::Rng) -> i32) {
+    pub(crate) fn hold_load(&mut self, load: impl Fn(&Target, &mut fastrand::Rng) -> i32) {
         self.load.stop_changes();
         for (index, target) in TARGETS.iter().enumerate() {
             self.load

@@ -1,4 +1,4 @@
-//! The coordinators' StatefulSet and its pods: their objects in the fake API server, their controller and their kubelets.
+//! The coordinators' StatefulSet, pods and Lease: their objects in the fake API server, their controller and their kubelets.
 //!
 //! As with the chart's defaults, a new pod has an empty disk. Each pod has a host of its own. A deleted pod on a silent node
 //! keeps running beside its successor, which takes over its DNS name.
@@ -32,6 +32,8 @@ pub(crate) const PROBE_INTERVAL: Duration = ms(1_000);
 #[derive(Clone)]
 pub(crate) struct StatefulSet {
     object: Value,
+    /// The Lease that the leader renews, once there has been one.
+    lease: Option<Value>,
     /// Number of the pod template.
     revision: u32,
     /// For each ordinal, the host of its latest pod.
@@ -73,9 +75,15 @@ impl StatefulSet {
                 "metadata": {"name": NAME, "namespace": OWN_NAMESPACE, "uid": NAME, "resourceVersion": "1"},
                 "spec": {"replicas": COORDINATORS, "selector": {}, "template": {}},
             }),
+            lease: None,
             revision: 0,
             hosts: [0; COORDINATORS],
         }
+    }
+
+    pub(crate) fn has_lease_holder(&self) -> bool {
+        let lease = self.lease.as_ref();
+        lease.is_some_and(|lease| lease["spec"]["holderIdentity"].is_string())
     }
 
     /// Returns the host of the latest pod with this ordinal.
@@ -182,7 +190,9 @@ impl Sim {
                 ));
                 // The restarted server has no token in its cache.
                 self.coordinators[newer].pod.removed_at = Some(0);
-                self.schedule_within(0..30_000, move |sim| sim.stop_if_deleted(newer));
+                self.schedule_within(self.scenario.orphan_lifetime(), move |sim| {
+                    sim.stop_if_deleted(newer)
+                });
             }
         }
     }
@@ -277,6 +287,9 @@ impl Sim {
             }
             ("DELETE", _) if self.bug == Some(Bug::UnfencedVoters) => Err(StatusCode::FORBIDDEN),
             ("DELETE", ["pods", name]) => {
+                if let Some(code) = self.api.deletion_refusal {
+                    return Err(code);
+                }
                 let host = self.find_pod(name)?;
                 let object = self.coordinators[host].pod.object.clone();
                 check_preconditions(&object, &body["preconditions"])?;
@@ -288,7 +301,16 @@ impl Sim {
                 Ok(object)
             }
             ("POST", ["events"]) => Ok(body.clone()),
-            // There is no Lease either, so nothing tells a recovery of a leader that it cannot reach.
+            ("GET", ["leases", NAME]) => {
+                self.stateful_set.lease.clone().ok_or(StatusCode::NOT_FOUND)
+            }
+            ("POST", ["leases"]) if self.stateful_set.lease.is_some() => Err(StatusCode::CONFLICT),
+            ("POST", ["leases"]) => Ok(self.stateful_set.lease.insert(body.clone()).clone()),
+            ("PATCH", ["leases", NAME]) => match &mut self.stateful_set.lease {
+                None => Err(StatusCode::NOT_FOUND),
+                Some(lease) if self.bug == Some(Bug::LostRenewals) => Ok(lease.clone()),
+                Some(lease) => patch(lease, body, self.api.next_version()),
+            },
             _ => Err(StatusCode::NOT_FOUND),
         }
     }
