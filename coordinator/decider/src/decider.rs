@@ -450,7 +450,6 @@ impl Decider {
         term: &LeaderTerm,
         now: BootTime,
     ) {
-        let evaluated_at = self.context.parts.clock.boottime();
         if !self.await_lease(term).await {
             return self.postpone(&writes, now);
         }
@@ -471,23 +470,24 @@ impl Decider {
         }
         // During the commit, the lease may have ended, scaling may have been paused, and an HPA edited.
         let holds_lease = self.await_lease(term).await;
-        let wait = self.context.parts.clock.boottime().since(evaluated_at);
+        let now = self.context.parts.clock.boottime();
         for write in others {
-            if holds_lease && !write.is_outdated_after(wait) && self.may_still_write(&write.key) {
+            if write.is_outdated(now) {
+                self.revert_write(write, now);
+            } else if holds_lease && self.may_still_write(&write.key) {
                 self.send_write(write, term);
             } else {
-                self.revert_write(write);
+                self.revert_write(write, now + RETRY_DELAY);
             }
         }
     }
 
-    /// Whether Neap still owns the target, and its HPA, if it has one, is the one that was evaluated.
     fn may_still_write(&self, key: &ObjectKey) -> bool {
-        let cache = &self.context.parts.cache;
-        let entry = cache.autoscaler(key);
-        let hpa = entry.as_ref().and_then(|entry| entry.object.hpa());
-        let target = self.targets.get(key);
-        cache.owner(key).is_neap() && target.is_some_and(|target| !target.differs_from_hpa(hpa))
+        let Some(target) = self.targets.get(key) else {
+            return false;
+        };
+        let may_write = target.write_check(self.context.parts.cache.clone());
+        may_write()
     }
 
     /// Commits the removed records, the decision state of `writes`, and that of all other changed targets.
@@ -565,8 +565,7 @@ impl Decider {
     }
 
     /// Removes a committed change from the decision state, because its write was not sent.
-    fn revert_write(&mut self, write: &PlannedWrite) {
-        let retry_at = self.context.parts.clock.boottime() + RETRY_DELAY;
+    fn revert_write(&mut self, write: &PlannedWrite, retry_at: BootTime) {
         if let Some(target) = self.targets.get_mut(&write.key) {
             target.state = write.evaluation.state_without_write().clone();
             self.committer.add(&write.key);

@@ -315,6 +315,7 @@ impl Evaluator {
                     from: target.scale.as_ref()?.replicas,
                     to,
                     removal: None,
+                    planned_at: context.parts.clock.boottime(),
                 });
             }
         }

@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use neap_cluster::{
@@ -75,6 +75,22 @@ pub(super) struct CostWrite {
     pub(super) result: Option<Result<(), ApiError>>,
 }
 
+/// Adds one to a counter until it is dropped.
+struct Counted<'a>(&'a AtomicUsize);
+
+impl<'a> Counted<'a> {
+    fn new(counter: &'a AtomicUsize) -> Self {
+        counter.fetch_add(1, Ordering::Relaxed);
+        Self(counter)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// Sends scale writes, each under a valid lease. Clones share the same limits.
 #[derive(Clone)]
 pub(super) struct ScaleClient {
@@ -82,8 +98,8 @@ pub(super) struct ScaleClient {
     consensus: Consensus,
     clock: Arc<dyn Clock>,
     slots: FairSlots,
-    /// Each scale-up holds a weak reference while it waits for a slot.
-    queued_scale_ups: Arc<()>,
+    /// Number of scale-ups that wait for a slot.
+    queued_scale_ups: Arc<AtomicUsize>,
     /// The API server asked to send no writes before this time ([`BootTime::as_micros`]). Applies to all
     /// targets.
     retry_at_micros: Arc<AtomicI64>,
@@ -112,7 +128,7 @@ impl ScaleClient {
     }
 
     pub(super) fn has_queued_scale_ups(&self) -> bool {
-        Arc::weak_count(&self.queued_scale_ups) > 0
+        self.queued_scale_ups.load(Ordering::Relaxed) > 0
     }
 
     /// Writes the replicas, if nobody has changed them since the decision.
@@ -217,7 +233,7 @@ impl ScaleClient {
 
     /// Waits for a slot and for the lease. Returns `None` if the tenure has ended.
     async fn await_turn(&self, write: &ScaleWrite) -> Option<FairSlot> {
-        let queued = (!write.scales_down()).then(|| Arc::downgrade(&self.queued_scale_ups));
+        let queued = (!write.scales_down()).then(|| Counted::new(&self.queued_scale_ups));
         let slot = self.slots.acquire(&write.target.namespace).await;
         drop(queued);
         self.consensus.await_lease(write.leader).await?;

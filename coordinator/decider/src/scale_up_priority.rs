@@ -18,6 +18,10 @@ const MAX_BURST_PAUSE: Duration = Duration::from_secs(3);
 const MAX_BACKLOG_GAP: Duration = Duration::from_secs(2);
 /// Writes wait for a backlog for at most this time.
 const MAX_BACKLOG_PAUSE: Duration = Duration::from_secs(8);
+/// Such long pauses start only in this first part of each [`BACKLOG_PERIOD`]. For the rest of it, a tenant that keeps
+/// causing backlogs delays others no longer than with bursts.
+const LONG_PAUSES_FOR: Duration = Duration::from_secs(120);
+const BACKLOG_PERIOD: Duration = Duration::from_secs(900);
 /// Minimum time between the starts of two pauses, so that no tenant can keep the status of others from being written.
 const PAUSE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -26,6 +30,7 @@ pub(crate) struct ScaleUpPriority {
     activations: u32,
     last_activation: BootTime,
     last_backlog: Option<BootTime>,
+    period_started: Option<BootTime>,
     pause_started: Option<BootTime>,
 }
 
@@ -44,6 +49,9 @@ impl ScaleUpPriority {
     /// Records that a backlog begins, or that one of its scale-ups has succeeded.
     pub(crate) fn record_backlog(&mut self, now: BootTime) {
         self.last_backlog = Some(now);
+        self.period_started
+            .take_if(|start| now.since(*start) >= BACKLOG_PERIOD);
+        self.period_started.get_or_insert(now);
         self.start_pause(now);
     }
 
@@ -66,8 +74,13 @@ impl ScaleUpPriority {
 
     /// Returns until when scale-downs have to wait, if they do.
     pub(crate) fn scale_downs_paused_until(&self, now: BootTime) -> Option<BootTime> {
-        let end =
-            (self.pause_started? + MAX_BACKLOG_PAUSE).min(self.last_backlog? + MAX_BACKLOG_GAP);
+        let start = self.pause_started?;
+        let max_pause = if start < self.period_started? + LONG_PAUSES_FOR {
+            MAX_BACKLOG_PAUSE
+        } else {
+            MAX_BURST_PAUSE
+        };
+        let end = (start + max_pause).min(self.last_backlog? + MAX_BACKLOG_GAP);
         (end > now).then_some(end)
     }
 }
@@ -91,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_backlog_delays_writes_while_it_makes_progress_and_leaves_them_a_share() {
-        for (progress_until, expected) in [(0, 2), (3, 5), (30, 24)] {
+        for (progress_until, expected) in [(0, 2), (3, 5), (28, 24), (910, 12 * 8 + 78 * 3 + 8)] {
             let mut priority = ScaleUpPriority::default();
             let is_paused = |&second: &u64| {
                 let now = BootTime::default() + Duration::from_secs(second);
@@ -102,7 +115,7 @@ mod tests {
                 assert_eq!(priority.status_paused_until(now), end);
                 end.is_some()
             };
-            assert_eq!((0..30).filter(is_paused).count(), expected);
+            assert_eq!((0..910).filter(is_paused).count(), expected);
         }
     }
 

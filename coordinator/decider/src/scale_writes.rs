@@ -1,7 +1,9 @@
 //! Scale writes: sending them and processing their results.
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::task::Poll;
 
 use neap_cluster::{ApiError, ClusterCache, EventRecord, EventSeverity, ScaleError, UpdatedScale};
 use neap_engine::{Evaluation, EventKind};
@@ -27,6 +29,7 @@ const PERSISTENT_FAILURES: u32 = 5;
 pub(super) struct PlannedWrite {
     pub(super) key: ObjectKey,
     pub(super) evaluation: Arc<Evaluation>,
+    pub(super) planned_at: BootTime,
     /// Replicas before the write.
     pub(super) from: i32,
     /// Replicas to write.
@@ -36,10 +39,9 @@ pub(super) struct PlannedWrite {
 }
 
 impl PlannedWrite {
-    /// Whether it may remove only idle pods, and those that it has chosen may have become busy during `wait`.
-    pub(super) fn is_outdated_after(&self, wait: Duration) -> bool {
-        wait > MAX_SCALE_DOWN_TIME
-            && matches!(self.removal, Some(Removal::Chosen { is_required, .. }) if is_required)
+    /// Whether it scales down, and has waited so long that the load may have risen.
+    pub(super) fn is_outdated(&self, now: BootTime) -> bool {
+        self.to < self.from && now.since(self.planned_at) > MAX_SCALE_DOWN_TIME
     }
 }
 
@@ -107,13 +109,14 @@ impl ScaleWriter {
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = context.parts.clock.clone();
         let client = self.client.clone();
+        let may_write = target.write_check(context.parts.cache.clone());
         context
             .tasks
             .spawn_with_sender(TASK, move |results| async move {
                 let sent_at = clock.boottime();
                 // Without a result, the target would wait for this write for ever.
                 let writing = client.write_after(drain.as_mut(), cost_write.as_mut(), &scale_write);
-                let writing = isolate_future(TASK, writing);
+                let writing = isolate_future(TASK, write_while(may_write, Box::pin(writing)));
                 let result = match cancelled.run_until_cancelled(writing).await {
                     Some(Ok(result)) => result,
                     Some(Err(panic)) => Err(ScaleError::Unreachable(panic.to_string())),
@@ -152,6 +155,20 @@ impl ScaleWriter {
                 }
             });
     }
+}
+
+/// Cancels `writing` unless `may_write` holds whenever it continues, for example after a lapse of the lease.
+fn write_while(
+    may_write: impl Fn() -> bool,
+    mut writing: impl Future<Output = Result<UpdatedScale, ScaleError>> + Unpin,
+) -> impl Future<Output = Result<UpdatedScale, ScaleError>> {
+    poll_fn(move |context| {
+        if may_write() {
+            Pin::new(&mut writing).poll(context)
+        } else {
+            Poll::Ready(Err(ScaleError::Cancelled))
+        }
+    })
 }
 
 /// Processes the result of a write. `target` is the one that has its key now.

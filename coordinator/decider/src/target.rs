@@ -275,6 +275,29 @@ impl Target {
         self.pods.iter().filter(|pod| pod.info.is_active())
     }
 
+    /// Returns a check that nothing in the cache cancels a write that is decided now. The event loop learns of such a change
+    /// late while it waits for a commit or for the lease.
+    pub(super) fn write_check(&self, cache: Arc<ClusterCache>) -> impl Fn() -> bool + use<> {
+        let (key, known, reference) = (
+            self.key.clone(),
+            self.object.clone(),
+            self.reference.clone(),
+        );
+        move || {
+            let Some(latest) = cache.autoscaler(&key) else {
+                return false;
+            };
+            let is_unchanged = match (&known, &latest.object) {
+                (Autoscaler::ScaledObject(known), Autoscaler::ScaledObject(latest)) => {
+                    pauses(known) == pauses(latest) && latest.metadata.deletion_timestamp.is_none()
+                }
+                (Autoscaler::Hpa(known), Autoscaler::Hpa(latest)) => known.spec == latest.spec,
+                _ => false,
+            };
+            is_unchanged && latest.target == reference && cache.owner(&key).is_neap()
+        }
+    }
+
     /// Updates object and reference. Cancels the write in flight if scaling was paused or resumed. If the
     /// object now refers to another workload, discards what is known of the former one and returns true.
     pub(super) fn update_object(&mut self, entry: AutoscalerEntry) -> bool {

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::JobContext;
-use crate::lease::{self, Leases, Term};
+use crate::lease::{self, LeaseCheck, Leases, Term};
 use crate::rows;
 use crate::runner::Runner;
 
@@ -31,16 +31,20 @@ pub async fn run(context: JobContext, consensus: Consensus, objects: watch::Rece
     let context = Arc::new(context);
     context.auth.cache.wait_until_synced().await;
     let (sender, leases) = watch::channel(None);
+    let member = consensus.clone();
+    let holds_lease: LeaseCheck =
+        Arc::new(move |id| member.lease().is_some_and(|lease| lease.leader() == id));
     tokio::join!(
         lease::publish(&consensus, context.clock.as_ref(), sender),
         rows::follow(&context, objects.clone()),
-        run_in_each_term(&context, leases, objects),
+        run_in_each_term(&context, leases, holds_lease, objects),
     );
 }
 
 pub(crate) async fn run_in_each_term(
     context: &Arc<JobContext>,
     leases: Leases,
+    holds_lease: LeaseCheck,
     objects: watch::Receiver<ScaledJobs>,
 ) {
     while let Some(term) = Term::begin(leases.clone()).await {
@@ -48,12 +52,17 @@ pub(crate) async fn run_in_each_term(
             biased;
             () = term.clone().ended(context.clock.as_ref()) => {}
             // The watch of the objects has ended.
-            () = lead(context, &term, objects.clone()) => return,
+            () = lead(context, &term, &holds_lease, objects.clone()) => return,
         }
     }
 }
 
-async fn lead(context: &Arc<JobContext>, term: &Term, mut objects: watch::Receiver<ScaledJobs>) {
+async fn lead(
+    context: &Arc<JobContext>,
+    term: &Term,
+    holds_lease: &LeaseCheck,
+    mut objects: watch::Receiver<ScaledJobs>,
+) {
     let mut tasks: HashMap<ObjectKey, Task> = HashMap::new();
     let mut slots: HashMap<Arc<str>, Arc<Semaphore>> = HashMap::new();
     objects.mark_changed();
@@ -75,8 +84,11 @@ async fn lead(context: &Arc<JobContext>, term: &Term, mut objects: watch::Receiv
                     .or_insert_with(|| Arc::new(Semaphore::new(API_REQUESTS)))
                     .clone();
                 let runner = Runner::new(context.clone(), slots, key.clone(), receiver);
-                let running =
-                    neap_tasks::spawn("ScaledJob", term.clone().run(Box::pin(runner.run())));
+                let running = neap_tasks::spawn(
+                    "ScaledJob",
+                    term.clone()
+                        .run(holds_lease.clone(), Box::pin(runner.run())),
+                );
                 Task {
                     object,
                     _running: AbortOnDropHandle::new(running),

@@ -1,6 +1,9 @@
 //! Lets work proceed only while this replica has the lease.
 
+use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use neap_consensus::{Consensus, LeaderId};
@@ -15,6 +18,9 @@ pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The leadership for which this replica has a lease, if any.
 pub(crate) type Leases = watch::Receiver<Option<LeaderId>>;
+
+/// Whether this replica has the lease of a leadership right now. [`Leases`] lags behind after a pause of the process.
+pub(crate) type LeaseCheck = Arc<dyn Fn(LeaderId) -> bool + Send + Sync>;
 
 /// Keeps `leases` current, until it is dropped.
 pub(crate) async fn publish(
@@ -61,7 +67,7 @@ impl Term {
     }
 
     /// Runs `work`. Without the lease it stands still, so it sends no request and keeps its state.
-    pub(crate) async fn run(mut self, work: impl Future<Output = ()>) {
+    pub(crate) async fn run(mut self, holds_lease: LeaseCheck, work: impl Future<Output = ()>) {
         let (id, mut work) = (self.id, pin!(work));
         while self
             .leases
@@ -69,10 +75,20 @@ impl Term {
             .await
             .is_ok()
         {
+            let until_lapse = poll_fn(|context| {
+                if holds_lease(id) {
+                    work.as_mut().poll(context).map(Some)
+                } else {
+                    Poll::Ready(None)
+                }
+            });
             tokio::select! {
                 biased;
                 () = self.lapsed() => {}
-                () = &mut work => return,
+                output = until_lapse => match output {
+                    Some(()) => return,
+                    None => tokio::time::sleep(CHECK_INTERVAL).await,
+                },
             }
         }
     }

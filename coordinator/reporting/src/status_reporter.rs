@@ -97,15 +97,18 @@ impl StatusReporter {
         let mut update_at = events_retry_at;
         let mut is_listed = false;
         loop {
-            let now = self.clock.boottime();
+            let mut now = self.clock.boottime();
             let mut wake_at = now + IDLE_INTERVAL;
             let paused_until = self.pending.lock().paused_until.filter(|end| *end > now);
             // Computing a status takes CPU time from the scale-ups, too.
             update_at = paused_until.map_or(update_at, |end| end.max(update_at));
             if self.has_leadership_changed() || (now >= update_at && self.has_reports()) {
                 self.apply_pending(&mut table).await;
+                // Even a slow update has to leave time for the writes.
+                now = self.clock.boottime();
                 update_at = now + UPDATE_INTERVAL;
-            } else if self.has_reports() {
+            }
+            if self.has_reports() {
                 wake_at = update_at;
             }
             if let Some(end) = paused_until {
@@ -250,13 +253,8 @@ impl StatusReporter {
             self.hpas.lock().remove(&key);
             self.metrics.compat.forget(&key);
         }
-        for (index, (key, report)) in reports.into_iter().enumerate() {
-            if (index + 1).is_multiple_of(REPORTS_PER_TURN) {
-                tokio::task::yield_now().await;
-                if self.has_leadership_changed() {
-                    break;
-                }
-            }
+        let mut reports = reports.into_iter();
+        for (index, (key, report)) in reports.by_ref().enumerate() {
             let events = match key.kind {
                 AutoscalerKind::ScaledObject => {
                     let (events, series) = render(report, table, self.clock.as_ref());
@@ -276,8 +274,29 @@ impl StatusReporter {
             for event in events {
                 self.record_event(event);
             }
+            if (index + 1).is_multiple_of(REPORTS_PER_TURN) {
+                tokio::task::yield_now().await;
+                let is_paused = self.pending.lock().paused_until > Some(self.clock.boottime());
+                if is_paused || self.has_leadership_changed() {
+                    break;
+                }
+            }
         }
+        self.put_back(reports);
         self.publish_counts(table);
+    }
+
+    /// Keeps `reports` for the next update, unless they have become outdated.
+    fn put_back(&self, reports: impl Iterator<Item = (ObjectKey, Report)>) {
+        let mut pending = self.pending.lock();
+        if pending.leadership_started || pending.leadership_ended {
+            return;
+        }
+        for (key, report) in reports {
+            if !pending.deleted.contains(&key) {
+                pending.reports.entry(key).or_insert(report);
+            }
+        }
     }
 
     fn publish_counts(&self, table: &StatusTable) {

@@ -617,6 +617,7 @@ async fn a_pause_during_an_evaluation_cancels_the_write() {
     test.cache.apply_scaled_object(paused);
     let write = test.decider.evaluate_target(&key(), &term, now);
     assert!(write.is_some());
+    assert!(!test.decider.may_still_write(&key()));
     let sent = test.target().throttle.on_sent(1);
     test.process_changes();
     assert!(sent.is_cancelled());

@@ -20,8 +20,9 @@ impl Controller {
         let (lease, leases) = watch::channel(None);
         let (objects, watched) = watch::channel(ScaledJobs::new());
         let context = test.context.clone();
-        let running =
-            tokio::spawn(async move { run_in_each_term(&context, leases, watched).await });
+        let running = tokio::spawn(async move {
+            run_in_each_term(&context, leases, Arc::new(|_| true), watched).await
+        });
         let controller = Self {
             lease,
             objects,
