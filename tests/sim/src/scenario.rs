@@ -66,13 +66,13 @@ impl Scenario {
         Self::LostDisks,
         Self::RollingUpdate,
         Self::Overload,
-        Self::UnfencedRevival,
+        Self::Overload,
         Self::LostDisks,
         Self::ShortFaults,
         Self::HiddenCluster,
         Self::RevivedMajority,
         Self::UnfencedLeader,
-        Self::Overload,
+        Self::UnfencedRevival,
     ];
 
     /// Returns the scenario of a seed, and whether it is [calm](Sim::is_calm), as in each second round.
@@ -140,6 +140,8 @@ impl Sim {
             Scenario::Restore | Scenario::RevivedMajority | Scenario::UnfencedRevival => {
                 ms(120_000)
             }
+            // The leader has not reached the event source for long. It may also lose its follower before a new pod votes.
+            Scenario::UnfencedLeader => ms(90_000),
             // Each further change of the leader delays scaling down.
             Scenario::RollingUpdate => ms(60_000),
             _ => ms(28_000),
