@@ -1,7 +1,7 @@
 //! The only writer of a log file.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::storage::IOFlushed;
@@ -81,11 +81,24 @@ pub(super) fn ended() -> io::Error {
     io::Error::other("log writer has ended after a failed commit or at shutdown")
 }
 
+/// Why a commit has failed. Later writes report it too, because openraft may see one of those first.
+#[derive(Clone, Default)]
+struct Failure(Arc<OnceLock<String>>);
+
+impl Failure {
+    fn error(&self) -> io::Error {
+        self.0
+            .get()
+            .map_or_else(ended, |cause| io::Error::other(cause.clone()))
+    }
+}
+
 /// The queue of a writer, and its commit times. The writer ends when all clones are dropped.
 #[derive(Clone)]
 pub(crate) struct LogWriter {
     queue: mpsc::Sender<QueuedWrite>,
     stats: CommitStats,
+    failure: Failure,
     /// Becomes `true` once the writer has ended and its file is closed.
     closed: watch::Receiver<bool>,
 }
@@ -122,7 +135,7 @@ impl LogWriter {
         hook: Option<CommitHook>,
     ) -> Result<Self, OpenError> {
         let (writer, mut queue, closed) = Self::new();
-        let stats = writer.stats.clone();
+        let (stats, failure) = (writer.stats.clone(), writer.failure.clone());
         let run = move || {
             let mut batch = Batch::default();
             loop {
@@ -140,14 +153,14 @@ impl LogWriter {
                     None => file.commit(&batch.changes),
                 });
                 stats.record(start.elapsed());
-                if !std::mem::take(&mut batch).finish(result) || ended {
+                if !std::mem::take(&mut batch).finish(result, &failure) || ended {
                     break;
                 }
             }
             // Writes that were queued behind a failed commit fail too.
             queue.close();
             while let Some(write) = queue.blocking_recv() {
-                write.completion.report(Err(ended()));
+                write.completion.report(Err(failure.error()));
             }
             // Closes the file and releases its lock before `closed` is set.
             drop(file);
@@ -170,7 +183,7 @@ impl LogWriter {
         delay: impl Fn() -> Duration + Send + 'static,
     ) -> Self {
         let (writer, mut queue, closed) = Self::new();
-        let stats = writer.stats.clone();
+        let (stats, failure) = (writer.stats.clone(), writer.failure.clone());
         neap_tasks::spawn("log writer", async move {
             let mut batch = Batch::default();
             loop {
@@ -189,13 +202,13 @@ impl LogWriter {
                 let result = file.commit(&batch.changes);
                 tokio::time::sleep(half).await;
                 stats.record(start.elapsed());
-                if !std::mem::take(&mut batch).finish(result) || ended {
+                if !std::mem::take(&mut batch).finish(result, &failure) || ended {
                     break;
                 }
             }
             queue.close();
             while let Some(write) = queue.recv().await {
-                write.completion.report(Err(ended()));
+                write.completion.report(Err(failure.error()));
             }
             drop(file);
             closed.send_replace(true);
@@ -210,6 +223,7 @@ impl LogWriter {
         let writer = Self {
             queue,
             stats,
+            failure: Failure::default(),
             closed,
         };
         (writer, receiver, closing)
@@ -217,7 +231,10 @@ impl LogWriter {
 
     /// Queues a write. Waits only if the queue is full.
     pub(super) async fn send(&self, write: QueuedWrite) -> io::Result<()> {
-        self.queue.send(write).await.map_err(|_| ended())
+        self.queue
+            .send(write)
+            .await
+            .map_err(|_| self.failure.error())
     }
 
     pub(super) fn stats(&self) -> CommitStats {
@@ -275,9 +292,10 @@ impl Batch {
     }
 
     /// Reports the result of all writes in order, and returns whether the writer can continue.
-    fn finish(self, result: io::Result<()>) -> bool {
+    fn finish(self, result: io::Result<()>, failure: &Failure) -> bool {
         if let Err(error) = &result {
             tracing::error!(%error, "cannot commit to the raft log; this member stops");
+            failure.0.get_or_init(|| error.to_string());
         }
         for completion in self.completions {
             let copy = match &result {
