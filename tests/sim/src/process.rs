@@ -401,6 +401,8 @@ impl Sim {
             if self.bug != Some(Bug::StandingClocks) {
                 process.clock.add_suspension(span);
             }
+            // The process may write before it reads the messages that have waited for it.
+            self.check_leases();
         } else {
             process.skip_to(self.now);
         }

@@ -4,6 +4,7 @@ use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use crate::api::API;
+use crate::bug::Bug;
 use crate::net::Host;
 use crate::sim::{COORDINATORS, FAULTS_START, Sim};
 use crate::time::{Time, micros, ms};
@@ -100,6 +101,7 @@ impl Sim {
     /// Schedules the events of the scenario. Returns when the faults end.
     pub(crate) fn plan_scenario(&mut self) -> Time {
         match self.scenario {
+            _ if self.bug == Some(Bug::StandingClocks) => self.plan_long_suspension(),
             Scenario::ShortFaults | Scenario::LostDisks => FAULTS_END,
             Scenario::OutdatedData => self.plan_outdated_data(),
             Scenario::TwoLosses => self.plan_recovery(Self::lose_node_and_pod),
@@ -156,6 +158,18 @@ impl Sim {
         }
         self.faults.next = start;
         start + micros(span)
+    }
+
+    /// Suspends the leader's machine until there is another leader. Few short faults last that long.
+    fn plan_long_suspension(&mut self) -> Time {
+        self.faults.next = Time::MAX;
+        let end = EARLY_INCIDENT + micros(self.election_timeout() + ms(3_000));
+        self.schedule(EARLY_INCIDENT, move |sim| {
+            let host = sim.find_leader().unwrap_or_default();
+            sim.suspend(host, true);
+            sim.schedule(end, move |sim| sim.resume(host));
+        });
+        end
     }
 
     /// The load is high, except when the coordinators last receive it. So a decision that depends on outdated data would
