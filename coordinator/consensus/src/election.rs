@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
+use crate::membership::is_only_voter;
 use crate::node::{LeaderContact, Member, Node};
 use crate::status::ElectionCause;
 use crate::types::{LogId, Raft, RaftLeaderId, TypeConfig};
@@ -26,14 +27,8 @@ use crate::types::{LogId, Raft, RaftLeaderId, TypeConfig};
 const PRE_VOTE_INTERVAL: Duration = Duration::from_millis(25);
 /// Delay between the first requests of two voters, so that they do not split the votes.
 const RANK_DELAY: Duration = Duration::from_millis(100);
-/// How long a voter supports a candidate that it voted for: enough for two fsyncs and two round
-/// trips. A candidate has no lease, so without this time another voter would get a pre-vote
-/// immediately, and the two would keep deposing each other.
-const VOTE_SUPPORT: Duration = Duration::from_millis(400);
 /// How long a voter supports a candidate to which it granted a pre-vote.
 const PRE_VOTE_SUPPORT: Duration = Duration::from_millis(150);
-/// After this time, openraft's timer has taken over.
-const CAMPAIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The candidate that this voter supports at the moment, and until when. The voter grants no
 /// pre-vote to others and does not stand for election itself.
@@ -41,9 +36,10 @@ const CAMPAIGN_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct RecentGrant(Mutex<Option<(u64, Instant)>>);
 
 impl RecentGrant {
-    /// Records that this voter granted `candidate` its vote.
-    pub(crate) fn record_vote(&self, candidate: u64) {
-        self.set(candidate, VOTE_SUPPORT);
+    /// Records that this voter granted `candidate` its vote. It gets as much time to win as a leader has to renew its
+    /// `lease`. With less, slow candidates would keep deposing each other.
+    pub(crate) fn record_vote(&self, candidate: u64, lease: Duration) {
+        self.set(candidate, lease);
     }
 
     /// Records that this voter granted `candidate` a pre-vote.
@@ -52,7 +48,11 @@ impl RecentGrant {
     }
 
     fn set(&self, candidate: u64, support: Duration) {
-        *self.0.lock() = Some((candidate, Instant::now() + support));
+        let (mut grant, until) = (self.0.lock(), Instant::now() + support);
+        // A request for a pre-vote may be answered after that for the vote.
+        if grant.is_none_or(|(supported, earlier)| supported != candidate || earlier < until) {
+            *grant = Some((candidate, until));
+        }
     }
 
     /// Whether this voter currently supports another candidate than `candidate`.
@@ -145,7 +145,7 @@ pub(crate) async fn is_refilling(
         let follows_another = vote.committed && vote.leader_id.node_id != id;
         follows_another
             && last.leader_id < vote.leader_id
-            && membership.membership().voter_ids().eq([id])
+            && is_only_voter(membership.membership(), id)
     })
     .await
 }
@@ -210,12 +210,11 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
     let campaigning = async {
         let mut next_request =
             lease_end().max(lost_at).max(member.abstains_until) + RANK_DELAY * rank;
-        // A new term shows that a voter stands for election, perhaps this one. It gets some time to
-        // win. That time doubles with each candidate that fails, because the disks may be slow.
+        // A new term shows that a voter stands for election, perhaps this one. It gets some time to win.
         let mut latest_term = lost.leader.term;
         let mut wait_for_candidate_until = lost_at;
-        let mut patience = VOTE_SUPPORT + RANK_DELAY * rank;
-        while Instant::now() < lost_at + CAMPAIGN_TIMEOUT {
+        // After that, openraft's timer has taken over.
+        while Instant::now() < lost_at + node.config.timings.leader_timeout() {
             sleep_until(next_request).await;
             let now = Instant::now();
             next_request = (now + PRE_VOTE_INTERVAL).max(lease_end());
@@ -228,8 +227,7 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
             };
             if term > latest_term {
                 latest_term = term;
-                wait_for_candidate_until = now + patience;
-                patience *= 2;
+                wait_for_candidate_until = now + node.lease_length() + RANK_DELAY * rank;
             }
             if now < wait_for_candidate_until
                 || node.recent_grant.is_for_other_than(member.identity.node)

@@ -43,14 +43,14 @@ impl ElectionLog {
 
     /// Sleeps, and notes whether CPU or disk were too slow meanwhile to keep a lease.
     pub(crate) async fn sleep(&self, time: Duration, disk: &CommitStats) {
-        let (due_at, synced_for) = (Instant::now() + time, disk.get().total);
+        let due_at = Instant::now() + time;
         self.state.lock().due_at = Some(due_at);
         tokio::time::sleep_until(due_at).await;
         let mut state = self.state.lock();
         state.due_at = None;
         if self.is_long(due_at.elapsed()) {
             state.delay = Some((ElectionCause::Cpu, Instant::now()));
-        } else if self.is_long(disk.get().total.saturating_sub(synced_for)) {
+        } else if self.is_long(disk.running_for()) {
             state.delay = Some((ElectionCause::Disk, Instant::now()));
         }
     }
@@ -145,7 +145,9 @@ mod tests {
         assert_eq!(lead(4), [1, 1, 0, 0, 1]);
         tokio::join!(log.sleep(second, &disk), tokio::time::advance(3 * second));
         assert_eq!(lead(5), [1, 1, 1, 0, 1]);
-        tokio::join!(log.sleep(second, &disk), async { disk.record(second) });
+        disk.begin();
+        log.sleep(second, &disk).await;
+        disk.end();
         assert_eq!(lead(6), [1; 5]);
 
         tokio::time::advance(HOUR).await;

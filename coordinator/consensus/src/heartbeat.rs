@@ -10,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use tokio::time::Instant;
 
-use crate::membership;
+use crate::membership::{self, is_only_voter};
 use crate::node::{Member, Node};
 
 /// Runs on followers too, because its timer shows when this member lacks CPU time.
@@ -30,20 +30,27 @@ async fn beat(node: &Node, member: &Member) {
             }
         }
         node.elections.sleep(timings.heartbeat, &node.stats).await;
-        let (state, acknowledged) = {
+        let (state, acknowledged, has_unapplied_entries) = {
             let metrics = metrics.borrow_watched();
-            (metrics.state, metrics.last_quorum_acked)
+            let applied = metrics.last_applied.map(|id| id.index);
+            (
+                metrics.state,
+                metrics.last_quorum_acked,
+                applied < metrics.last_log_index,
+            )
         };
         if state != ServerState::Leader {
             elected_at = None;
             continue;
         }
         let leads_for = elected_at.get_or_insert_with(Instant::now).elapsed();
-        let unanswered_for = acknowledged.map_or(leads_for, |at| at.elapsed());
-        let is_only_voter = membership::current(member)
-            .voter_ids()
-            .eq([member.identity.node]);
-        let is_due = is_only_voter || !makes_way(unanswered_for, timings.election_timeout());
+        let mut stalled_for = acknowledged.map_or(leads_for, |at| at.elapsed());
+        // The majority may need this member's own disk, which heartbeats do not test.
+        if has_unapplied_entries {
+            stalled_for = stalled_for.max(node.stats.running_for());
+        }
+        let is_due = is_only_voter(&membership::current(member), member.identity.node)
+            || !makes_way(stalled_for, timings.election_timeout());
         if is_due && member.raft.trigger().heartbeat().await.is_err() {
             return;
         }
@@ -52,6 +59,6 @@ async fn beat(node: &Node, member: &Member) {
 
 /// A leader that is heard but gets no majority in time would keep its followers from voting for ever. So after each election
 /// timeout without a majority, it is silent for two.
-fn makes_way(unanswered_for: Duration, election_timeout: Duration) -> bool {
-    !(unanswered_for.as_millis() / election_timeout.as_millis()).is_multiple_of(3)
+fn makes_way(stalled_for: Duration, election_timeout: Duration) -> bool {
+    !(stalled_for.as_millis() / election_timeout.as_millis()).is_multiple_of(3)
 }

@@ -43,6 +43,10 @@ pub(crate) fn current(member: &Member) -> Membership {
     stored.membership().clone()
 }
 
+pub(crate) fn is_only_voter(membership: &Membership, id: u64) -> bool {
+    membership.voter_ids().eq([id])
+}
+
 /// Whether `id` is a voter. During a joint configuration it must be one in both sets.
 pub(crate) fn is_voter(membership: &Membership, id: u64) -> bool {
     let sets = membership.get_joint_config();

@@ -302,7 +302,9 @@ impl Peer for Service {
         let candidate = request.vote.leader_id.node_id;
         let response = member.raft.vote(request).await.map_err(unavailable)?;
         if response.vote_granted {
-            self.node.recent_grant.record_vote(candidate);
+            self.node
+                .recent_grant
+                .record_vote(candidate, self.node.lease_length());
         }
         Ok(Response::new(wire::from_vote_response(&response)))
     }

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::leadership::Leadership;
 use crate::lease::Acknowledged;
+use crate::membership::is_only_voter;
 use crate::node::Node;
 use crate::types::{TypeConfig, leader_id};
 
@@ -40,7 +41,7 @@ pub(crate) async fn follow_raft_metrics(node: Arc<Node>) {
         if metrics.state == ServerState::Candidate && metrics.current_term > candidate_term {
             candidate_term = metrics.current_term;
             // A candidate votes for itself, and must not support another one at the same time.
-            node.recent_grant.record_vote(own_id);
+            node.recent_grant.record_vote(own_id, node.lease_length());
         }
         let membership = metrics.membership_config.membership();
         // A leader without other members sends no heartbeats and cannot be deposed. Without ticks, openraft does not
@@ -53,9 +54,7 @@ pub(crate) async fn follow_raft_metrics(node: Arc<Node>) {
         if is_leader {
             node.elections.note_leader(vote.leader_id, Instant::now());
             let id = leader_id(&vote.leader_id);
-            let mut voters = membership.voter_ids();
-            let is_only_voter = voters.next() == Some(own_id) && voters.next().is_none();
-            if is_only_voter {
+            if is_only_voter(membership, own_id) {
                 // The lease of an only voter does not expire.
                 node.lease.renew(id, None, &*node.clock);
             } else if let Some(acknowledged) = acknowledged(&node, &metrics) {

@@ -13,6 +13,7 @@
 //! After a failed commit the content of the file is unknown. The writer then ends and all later
 //! writes fail, so openraft stops, and the process must exit.
 
+mod commit_stats;
 mod memory;
 mod mirror;
 mod redb_file;
@@ -28,11 +29,12 @@ use openraft::{LogState, RaftLogReader};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+pub(crate) use commit_stats::CommitStats;
 pub use memory::LoggedEntry;
 pub(crate) use memory::MemoryFile;
 pub(crate) use redb_file::RedbFile;
 pub use writer::CommitHook;
-pub(crate) use writer::{CommitStats, LogWriter};
+pub(crate) use writer::LogWriter;
 
 use self::mirror::Mirror;
 use self::writer::{Completion, QueuedWrite};

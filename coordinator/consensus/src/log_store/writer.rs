@@ -5,14 +5,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::storage::IOFlushed;
-use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
 
+use super::commit_stats::CommitStats;
 use super::{Change, LogFile};
 use crate::error::OpenError;
 use crate::isolated::isolated;
-use crate::status::FsyncStats;
 use crate::types::{Command, Payload, TypeConfig};
 
 /// Delays or fails a commit, to simulate a slow or broken disk.
@@ -103,31 +101,6 @@ pub(crate) struct LogWriter {
     closed: watch::Receiver<bool>,
 }
 
-/// The commit times, shared by the writer and its readers.
-#[derive(Clone, Default)]
-pub(crate) struct CommitStats(Arc<Mutex<FsyncStats>>);
-
-impl CommitStats {
-    /// Returns the commit times so far.
-    pub(crate) fn get(&self) -> FsyncStats {
-        self.0.lock().clone()
-    }
-
-    pub(crate) fn record(&self, duration: Duration) {
-        let mut stats = self.0.lock();
-        stats.count += 1;
-        stats.total += duration;
-        stats.max = stats.max.max(duration);
-        let bounds = FsyncStats::BOUNDS;
-        for (bucket, bound) in stats.buckets.iter_mut().zip(bounds) {
-            *bucket += u64::from(duration <= bound);
-        }
-        if let Some(all) = stats.buckets.last_mut() {
-            *all += 1;
-        }
-    }
-}
-
 impl LogWriter {
     /// Starts the writer on its own thread, because an fsync blocks.
     pub(crate) fn start_thread<F: LogFile>(
@@ -147,12 +120,12 @@ impl LogWriter {
                     }
                     continue;
                 }
-                let start = Instant::now();
+                stats.begin();
                 let result = isolated("log writer", || match &hook {
                     Some(hook) => hook().and_then(|()| file.commit(&batch.changes)),
                     None => file.commit(&batch.changes),
                 });
-                stats.record(start.elapsed());
+                stats.end();
                 if !std::mem::take(&mut batch).finish(result, &failure) || ended {
                     break;
                 }
@@ -195,13 +168,13 @@ impl LogWriter {
                     }
                     continue;
                 }
-                let start = Instant::now();
+                stats.begin();
                 // A crash can lose a commit that is not confirmed yet, or keep it.
                 let half = delay() / 2;
                 tokio::time::sleep(half).await;
                 let result = file.commit(&batch.changes);
                 tokio::time::sleep(half).await;
-                stats.record(start.elapsed());
+                stats.end();
                 if !std::mem::take(&mut batch).finish(result, &failure) || ended {
                     break;
                 }
@@ -315,6 +288,7 @@ mod tests {
     use crate::types::{Entry, Vote, log_id};
     use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
     use openraft::type_config::TypeConfigExt;
+    use parking_lot::Mutex;
     use std::sync::Barrier;
 
     /// Records the changes of each commit.

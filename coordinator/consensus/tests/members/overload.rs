@@ -82,6 +82,25 @@ async fn slow_disks_cause_no_election() {
     cluster.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_is_replaced_if_its_majority_needs_its_hung_disk() {
+    let cluster = Cluster::formed(3).await;
+    let leader = cluster.wait_leader().await;
+    let (hung, released) = std::sync::mpsc::channel::<()>();
+    let released = std::sync::Mutex::new(released);
+    *cluster.replicas[leader].before_commit.lock().unwrap() = Some(Arc::new(move || {
+        released.lock().unwrap().recv().unwrap_err();
+        Ok(())
+    }));
+    cluster.links.cut(leader, (leader + 1) % 3);
+
+    cluster.propose(7).await;
+    assert_ne!(cluster.wait_leader().await, leader);
+    drop(hung);
+    cluster.links.heal();
+    cluster.shutdown().await;
+}
+
 #[test]
 fn heartbeats_do_not_wait_for_the_runtime_of_the_caller() {
     let raft = tokio::runtime::Runtime::new().unwrap();
