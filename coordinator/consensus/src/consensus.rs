@@ -14,6 +14,7 @@ use neap_units::{LeaderId, NodeId};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use openraft::{Instant as _, ServerState};
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::bootstrap::Forming;
@@ -33,6 +34,7 @@ use crate::state_machine::StateMachine;
 use crate::state_machine_adapter::{StateMachineAdapter, common_format};
 use crate::status::{MemberStatus, Role, Status};
 use crate::types::{Command, leader_id, position};
+use crate::watchdog::hand_over_when_stuck;
 use crate::{bootstrap, election, hand_over, membership, other_voters, peer_server, tombstone};
 
 /// Number of lost connections that may wait for the election task.
@@ -93,10 +95,14 @@ impl Consensus {
         };
         // Tasks, timers and sockets belong to the runtime on which they are created.
         let started = runtime.spawn(starting);
-        Box::pin(async {
-            started
+        Box::pin(async move {
+            let consensus = started
                 .await
-                .map_err(|error| OpenError::Start(error.to_string()))?
+                .map_err(|error| OpenError::Start(error.to_string()))??;
+            let watchdog = hand_over_when_stuck(consensus.node.clone(), Handle::current());
+            let _on_raft_runtime = runtime.enter();
+            consensus.node.spawn("raft watchdog", watchdog);
+            Ok(consensus)
         })
     }
 

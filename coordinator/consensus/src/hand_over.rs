@@ -49,7 +49,8 @@ pub(crate) async fn hand_over(node: &Arc<Node>) -> Result<NodeId, HandOverError>
     // Revoked before the request is sent: the successor may be elected at once, in spite of the
     // lease.
     node.lease.revoke(term);
-    node.elections.note_departure(term, ElectionCause::HandOver);
+    let cause = node.trouble().unwrap_or(ElectionCause::HandOver);
+    node.elections.note_departure(term, cause);
     node.leadership
         .send_modify(|leadership| leadership.is_self = false);
     let mut leadership = node.leadership.subscribe();

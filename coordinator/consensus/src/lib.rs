@@ -58,6 +58,7 @@ mod sync_dir;
 mod tombstone;
 mod types;
 mod under_lease;
+mod watchdog;
 
 pub use bootstrap::Forming;
 pub use broadcast::Broadcast;

@@ -29,6 +29,7 @@ use crate::net::Channels;
 use crate::pages::PageServer;
 use crate::ports::Storage;
 use crate::state_machine_adapter::Formats;
+use crate::status::ElectionCause;
 use crate::tombstone::{self, Discard};
 use crate::types::{Peer, Raft, RaftLeaderId, leader_id};
 
@@ -55,6 +56,8 @@ pub(crate) struct Node {
     pub(crate) lease_limit: AtomicI64,
     /// Whether this member is fit to lead, as set by the user of this crate.
     pub(crate) fit: AtomicBool,
+    /// See [`crate::watchdog`].
+    pub(crate) stuck: AtomicBool,
     /// Whether this member is about to be shut down. It is never reset.
     pub(crate) stopping: AtomicBool,
     /// Whether this member is leaving the cluster permanently.
@@ -135,6 +138,7 @@ impl Node {
             lease: LeaseTracker::new(),
             lease_limit: AtomicI64::new(i64::MAX),
             fit: AtomicBool::new(true),
+            stuck: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             registration: Mutex::new(()),
@@ -201,7 +205,15 @@ impl Node {
         let is_ending = self.stopping.load(Ordering::Relaxed)
             || self.leaving.load(Ordering::Relaxed)
             || self.cancel.is_cancelled();
-        self.fit.load(Ordering::Relaxed) && !is_ending
+        self.trouble().is_none() && !is_ending
+    }
+
+    /// Returns what keeps this member from doing a leader's work.
+    pub(crate) fn trouble(&self) -> Option<ElectionCause> {
+        if self.stuck.load(Ordering::Relaxed) {
+            return Some(ElectionCause::Cpu);
+        }
+        (!self.fit.load(Ordering::Relaxed)).then_some(ElectionCause::Network)
     }
 
     /// Whether this member leads, or has recently received a message from a leader.

@@ -142,11 +142,11 @@ impl FsyncStats {
 /// The likely cause of a change of leader, as far as one member can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ElectionCause {
-    /// The leader handed over.
+    /// The leader handed over. If it was unfit to lead, it counts that cause itself.
     HandOver,
     /// Its process ended.
     Stopped,
-    /// This member lacked CPU time.
+    /// This member lacked CPU time, or its worker threads were stuck.
     Cpu,
     /// This member's disk was slow.
     Disk,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_consensus::{Timings, leader_view_channel, publish_leader_view};
+use neap_consensus::{ElectionCause, Timings, leader_view_channel, publish_leader_view};
 
 use crate::common::Cluster;
 use crate::common::cluster::wait;
@@ -114,6 +114,30 @@ fn heartbeats_do_not_wait_for_the_runtime_of_the_caller() {
         let id = cluster.member(leader).tenure().unwrap();
         std::thread::sleep(timings.election_timeout() + timings.lease);
         assert_eq!(cluster.member(leader).tenure(), Some(id));
+        cluster.shutdown().await;
+    });
+}
+
+#[test]
+fn a_leader_hands_over_if_the_runtime_of_its_caller_is_stuck() {
+    let raft = tokio::runtime::Runtime::new().unwrap();
+    let mut cluster = raft.block_on(async { Cluster::new(3) });
+    cluster.runtime = Some(raft.handle().clone());
+    // It runs no task outside of `block_on`.
+    let stuck = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    stuck.block_on(cluster.open(0));
+    raft.block_on(async {
+        cluster.open(1).await;
+        cluster.open(2).await;
+        wait("an election for lack of CPU", || {
+            let mut counts = cluster.member(0).status().elections.into_iter();
+            counts.find(|count| count.cause == ElectionCause::Cpu && count.total > 0)
+        })
+        .await;
+        assert_ne!(cluster.wait_leader().await, 0);
         cluster.shutdown().await;
     });
 }
