@@ -56,6 +56,7 @@ mod target;
 mod target_problem;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod timer_delay;
 mod usage_reader;
 mod watch_age;
 mod workload;
@@ -123,6 +124,7 @@ pub use status_writer::{EventRecord, EventSeverity, StatusWriter};
 pub use sync_status::{ObjectKind, SyncStatus};
 pub use target::{ScaleResource, TargetId, TargetInfo, TargetState, is_older_version};
 pub use target_problem::TargetProblem;
+pub use timer_delay::MAX_TIMER_DELAY;
 pub use usage_reader::{ContainerUsage, PodUsage, UsageError, UsageReader};
 pub use watch_age::{MAX_WATCH_AGE, WatchAge};
 pub use workload::Workload;

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use neap_cluster::{
-    ApiError, DeletionCostWriter, DeletionCosts, Precondition, Scale, ScaleError, Scaler,
-    UpdatedScale,
+    ApiError, DeletionCostWriter, DeletionCosts, MAX_TIMER_DELAY, Precondition, Scale, ScaleError,
+    Scaler, UpdatedScale,
 };
 use neap_consensus::{Consensus, LeaderId};
 use neap_limits::{FairSlot, FairSlots};
@@ -28,8 +28,6 @@ pub(super) const MAX_SCALE_DOWN_TIME: Duration = Duration::from_secs(2);
 /// A write that takes longer gives its slot to the next one. So slow writes, however many, never stop the others, and
 /// more of them run at the same time the slower the API server is.
 const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
-/// A timer that is later than this shows that the process lacks CPU time.
-const MAX_TIMER_DELAY: Duration = Duration::from_millis(100);
 /// Maximum time until all interceptors have confirmed a drain.
 const MAX_DRAIN_TIME: Duration = Duration::from_secs(1);
 /// Time after a write from zero in which the cache learns which of the former pods are being deleted.

@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use neap_cluster::ClusterCache;
+use neap_cluster::{ClusterCache, MAX_TIMER_DELAY};
 use neap_consensus::{Consensus, HandOverError};
 use neap_units::clock::Clock;
 use tokio_util::sync::CancellationToken;
 
 /// Interval between probes, and the timeout of one.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-/// A timer that is later than this shows that the process lacks CPU time.
-const MAX_TIMER_DELAY: Duration = Duration::from_millis(100);
 /// A replica that has had no answer for this time no longer vouches for the addresses of pods.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(6);
 /// A leader that has been unfit for this time hands over.
