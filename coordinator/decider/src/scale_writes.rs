@@ -89,8 +89,8 @@ impl ScaleWriter {
 
         let requests = context.parts.store.requests();
         let mut former_drain = None;
+        let now = context.parts.clock.boottime();
         if write.from == 0 {
-            let now = context.parts.clock.boottime();
             requests.begin_activation(&write.key, now);
             former_drain = Drain::ongoing(requests, &write.key, now);
         }
@@ -101,7 +101,7 @@ impl ScaleWriter {
         let idle_at = target
             .last_evaluated
             .filter(|_| write.to == 0 && !is_paused);
-        let mut drain = idle_at.and_then(|at| Drain::start(requests, &write.key, at));
+        let mut drain = idle_at.and_then(|at| Drain::start(requests, &write.key, at, now));
         let removal = write.removal.as_ref();
         let mut cost_write =
             removal.and_then(|removal| busy_pods::cost_write(target, removal, context));

@@ -45,18 +45,17 @@ impl Drain {
         store: &Arc<RequestStore>,
         target: &ObjectKey,
         decided_at: BootTime,
+        now: BootTime,
     ) -> Option<Self> {
         let state = &mut *store.state.lock();
         let routes = routes_to_pods(state, target);
         let drains = &mut state.drains;
-        drains
-            .open
-            .retain(|_, (_, at)| decided_at.since(*at) < DRAIN_TIME);
+        drains.open.retain(|_, (_, at)| now.since(*at) < DRAIN_TIME);
         let mut confirmations = Vec::new();
         for route in &routes {
             drains.last_id += 1;
             let id = drains.last_id;
-            drains.open.insert(route.clone(), (id, decided_at));
+            drains.open.insert(route.clone(), (id, now));
             for interceptor in state.interceptors.values_mut() {
                 let Some(queue) = &interceptor.drain_queue else {
                     continue;

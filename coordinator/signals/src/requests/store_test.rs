@@ -319,7 +319,7 @@ async fn another_route_to_the_same_service_keeps_the_pods_and_is_drained() {
     let (queue, mut messages) = mpsc::channel(8);
     writer.send_drains_to(queue);
     for (second, is_idle) in [(4, false), (5, true)] {
-        let mut drain = Drain::start(&bench.store, &target(), at(second)).unwrap();
+        let mut drain = Drain::start(&bench.store, &target(), at(second), at(second)).unwrap();
         let (routes, ids) = sent(&mut messages);
         assert_eq!(
             routes,
@@ -392,7 +392,7 @@ async fn a_fallback_is_drained_without_its_route() {
     ];
     // Only in the first round, the report has a new request.
     for (second, is_idle) in [(4, false), (5, true)] {
-        let mut drain = Drain::start(&bench.store, &target(), at(second)).unwrap();
+        let mut drain = Drain::start(&bench.store, &target(), at(second), at(second)).unwrap();
         let (drained, ids) = sent(&mut messages);
         assert_eq!(drained, expected);
         writer
@@ -433,11 +433,23 @@ fn a_deleted_route_is_forgotten_once_its_requests_no_longer_count() {
 }
 
 #[test]
+fn a_drain_that_starts_long_after_its_decision_can_be_resumed() {
+    let bench = Bench::start();
+    let (queue, mut messages) = mpsc::channel(8);
+    bench.connect("a", "1", at(0)).send_drains_to(queue);
+    let drain = Drain::start(&bench.store, &target(), at(1), at(10)).unwrap();
+    assert_eq!(sent(&mut messages).1, [1, 2]);
+    assert!(Drain::ongoing(&bench.store, &target(), at(12)).is_some());
+    drain.resume(at(12));
+    assert_eq!(sent(&mut messages).1, [0, 0]);
+}
+
+#[test]
 fn a_late_resume_does_not_end_a_later_drain() {
     let bench = Bench::start();
     let (queue, mut messages) = mpsc::channel(8);
     bench.connect("a", "1", at(0)).send_drains_to(queue);
-    let start = |now| Drain::start(&bench.store, &target(), now).unwrap();
+    let start = |now| Drain::start(&bench.store, &target(), now, now).unwrap();
     let (first, second) = (start(at(1)), start(at(2)));
     first.resume(at(3));
     // By then another leader may have drained the route.
