@@ -166,7 +166,7 @@ fn start(
     let (key, reference) = (target.key.clone(), target.reference.clone());
     let writer = context.parts.status_writer.clone();
     let scaler = context.parts.scaler.clone();
-    let client = client.clone();
+    let (client, consensus) = (client.clone(), context.parts.consensus.clone());
     let finished = {
         let (key, cleanup) = (key.clone(), cleanup.clone());
         |result: Result<_, Panic>| TaskResult::CleanupFinished {
@@ -176,37 +176,31 @@ fn start(
         }
     };
     let cleaning = async move {
-        let writer = writer.as_ref();
-        match &cleanup {
-            Cleanup::SetFinalizer => {
-                let set = writer.set_finalizer(&key).await;
-                set.map_err(|error| error.to_string())
+        // The client checks the lease itself, and has to run during a lapse to cancel a scale-down.
+        if let Some(replicas) = restored {
+            let checked = writer.check_deletion(&key).await;
+            checked.map_err(|error| error.to_string())?;
+            let restore = restore_replicas(&*scaler, &client, &reference, replicas, leader);
+            let result = restore_cancelled.run_until_cancelled(restore).await;
+            result
+                .unwrap_or(Err(ScaleError::Cancelled))
+                .map_err(|error| error.to_string())?;
+        }
+        let writing = Box::pin(async {
+            match &cleanup {
+                Cleanup::SetFinalizer => writer.set_finalizer(&key).await,
+                Cleanup::RemoveFinalizer { .. } => writer.remove_finalizer(&key).await,
+                Cleanup::ConvertHpa(hpa, manifest) => {
+                    writer
+                        .write_companion(&key.namespace, manifest, Some(hpa))
+                        .await
+                }
+                Cleanup::DeleteHpa(hpa) => writer.remove_hpa(&key.namespace, hpa).await,
             }
-            Cleanup::RemoveFinalizer { original_replicas } => {
-                let complete_deletion = async {
-                    if let Some(replicas) = original_replicas {
-                        let checked = writer.check_deletion(&key).await;
-                        checked.map_err(|error| error.to_string())?;
-                        let restore =
-                            restore_replicas(&*scaler, &client, &reference, *replicas, leader);
-                        let restored = restore_cancelled.run_until_cancelled(restore).await;
-                        restored
-                            .unwrap_or(Err(ScaleError::Cancelled))
-                            .map_err(|error| error.to_string())?;
-                    }
-                    let removed = writer.remove_finalizer(&key).await;
-                    removed.map_err(|error| error.to_string())
-                };
-                complete_deletion.await
-            }
-            Cleanup::ConvertHpa(hpa, manifest) => {
-                let writing = writer.write_companion(&key.namespace, manifest, Some(hpa));
-                writing.await.map_err(|error| error.to_string())
-            }
-            Cleanup::DeleteHpa(hpa) => {
-                let removed = writer.remove_hpa(&key.namespace, hpa).await;
-                removed.map_err(|error| error.to_string())
-            }
+        });
+        match consensus.under_lease(leader, writing).await {
+            Some(result) => result.map_err(|error| error.to_string()),
+            None => Err("the leader has lost its lease".to_owned()),
         }
     };
     // A stop waits for it.

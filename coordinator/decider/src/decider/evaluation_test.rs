@@ -171,3 +171,27 @@ async fn only_scale_downs_wait_for_a_backlog() {
     test.clock.advance(Duration::from_secs(2));
     assert_eq!(evaluate(&mut test), Some(5));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_finalizer_is_removed_only_under_the_lease() {
+    let mut test = TestDecider::start().await;
+    let consensus = test.parts().consensus.clone();
+    test.decider.start_leading(consensus.tenure().unwrap());
+    let deleted = json!({
+        "metadata": {
+            "name": "web", "namespace": "ns", "uid": "first",
+            "deletionTimestamp": "2026-11-01T00:00:00Z", "finalizers": [neap_api::keys::FINALIZER],
+        },
+        "spec": spec(2),
+    });
+    test.cache
+        .apply_scaled_object(serde_json::from_value(deleted).unwrap());
+    test.observe_replicas(2);
+    for (lease_seconds, error) in [(0, Some("the leader has lost its lease")), (3_600, None)] {
+        consensus.limit_lease(Duration::from_secs(lease_seconds));
+        test.clock.advance(Duration::from_secs(5));
+        assert_eq!(evaluate(&mut test), None);
+        test.process_task().await;
+        assert_eq!(test.target().cleanup.error.as_deref(), error);
+    }
+}
