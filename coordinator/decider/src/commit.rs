@@ -37,6 +37,8 @@ pub(super) struct Uncommitted {
 /// Knows what has to be committed, and when.
 pub(super) struct Committer {
     uncommitted: Uncommitted,
+    /// The scale-downs of the last commit that were outdated at its end, with the replicas before and after.
+    outdated_writes: BTreeMap<ObjectKey, (i32, i32)>,
     /// When to delete the records that have no ScaledObject. Set once per leader term.
     orphan_removal_at: Option<BootTime>,
     /// Earliest time of the next commit, if no scale write needs it before.
@@ -50,6 +52,7 @@ impl Committer {
     pub(super) fn new(now: BootTime) -> Self {
         Self {
             uncommitted: Uncommitted::default(),
+            outdated_writes: BTreeMap::new(),
             orphan_removal_at: None,
             next_commit: now,
             last_commit: now,
@@ -104,6 +107,20 @@ impl Committer {
             Some(committed) if only_activity_advanced(target, committed, &record, now) => {}
             _ => self.add(&target.key),
         }
+    }
+
+    /// Records that the log has a scale-down that was too old to be sent.
+    pub(super) fn on_write_outdated(&mut self, key: &ObjectKey, from: i32, to: i32) {
+        self.outdated_writes.insert(key.clone(), (from, to));
+    }
+
+    /// Returns whether the log still has this scale-down as an outdated one. If so, the next commit leaves it there.
+    pub(super) fn reuse_commit(&mut self, key: &ObjectKey, from: i32, to: i32) -> bool {
+        let is_committed = self.outdated_writes.remove(key) == Some((from, to));
+        if is_committed {
+            self.uncommitted.changed.remove(key);
+        }
+        is_committed
     }
 
     /// If this replica leads, lets its next commit delete the record of a target that is gone, or was handed back.
@@ -161,6 +178,7 @@ impl Committer {
         at: Timestamp,
         parts: &DeciderParts,
     ) -> Result<(), ProposeError> {
+        self.outdated_writes.clear();
         let result = propose(changes, at, parts).await;
         let after = parts.clock.boottime();
         self.next_commit = after + parts.settings.commit_interval;

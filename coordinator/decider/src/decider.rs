@@ -365,7 +365,8 @@ impl Decider {
         self.commit_and_write(writes, &term, now).await;
     }
 
-    /// Evaluates all targets that are due, so that one commit covers them however slow it is. Returns their writes.
+    /// Evaluates all targets that are due, so that one commit covers them however slow it is. Returns the writes that
+    /// need it.
     async fn evaluate_batch(&mut self, term: &LeaderTerm, now: BootTime) -> Vec<PlannedWrite> {
         let due_since = self.context.schedule.next_due().unwrap_or(now);
         let delay = now.since(due_since);
@@ -381,7 +382,13 @@ impl Decider {
                 if scale_ups > SLOTS_OF_NAMESPACE {
                     self.context.record_backlog();
                 }
-                writes.push(write);
+                if self.committer.reuse_commit(&key, write.from, write.to) {
+                    // Current readings confirm it. After another slow commit, it would be outdated again.
+                    self.apply_states(std::slice::from_ref(&write));
+                    self.send_write(&write, term);
+                } else {
+                    writes.push(write);
+                }
             }
             if self.context.parts.clock.boottime() >= turn_end {
                 tokio::task::yield_now().await;
@@ -473,7 +480,10 @@ impl Decider {
         let now = self.context.parts.clock.boottime();
         for write in others {
             if write.is_outdated(now) {
-                self.revert_write(write, now);
+                // It is due early in the next batch, while the readings are fresh.
+                self.revert_write(write, write.planned_at);
+                self.committer
+                    .on_write_outdated(&write.key, write.from, write.to);
             } else if holds_lease && self.may_still_write(&write.key) {
                 self.send_write(write, term);
             } else {

@@ -232,6 +232,25 @@ impl Leader {
         true
     }
 
+    /// Evaluates the target if it is due, and ends the commit 3 s later. Returns the writes.
+    pub(super) async fn step_with_slow_commit(&mut self) -> Vec<String> {
+        self.report_connections();
+        let (term, now) = (
+            self.test.decider.context.term.unwrap(),
+            self.test.clock.boottime(),
+        );
+        let writes = self.test.decider.evaluate_batch(&term, now).await;
+        if !self.test.target().throttle.is_in_flight() {
+            self.test.clock.advance(Duration::from_secs(3));
+            self.test.decider.commit_and_write(writes, &term, now).await;
+        }
+        if self.test.target().throttle.is_in_flight() {
+            self.finish_write().await
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Waits for the end of the write. Returns the pods that got a cost, and then the replicas.
     pub(super) async fn finish_write(&mut self) -> Vec<String> {
         self.test.process_task().await;

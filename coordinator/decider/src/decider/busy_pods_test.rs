@@ -341,3 +341,32 @@ async fn a_new_leader_counts_only_the_removed_pods_and_waits_for_the_agents() {
     leader.remove_pods([0, 1]);
     assert_eq!(leader.step().await, NOTHING);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_slow_commit_a_scale_down_is_sent_if_current_readings_confirm_it() {
+    let mut leader = Leader::start("idle-only", &spec(1), &[0, 1]).await;
+    assert_eq!(leader.step_with_slow_commit().await, NOTHING, "outdated");
+    leader.connections.insert(0, (1, 1));
+    assert_eq!(
+        leader.step_with_slow_commit().await,
+        NOTHING,
+        "both are busy"
+    );
+    leader.connections.insert(0, (0, 0));
+    assert_eq!(
+        leader.step_with_slow_commit().await,
+        NOTHING,
+        "no longer in the log"
+    );
+    leader.connections = [(0, (1, 1)), (1, (0, 0))].into();
+    assert_eq!(leader.step_with_slow_commit().await, ["web-1", "to 1"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_slow_commit_a_different_scale_down_needs_its_own_commit() {
+    let mut leader = Leader::start("idle-only", &spec(1), &[0, 0, 1]).await;
+    assert_eq!(leader.step_with_slow_commit().await, NOTHING);
+    leader.connections.insert(0, (1, 1));
+    assert_eq!(leader.step_with_slow_commit().await, NOTHING);
+    assert_eq!(leader.step_with_slow_commit().await, ["web-1", "to 2"]);
+}
