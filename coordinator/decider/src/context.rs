@@ -11,7 +11,7 @@ use neap_metrics::Metrics;
 use neap_outcomes::{DecisionSink, Report, StatusSink, Verdict};
 use neap_poller::{AuthContext, PollEvent, Poller};
 use neap_signals::SignalStore;
-use neap_units::clock::{BootTime, Clock};
+use neap_units::clock::Clock;
 use neap_units::{AutoscalerKind, ObjectKey, Timestamp};
 use tokio::sync::mpsc;
 
@@ -128,23 +128,29 @@ impl Context {
     }
 
     /// See [`ScaleUpPriority`].
-    pub(super) fn record_activation(&mut self) {
+    pub(super) fn record_activations<'a>(
+        &mut self,
+        namespaces: impl IntoIterator<Item = &'a Arc<str>>,
+    ) {
         let now = self.parts.clock.boottime();
-        self.priority.record_activation(now);
-        self.pause_status(now);
+        for namespace in namespaces {
+            self.priority.record_activation(namespace, now);
+        }
+        self.parts
+            .status_reporter
+            .set_pause(self.priority.status_pause());
     }
 
     /// See [`ScaleUpPriority::record_backlog`].
-    pub(super) fn record_backlog(&mut self) {
+    pub(super) fn record_backlog<'a>(
+        &mut self,
+        namespaces: impl IntoIterator<Item = &'a Arc<str>>,
+    ) {
         let now = self.parts.clock.boottime();
-        self.priority.record_backlog(now);
-        self.pause_status(now);
-    }
-
-    fn pause_status(&self, now: BootTime) {
-        if let Some(end) = self.priority.status_paused_until(now) {
-            self.parts.status_reporter.pause_until(end);
-        }
+        self.priority.record_backlog(namespaces, now);
+        self.parts
+            .status_reporter
+            .set_pause(self.priority.status_pause());
     }
 
     /// Returns the clock of the current leader term. A follower's clock continues from the last entry that

@@ -234,7 +234,8 @@ impl Decider {
             .start_term(&term, now, &self.committer, &mut self.context);
         if self.targets.len() > SLOTS_OF_NAMESPACE + self.context.schedule.observed_count() {
             // The former leader may have left one. That shows only when the first readings arrive.
-            self.context.record_backlog();
+            let namespaces = self.targets.iter().map(|target| &target.key.namespace);
+            self.context.record_backlog(namespaces);
         }
         self.context.parts.status_reporter.set_leading(true);
         tracing::info!(leader = %id, targets = self.targets.len(), "started leading");
@@ -298,9 +299,7 @@ impl Decider {
                 });
             }
             TaskResult::WriteFinished(write) => {
-                if self.writer.advances_backlog(&write) {
-                    context.record_backlog();
-                }
+                self.writer.advance_backlog(&write, context);
                 let committer = &mut self.committer;
                 targets.isolate(TASK, key, context, |targets, context| {
                     let target = targets.get_mut(key);
@@ -370,7 +369,15 @@ impl Decider {
     async fn evaluate_batch(&mut self, term: &LeaderTerm, now: BootTime) -> Vec<PlannedWrite> {
         let due_since = self.context.schedule.next_due().unwrap_or(now);
         let delay = now.since(due_since);
-        let (mut writes, mut scale_ups) = (Vec::new(), 0);
+        let mut writes = Vec::new();
+        // The namespace of each scale-up. They are recorded once per turn, because that copies the set of namespaces.
+        let (mut rising, mut recorded) = (Vec::new(), 0_usize);
+        let mut record_backlog = |rising: &[Arc<str>], context: &mut Context| {
+            if rising.len() > SLOTS_OF_NAMESPACE {
+                context.record_backlog(&rising[recorded..]);
+                recorded = rising.len();
+            }
+        };
         let mut turn_end = now + MAX_TURN;
         let mut due = self.context.schedule.take_due(now).into_iter();
         for key in due.by_ref() {
@@ -378,9 +385,8 @@ impl Decider {
                 self.context.parts.metrics.compat.record_delay(&key, delay);
             }
             if let Some(write) = self.evaluate_target(&key, term, now) {
-                scale_ups += usize::from(write.to > write.from);
-                if scale_ups > SLOTS_OF_NAMESPACE {
-                    self.context.record_backlog();
+                if write.to > write.from {
+                    rising.push(key.namespace.clone());
                 }
                 if self.committer.reuse_commit(&key, write.from, write.to) {
                     // Current readings confirm it. After another slow commit, it would be outdated again.
@@ -391,6 +397,7 @@ impl Decider {
                 }
             }
             if self.context.parts.clock.boottime() >= turn_end {
+                record_backlog(&rising, &mut self.context);
                 tokio::task::yield_now().await;
                 if !self.holds_lease(term) {
                     break;
@@ -398,6 +405,7 @@ impl Decider {
                 turn_end = self.context.parts.clock.boottime() + MAX_TURN;
             }
         }
+        record_backlog(&rising, &mut self.context);
         for key in due {
             self.context.schedule.schedule_by(&key, due_since);
         }
@@ -462,8 +470,9 @@ impl Decider {
         }
         writes.sort_by_key(|write| (write.from != 0, write.to < write.from));
         let (from_zero, others) = writes.split_at(writes.partition_point(|write| write.from == 0));
+        let activated = from_zero.iter().map(|write| &write.key.namespace);
+        self.context.record_activations(activated);
         for write in from_zero {
-            self.context.record_activation();
             self.send_write(write, term);
         }
         let committed = self.commit(term, now, &writes).await;

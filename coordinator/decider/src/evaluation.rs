@@ -290,7 +290,9 @@ impl Evaluator {
         let bounded_until = evaluation
             .write
             .and_then(|to| target.request_bounds(to, now));
-        let backlog_end = context.priority.scale_downs_paused_until(now);
+        let backlog_end = context
+            .priority
+            .scale_downs_paused_until(&target.key.namespace, now);
         let restraints = Restraints {
             is_owned: target.owner.is_neap() && adoption_problem.is_none(),
             is_mass_scale_down: target.scale_down_held.is_some(),

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use neap_answers::Sample;
 use neap_cluster::{EventRecord, Owner};
 use neap_engine::{Evaluation, MetricTargets};
-use neap_outcomes::{DecisionSink, Report, StatusSink};
-use neap_units::clock::BootTime;
+use neap_outcomes::{DecisionSink, Report, StatusSink, WritePause};
 use neap_units::{FailureKind, ObjectKey};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -65,7 +64,7 @@ impl StatusSink for FakeSinks {
         self.events.send_modify(|events| events.push(event));
     }
 
-    fn pause_until(&self, _: BootTime) {}
+    fn set_pause(&self, _: WritePause) {}
 
     fn forget(&self, _: &ObjectKey) {}
 

@@ -1,8 +1,9 @@
 //! Sends the scale writes of all targets to the API server: under a valid lease, and no more at once than it can take.
 
+use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use neap_cluster::{
@@ -15,6 +16,7 @@ use neap_signals::requests::Drain;
 use neap_tasks::isolate_future;
 use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
+use parking_lot::Mutex;
 
 /// Maximum number of concurrent requests.
 const SLOTS: usize = 64;
@@ -73,19 +75,28 @@ pub(super) struct CostWrite {
     pub(super) result: Option<Result<(), ApiError>>,
 }
 
-/// Adds one to a counter until it is dropped.
-struct Counted<'a>(&'a AtomicUsize);
+/// The namespaces whose count is above zero.
+type NamespaceCounts = Mutex<HashMap<Arc<str>, usize>>;
+
+/// Adds one to the count of a namespace until it is dropped.
+struct Counted<'a> {
+    counts: &'a NamespaceCounts,
+    namespace: &'a str,
+}
 
 impl<'a> Counted<'a> {
-    fn new(counter: &'a AtomicUsize) -> Self {
-        counter.fetch_add(1, Ordering::Relaxed);
-        Self(counter)
+    fn new(counts: &'a NamespaceCounts, namespace: &'a Arc<str>) -> Self {
+        *counts.lock().entry(namespace.clone()).or_default() += 1;
+        Self { counts, namespace }
     }
 }
 
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        let mut counts = self.counts.lock();
+        if let Some((namespace, count @ 2..)) = counts.remove_entry(self.namespace) {
+            counts.insert(namespace, count - 1);
+        }
     }
 }
 
@@ -97,7 +108,7 @@ pub(super) struct ScaleClient {
     clock: Arc<dyn Clock>,
     slots: FairSlots,
     /// Number of scale-ups that wait for a slot.
-    queued_scale_ups: Arc<AtomicUsize>,
+    queued_scale_ups: Arc<NamespaceCounts>,
     /// The API server asked to send no writes before this time ([`BootTime::as_micros`]). Applies to all
     /// targets.
     retry_at_micros: Arc<AtomicI64>,
@@ -126,7 +137,11 @@ impl ScaleClient {
     }
 
     pub(super) fn has_queued_scale_ups(&self) -> bool {
-        self.queued_scale_ups.load(Ordering::Relaxed) > 0
+        !self.queued_scale_ups.lock().is_empty()
+    }
+
+    pub(super) fn has_queued_scale_ups_in(&self, namespace: &str) -> bool {
+        self.queued_scale_ups.lock().contains_key(namespace)
     }
 
     /// Writes the replicas, if nobody has changed them since the decision.
@@ -231,7 +246,8 @@ impl ScaleClient {
 
     /// Waits for a slot and for the lease. Returns `None` if the tenure has ended.
     async fn await_turn(&self, write: &ScaleWrite) -> Option<FairSlot> {
-        let queued = (!write.scales_down()).then(|| Counted::new(&self.queued_scale_ups));
+        let queued = (!write.scales_down())
+            .then(|| Counted::new(&self.queued_scale_ups, &write.target.namespace));
         let slot = self.slots.acquire(&write.target.namespace).await;
         drop(queued);
         self.consensus.await_lease(write.leader).await?;

@@ -227,6 +227,8 @@ async fn a_process_that_lacks_cpu_time_starts_no_further_requests() {
             assert_eq!(write.now_or_never(), None);
         }
         assert_eq!(client.has_queued_scale_ups(), is_queued, "{step:?}");
+        assert_eq!(client.has_queued_scale_ups_in("ns"), is_queued);
+        assert!(!client.has_queued_scale_ups_in("other"));
     }
 }
 

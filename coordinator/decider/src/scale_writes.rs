@@ -60,9 +60,13 @@ impl ScaleWriter {
         }
     }
 
-    /// Whether `write` has scaled up, and further scale-ups wait for a slot.
-    pub(super) fn advances_backlog(&self, write: &FinishedWrite) -> bool {
-        write.result.is_ok() && !write.sent.scales_down() && self.client.has_queued_scale_ups()
+    /// Records the progress of a backlog if `write` has scaled up, and further scale-ups wait for a slot.
+    pub(super) fn advance_backlog(&self, write: &FinishedWrite, context: &mut Context) {
+        if write.result.is_ok() && !write.sent.scales_down() && self.client.has_queued_scale_ups() {
+            let namespace = &write.key.namespace;
+            let takes_part = self.client.has_queued_scale_ups_in(namespace);
+            context.record_backlog(takes_part.then_some(namespace));
+        }
     }
 
     /// Sends a scale write in a task of its own. Its result is for [`on_write_finished`].

@@ -6,10 +6,9 @@ use neap_answers::Sample;
 use neap_answers::jobs::{JobRound, JobState};
 use neap_cluster::{EventRecord, Owner};
 use neap_engine::{Evaluation, MetricTargets};
-use neap_units::clock::BootTime;
 use neap_units::{FailureKind, ObjectKey};
 
-use crate::Report;
+use crate::{Report, WritePause};
 
 /// Receives the decisions, for `neap explain` and the charts.
 pub trait DecisionSink: Send + Sync {
@@ -42,8 +41,8 @@ pub trait StatusSink: Send + Sync {
     /// Queues an event. One about an HPA is dropped if it is a repeat, or if Neap only observes the HPA.
     fn record_event(&self, event: EventRecord);
 
-    /// Lets status and events wait until `end`, because scale-ups come first.
-    fn pause_until(&self, end: BootTime);
+    /// Lets status and events wait. It replaces an earlier pause.
+    fn set_pause(&self, pause: WritePause);
 
     /// Drops everything about a deleted target.
     fn forget(&self, key: &ObjectKey);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use neap_cluster::{ApiError, ClusterCache, EventRecord, StatusWriter};
 use neap_consensus::Consensus;
 use neap_metrics::{Metrics, ResultLabel, TargetSeries};
-use neap_outcomes::{Report, StatusSink, Verdict};
+use neap_outcomes::{Report, StatusSink, Verdict, WritePause};
 use neap_tasks::{counted, isolate, isolate_future};
 use neap_units::clock::{BootTime, Clock};
 use neap_units::{AutoscalerKind, ObjectKey};
@@ -43,7 +43,9 @@ struct Pending {
     reports: HashMap<ObjectKey, Report>,
     deleted: HashSet<ObjectKey>,
     events: VecDeque<EventRecord>,
-    paused_until: Option<BootTime>,
+    /// Events whose turn came during a pause of their namespace.
+    held_events: VecDeque<EventRecord>,
+    pause: WritePause,
     is_leading: bool,
     /// Set when a term of this replica starts. It may follow an earlier one whose end was not reported.
     leadership_started: bool,
@@ -99,9 +101,6 @@ impl StatusReporter {
         loop {
             let mut now = self.clock.boottime();
             let mut wake_at = now + IDLE_INTERVAL;
-            let paused_until = self.pending.lock().paused_until.filter(|end| *end > now);
-            // Computing a status takes CPU time from the scale-ups, too.
-            update_at = paused_until.map_or(update_at, |end| end.max(update_at));
             if self.has_leadership_changed() || (now >= update_at && self.has_reports()) {
                 self.apply_pending(&mut table).await;
                 // Even a slow update has to leave time for the writes.
@@ -111,11 +110,13 @@ impl StatusReporter {
             if self.has_reports() {
                 wake_at = update_at;
             }
-            if let Some(end) = paused_until {
-                wake_at = wake_at.min(end);
-            } else if self.consensus.lease().is_some() {
+            let pause = self.pause();
+            if now < pause.end {
+                wake_at = wake_at.min(pause.end);
+            }
+            if self.consensus.lease().is_some() {
                 let free = MAX_STATUS_WRITES.saturating_sub(status_writes.len());
-                let (writes, next_due) = table.take_due(now, free);
+                let (writes, next_due) = table.take_due(now, free, &pause);
                 for write in writes {
                     status_writes.spawn(self.clone().write_status(write));
                 }
@@ -123,7 +124,7 @@ impl StatusReporter {
                 if event_write.is_empty() && self.has_events() {
                     if now < events_retry_at {
                         wake_at = wake_at.min(events_retry_at);
-                    } else if let Some(event) = self.take_event() {
+                    } else if let Some(event) = self.take_event(&pause, now) {
                         event_write.spawn(counted("event write", self.clone().write_event(event)));
                     }
                 }
@@ -214,11 +215,29 @@ impl StatusReporter {
     }
 
     fn has_events(&self) -> bool {
-        !self.pending.lock().events.is_empty()
+        let pending = self.pending.lock();
+        !pending.events.is_empty() || !pending.held_events.is_empty()
     }
 
-    fn take_event(&self) -> Option<EventRecord> {
-        self.pending.lock().events.pop_front()
+    fn pause(&self) -> WritePause {
+        self.pending.lock().pause.clone()
+    }
+
+    /// Takes the next event that `pause` does not hold back.
+    fn take_event(&self, pause: &WritePause, now: BootTime) -> Option<EventRecord> {
+        let mut pending = self.pending.lock();
+        while now >= pause.end
+            && let Some(event) = pending.held_events.pop_back()
+        {
+            pending.events.push_front(event);
+        }
+        loop {
+            let event = pending.events.pop_front()?;
+            if !pause.holds(&event.regarding.namespace, now) {
+                return Some(event);
+            }
+            pending.held_events.push_back(event);
+        }
     }
 
     /// Updates the table and the metrics from the reports received since the last call.
@@ -253,8 +272,14 @@ impl StatusReporter {
             self.hpas.lock().remove(&key);
             self.metrics.compat.forget(&key);
         }
-        let mut reports = reports.into_iter();
-        for (index, (key, report)) in reports.by_ref().enumerate() {
+        let (mut pause, mut now) = (self.pause(), self.clock.boottime());
+        let mut held = Vec::new();
+        for (index, (key, report)) in reports.into_iter().enumerate() {
+            // Computing a status takes CPU time from the scale-ups, too.
+            if pause.holds(&key.namespace, now) {
+                held.push((key, report));
+                continue;
+            }
             let events = match key.kind {
                 AutoscalerKind::ScaledObject => {
                     let (events, series) = render(report, table, self.clock.as_ref());
@@ -274,20 +299,20 @@ impl StatusReporter {
             for event in events {
                 self.record_event(event);
             }
-            if (index + 1).is_multiple_of(REPORTS_PER_TURN) {
+            if (index + 1 - held.len()).is_multiple_of(REPORTS_PER_TURN) {
                 tokio::task::yield_now().await;
-                let is_paused = self.pending.lock().paused_until > Some(self.clock.boottime());
-                if is_paused || self.has_leadership_changed() {
+                (pause, now) = (self.pause(), self.clock.boottime());
+                if self.has_leadership_changed() {
                     break;
                 }
             }
         }
-        self.put_back(reports);
+        self.put_back(held);
         self.publish_counts(table);
     }
 
     /// Keeps `reports` for the next update, unless they have become outdated.
-    fn put_back(&self, reports: impl Iterator<Item = (ObjectKey, Report)>) {
+    fn put_back(&self, reports: Vec<(ObjectKey, Report)>) {
         let mut pending = self.pending.lock();
         if pending.leadership_started || pending.leadership_ended {
             return;
@@ -340,12 +365,10 @@ impl StatusSink for StatusReporter {
             return;
         }
         let mut pending = self.pending.lock();
-        let (queued, namespace) = (&pending.events, &event.regarding.namespace);
-        let own = queued
-            .iter()
-            .filter(|other| other.regarding.namespace == *namespace);
-        if queued.len() >= MAX_QUEUED_EVENTS / 2 && queued.len() + own.count() >= MAX_QUEUED_EVENTS
-        {
+        let queued = pending.events.len() + pending.held_events.len();
+        let all = pending.events.iter().chain(&pending.held_events);
+        let own = all.filter(|other| other.regarding.namespace == event.regarding.namespace);
+        if queued >= MAX_QUEUED_EVENTS / 2 && queued + own.count() >= MAX_QUEUED_EVENTS {
             self.metrics.events_dropped.inc();
             return;
         }
@@ -354,8 +377,8 @@ impl StatusSink for StatusReporter {
         self.changed.notify_one();
     }
 
-    fn pause_until(&self, end: BootTime) {
-        self.pending.lock().paused_until = Some(end);
+    fn set_pause(&self, pause: WritePause) {
+        self.pending.lock().pause = pause;
     }
 
     fn forget(&self, key: &ObjectKey) {
@@ -378,6 +401,7 @@ impl StatusSink for StatusReporter {
         }
         pending.reports.clear();
         pending.events.clear();
+        pending.held_events.clear();
         pending.leadership_ended = true;
         drop(pending);
         self.changed.notify_one();
@@ -444,7 +468,7 @@ mod tests {
             panic!("{events:?}");
         };
         assert!(event.note.starts_with("a bug in Neap: status panicked"));
-        let (writes, _) = table.take_due(clock.boottime(), 1);
+        let (writes, _) = table.take_due(clock.boottime(), 1, &WritePause::default());
         let patch = writes[0].patch.to_string();
         assert!(patch.contains("status panicked"), "{patch}");
         assert_eq!(table.counts().pods_without_agent, 0);

@@ -9,7 +9,7 @@ use neap_api::{ScaledObject, ScaledObjectStatus};
 use neap_cluster::{ApiError, Autoscaler, EventRecord, EventSeverity, Owner};
 use neap_engine::{TriggerExplanation, TriggerOutcome};
 use neap_limits::Backoff;
-use neap_outcomes::{FailedCheck, Report, Verdict};
+use neap_outcomes::{FailedCheck, Report, Verdict, WritePause};
 use neap_tasks::isolate;
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
@@ -195,6 +195,7 @@ impl StatusTable {
         &mut self,
         now: BootTime,
         limit: usize,
+        pause: &WritePause,
     ) -> (Vec<StatusWrite>, Option<BootTime>) {
         let mut writes = Vec::new();
         while let Some((at, key)) = self.queue.first() {
@@ -209,6 +210,11 @@ impl StatusTable {
             let Some(target) = self.targets.get_mut(&key) else {
                 continue;
             };
+            if pause.holds(&key.namespace, now) {
+                target.write_not_before = Some(pause.end);
+                self.queue.insert((target.write_not_before, key));
+                continue;
+            }
             let patch = isolate("status", || target.patch()).unwrap_or_else(|panic| {
                 tracing::error!(target = %key, %panic, "cannot write the status until it changes");
                 None
@@ -424,7 +430,11 @@ pub(crate) mod tests {
     }
 
     fn take_write(table: &mut StatusTable, now: BootTime) -> StatusWrite {
-        table.take_due(now, 1).0.pop().unwrap()
+        table
+            .take_due(now, 1, &WritePause::default())
+            .0
+            .pop()
+            .unwrap()
     }
 
     #[test]
@@ -480,7 +490,7 @@ pub(crate) mod tests {
         for name in ["a", "b", "c"] {
             table.update(&report_of(name, "first"), &SystemClock);
         }
-        let (writes, next_due) = table.take_due(start, 2);
+        let (writes, next_due) = table.take_due(start, 2, &WritePause::default());
         assert_eq!((writes.len(), next_due), (2, None));
         for write in writes {
             table.finish(write, Ok(()), start);
@@ -489,11 +499,36 @@ pub(crate) mod tests {
         table.update(&report_of("a", "second"), &SystemClock);
         table.update(&report_of("b", "second"), &SystemClock);
         table.update(&report_of("b", "first"), &SystemClock);
-        let (writes, next_due) = table.take_due(start, 2);
+        let (writes, next_due) = table.take_due(start, 2, &WritePause::default());
         let names: Vec<_> = writes.iter().map(|write| &*write.key.name).collect();
         assert_eq!((names, next_due), (vec!["c"], Some(start + WRITE_INTERVAL)));
         table.remove(&ObjectKey::new("ns", "a"));
         assert!(!table.has_queued());
+    }
+
+    #[test]
+    fn a_pause_delays_only_the_statuses_of_its_namespaces() {
+        let mut table = StatusTable::default();
+        for namespace in ["busy", "quiet"] {
+            let key = ObjectKey::new(namespace, "web");
+            table.update(
+                &Report {
+                    key,
+                    ..report("u", "a")
+                },
+                &SystemClock,
+            );
+        }
+        let [start, end] = [0, 1].map(BootTime::from_micros);
+        let pause = WritePause {
+            namespaces: Arc::new(["busy".into()].into()),
+            end,
+        };
+        for (now, namespace, expected_due) in [(start, "quiet", Some(end)), (end, "busy", None)] {
+            let (writes, next_due) = table.take_due(now, 2, &pause);
+            let written: Vec<_> = writes.iter().map(|write| &*write.key.namespace).collect();
+            assert_eq!((written, next_due), (vec![namespace], expected_due));
+        }
     }
 
     #[test]
@@ -530,7 +565,7 @@ pub(crate) mod tests {
         table.update(&at_version("7", None), &SystemClock);
         let mut now = start;
         for result in [Err(ApiError::Refused("no".into())), Ok(())] {
-            now = table.take_due(now, 1).1.unwrap();
+            now = table.take_due(now, 1, &WritePause::default()).1.unwrap();
             let write = take_write(&mut table, now);
             assert_eq!(write.patch, patch);
             table.finish(write, result, now);

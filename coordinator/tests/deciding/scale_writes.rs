@@ -421,7 +421,7 @@ async fn conflicts_that_do_not_end_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_and_events_follow_a_backlog_of_scale_ups() {
+async fn status_and_events_follow_a_backlog_of_scale_ups_only_in_its_namespace() {
     const TARGETS: usize = 100;
     let coordinator = TestCoordinator::start().await;
     coordinator.pod("producer", 0);
@@ -439,7 +439,17 @@ async fn status_and_events_follow_a_backlog_of_scale_ups() {
     coordinator.pod("producer", 1);
     coordinator.advance(Duration::from_millis(25));
     coordinator.scaler.write(TARGETS - 1).await;
-    coordinator.evaluate("web-0").await;
+    let mut invalid = spec();
+    invalid["triggers"][0]["metadata"] = json!({});
+    coordinator.apply("bystander", invalid, json!({"namespace": "other"}));
+    // This write shows that the bystander has been evaluated.
+    coordinator.deployment("last", 1);
+    coordinator.scaled_object("last", spec());
+    coordinator.write(TARGETS).await;
+    // Reports are processed once a second, and the pause lasts for two.
+    coordinator.advance(Duration::from_secs(1));
+    status.condition("bystander", "Ready", "False").await;
+    status.event("ScaledObjectCheckFailed").await;
     assert_eq!(status.events("SuccessfulRescale").len(), 0);
     coordinator
         .advance_until(status.wait_for_events("SuccessfulRescale", TARGETS))

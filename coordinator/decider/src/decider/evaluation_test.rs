@@ -158,13 +158,17 @@ async fn an_observed_hpa_is_not_due_with_other_targets_and_has_no_record() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_scale_downs_wait_for_a_backlog() {
+async fn only_scale_downs_wait_for_a_backlog_and_only_in_its_namespaces() {
     let mut test = TestDecider::start().await;
     test.set_leader(1, 1);
     test.apply_spec("first", &spec(2));
     test.observe_replicas(1);
     test.clock.advance(crate::scale_client::MAX_WRITE_TIME);
-    test.decider.context.record_backlog();
+    test.decider.context.record_backlog(&["other".into()]);
+    test.observe_replicas(9);
+    assert_eq!(evaluate(&mut test), Some(5));
+    test.observe_replicas(1);
+    test.decider.context.record_backlog(&["ns".into()]);
     assert_eq!(evaluate(&mut test), Some(2));
     test.observe_replicas(9);
     assert_eq!(evaluate(&mut test), None);
