@@ -10,6 +10,7 @@ use neap_e2e::{Coordinator, Probe, until};
 use serde_json::{Value, json};
 
 use crate::targets::{COORDINATORS, MINUTE, SECOND, Targets};
+use crate::unobserved::UnobservedTime;
 
 /// Targets whose history is compared. That of the last one grows with the load.
 const WITH_HISTORY: [&str; 5] = ["stabilized", "cooldown", "limited", "fallback", "target-0"];
@@ -30,9 +31,15 @@ struct End {
     wall: Timestamp,
 }
 
+/// A state that the replicas have to keep.
+pub(crate) struct Kept {
+    state: State,
+    unobserved: UnobservedTime,
+}
+
 /// The state of the targets at one time.
 #[derive(Debug)]
-pub(crate) struct Kept {
+struct State {
     window: End,
     cooldown: End,
     /// The changes of each target by their time.
@@ -47,43 +54,39 @@ impl Kept {
     /// Reads the state from the leader, and waits until all replicas show it.
     pub(crate) async fn read(targets: &Targets) -> Result<Self> {
         let all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;
-        let mut kept = until("a window, a cooldown and a history", MINUTE, || async {
-            Ok(Probe::Ready(Self::of(targets, &all[0]).await?))
+        let unobserved = UnobservedTime::measure(targets.ns).await?;
+        let mut state = until("a window, a cooldown and a history", MINUTE, || async {
+            Ok(Probe::Ready(State::of(targets, &all[0]).await?))
         })
         .await?;
         for coordinator in &all {
             let other = until("the state of each replica", MINUTE, || async {
-                Ok(Probe::Ready(Self::of(targets, coordinator).await?))
+                Ok(Probe::Ready(State::of(targets, coordinator).await?))
             });
-            kept.set_aside_changes_missed_by(&other.await?);
+            state.set_aside_changes_missed_by(&other.await?);
         }
+        let kept = Self { state, unobserved };
         kept.check(targets).await?;
         Ok(kept)
     }
 
-    /// A leader that is replaced may not report its last second. The other replicas then have to show a gap.
-    fn set_aside_changes_missed_by(&mut self, other: &Self) {
-        for (name, changes) in &mut self.history {
-            let missed = changes.extract_if(.., |at, _| {
-                !other.history[name].contains_key(at)
-                    && other.gaps.iter().any(|gap| gap.contains(at))
-            });
-            for (at, change) in missed {
-                println!("observed: a replica shows a gap for the change of {name} at {at}");
-                self.unreported.push((name, at, change));
-            }
-        }
-    }
-
     /// Checks that both the window and the cooldown have started anew since `earlier` was read.
-    pub(crate) fn check_renewed_since(&self, earlier: &Self) -> Result<()> {
-        for (now, before) in [
-            (&self.window, &earlier.window),
-            (&self.cooldown, &earlier.cooldown),
+    pub(crate) fn check_renewed_since(&self, earlier: Self) -> Result<()> {
+        for (now, before, unobserved) in [
+            (
+                &self.state.window,
+                &earlier.state.window,
+                earlier.unobserved.of_window(),
+            ),
+            (
+                &self.state.cooldown,
+                &earlier.state.cooldown,
+                earlier.unobserved.of_cooldown(),
+            ),
         ] {
             ensure!(
-                now.decision_time > before.decision_time,
-                "expected an end after {before:?}, found {now:?}"
+                now.decision_time > before.decision_time + unobserved,
+                "expected an end more than {unobserved} ms after {before:?}, found {now:?}"
             );
         }
         Ok(())
@@ -96,24 +99,33 @@ impl Kept {
         for coordinator in &all {
             let what = format!("the same state on {}", coordinator.name());
             let state = until(&what, 30 * SECOND, || async {
-                let state = Self::of(targets, coordinator).await?;
-                self.compare(&state)?;
+                let state = State::of(targets, coordinator).await?;
+                self.state.compare(&state, &self.unobserved)?;
                 Ok(Probe::Ready(state))
             });
             states.push(state.await?);
         }
-        for (name, at, change) in &self.unreported {
+        for (name, at, change) in &self.state.unreported {
             ensure!(
                 states.iter().any(|state| state.has_kept(name, at, change)),
                 "no replica has the change of {name} at {at}: {change}"
             );
         }
-        let changes: usize = self.history.values().map(BTreeMap::len).sum();
+        let changes: usize = self.state.history.values().map(BTreeMap::len).sum();
         let names: Vec<String> = all.iter().map(Coordinator::name).collect();
         println!("observed: window, cooldown and {changes} changes are the same on {names:?}");
+        println!(
+            "observed: the window was postponed by {} of at most {} ms, the cooldown by {} of at most {} ms",
+            states[0].window.decision_time - self.state.window.decision_time,
+            self.unobserved.of_window(),
+            states[0].cooldown.decision_time - self.state.cooldown.decision_time,
+            self.unobserved.of_cooldown()
+        );
         Ok(())
     }
+}
 
+impl State {
     async fn of(targets: &Targets, coordinator: &Coordinator) -> Result<Self> {
         let ip = coordinator.address()?.to_string();
         let mut answers = BTreeMap::new();
@@ -152,15 +164,41 @@ impl Kept {
         })
     }
 
-    fn compare(&self, found: &Self) -> Result<()> {
-        for (what, expected, found) in [
-            ("stabilisation window", &self.window, &found.window),
-            ("cooldown", &self.cooldown, &found.cooldown),
+    /// A leader that is replaced may not report its last second. The other replicas then have to show a gap.
+    fn set_aside_changes_missed_by(&mut self, other: &Self) {
+        for (name, changes) in &mut self.history {
+            let missed = changes.extract_if(.., |at, _| {
+                !other.history[name].contains_key(at)
+                    && other.gaps.iter().any(|gap| gap.contains(at))
+            });
+            for (at, change) in missed {
+                println!("observed: a replica shows a gap for the change of {name} at {at}");
+                self.unreported.push((name, at, change));
+            }
+        }
+    }
+
+    fn compare(&self, found: &Self, unobserved: &UnobservedTime) -> Result<()> {
+        for (what, expected, found, unobserved) in [
+            (
+                "stabilisation window",
+                &self.window,
+                &found.window,
+                unobserved.of_window(),
+            ),
+            (
+                "cooldown",
+                &self.cooldown,
+                &found.cooldown,
+                unobserved.of_cooldown(),
+            ),
         ] {
+            let postponed = found.decision_time - expected.decision_time;
+            let wall = expected.wall + SignedDuration::from_millis(postponed);
             ensure!(
-                found.decision_time == expected.decision_time
-                    && found.wall.duration_since(expected.wall).abs() <= CLOCK_TOLERANCE,
-                "the end of the {what}: expected {expected:?}, found {found:?}"
+                (0..=unobserved).contains(&postponed)
+                    && found.wall.duration_since(wall).abs() <= CLOCK_TOLERANCE,
+                "the end of the {what}: expected {expected:?} plus at most {unobserved} ms of unobserved time, found {found:?}"
             );
         }
         for (name, expected) in &self.history {

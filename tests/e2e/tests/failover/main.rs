@@ -21,4 +21,5 @@ mod restores;
 mod rolls;
 mod targets;
 mod tenants;
+mod unobserved;
 mod upgrades;

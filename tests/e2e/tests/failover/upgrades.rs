@@ -66,7 +66,7 @@ async fn zz_upgrade_and_rollback_keep_all_state() -> Result<()> {
         targets.renew_window_and_cooldown().await?;
         goal::create(&targets).await?;
         let renewed = Kept::read(&targets).await.context("before the rollback")?;
-        renewed.check_renewed_since(&kept)?;
+        renewed.check_renewed_since(kept)?;
         rollback()?;
         let increases = increase_load_until_image(&mut targets, &commit).await?;
         println!("observed: rolled back to {commit}, while the load increased {increases} times");
