@@ -1,5 +1,6 @@
 //! Checks with a real Prometheus that alerts fire for real faults. `tests/chart/monitoring` has a case for every alert.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use neap_e2e::{
 };
 use serde_json::{Value, json};
 
-use crate::release::kubectl;
+use crate::release::{bed_command, kubectl};
 use crate::targets::{COORDINATORS, MINUTE, Targets, await_agents, scale_by_pod_count};
 
 const NS: &str = "alerts";
@@ -24,6 +25,8 @@ const NS: &str = "alerts";
 const ADDRESS: &str = "127.0.0.1:9790";
 /// File from which Prometheus reads its scrape targets.
 const COORDINATORS_FILE: &str = "coordinators.json";
+/// From this number of elections on, the alert fires and `neap doctor` warns.
+const REPEATED_ELECTIONS: usize = 3;
 
 /// A Prometheus that scrapes the coordinators and evaluates the chart's alerts. The `for` durations are removed, so
 /// that alerts fire at once.
@@ -106,8 +109,8 @@ impl Prometheus {
         Ok(())
     }
 
-    /// Returns the names of the firing alerts.
-    async fn firing(&self) -> Result<Vec<String>> {
+    /// Returns the labels of each firing alert.
+    async fn firing_labels(&self) -> Result<Vec<Value>> {
         let all = self.get("/api/v1/alerts").await?;
         let all = all["data"]["alerts"]
             .as_array()
@@ -116,8 +119,15 @@ impl Prometheus {
         Ok(all
             .iter()
             .filter(|alert| alert["state"] == "firing")
-            .filter_map(|alert| Some(alert["labels"]["alertname"].as_str()?.to_owned()))
+            .map(|alert| alert["labels"].clone())
             .collect())
+    }
+
+    /// Returns the names of the firing alerts.
+    async fn firing(&self) -> Result<Vec<String>> {
+        let all = self.firing_labels().await?;
+        let names = all.iter().filter_map(|labels| labels["alertname"].as_str());
+        Ok(names.map(str::to_owned).collect())
     }
 
     async fn await_firing(&self, alert: &str) -> Result<()> {
@@ -165,6 +175,68 @@ fn prometheus_config(token: &str) -> Result<Value> {
         "rule_files": ["alerts.yaml"],
         "scrape_configs": [scrape],
     }))
+}
+
+/// Suspends one leader after the other. To a process, that is the same as getting no CPU.
+async fn check_elections_alert_and_doctor(bed: &Bed, prometheus: &Prometheus) -> Result<()> {
+    let mut suspended = BTreeSet::new();
+    for _ in 0..REPEATED_ELECTIONS {
+        suspended.insert(suspend_leader_until_replaced(bed).await?);
+    }
+    bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
+    // The followers count these elections as "network", which the rule has to leave out.
+    until("NeapRepeatedElections to blame the CPU", MINUTE, || async {
+        let mut alerts = prometheus.firing_labels().await?;
+        alerts.retain(|labels| labels["alertname"] == "NeapRepeatedElections");
+        ready_if(alerts, |all| {
+            let blames = |cause: &str| all.iter().any(|labels| labels["cause"] == cause);
+            blames("cpu") && !blames("network")
+        })
+    })
+    .await?;
+    println!("observed: NeapRepeatedElections fired with the cause cpu");
+
+    // It also counts the elections of earlier tests, so it may name further causes.
+    let check = doctor_check("elections")?;
+    let message = check["message"].as_str().unwrap_or_default();
+    let blames_suspended = message.split("; ").any(|finding| {
+        finding.contains("too little CPU") && suspended.iter().all(|pod| finding.contains(pod))
+    });
+    ensure!(
+        check["status"] == "warning" && blames_suspended,
+        "expected a warning about too little CPU for {suspended:?}, found {check}"
+    );
+    println!("observed: neap doctor warns: {message}");
+    Ok(())
+}
+
+/// Returns the name of the former leader.
+async fn suspend_leader_until_replaced(bed: &Bed) -> Result<String> {
+    let all = bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
+    let (leader, follower) = (&all[0], &all[1]);
+    bed.suspend(&leader.pod, COORDINATOR).await?;
+    until("another leader", MINUTE, || async {
+        let status = bed.coordinator(follower.pod.clone()).await?.status;
+        ready_if(status["leader"]["name"].clone(), |name| {
+            name.is_string() && *name != leader.name()
+        })
+    })
+    .await?;
+    bed.signal(&leader.pod, COORDINATOR, "CONT")?;
+    Ok(leader.name())
+}
+
+/// Returns one check of `neap doctor`. Ignores the exit code, which depends on all checks.
+fn doctor_check(id: &str) -> Result<Value> {
+    let output = bed_command("NEAP_BED_COMMAND")?
+        .args(["doctor", "-n", NEAP, "-o", "json"])
+        .output()
+        .context("neap doctor")?;
+    let report: Value = serde_json::from_slice(&output.stdout)
+        .with_context(|| format!("neap doctor: {output:?}"))?;
+    let mut checks = report["checks"].as_array().into_iter().flatten();
+    let check = checks.find(|check| check["id"] == id).cloned();
+    check.with_context(|| format!("no check {id} in {report}"))
 }
 
 /// Suspends one of three members.
@@ -365,6 +437,8 @@ async fn zz_each_alert_fires_for_its_cause() -> Result<()> {
         ready_if(prometheus.firing().await?, Vec::is_empty)
     })
     .await?;
+    // First, because other faults cause elections too.
+    check_elections_alert_and_doctor(&bed, &prometheus).await?;
     check_lost_coordinator_alert(&bed, &prometheus).await?;
     check_majority_alerts(&bed, &prometheus).await?;
     check_agent_alert(&bed, &prometheus).await?;
