@@ -51,5 +51,4 @@ YAML
   check "a deleted ScaledObject sends one" receives /all scaledobject.removed scaledobject/stored
   check "they are counted under KEDA's name" prints '^keda_cloudeventsource_events_emitted_total.*"own".*"emitted". [1-9]' leader_metrics neap-system
   check "so are authentications" prints '^keda_resource_registered_total.*"trigger_authentication".*"objects". 1' leader_metrics neap-system
-  k delete --wait=false clustercloudeventsource/all namespace/objects >/dev/null
 }
