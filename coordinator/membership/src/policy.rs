@@ -10,8 +10,6 @@ use super::RecoveryRequest;
 
 /// A member is dead after this time without an acknowledgement. A restart takes less.
 const DEAD_AFTER: Duration = Duration::from_secs(60);
-/// A replica may have to be recovered after this time without a leader, unless an election may take longer.
-const LEADERLESS_AFTER: Duration = Duration::from_secs(5);
 /// This long after a pod is gone, no write of its process can be in progress. The API server accepts its token for up to
 /// 10 s, and the longest write takes another 10 s.
 pub const DELETED_POD_TIMEOUT: Duration = Duration::from_secs(21);
@@ -29,8 +27,8 @@ pub(super) struct Observation {
     pub(super) leading_for: Option<Duration>,
     /// How long this replica has had no leader. Zero while it joins a cluster.
     pub(super) leaderless_for: Duration,
-    /// How long a majority may take to replace a silent leader.
-    pub(super) election_time: Duration,
+    /// After this time without a leader, this replica may have to be recovered.
+    pub(super) leader_timeout: Duration,
     /// The StatefulSet, if it has been read.
     pub(super) stateful_set: Option<StatefulSetState>,
     /// How long the majority has been lost for good, or why that is not proven. `None` if it has not been checked.
@@ -96,8 +94,7 @@ impl Policy {
     /// Decides what to do. Requests the StatefulSet only if the decision depends on it.
     pub(super) fn next_action(&self, observation: &Observation) -> Action {
         let is_joining = observation.status.node.is_none();
-        let is_leaderless =
-            observation.leaderless_for >= LEADERLESS_AFTER.max(observation.election_time);
+        let is_leaderless = observation.leaderless_for >= observation.leader_timeout;
         let dead_members = self.dead_members(observation);
         if !is_joining && !is_leaderless && dead_members.is_empty() {
             return Action::Wait;
@@ -220,6 +217,7 @@ mod tests {
     use super::*;
 
     const POD: &str = "neap-coordinator-1";
+    const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
     fn stateful_set(ordinals: Range<i32>) -> StatefulSetState {
         StatefulSetState {
@@ -261,6 +259,7 @@ mod tests {
                 ..Status::default()
             },
             leading_for: Some(Duration::from_secs(leading_for)),
+            leader_timeout: LEADER_TIMEOUT,
             ..Observation::default()
         }
     }
@@ -274,7 +273,7 @@ mod tests {
                     ..Status::default()
                 },
                 leaderless_for: Duration::from_secs(seconds),
-                election_time: Duration::from_secs(12),
+                leader_timeout: Duration::from_secs(12),
                 ..Observation::default()
             };
             let action = Policy::new("neap-coordinator-0", 0..3).next_action(&observation);
@@ -350,7 +349,8 @@ mod tests {
                 is_voter: true,
                 ..Status::default()
             },
-            leaderless_for: LEADERLESS_AFTER,
+            leaderless_for: LEADER_TIMEOUT,
+            leader_timeout: LEADER_TIMEOUT,
             stateful_set: Some(StatefulSetState {
                 recover: annotation.map(str::to_owned),
                 ..stateful_set(0..3)

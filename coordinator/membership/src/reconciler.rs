@@ -122,10 +122,9 @@ impl Reconciler {
             self.last_had_leader = now;
             self.majority_lost_since = None;
         }
-        let timings = self.consensus.timings();
         Observation {
             status,
-            election_time: timings.election_timeout() + timings.lease,
+            leader_timeout: self.consensus.timings().leader_timeout(),
             leading_for: self.leading_since.map(|(_, since)| now.since(since)),
             leaderless_for: now.since(self.last_had_leader),
             stateful_set: None,
