@@ -221,7 +221,7 @@ async fn serve(
     if let Some(settings) = sizes {
         controllers.start_sizes(&mut service, settings);
     }
-    service.watch_memory();
+    service.watch_memory(raft_runtime.clone());
     capacity.start(&mut service);
     export_metrics(&mut service, config);
     copy_history(&mut service, config);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use neap_consensus::Role;
 use neap_reporting::metrics::{ProcessCollector, ProcessUsage};
 use neap_units::clock::BootTime;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::{Service, process_memory};
@@ -64,7 +65,8 @@ impl Pressure {
 
 impl Service {
     /// Measures the memory of the process, and frees some near its limit. Call it after [`recommend`](Self::recommend).
-    pub fn watch_memory(&mut self) {
+    /// Also counts the tasks of the current runtime and of `raft_runtime`.
+    pub fn watch_memory(&mut self, raft_runtime: Handle) {
         let pool = self.cache.memory().clone();
         let limit = pool.limit();
         let (usage, published) = watch::channel(None);
@@ -97,15 +99,12 @@ impl Service {
                         recommender.set_short_of_memory(is_short);
                     }
                 }
-                usage.send_replace(used.map(|memory| {
-                    ProcessUsage {
-                        memory,
-                        memory_limit: limit,
-                        is_short_of_memory: pressure.shortage.is_some(),
-                        tasks: tokio::runtime::Handle::current()
-                            .metrics()
-                            .num_alive_tasks(),
-                    }
+                usage.send_replace(used.map(|memory| ProcessUsage {
+                    memory,
+                    memory_limit: limit,
+                    is_short_of_memory: pressure.shortage.is_some(),
+                    tasks: Handle::current().metrics().num_alive_tasks()
+                        + raft_runtime.metrics().num_alive_tasks(),
                 }));
                 clock.sleep_until(now + CHECK_INTERVAL).await;
             }
