@@ -22,6 +22,14 @@ fn pod(component: &str, status: Value) -> Value {
            "spec": {"nodeName": "n1", "containers": []}, "status": status})
 }
 
+/// A ready coordinator that started at this time of day. The checks run at 12:00.
+fn coordinator_since(time: &str, restarts: u32) -> Value {
+    let mut status = ready();
+    status["containerStatuses"] = json!([{"name": "coordinator", "restartCount": restarts,
+        "state": {"running": {"startedAt": format!("2026-12-01T{time}:00Z")}}}]);
+    pod("coordinator", status)
+}
+
 fn event(reason: &str, object: &str, message: &str) -> Value {
     json!({"reason": reason, "involvedObject": {"name": object}, "message": message})
 }
@@ -45,7 +53,7 @@ impl FakeCluster {
         cluster.get(DAEMON_SET, json!({"status": {"desiredNumberScheduled": 1}}));
         cluster.list(
             PODS,
-            json!([pod("coordinator", ready()), pod("agent", ready())]),
+            json!([coordinator_since("09:00", 0), pod("agent", ready())]),
         );
         for port in [9702, 9443] {
             cluster.get(
@@ -267,7 +275,7 @@ async fn every_ready_node_needs_an_agent_that_reports() {
     cluster.list("/api/v1/nodes", json!([{"metadata": {"name": "n1"}}]));
     cluster.list(
         PODS,
-        json!([pod("coordinator", ready()), pod("agent", json!({}))]),
+        json!([coordinator_since("09:00", 0), pod("agent", json!({}))]),
     );
     let report = cluster.doctor().await;
     report.assert("agent-pods", Warning, &["not ready: n1"]);
@@ -301,7 +309,7 @@ async fn repeated_elections_are_reported_with_the_causes_of_all_replicas() {
     // The last one does not answer.
     let names = ["neap-coordinator-0", "c-1", "c-2"];
     let pods = names.map(|name| {
-        let mut pod = pod("coordinator", ready());
+        let mut pod = coordinator_since("09:00", 0);
         pod["metadata"]["name"] = json!(name);
         pod
     });
@@ -311,14 +319,14 @@ async fn repeated_elections_are_reported_with_the_causes_of_all_replicas() {
         (
             json!({"hand_over": 9, "stopped": 2}),
             json!({"stopped": 2}),
-            Status::Ok,
+            Unknown,
             "hand-overs: 2",
         ),
         (
             json!({"network": 3}),
             json!({"cpu": 3}),
             Warning,
-            "3; likely cause: too little CPU for c-1 Raise",
+            "3; no answer from c-2, which may lack CPU; likely cause: too little CPU for c-1 Raise",
         ),
         (
             json!({"disk": 2}),
@@ -330,7 +338,7 @@ async fn repeated_elections_are_reported_with_the_causes_of_all_replicas() {
             json!({}),
             json!({"stopped": 4}),
             Warning,
-            "4; likely cause: the leader's process ended",
+            "4; no answer from c-2, which may lack CPU; likely cause: the leader's process ended",
         ),
         (
             json!({"network": 3}),
@@ -347,7 +355,35 @@ async fn repeated_elections_are_reported_with_the_causes_of_all_replicas() {
         cluster
             .doctor()
             .await
-            .assert("elections", expected, &[text]);
+            .assert("elections", expected, &[text, "no answer from c-2,"]);
+    }
+}
+
+#[tokio::test]
+async fn few_elections_pass_only_for_the_period_that_was_observed() {
+    let cluster = FakeCluster::installed();
+    cluster.report_status(&json!({"electionsLastHour": {"hand_over": 9, "stopped": 2}}));
+    for (pod, expected, text) in [
+        (
+            coordinator_since("11:00", 4),
+            Status::Ok,
+            "in the last hour",
+        ),
+        (
+            coordinator_since("11:55", 0),
+            Status::Ok,
+            "since 2026-12-01T11:55:00Z",
+        ),
+        (
+            coordinator_since("11:55", 4),
+            Unknown,
+            "restarts have erased",
+        ),
+        (pod("coordinator", ready()), Unknown, "unknown period"),
+    ] {
+        cluster.list(PODS, json!([pod]));
+        let report = cluster.doctor().await;
+        report.assert("elections", expected, &[text, "hand-overs: 2"]);
     }
 }
 

@@ -149,7 +149,8 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("leader", Ok(leader.check()));
     report.add("members", leader.check_members(workloads.replicas()));
     let replicas = Box::pin(leader.status_of_each_replica()).await;
-    report.add("elections", replicas.and_then(|all| elections::check(&all)));
+    let elections = replicas.and_then(|all| elections::check(&all, &workloads, request.now));
+    report.add("elections", elections);
     report.add("watches", leader.check_watches());
     report.add(
         "agents",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PodSpec;
 use neap_client::container_port;
@@ -150,6 +151,15 @@ impl Workloads {
         self.pods_of("coordinator")
             .into_iter()
             .find(|pod| is_ready(pod))
+    }
+
+    /// Returns when the coordinator in this pod started, and whether that was a restart.
+    pub(crate) fn coordinator_start(&self, pod_name: &str) -> Option<(Timestamp, bool)> {
+        let pod = self.pods.iter().find(|pod| name(pod) == pod_name)?;
+        let mut containers = items(pod, "/status/containerStatuses").iter();
+        let container = containers.find(|container| container["name"] == "coordinator")?;
+        let started_at = text(container, "/state/running/startedAt").parse().ok()?;
+        Some((started_at, count(Some(container), "/restartCount") > 0))
     }
 
     /// Returns the nodes that have a pod of the agent, or `None` if there is no DaemonSet.
