@@ -104,6 +104,7 @@ impl Sizing {
             Resource::Memory => ("memory", "Mi", "docs/operate/memory.md"),
         };
         let (needed_request, needed_limit) = match resource {
+            // A policy may require the limit, and Kubernetes refuses one below the request.
             Resource::Cpu => (size.cpu_request(), size.cpu_request()),
             Resource::Memory => (size.memory_request(), size.memory_limit()),
         };
@@ -128,6 +129,14 @@ impl Sizing {
             objects,
         } = size;
         let cluster = format!("this cluster (nodes: {nodes}, pods: {pods}, objects: {objects})");
+        let has_cpu_limit = matches!(resource, Resource::Cpu) && limit.is_some();
+        let remove_limit = "Remove coordinator.resources.limits.cpu, unless a policy requires it.";
+        if lacking.is_empty() && has_cpu_limit {
+            return Ok(Outcome::warning(
+                "the coordinators have a CPU limit, which can slow down a burst of scaling",
+                format!("{remove_limit} See {page}."),
+            ));
+        }
         if lacking.is_empty() {
             return Ok(Outcome::ok(format!(
                 "the coordinators have enough {noun} for {cluster}"
@@ -138,7 +147,11 @@ impl Sizing {
                 "in {cluster}, a coordinator needs {}",
                 lacking.join(", and ")
             ),
-            format!("Raise coordinator.resources. See {page}."),
+            if has_cpu_limit {
+                format!("Raise coordinator.resources. {remove_limit} See {page}.")
+            } else {
+                format!("Raise coordinator.resources. See {page}.")
+            },
         );
         Ok(outcome.with_values(json!({"coordinator": {"resources": raised}})))
     }
@@ -230,6 +243,14 @@ mod tests {
             report.values()["coordinator"]["resources"],
             json!({"requests": {"cpu": "250m"}, "limits": {"cpu": "250m"}})
         );
+        let raised = FakeCluster::new().doctor_with(&report.values()).await;
+        for report in [report, raised] {
+            report.assert(
+                "cpu",
+                Status::Warning,
+                &["Remove coordinator.resources.limits.cpu"],
+            );
+        }
     }
 
     #[tokio::test]
