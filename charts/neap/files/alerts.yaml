@@ -190,17 +190,20 @@ groups:
           summary: A Neap coordinator is missing
           description: 'Scaling goes on with only {{ $value }} of the coordinators. Another loss may interrupt it.'
           runbook: docs/runbook.md#neapcoordinatorlost
-      - record: instance_cause:neap_unplanned_elections:increase1h
-        expr: round(increase(neap_raft_elections_total{cause!="hand_over"}[1h]))
+      - record: pod_cause:neap_unplanned_elections:increase1h
+        # A replaced pod keeps its name, but is another instance. Without the label pod, each instance counts alone.
+        expr: >-
+          sum by (namespace, pod, cause) (round(increase(neap_raft_elections_total{cause!="hand_over", pod!=""}[1h])))
+          or round(increase(neap_raft_elections_total{cause!="hand_over", pod=""}[1h]))
       - alert: NeapRepeatedElections
         # One alert for each likely cause. Only a slow coordinator knows that it was slow, and the others count that
         # election as "network". "neap doctor" has the same rules.
         expr: >-
           max by (namespace, cause) (
-          instance_cause:neap_unplanned_elections:increase1h{cause!="network"} > 0
-          or instance_cause:neap_unplanned_elections:increase1h{cause="network"} > on (namespace) group_left
-          sum by (namespace) (instance_cause:neap_unplanned_elections:increase1h{cause=~"cpu|disk"}))
-          and on (namespace) sum without (cause) (instance_cause:neap_unplanned_elections:increase1h) >= 3
+          pod_cause:neap_unplanned_elections:increase1h{cause!="network"} > 0
+          or pod_cause:neap_unplanned_elections:increase1h{cause="network"} > on (namespace) group_left
+          sum by (namespace) (pod_cause:neap_unplanned_elections:increase1h{cause=~"cpu|disk"}))
+          and on (namespace) sum without (cause) (pod_cause:neap_unplanned_elections:increase1h) >= 3
         for: 1m
         labels:
           severity: warning

@@ -1,6 +1,7 @@
 # Each alert fires for its cause, and none fires in a healthy cluster.
 #
-#   exported   the series of each pod, before Prometheus adds labels: a constant, or one value per minute as in promtool
+#   exported   the series of each pod, before Prometheus adds labels: a constant, or one value per minute as in promtool.
+#              POD@WORD is a pod of the same name at another address
 #   firing     all alerts that fire in that minute. With "of", an alert also has the labels that Prometheus gives that pod
 - name: nothing fires while all is well
   exported:
@@ -133,6 +134,20 @@
       - alert: NeapRepeatedElections
         labels: {severity: warning, namespace: neap, cause: network}
         says: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: network.'
+      - alert: NeapRepeatedElections
+        labels: {severity: warning, namespace: neap, cause: stopped}
+        says: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: stopped.'
+
+- name: the elections of a pod add up with those of the pod that it has replaced
+  exported:
+    neap-coordinator-0@former:
+      neap_raft_elections_total{cause="stopped"}: 0x4 2x5 stale
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_raft_elections_total{cause="stopped"}: _x12 0x4 1x10
+  firing:
+    15: []
+    22:
       - alert: NeapRepeatedElections
         labels: {severity: warning, namespace: neap, cause: stopped}
         says: 'There were three or more elections in the last hour, and each delays scaling. Likely cause: stopped.'

@@ -13,7 +13,7 @@ class PodMonitor:
     metric_relabelings: list[dict]
 
     def pod_labels(self, pod: str) -> Labels:
-        return self.target_labels | {"pod": pod, "instance": f"address-of-{pod}"}
+        return self.target_labels | {"pod": pod.partition("@")[0], "instance": f"address-of-{pod}"}
 
     def stored_labels(self, pod: str, exported: Labels) -> Labels:
         target = self.pod_labels(pod)
