@@ -26,7 +26,7 @@ pub(super) const SLOTS_OF_NAMESPACE: usize = SLOTS / 2;
 /// Maximum duration of a request that writes a scale. The API server ends it then, too.
 pub(super) const MAX_WRITE_TIME: Duration = Duration::from_secs(10);
 /// Maximum duration of a request that scales down. It is short, because the load may rise in the meantime.
-pub(super) const MAX_SCALE_DOWN_TIME: Duration = Duration::from_secs(2);
+const MAX_SCALE_DOWN_TIME: Duration = Duration::from_secs(2);
 /// A write that takes longer gives its slot to the next one. So slow writes, however many, never stop the others, and
 /// more of them run at the same time the slower the API server is.
 const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
@@ -149,15 +149,17 @@ impl ScaleClient {
     /// The write may have to wait for others. It is not sent if the API server has asked to wait
     /// ([`ScaleError::Throttled`]). A scale-up waits out a lapse of the lease, and is cancelled when the tenure ends.
     pub(super) async fn write(&self, write: &ScaleWrite) -> Result<UpdatedScale, ScaleError> {
-        self.write_with_costs(None, write).await
+        self.write_with_costs(None, write, self.clock.boottime())
+            .await
     }
 
     async fn write_with_costs(
         &self,
         cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
+        decided_at: BootTime,
     ) -> Result<UpdatedScale, ScaleError> {
-        let result = self.write_in_slot(cost_write, write).await;
+        let result = self.write_in_slot(cost_write, write, decided_at).await;
         if let Err(ScaleError::Throttled { retry_after }) = &result {
             let retry_at = self.clock.boottime() + *retry_after;
             self.retry_at_micros
@@ -173,9 +175,10 @@ impl ScaleClient {
         drain: Option<&mut Drain>,
         cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
+        decided_at: BootTime,
     ) -> Result<UpdatedScale, ScaleError> {
         let Some(drain) = drain else {
-            return self.write_with_costs(cost_write, write).await;
+            return self.write_with_costs(cost_write, write, decided_at).await;
         };
         let is_idle = tokio::select! {
             biased;
@@ -183,7 +186,7 @@ impl ScaleClient {
             () = self.clock.sleep_until(self.clock.boottime() + MAX_DRAIN_TIME) => false,
         };
         let result = if is_idle {
-            self.write(write).await
+            self.write_with_costs(None, write, decided_at).await
         } else {
             Err(ScaleError::NotSent)
         };
@@ -215,16 +218,24 @@ impl ScaleClient {
         &self,
         cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
+        decided_at: BootTime,
     ) -> Result<UpdatedScale, ScaleError> {
-        let decided_at = self.clock.boottime();
-        let slot = tokio::select! {
-            slot = self.await_turn(write) => slot.ok_or(ScaleError::NotSent)?,
-            // The decision is outdated.
-            () = self.clock.sleep_until(decided_at + write.max_time()) => {
-                return Err(ScaleError::NotSent);
-            }
+        // A scale-up is still useful after a slow commit.
+        let waits_since = if write.scales_down() {
+            decided_at
+        } else {
+            self.clock.boottime()
         };
+        let outdated_at = waits_since + write.max_time();
+        let slot = tokio::select! {
+            slot = self.await_turn(write) => slot,
+            () = self.clock.sleep_until(outdated_at) => None,
+        };
+        // After a stall of the process, both may be ready.
         let now = self.clock.boottime();
+        let slot = slot
+            .filter(|_| now < outdated_at)
+            .ok_or(ScaleError::NotSent)?;
         if let Some(retry_at) = self.delayed_until(now) {
             let retry_after = retry_at.since(now);
             return Err(ScaleError::Throttled { retry_after });

@@ -274,3 +274,25 @@ fn a_lapse_of_the_lease_suspends_scale_ups_and_cancels_scale_downs() {
         assert_eq!(*scaler.in_flight.borrow(), 3, "nothing is sent twice");
     });
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_age_of_a_scale_down_counts_from_its_decision() {
+    let replicas = Replicas::formed(1).await;
+    let member = replicas.members()[0].clone();
+    let up = write(member.tenure().expect("a tenure"));
+    let down = ScaleWrite {
+        from: 3,
+        ..up.clone()
+    };
+    let scaler = SlowScaler::new(1, Err(ScaleError::NotFound));
+    let decided_at = BootTime::default();
+    let clock = ManualClock::new(decided_at + MAX_WRITE_TIME, jiff::Timestamp::UNIX_EPOCH);
+    let client = ScaleClient::new(scaler, member, Arc::new(clock));
+    // Repeated, because `select!` chooses at random between a free slot and the deadline.
+    for _ in 0..32 {
+        for (write, error) in [(&down, ScaleError::NotSent), (&up, ScaleError::NotFound)] {
+            let result = client.write_after(None, None, write, decided_at).await;
+            assert_eq!(result, Err(error));
+        }
+    }
+}

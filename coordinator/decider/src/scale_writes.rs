@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use neap_cluster::{ApiError, ClusterCache, EventRecord, EventSeverity, ScaleError, UpdatedScale};
 use neap_engine::{Evaluation, EventKind};
@@ -15,7 +16,7 @@ use neap_units::{FailureKind, ObjectKey};
 use super::busy_pods::{self, Removal};
 use super::commit::Committer;
 use super::context::{Context, LeaderTerm};
-use super::scale_client::{MAX_SCALE_DOWN_TIME, ScaleClient, ScaleWrite};
+use super::scale_client::{ScaleClient, ScaleWrite};
 use super::target::Target;
 use super::tasks::{FinishedWrite, TaskResult};
 use super::unconfirmed_writes::UnconfirmedWrite;
@@ -24,6 +25,9 @@ use super::unconfirmed_writes::UnconfirmedWrite;
 pub(super) const TASK: &str = "scale write";
 /// So many failed writes in a row are no coincidence, even if they are conflicts.
 const PERSISTENT_FAILURES: u32 = 5;
+/// A scale-down that has waited longer for its commit is decided again. It needs the rest of its
+/// [time](ScaleWrite::max_time) for the drain, a slot and the deletion costs.
+const MAX_COMMIT_WAIT: Duration = Duration::from_millis(500);
 
 /// A scale write that an evaluation asks for.
 pub(super) struct PlannedWrite {
@@ -41,7 +45,7 @@ pub(super) struct PlannedWrite {
 impl PlannedWrite {
     /// Whether it scales down, and has waited so long that the load may have risen.
     pub(super) fn is_outdated(&self, now: BootTime) -> bool {
-        self.to < self.from && now.since(self.planned_at) > MAX_SCALE_DOWN_TIME
+        self.to < self.from && now.since(self.planned_at) > MAX_COMMIT_WAIT
     }
 }
 
@@ -112,14 +116,19 @@ impl ScaleWriter {
 
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = context.parts.clock.clone();
-        let client = self.client.clone();
+        let (client, planned_at) = (self.client.clone(), write.planned_at);
         let may_write = target.write_check(context.parts.cache.clone());
         context
             .tasks
             .spawn_with_sender(TASK, move |results| async move {
                 let sent_at = clock.boottime();
                 // Without a result, the target would wait for this write for ever.
-                let writing = client.write_after(drain.as_mut(), cost_write.as_mut(), &scale_write);
+                let writing = client.write_after(
+                    drain.as_mut(),
+                    cost_write.as_mut(),
+                    &scale_write,
+                    planned_at,
+                );
                 let writing = isolate_future(TASK, write_while(may_write, Box::pin(writing)));
                 let result = match cancelled.run_until_cancelled(writing).await {
                     Some(Ok(result)) => result,
