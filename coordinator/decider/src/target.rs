@@ -93,6 +93,14 @@ fn pauses(object: &ScaledObject) -> (Pause, bool, bool) {
     )
 }
 
+/// Whether both are the same object, with the same spec and pauses.
+fn scales_alike(known: &Arc<ScaledObject>, latest: &Arc<ScaledObject>) -> bool {
+    Arc::ptr_eq(known, latest)
+        || (known.metadata.uid == latest.metadata.uid
+            && known.spec == latest.spec
+            && pauses(known) == pauses(latest))
+}
+
 /// One ScaledObject or HPA, the workload that it scales, and the decision state.
 #[derive(Debug)]
 pub(super) struct Target {
@@ -289,7 +297,7 @@ impl Target {
             };
             let is_unchanged = match (&known, &latest.object) {
                 (Autoscaler::ScaledObject(known), Autoscaler::ScaledObject(latest)) => {
-                    pauses(known) == pauses(latest) && latest.metadata.deletion_timestamp.is_none()
+                    scales_alike(known, latest) && latest.metadata.deletion_timestamp.is_none()
                 }
                 (Autoscaler::Hpa(known), Autoscaler::Hpa(latest)) => known.spec == latest.spec,
                 _ => false,
@@ -331,13 +339,12 @@ impl Target {
 
     /// Updates the object's status, whose changes the cache does not report.
     ///
-    /// An object with another pause is left to [`update_object`](Self::update_object), which cancels the write in flight.
+    /// An object with another spec or pause is left to [`update_object`](Self::update_object), so that writes notice the change.
     pub(super) fn refresh_status(&mut self, cache: &ClusterCache) {
         if let Autoscaler::ScaledObject(known) = &mut self.object
             && let Some(object) = cache.scaled_object(&self.key)
             && !Arc::ptr_eq(&object, known)
-            && object.metadata.uid == known.metadata.uid
-            && pauses(&object) == pauses(known)
+            && scales_alike(known, &object)
         {
             *known = object;
         }

@@ -199,3 +199,19 @@ async fn a_finalizer_is_removed_only_under_the_lease() {
         assert_eq!(test.target().cleanup.error.as_deref(), error);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_is_cancelled_if_its_object_is_edited_or_replaced() {
+    let mut test = TestDecider::start().await;
+    for (uid, min, expected) in [
+        ("first", 4, true),
+        ("first", 2, false),
+        ("second", 4, false),
+    ] {
+        test.apply_spec("first", &spec(4));
+        test.observe_replicas(1);
+        let may_write = test.target_of(&key()).write_check(test.cache.clone());
+        test.apply_spec(uid, &spec(min));
+        assert_eq!(may_write(), expected, "{uid} {min}");
+    }
+}
