@@ -259,11 +259,9 @@ async fn serve(
         &config.namespace,
         &config.pod_name,
     );
-    let consensus = service.consensus.clone();
-    let holds_lease = move || consensus.lease().is_some();
     let labeling = labeler.run(
         service.leader_view.clone(),
-        holds_lease,
+        service.consensus.clone(),
         service.stop.clone(),
     );
     service.spawn("leader labeler", labeling);

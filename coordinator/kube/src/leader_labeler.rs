@@ -13,7 +13,7 @@ use kube::api::{Api, ListParams, ObjectMeta, Patch, PostParams};
 use kube::{Client, ResourceExt};
 use neap_api::annotations::LEADER_ID;
 use neap_cluster::FIELD_MANAGER;
-use neap_consensus::{LeaderId, LeaderView};
+use neap_consensus::{Consensus, LeaderId, LeaderView};
 use neap_units::clock::Clock;
 use serde_json::json;
 use tokio::sync::watch;
@@ -64,11 +64,11 @@ impl LeaderLabeler {
     }
 
     /// Publishes changes of `leader_view` until `stop` is cancelled, then removes this pod's label. While this replica
-    /// leads and `holds_lease` is false, the label stays and nothing is written.
+    /// leads without a lease, the label stays and nothing is written.
     pub async fn run(
         mut self,
         mut leader_view: watch::Receiver<LeaderView>,
-        holds_lease: impl Fn() -> bool,
+        consensus: Consensus,
         stop: CancellationToken,
     ) {
         // The last leadership of this replica that was published without an error.
@@ -79,16 +79,17 @@ impl LeaderLabeler {
         loop {
             let leadership = leader_view.borrow_and_update().own_leadership();
             let result = match leadership {
-                Some(_) if !holds_lease() => {
-                    let next_check = self.clock.boottime() + LAPSE_CHECK_INTERVAL;
-                    tokio::select! {
-                        () = stop.cancelled() => break,
-                        () = self.clock.sleep_until(next_check) => continue,
-                    }
-                }
                 Some(id) => {
                     may_have_label = true;
-                    self.publish(id, published != Some(id)).await
+                    let publishing = Box::pin(self.publish(id, published != Some(id)));
+                    let Some(result) = consensus.under_lease(id, publishing).await else {
+                        let next_check = self.clock.boottime() + LAPSE_CHECK_INTERVAL;
+                        tokio::select! {
+                            () = stop.cancelled() => break,
+                            () = self.clock.sleep_until(next_check) => continue,
+                        }
+                    };
+                    result
                 }
                 None if may_have_label => self.set_role(&self.pod_name, None).await,
                 None => Ok(()),

@@ -1,8 +1,7 @@
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use http::Method;
 use neap_consensus::{Leader, Leadership, NodeId};
 use neap_fakes::ApiServer;
+use neap_replicas::Replicas;
 use neap_units::clock::SystemClock;
 use serde_json::Value;
 
@@ -162,31 +161,51 @@ async fn the_label_is_removed_even_if_leadership_was_published_only_in_part() {
     label_is_removed(server, labeler).await;
 }
 
-/// Starts and ends a leadership, and waits until the label was set and removed.
-async fn label_is_removed(server: ApiServer, labeler: LeaderLabeler) {
-    let leader_view = |is_self| LeaderView {
+fn leader_view(id: LeaderId, is_self: bool) -> LeaderView {
+    LeaderView {
         leadership: Leadership {
             leader: Some(Leader {
-                id: leader_id(1, 7),
+                id,
                 name: "neap-coordinator-1".into(),
                 address: "a:1".into(),
             }),
-            term: 1,
+            term: id.term,
             is_self,
             ..Leadership::default()
         },
         members: Arc::default(),
-    };
-    let (sender, receiver) = watch::channel(leader_view(true));
+    }
+}
+
+#[tokio::test]
+async fn a_leader_that_is_deposed_while_it_reads_the_lease_does_not_write_it() {
+    let replicas = Replicas::formed(1).await;
+    let member = replicas.members()[0].clone();
+    let (server, labeler) = labeler(None, &[]);
+    let (path, stop) = (format!("{LEASES}/{LEASE}"), CancellationToken::new());
+    let (deposed, stopping) = (member.clone(), stop.clone());
+    server.handle(Method::GET, &path, move |_| {
+        deposed.limit_lease(Duration::ZERO);
+        stopping.cancel();
+        (
+            200,
+            Vec::new(),
+            lease("neap-coordinator-0", leader_id(9, 3)),
+        )
+    });
+    let (_sender, receiver) = watch::channel(leader_view(member.tenure().unwrap(), true));
+    Box::pin(labeler.run(receiver, member, stop)).await;
+    assert_eq!((server.count(&path), server.count(EVENTS)), (1, 0));
+}
+
+/// Starts and ends a leadership, and waits until the label was set and removed.
+async fn label_is_removed(server: ApiServer, labeler: LeaderLabeler) {
+    let replicas = Replicas::formed(1).await;
+    let member = replicas.members()[0].clone();
+    let id = member.tenure().unwrap();
+    let (sender, receiver) = watch::channel(leader_view(id, true));
     let stop = CancellationToken::new();
-    // The first check falls into a lapse of the lease.
-    let (checks, observed) = (AtomicUsize::new(0), server.clone());
-    let holds_lease = move || {
-        let check = checks.fetch_add(1, Ordering::Relaxed);
-        assert!(check > 1 || observed.all(&Method::POST).is_empty());
-        check > 0
-    };
-    let running = tokio::spawn(labeler.run(receiver, holds_lease, stop.clone()));
+    let running = tokio::spawn(labeler.run(receiver, member, stop.clone()));
     let pod = format!("{PODS}/neap-coordinator-1");
     let written_label = |server: &ApiServer| {
         (server.count(&pod) > 0)
@@ -206,7 +225,7 @@ async fn label_is_removed(server: ApiServer, labeler: LeaderLabeler) {
     until_label(json!("leader"))
         .await
         .expect("the label is set");
-    sender.send_replace(leader_view(false));
+    sender.send_replace(leader_view(id, false));
     until_label(Value::Null)
         .await
         .expect("the label is removed");

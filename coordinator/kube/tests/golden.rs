@@ -12,6 +12,7 @@ use neap_cluster::{
 use neap_consensus::{Leader, LeaderId, LeaderView, Leadership, NodeId};
 use neap_fakes::ApiServer;
 use neap_kube::{ApiClient, KubeBufferWriter, LeaderLabeler, StatefulSetClient};
+use neap_replicas::Replicas;
 use neap_units::clock::SystemClock;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -137,7 +138,9 @@ async fn the_lease_and_the_label_of_the_leader_are_recognised() {
         members,
     });
     let labeler = LeaderLabeler::new(client, Arc::new(SystemClock), "neap", POD);
-    tokio::spawn(labeler.run(view.subscribe(), || true, CancellationToken::new()));
+    let replicas = Replicas::formed(1).await;
+    let member = replicas.members()[0].clone();
+    tokio::spawn(labeler.run(view.subscribe(), member, CancellationToken::new()));
     server.asked(&pod_path, 1).await;
 
     let renewal = server.last(lease_path).body;

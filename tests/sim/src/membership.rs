@@ -38,11 +38,9 @@ pub(crate) async fn run_member(
     let limiter = LeaseLimiter::new(consensus.clone(), set.clone(), &name, clock.clone());
     service.spawn_until_stopped("standing", limiter.run());
     let labeler = LeaderLabeler::new(client.kube_client(), clock.clone(), OWN_NAMESPACE, &name);
-    let member = consensus.clone();
-    let holds_lease = move || member.lease().is_some();
     let publishing = labeler.run(
         service.leader_view.clone(),
-        holds_lease,
+        consensus.clone(),
         service.stop.clone(),
     );
     service.spawn("leader labeler", publishing);
