@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 use crate::{DEFAULT_RETRY_AFTER, NewEvent, Regarding, retry_after, status_message};
 
 /// Timeout of one request.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
@@ -213,8 +213,7 @@ impl ApiClient {
     /// # Errors
     /// [`ApiError`].
     pub async fn patch(&self, path: &str, patch: Value) -> Result<Value, ApiError> {
-        let timeout = TIMEOUT.as_secs();
-        let path = format!("{path}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
+        let path = format!("{path}?fieldManager={FIELD_MANAGER}");
         let request = Request::patch(path).header(CONTENT_TYPE, MERGE_PATCH);
         self.send(request, Some(patch)).await
     }
@@ -243,8 +242,7 @@ impl ApiClient {
         patch: Value,
     ) -> Result<Option<ApiRefusal>, ApiError> {
         let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
-        let timeout = TIMEOUT.as_secs();
-        let path = format!("{path}?fieldManager={manager}&timeout={timeout}s");
+        let path = format!("{path}?fieldManager={manager}");
         let request = Request::patch(path).header(CONTENT_TYPE, STRATEGIC_PATCH);
         Ok(self.submit(request, Some(patch)).await?.err())
     }
@@ -254,8 +252,7 @@ impl ApiClient {
     /// # Errors
     /// [`ApiError`].
     pub async fn apply(&self, path: &str, object: Value) -> Result<Value, ApiError> {
-        let timeout = TIMEOUT.as_secs();
-        let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true&timeout={timeout}s");
+        let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
         let request = Request::patch(path).header(CONTENT_TYPE, APPLY_PATCH);
         self.send(request, Some(object)).await
     }
@@ -265,8 +262,7 @@ impl ApiClient {
     /// # Errors
     /// [`ApiError`].
     pub async fn create(&self, path: &str, object: Value) -> Result<Value, ApiError> {
-        let timeout = TIMEOUT.as_secs();
-        let path = format!("{path}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
+        let path = format!("{path}?fieldManager={FIELD_MANAGER}");
         self.send(Request::post(path).header(CONTENT_TYPE, JSON), Some(object))
             .await
     }
@@ -463,8 +459,7 @@ impl StatusWriter for ApiClient {
             let Some(HpaVersion { name, .. }) = replaced else {
                 return self.create(&hpas, object).await.map(drop);
             };
-            let timeout = TIMEOUT.as_secs();
-            let path = format!("{hpas}/{name}?fieldManager={FIELD_MANAGER}&timeout={timeout}s");
+            let path = format!("{hpas}/{name}?fieldManager={FIELD_MANAGER}");
             let request = Request::put(path).header(CONTENT_TYPE, JSON);
             self.send(request, Some(object)).await.map(drop)
         })

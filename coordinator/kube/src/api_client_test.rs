@@ -32,7 +32,7 @@ async fn a_status_is_a_merge_patch_of_the_status_subresource() {
     .unwrap();
     let sent = server.last(&format!("{OBJECT}/status"));
     assert_eq!(sent.header("content-type"), "application/merge-patch+json");
-    assert_eq!(sent.query, "fieldManager=neap&timeout=10s");
+    assert_eq!(sent.query, "fieldManager=neap");
     assert_eq!(
         sent.body,
         json!({"status": {"hpaName": "keda-hpa-web", "pausedReplicaCount": null}})

@@ -10,6 +10,7 @@ use kube::{Client, Config};
 use neap_cluster::FIELD_MANAGER;
 use tower::util::MapRequestLayer;
 
+use crate::api_client::TIMEOUT;
 use crate::user_agent;
 
 /// Why the client could not be created.
@@ -59,16 +60,32 @@ fn create_client(mut config: Config, pod_name: &str) -> Result<Client, ClientErr
     // under which it was decided. Watches, status and events have their own backoff.
     config.default_retry = false;
     let user_agent = user_agent(pod_name, None);
-    let set_user_agent = MapRequestLayer::new(move |mut request: Request<Body>| {
+    let set_defaults = MapRequestLayer::new(move |mut request: Request<Body>| {
         let headers = request.headers_mut();
         headers
             .entry(USER_AGENT)
             .or_insert_with(|| user_agent.clone());
+        set_write_timeout(&mut request);
         request
     });
     Ok(ClientBuilder::try_from(config)?
-        .with_layer(&set_user_agent)
+        .with_layer(&set_defaults)
         .build())
+}
+
+/// Asks the API server to end a write after [`TIMEOUT`], unless it has a timeout. The server's own limit would let the
+/// write of a former leader be applied much later.
+fn set_write_timeout(request: &mut Request<Body>) {
+    let query = request.uri().query().unwrap_or_default();
+    if request.method().is_safe() || query.split('&').any(|pair| pair.starts_with("timeout=")) {
+        return;
+    }
+    let (uri, seconds) = (request.uri(), TIMEOUT.as_secs());
+    let separator = if uri.query().is_some() { '&' } else { '?' };
+    // Cannot fail, except at the maximum length of a URI.
+    if let Ok(uri) = format!("{uri}{separator}timeout={seconds}s").parse() {
+        *request.uri_mut() = uri;
+    }
 }
 
 #[cfg(test)]
@@ -87,6 +104,24 @@ mod tests {
             head.push_str(std::str::from_utf8(&bytes[..read]).unwrap());
         }
         head.to_lowercase()
+    }
+
+    #[tokio::test]
+    async fn each_write_has_a_timeout() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let client = create_client(Config::new(url.parse().unwrap()), "pod").unwrap();
+        for (request, expected) in [
+            (Request::get("/a?watch=true"), "get /a?watch=true "),
+            (Request::delete("/a"), "delete /a?timeout=10s "),
+            (Request::post("/a?b=c"), "post /a?b=c&timeout=10s "),
+            (Request::patch("/a?timeout=2s"), "patch /a?timeout=2s "),
+        ] {
+            let sending = Box::pin(client.send(request.body(Body::empty()).unwrap()));
+            let receiving = async { read_head(&mut listener.accept().await.unwrap().0).await };
+            let (_, head) = tokio::join!(sending, receiving);
+            assert!(head.starts_with(expected), "{head}");
+        }
     }
 
     #[tokio::test]

@@ -31,10 +31,7 @@ async fn a_resize_has_preconditions_and_is_sent_once() {
         json!({"metadata": {"uid": "uid-web-0", "resourceVersion": "7"}, "spec": {"containers": [
         {"name": "app", "resources": {"requests": {"cpu": "587m"}, "limits": {"cpu": "1174m"}}}]}})
     );
-    assert!(
-        sent.query
-            .starts_with("fieldManager=neap%2Dresize%20100m%2F300Mi&")
-    );
+    assert_eq!(sent.query, "fieldManager=neap%2Dresize%20100m%2F300Mi");
     assert_eq!(test.server.last(EVENTS).body["reason"], "Resized");
     assert_eq!(test.reconcile().await, "", "the watch lags");
     test.apply_pod(resized_pod());
