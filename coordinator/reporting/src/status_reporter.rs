@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_cluster::{ApiError, ClusterCache, EventRecord, StatusWriter};
-use neap_consensus::Consensus;
+use neap_consensus::{Consensus, LeaderId};
 use neap_metrics::{Metrics, ResultLabel, TargetSeries};
 use neap_outcomes::{Report, StatusSink, Verdict, WritePause};
 use neap_tasks::{counted, isolate, isolate_future};
@@ -114,18 +114,21 @@ impl StatusReporter {
             if now < pause.end {
                 wake_at = wake_at.min(pause.end);
             }
-            if self.consensus.lease().is_some() {
+            if let Some(leader) = self.consensus.lease().map(|lease| lease.leader()) {
                 let free = MAX_STATUS_WRITES.saturating_sub(status_writes.len());
                 let (writes, next_due) = table.take_due(now, free, &pause);
                 for write in writes {
-                    status_writes.spawn(self.clone().write_status(write));
+                    status_writes.spawn(self.clone().write_status(write, leader));
                 }
                 // One event at a time. The end of the current write wakes this loop.
                 if event_write.is_empty() && self.has_events() {
                     if now < events_retry_at {
                         wake_at = wake_at.min(events_retry_at);
                     } else if let Some(event) = self.take_event(&pause, now) {
-                        event_write.spawn(counted("event write", self.clone().write_event(event)));
+                        event_write.spawn(counted(
+                            "event write",
+                            self.clone().write_event(event, leader),
+                        ));
                     }
                 }
                 wake_at = next_due.map_or(wake_at, |due| due.min(wake_at));
@@ -167,21 +170,26 @@ impl StatusReporter {
     async fn write_status(
         self: Arc<Self>,
         write: StatusWrite,
+        leader: LeaderId,
     ) -> (StatusWrite, Result<(), ApiError>) {
         let writing = async {
             let writer = &self.status_writer;
             writer.patch_status(&write.key, &write.patch).await
         };
-        let result = isolate_future("status write", writing).await;
+        let result = isolate_future("status write", self.under_lease(leader, writing)).await;
         let result = result.unwrap_or_else(|panic| Err(ApiError::Refused(panic.to_string())));
         (write, result)
     }
 
     /// Writes an event. If the API server refuses it for now, puts it back into the queue and returns the time of the next
     /// attempt.
-    async fn write_event(self: Arc<Self>, event: EventRecord) -> Option<BootTime> {
+    async fn write_event(
+        self: Arc<Self>,
+        event: EventRecord,
+        leader: LeaderId,
+    ) -> Option<BootTime> {
         let writing = async { self.status_writer.create_event(&event).await };
-        let result = isolate_future("event write", writing).await;
+        let result = isolate_future("event write", self.under_lease(leader, writing)).await;
         let result = result.unwrap_or_else(|panic| {
             tracing::error!(target = %event.regarding, %panic, "dropping an event");
             Err(ApiError::Refused(panic.to_string()))
@@ -202,6 +210,20 @@ impl StatusReporter {
                 None
             }
         }
+    }
+
+    /// A write may have to connect first, which can take longer than a lease.
+    async fn under_lease(
+        &self,
+        leader: LeaderId,
+        writing: impl Future<Output = Result<(), ApiError>>,
+    ) -> Result<(), ApiError> {
+        let result = self.consensus.under_lease(leader, Box::pin(writing)).await;
+        result.unwrap_or_else(|| {
+            Err(ApiError::Unreachable(
+                "the leader has lost its lease".to_owned(),
+            ))
+        })
     }
 
     fn has_leadership_changed(&self) -> bool {
@@ -435,12 +457,74 @@ fn render(
 
 #[cfg(test)]
 mod tests {
+    use std::pin::Pin;
+
+    use neap_cluster::HpaVersion;
     use neap_cluster::testing::evaluation;
+    use neap_replicas::Replicas;
     use neap_units::Timestamp;
     use neap_units::clock::{BootClock, ManualClock};
 
     use super::*;
     use crate::status_table::tests::report;
+
+    type Answer<'a> = Pin<Box<dyn Future<Output = Result<(), ApiError>> + Send + 'a>>;
+
+    #[derive(Default)]
+    struct CountingWriter(Mutex<usize>);
+
+    impl CountingWriter {
+        fn write(&self) -> Answer<'_> {
+            *self.0.lock() += 1;
+            Box::pin(async { Ok(()) })
+        }
+    }
+
+    impl StatusWriter for CountingWriter {
+        fn patch_status<'a>(&'a self, _: &'a ObjectKey, _: &'a serde_json::Value) -> Answer<'a> {
+            self.write()
+        }
+
+        fn create_event<'a>(&'a self, _: &'a EventRecord) -> Answer<'a> {
+            self.write()
+        }
+
+        fn remove_finalizer<'a>(&'a self, _: &'a ObjectKey) -> Answer<'a> {
+            self.write()
+        }
+
+        fn remove_hpa<'a>(&'a self, _: &'a str, _: &'a HpaVersion) -> Answer<'a> {
+            self.write()
+        }
+    }
+
+    #[tokio::test]
+    async fn status_and_events_are_sent_only_under_the_lease() {
+        let replicas = Replicas::formed(1).await;
+        let member = &replicas.members()[0];
+        let leader = member.tenure().unwrap();
+        let clock = ManualClock::new(BootTime::default(), jiff::Timestamp::UNIX_EPOCH);
+        let writer = Arc::new(CountingWriter::default());
+        let reporter = StatusReporter::new(
+            writer.clone(),
+            Arc::new(ClusterCache::new()),
+            member.clone(),
+            Arc::new(clock.clone()),
+            Arc::new(Metrics::new()),
+        );
+        for (lease_seconds, expected) in [(0, 0), (3_600, 2)] {
+            let mut table = StatusTable::default();
+            let event = table.update(&report("u", "a"), &clock).remove(0);
+            let (mut writes, _) = table.take_due(clock.boottime(), 1, &WritePause::default());
+            member.limit_lease(Duration::from_secs(lease_seconds));
+            let (_, result) = reporter
+                .clone()
+                .write_status(writes.remove(0), leader)
+                .await;
+            reporter.clone().write_event(event, leader).await;
+            assert_eq!((result.is_ok(), *writer.0.lock()), (expected > 0, expected));
+        }
+    }
 
     #[test]
     fn a_report_that_panics_shows_that_in_the_status_until_the_next_one() {
