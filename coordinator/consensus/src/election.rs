@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -186,6 +187,10 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
     let Some(rank) = rank(member, lost.leader.node_id) else {
         return;
     };
+    // Openraft's timer still lets it stand if nobody else can win.
+    if node.stuck.load(Ordering::Relaxed) {
+        return;
+    }
     // A message received after this time came over another connection, so its sender is reachable.
     let lost_at = Instant::now();
     // A message that was still being processed when the connection ended extends the lease.

@@ -44,13 +44,14 @@ async fn beat(node: &Node, member: &Member) {
             continue;
         }
         let leads_for = elected_at.get_or_insert_with(Instant::now).elapsed();
-        let mut stalled_for = acknowledged.map_or(leads_for, |at| at.elapsed());
-        // The majority may need this member's own disk, which heartbeats do not test.
-        if has_unapplied_entries {
-            stalled_for = stalled_for.max(node.stats.running_for());
-        }
+        let unanswered_for = acknowledged.map_or(leads_for, |at| at.elapsed());
+        let timeout = timings.election_timeout();
+        // The majority may need this member's disk, which heartbeats do not test. The others get one chance to do without it.
+        // If they cannot, a leader is still of use for writes that need no commit.
+        let disk_hangs =
+            has_unapplied_entries && (timeout..3 * timeout).contains(&node.stats.running_for());
         let is_due = is_only_voter(&membership::current(member), member.identity.node)
-            || !makes_way(stalled_for, timings.election_timeout());
+            || !(disk_hangs || makes_way(unanswered_for, timeout));
         if is_due && member.raft.trigger().heartbeat().await.is_err() {
             return;
         }
@@ -59,6 +60,6 @@ async fn beat(node: &Node, member: &Member) {
 
 /// A leader that is heard but gets no majority in time would keep its followers from voting for ever. So after each election
 /// timeout without a majority, it is silent for two.
-fn makes_way(stalled_for: Duration, election_timeout: Duration) -> bool {
-    !(stalled_for.as_millis() / election_timeout.as_millis()).is_multiple_of(3)
+fn makes_way(unanswered_for: Duration, election_timeout: Duration) -> bool {
+    !(unanswered_for.as_millis() / election_timeout.as_millis()).is_multiple_of(3)
 }

@@ -320,6 +320,11 @@ impl Peer for Service {
                 "this member still waits for its leader",
             ));
         }
+        if self.node.stats.running_for() >= self.node.config.timings.election_timeout() {
+            return Err(Status::unavailable(
+                "this member's disk hangs, so it could not store a vote",
+            ));
+        }
         let request = wire::to_vote_request(request.into_inner())?;
         let candidate = request.vote.leader_id.node_id;
         if self.node.recent_grant.is_for_other_than(candidate) {

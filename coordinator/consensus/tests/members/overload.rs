@@ -18,6 +18,17 @@ async fn start(cluster: &mut Cluster, leases: &[Duration]) -> usize {
     cluster.wait_voters(leases.len()).await
 }
 
+/// The disk hangs until the result is dropped.
+fn hang_disk(cluster: &Cluster, replica: usize) -> std::sync::mpsc::Sender<()> {
+    let (hung, released) = std::sync::mpsc::channel::<()>();
+    let released = std::sync::Mutex::new(released);
+    *cluster.replicas[replica].before_commit.lock().unwrap() = Some(Arc::new(move || {
+        released.lock().unwrap().recv().unwrap_err();
+        Ok(())
+    }));
+    hung
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_goes_on_after_a_lapse_of_its_lease() {
     let mut cluster = Cluster::new(3);
@@ -86,18 +97,27 @@ async fn slow_disks_cause_no_election() {
 async fn a_leader_is_replaced_if_its_majority_needs_its_hung_disk() {
     let cluster = Cluster::formed(3).await;
     let leader = cluster.wait_leader().await;
-    let (hung, released) = std::sync::mpsc::channel::<()>();
-    let released = std::sync::Mutex::new(released);
-    *cluster.replicas[leader].before_commit.lock().unwrap() = Some(Arc::new(move || {
-        released.lock().unwrap().recv().unwrap_err();
-        Ok(())
-    }));
+    let hung = hang_disk(&cluster, leader);
     cluster.links.cut(leader, (leader + 1) % 3);
 
     cluster.propose(7).await;
     assert_ne!(cluster.wait_leader().await, leader);
     drop(hung);
     cluster.links.heal();
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_a_hung_disk_goes_on_if_nobody_can_replace_it() {
+    let cluster = Cluster::formed(2).await;
+    let leader = cluster.wait_leader().await;
+    let (member, hung) = (cluster.member(leader), hang_disk(&cluster, leader));
+    let id = member.tenure().unwrap();
+
+    member.propose(1, command(7)).await.unwrap_err();
+    member.tenure_ended(id).await;
+    assert_eq!(wait("a lease", || member.lease()).await.leader(), id);
+    drop(hung);
     cluster.shutdown().await;
 }
 
