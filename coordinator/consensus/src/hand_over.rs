@@ -18,8 +18,6 @@ use crate::membership::is_reachable;
 use crate::node::{Member, Node};
 use crate::status::ElectionCause;
 
-/// Time limit for asking the other voters whether they are fit to lead.
-const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Once a suitable successor is known, how long to wait for further answers. A voter that does
 /// not answer must not delay the hand-over.
 const FURTHER_ANSWER_TIMEOUT: Duration = Duration::from_millis(20);
@@ -120,7 +118,7 @@ async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
     let ask = |lag, voter, address: String| async move {
         let answer = node
             .channels
-            .identify(&address, node.peer().name, IDENTIFY_TIMEOUT)
+            .identify(&address, node.peer().name, node.lease_length())
             .await
             .ok()?;
         let is_voter = answer.cluster == member.identity.cluster && answer.node == voter;
@@ -128,19 +126,22 @@ async fn choose_successor(node: &Node, member: &Member) -> Option<u64> {
     };
     let requests = candidates
         .map(|(lag, voter, address)| (is_reachable(member, voter), ask(lag, voter, address)));
-    best_of(requests.collect()).await
+    best_of(requests.collect(), node.lease_length()).await
 }
 
 /// Returns the best voter that answers in time. Each request comes with whether its voter has acknowledged a recent
 /// heartbeat.
-async fn best_of(requests: Vec<(bool, impl Future<Output = Option<Candidate>>)>) -> Option<u64> {
+async fn best_of(
+    requests: Vec<(bool, impl Future<Output = Option<Candidate>>)>,
+    within: Duration,
+) -> Option<u64> {
     let mut awaited = requests.iter().filter(|(is_alive, _)| *is_alive).count();
     let mut answers = FuturesUnordered::new();
     for (is_alive, request) in requests {
         answers.push(request.map(move |answer| (is_alive, answer)));
     }
     let mut fit: Vec<Candidate> = Vec::new();
-    let mut deadline = Instant::now() + IDENTIFY_TIMEOUT;
+    let mut deadline = Instant::now() + within;
     while let Ok(Some((is_alive, answer))) = timeout_at(deadline, answers.next()).await {
         awaited -= usize::from(is_alive);
         fit.extend(answer);
@@ -277,7 +278,7 @@ mod tests {
             let delay = tokio::time::sleep(Duration::from_millis(millis));
             (is_alive, delay.map(|()| Some(candidate)))
         });
-        let chosen = best_of(requests.collect()).await;
+        let chosen = best_of(requests.collect(), Duration::from_secs(1)).await;
         (chosen, started.elapsed().as_millis())
     }
 
