@@ -189,6 +189,10 @@ async fn start_cluster() -> Cluster {
 /// Stops a replica, and starts it in a new pod with an empty disk.
 async fn replace(cluster: &mut Cluster, replica: usize, objects: &Mutex<Objects>) {
     cluster.close(replica).await;
+    start_new_pod(cluster, replica, objects).await;
+}
+
+async fn start_new_pod(cluster: &mut Cluster, replica: usize, objects: &Mutex<Objects>) {
     std::fs::remove_dir_all(&cluster.replicas[replica].dir).unwrap();
     cluster.open(replica).await;
     objects.lock().unwrap().new_pods.push(replica);
@@ -251,12 +255,17 @@ async fn the_cluster_is_recovered_although_a_replacement_joined_before_the_leade
     let objects = Arc::default();
     let leader = cluster.wait_leader().await;
     let (replaced, survivor) = ((leader + 1) % 3, (leader + 2) % 3);
-    replace(&mut cluster, replaced, &objects).await;
-    // Cut off as soon as it has an id, so that it does not become a voter.
+    cluster.close(replaced).await;
+    // Cut off while it stores its id, so that it does not become a voter.
+    let (links, once) = (cluster.links.clone(), std::sync::Once::new());
+    *cluster.replicas[replaced].before_commit.lock().unwrap() = Some(Arc::new(move || {
+        once.call_once(|| links.isolate(replaced, 3));
+        Ok(())
+    }));
+    start_new_pod(&mut cluster, replaced, &objects).await;
     let mut leadership = cluster.member(replaced).leadership();
     let joined = leadership.wait_for(|leadership| leadership.node.is_some());
     assert!(joined.await.is_ok());
-    cluster.links.isolate(replaced, 3);
     // The survivor then leads without a majority, and the new member follows it.
     let elected = cluster.member(leader).hand_over().await;
     assert_eq!(elected.ok(), cluster.member(survivor).status().node);
