@@ -114,6 +114,12 @@ impl Committer {
         self.outdated_writes.insert(key.clone(), (from, to));
     }
 
+    /// Returns the replicas of the outdated scale-down that the log still has, if it starts at `current`.
+    pub(super) fn reusable_replicas(&self, key: &ObjectKey, current: i32) -> Option<i32> {
+        let (from, to) = *self.outdated_writes.get(key)?;
+        (from == current).then_some(to)
+    }
+
     /// Returns whether the log still has this scale-down as an outdated one. If so, the next commit leaves it there.
     pub(super) fn reuse_commit(&mut self, key: &ObjectKey, from: i32, to: i32) -> bool {
         let is_committed = self.outdated_writes.remove(key) == Some((from, to));

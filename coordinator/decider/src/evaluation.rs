@@ -6,7 +6,7 @@ use std::time::Duration;
 use neap_api::annotations::ALLOW_MASS_SCALE_DOWN;
 use neap_cluster::ClusterCache;
 use neap_decision::{Circumstances, Decision, decide};
-use neap_engine::{Condition, Evaluation, Observation, SelectorError};
+use neap_engine::{Condition, Evaluation, HoldCause, Observation, SelectorError};
 use neap_outcomes::{DecisionSink, Verdict};
 use neap_units::clock::BootTime;
 use neap_units::{FailureKind, ObjectKey, Timestamp};
@@ -92,7 +92,7 @@ impl Evaluator {
             served_values::fail(target, error.as_deref().unwrap_or("not read yet"), context);
             values::record(target, None, now, context);
         }
-        let evaluation = if let Some(error) = error {
+        let mut evaluation = if let Some(error) = error {
             let kind = match &target.spec {
                 SpecState::Invalid(invalid) => invalid.kind(),
                 _ => FailureKind::Workload,
@@ -125,6 +125,13 @@ impl Evaluator {
                 .follow_adapter_metrics(key, now, targets, context);
             evaluation
         };
+        // Otherwise, a load that keeps falling would need one commit after another, and none would be written.
+        if let Some(replicas) = committer.reusable_replicas(key, evaluation.facts.current)
+            && mass_scale_down::may_be_held(&evaluation)
+        {
+            let message = "the Raft log is slow, so the step that it has committed comes first";
+            evaluation = evaluation.with_at_least(replicas, HoldCause::Other, message);
+        }
         let (evaluation, removal) =
             busy_pods::choose(targets.get_mut(key)?, evaluation, now, context);
         let scale_down_held = self.reason_to_hold_scale_down(key, &evaluation, now, targets);

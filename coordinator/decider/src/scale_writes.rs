@@ -25,8 +25,7 @@ use super::unconfirmed_writes::UnconfirmedWrite;
 pub(super) const TASK: &str = "scale write";
 /// So many failed writes in a row are no coincidence, even if they are conflicts.
 const PERSISTENT_FAILURES: u32 = 5;
-/// A scale-down that has waited longer for its commit is decided again. It needs the rest of its
-/// [time](ScaleWrite::max_time) for the drain, a slot and the deletion costs.
+/// A scale-down that has waited longer for its commit is decided again.
 const MAX_COMMIT_WAIT: Duration = Duration::from_millis(500);
 
 /// A scale write that an evaluation asks for.
@@ -116,7 +115,9 @@ impl ScaleWriter {
 
         let (key, evaluation) = (write.key.clone(), write.evaluation.clone());
         let clock = context.parts.clock.clone();
-        let (client, planned_at) = (self.client.clone(), write.planned_at);
+        let client = self.client.clone();
+        // A commit that was in time must not shorten the time for the deletion costs, or they might never be written.
+        let decided_at = now.min(write.planned_at + MAX_COMMIT_WAIT);
         let may_write = target.write_check(context.parts.cache.clone());
         context
             .tasks
@@ -127,7 +128,7 @@ impl ScaleWriter {
                     drain.as_mut(),
                     cost_write.as_mut(),
                     &scale_write,
-                    planned_at,
+                    decided_at,
                 );
                 let writing = isolate_future(TASK, write_while(may_write, Box::pin(writing)));
                 let result = match cancelled.run_until_cancelled(writing).await {

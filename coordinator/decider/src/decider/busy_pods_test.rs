@@ -363,10 +363,18 @@ async fn after_a_slow_commit_a_scale_down_is_sent_if_current_readings_confirm_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_slow_commit_a_different_scale_down_needs_its_own_commit() {
+async fn after_a_slow_commit_a_shorter_scale_down_needs_its_own_commit() {
     let mut leader = Leader::start("idle-only", &spec(1), &[0, 0, 1]).await;
     assert_eq!(leader.step_with_slow_commit().await, NOTHING);
     leader.connections.insert(0, (1, 1));
     assert_eq!(leader.step_with_slow_commit().await, NOTHING);
     assert_eq!(leader.step_with_slow_commit().await, ["web-1", "to 2"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_slow_commit_a_longer_scale_down_begins_with_the_committed_step() {
+    let mut leader = Leader::start("idle-only", &spec(1), &[0, 1, 1]).await;
+    assert_eq!(leader.step_with_slow_commit().await, NOTHING);
+    leader.connections.insert(1, (0, 0));
+    assert_eq!(leader.step_with_slow_commit().await, ["web-0", "to 2"]);
 }
