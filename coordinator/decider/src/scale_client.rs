@@ -153,7 +153,8 @@ impl ScaleClient {
             .await
     }
 
-    async fn write_with_costs(
+    /// Like [`write`](Self::write), but `cost_write` comes first.
+    pub(super) async fn write_with_costs(
         &self,
         cost_write: Option<&mut CostWrite>,
         write: &ScaleWrite,
@@ -168,35 +169,13 @@ impl ScaleClient {
         result
     }
 
-    /// Like [`write`](Self::write). With a `drain`, the write is sent only if no interceptor has had a request since the
-    /// decision. Otherwise, `cost_write` comes first.
-    pub(super) async fn write_after(
-        &self,
-        drain: Option<&mut Drain>,
-        cost_write: Option<&mut CostWrite>,
-        write: &ScaleWrite,
-        decided_at: BootTime,
-    ) -> Result<UpdatedScale, ScaleError> {
-        let Some(drain) = drain else {
-            return self.write_with_costs(cost_write, write, decided_at).await;
-        };
-        let is_idle = tokio::select! {
+    /// Returns whether all interceptors confirm in time that they have had no request since the decision.
+    pub(super) async fn is_idle(&self, drain: &mut Drain) -> bool {
+        tokio::select! {
             biased;
             is_idle = drain.is_idle() => is_idle,
             () = self.clock.sleep_until(self.clock.boottime() + MAX_DRAIN_TIME) => false,
-        };
-        let result = if is_idle {
-            self.write_with_costs(None, write, decided_at).await
-        } else {
-            Err(ScaleError::NotSent)
-        };
-        if result
-            .as_ref()
-            .is_err_and(|error| !error.is_outcome_unknown())
-        {
-            drain.resume(self.clock.boottime());
         }
-        result
     }
 
     /// Ends a drain if the target has replicas after a write from zero, or after one to zero whose outcome is unknown. A

@@ -291,7 +291,7 @@ async fn the_age_of_a_scale_down_counts_from_its_decision() {
     // Repeated, because `select!` chooses at random between a free slot and the deadline.
     for _ in 0..32 {
         for (write, error) in [(&down, ScaleError::NotSent), (&up, ScaleError::NotFound)] {
-            let result = client.write_after(None, None, write, decided_at).await;
+            let result = client.write_with_costs(None, write, decided_at).await;
             assert_eq!(result, Err(error));
         }
     }

@@ -123,20 +123,34 @@ impl ScaleWriter {
             .tasks
             .spawn_with_sender(TASK, move |results| async move {
                 let sent_at = clock.boottime();
+                let mut is_draining = drain.is_some();
+                let writing = async {
+                    if let Some(drain) = &mut drain
+                        && !client.is_idle(drain).await
+                    {
+                        return Err(ScaleError::NotSent);
+                    }
+                    is_draining = false;
+                    client
+                        .write_with_costs(cost_write.as_mut(), &scale_write, decided_at)
+                        .await
+                };
                 // Without a result, the target would wait for this write for ever.
-                let writing = client.write_after(
-                    drain.as_mut(),
-                    cost_write.as_mut(),
-                    &scale_write,
-                    decided_at,
-                );
                 let writing = isolate_future(TASK, write_while(may_write, Box::pin(writing)));
-                let result = match cancelled.run_until_cancelled(writing).await {
+                let outcome = cancelled.run_until_cancelled(writing).await;
+                let result = match outcome {
+                    None | Some(Ok(_)) if is_draining => Err(ScaleError::NotSent),
                     Some(Ok(result)) => result,
                     Some(Err(panic)) => Err(ScaleError::Unreachable(panic.to_string())),
                     None => Err(ScaleError::Cancelled),
                 };
                 let is_unknown = result.as_ref().is_err_and(ScaleError::is_outcome_unknown);
+                if let Some(drain) = &drain
+                    && result.is_err()
+                    && !is_unknown
+                {
+                    drain.resume(clock.boottime());
+                }
                 let duration = clock.boottime().since(sent_at);
                 let scale_after = if is_unknown || result == Err(ScaleError::Conflict) {
                     tokio::select! {

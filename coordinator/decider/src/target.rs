@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
+use neap_api::annotations::SCALE_IN;
 use neap_api::{Pause, ScaledObject, ScaledObjectStatus};
 use neap_cluster::{
     Autoscaler, AutoscalerEntry, CapacityBounds, ClusterCache, EventRecord, EventSeverity, Owner,
@@ -93,12 +94,13 @@ fn pauses(object: &ScaledObject) -> (Pause, bool, bool) {
     )
 }
 
-/// Whether both are the same object, with the same spec and pauses.
+/// Whether both are the same object, with the same spec, pauses and choice of pods.
 fn scales_alike(known: &Arc<ScaledObject>, latest: &Arc<ScaledObject>) -> bool {
     Arc::ptr_eq(known, latest)
         || (known.metadata.uid == latest.metadata.uid
             && known.spec == latest.spec
-            && pauses(known) == pauses(latest))
+            && pauses(known) == pauses(latest)
+            && SCALE_IN.get(&known.metadata) == SCALE_IN.get(&latest.metadata))
 }
 
 /// One ScaledObject or HPA, the workload that it scales, and the decision state.

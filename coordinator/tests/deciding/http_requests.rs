@@ -318,6 +318,13 @@ async fn a_drain_ends_when_its_write_was_cancelled_or_lost() {
         let (mut messages, ids) = web.drain().await;
         if is_cancelled {
             web.coordinator.cache.remove_scaled_object(&key("web"));
+            // Nothing was sent, so the drain ends although the clock stands still.
+            let ended = async {
+                while messages.is_empty() {
+                    tokio::time::sleep(Duration::from_millis(2)).await;
+                }
+            };
+            tokio::time::timeout(60 * SECOND, ended).await.unwrap();
         } else {
             web.coordinator.scaler.fail([ScaleError::Timeout]);
             web.interceptor.confirm_drains(&ids);

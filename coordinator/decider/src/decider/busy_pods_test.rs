@@ -378,3 +378,13 @@ async fn after_a_slow_commit_a_longer_scale_down_begins_with_the_committed_step(
     leader.connections.insert(1, (0, 0));
     assert_eq!(leader.step_with_slow_commit().await, ["web-0", "to 2"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_of_the_mode_cancels_a_waiting_write() {
+    let mut leader = Leader::start("least-busy", &spec(1), &[1, 1]).await;
+    let cache = leader.test.cache.clone();
+    let may_write = leader.test.target().write_check(cache);
+    assert!(may_write());
+    leader.annotate(annotations::SCALE_IN.key, "idle-only");
+    assert!(!may_write());
+}
