@@ -9,8 +9,9 @@ use crate::targets::{MINUTE, Targets};
 const NAME: &str = "goal";
 /// Messages that wait. By the threshold and by the goal, each needs one replica.
 const BACKLOG: i64 = 3;
-/// Much longer than the start of a pod. Otherwise the goal would leave several messages to one replica.
-const TIME_PER_MESSAGE: &str = "60s";
+/// Much longer than the start of a pod. Otherwise the goal would leave several messages to one replica. A paused
+/// Deployment gets no pods, so here a start lasts as long as the test.
+const TIME_PER_MESSAGE: &str = "30m";
 
 /// Creates the target, and waits for a scale write. The state is committed before that.
 pub(crate) async fn create(targets: &Targets) -> Result<()> {
