@@ -50,7 +50,7 @@ impl RecentGrant {
 
     fn set(&self, candidate: u64, support: Duration) {
         let (mut grant, until) = (self.0.lock(), Instant::now() + support);
-        // A request for a pre-vote may be answered after that for the vote.
+        // A pre-vote that is granted late must not shorten the support that came with the vote.
         if grant.is_none_or(|(supported, earlier)| supported != candidate || earlier < until) {
             *grant = Some((candidate, until));
         }
@@ -187,7 +187,7 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
     let Some(rank) = rank(member, lost.leader.node_id) else {
         return;
     };
-    // Openraft's timer still lets it stand if nobody else can win.
+    // A stuck member leaves the election to the others. If none of them wins, openraft's timer makes it a candidate.
     if node.stuck.load(Ordering::Relaxed) {
         return;
     }
@@ -218,7 +218,7 @@ async fn campaign(node: &Node, member: &Member, lost: LeaderContact) {
         // A new term shows that a voter stands for election, perhaps this one. It gets some time to win.
         let mut latest_term = lost.leader.term;
         let mut wait_for_candidate_until = lost_at;
-        // After that, openraft's timer has taken over.
+        // After the leader timeout, openraft's timer has taken over.
         while Instant::now() < lost_at + node.config.timings.leader_timeout() {
             sleep_until(next_request).await;
             let now = Instant::now();

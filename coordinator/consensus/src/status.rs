@@ -142,7 +142,7 @@ impl FsyncStats {
 /// The likely cause of a change of leader, as far as one member can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ElectionCause {
-    /// The leader handed over. If it was unfit to lead, it counts that cause itself.
+    /// The leader handed over. A leader that was unfit counts its own hand-over as `Cpu` or `Network` instead.
     HandOver,
     /// Its process ended.
     Stopped,
