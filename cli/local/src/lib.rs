@@ -29,6 +29,7 @@ mod lock;
 mod logs;
 mod pod;
 mod pod_runner;
+mod ports;
 mod probe;
 mod programs;
 mod replica;

@@ -1,7 +1,6 @@
 //! Runs as many replicas of each workload as its scale says, and publishes them to the cache as pods.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use crate::ids::{random_hex, random_uid};
 use crate::logs;
 use crate::pod::{PodContext, PodEvent, PodEventSender, PodPort, PodSpec};
 use crate::pod_runner::run_pod;
+use crate::ports::free_port;
 use crate::replica::{ContainerState, Replica};
 use crate::report::{ReplicaChange, Report};
 use crate::rollout::{ReplicaChanges, deployment_changes, stateful_set_changes};
@@ -30,8 +30,6 @@ use crate::workload::{Workload, WorkloadId, WorkloadKind};
 /// Number of events that can wait; the senders are blocked beyond that.
 const EVENT_QUEUE_LENGTH: usize = 1_024;
 const LOG_CLEANUP_INTERVAL: Duration = Duration::from_secs(30);
-/// Number of attempts to find a free port for a replica.
-const PORT_ATTEMPTS: usize = 64;
 
 /// Starts and stops the replicas of all workloads.
 pub(crate) struct Supervisor {
@@ -243,26 +241,16 @@ impl Supervisor {
             .filter_map(|port| u16::try_from(port.container_port).ok());
         let mut ports: Vec<PodPort> = Vec::new();
         for declared in declared {
-            let actual = self.free_port(&ports)?;
+            let actual = free_port(|port| {
+                let assigned = self
+                    .replicas
+                    .values()
+                    .flat_map(|replica| &replica.spec.ports);
+                assigned.chain(&ports).any(|known| known.actual == port)
+            })?;
             ports.push(PodPort { declared, actual });
         }
         Some(ports)
-    }
-
-    /// Returns a port that no program listens on and that is neither in `reserved` nor assigned to a replica. If
-    /// another program binds it before the replica does, the replica exits and is restarted.
-    fn free_port(&self, reserved: &[PodPort]) -> Option<u16> {
-        let is_assigned = |port: u16| {
-            let replicas = self.replicas.values();
-            let assigned = replicas.flat_map(|replica| &replica.spec.ports);
-            assigned.chain(reserved).any(|known| known.actual == port)
-        };
-        (0..PORT_ATTEMPTS)
-            .filter_map(|_| {
-                let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
-                listener.local_addr().ok().map(|address| address.port())
-            })
-            .find(|port| !is_assigned(*port))
     }
 
     /// Begins to stop a replica. It is removed once all of its processes have ended.

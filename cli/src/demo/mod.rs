@@ -77,7 +77,8 @@ struct LoadArgs {
 /// Runs `neap demo`.
 pub(crate) fn run(args: DemoArgs) -> Result<(), CliError> {
     match args.program {
-        Program::Web { port, service_ms } => web::run(port, service_ms)?,
+        Program::Web { port, service_ms } => web::run(port, service_ms)
+            .map_err(|error| CliError::client(format!("cannot listen on port {port}: {error}")))?,
         Program::Worker { spool, service_ms } => {
             worker::run(&spool, service_ms)?;
         }
