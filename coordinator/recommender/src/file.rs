@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use neap_durability::set_aside;
 use neap_size::ContainerHistory;
@@ -73,6 +74,8 @@ impl Recommender {
         }
         // A new replica first has to get the histories, or a rolling update would lose them.
         let may_unload = is_short && *self.has_copied.borrow();
+        // An overdraft is not saved: each start raises the budget to what it loads.
+        self.table.lock().sweep(Duration::ZERO);
         let changes = self.table.lock().counts().changes;
         if changes != saved {
             let file = save(folder, self.records_after(WorkloadKey::default()))?;

@@ -99,6 +99,12 @@ impl Record {
         self.containers.iter().all(ContainerRecord::is_unused)
     }
 
+    /// Returns the time since the last sample, unless the record is in use.
+    pub(crate) fn unused_for(&self) -> Option<Duration> {
+        let idle = self.containers.iter().map(|known| known.idle).min();
+        idle.filter(|_| self.is_unused())
+    }
+
     /// Takes from another copy what this one lacks. Of two histories that overlap, the one with more samples stays.
     pub(crate) fn adopt(&mut self, other: Self, disjoint: Disjoint) {
         if other.is_imported {
@@ -117,7 +123,7 @@ impl Record {
             let (ours, theirs) = (&own.history, &other.history);
             if disjoint == Disjoint::Merge && (ours.precedes(theirs) || theirs.precedes(ours)) {
                 Arc::make_mut(&mut own.history).merge(theirs);
-            } else if extent(theirs) >= extent(ours) {
+            } else if extent(theirs) >= extent(ours) && theirs != ours {
                 own.history = other.history;
             }
         }

@@ -1,7 +1,7 @@
 //! The records of all workloads, within a budget of memory that namespaces share fairly.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -191,25 +191,33 @@ impl Table {
         self.counts.changes += u64::from(self.counts.containers != containers);
     }
 
-    /// Removes records of the namespaces that exceed their share of `budget`, the newest first.
+    /// Removes records of the namespaces that exceed their share of `budget`: first the longest unused, then the newest.
+    ///
+    /// All namespaces without a record in use have one share together. Most are deleted, and with a share each, they
+    /// would leave ever less to the others.
     fn evict(&mut self, budget: usize, may_go: fn(&Record) -> bool) {
         if self.counts.bytes <= budget {
             return;
         }
-        let demands = self.namespace_bytes.values().map(|&bytes| bytes as u64);
-        let share = fair::limit(demands.collect(), budget as u64);
+        let in_use = self.iter().filter(|(_, record)| !record.is_unused());
+        let in_use: HashSet<_> = in_use.map(|(key, _)| key.namespace.clone()).collect();
+        let mut demands = HashMap::<_, u64>::new();
+        for (namespace, bytes) in &self.namespace_bytes {
+            *demands.entry(in_use.get(namespace)).or_default() += *bytes as u64;
+        }
+        let share = fair::limit(demands.values().copied().collect(), budget as u64);
         let candidates = self.iter().filter(|(_, record)| may_go(record));
         let mut candidates: Vec<_> = candidates
-            .map(|(key, record)| (record.first_sample(), key.clone()))
+            .map(|(key, record)| ((record.unused_for(), record.first_sample()), key.clone()))
             .collect();
-        candidates.sort_unstable_by_key(|(first_sample, _)| Reverse(*first_sample));
+        candidates.sort_unstable_by_key(|(order, _)| Reverse(*order));
         for (_, key) in candidates {
             if self.counts.bytes > budget
-                && let Some(used) = self.namespace_bytes.get_mut(&key.namespace)
-                && *used as u64 > share
+                && let Some(used) = demands.get_mut(&in_use.get(&key.namespace))
+                && *used > share
                 && let Some((_, bytes)) = self.records.remove(&key)
             {
-                *used -= bytes;
+                *used -= bytes as u64;
                 self.counts.bytes -= bytes;
                 self.counts.evictions += 1;
             }
@@ -297,6 +305,19 @@ mod tests {
         table.sweep(Duration::from_hours(1));
         assert!(add(&mut table, "a", 50));
         assert!(!table.is_full());
+    }
+
+    #[test]
+    fn deleted_namespaces_do_not_displace_one_in_use() {
+        let mut table = Table::new(20 * bytes_of(&key("app", 0), &record(0..1)));
+        for deleted in 100..200 {
+            add(&mut table, &deleted.to_string(), 0);
+            assert!((0..8).all(|number| add(&mut table, "app", number)));
+            table.sweep(Duration::from_mins(10));
+        }
+        assert!((0..8).all(|number| table.get(&key("app", number)).is_some()));
+        assert!(table.get(&key("100", 0)).is_none());
+        assert!(table.get(&key("195", 0)).is_some());
     }
 
     #[test]
