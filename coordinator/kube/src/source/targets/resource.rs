@@ -63,6 +63,18 @@ impl TargetResource {
         }
     }
 
+    /// Replaces the targets, and returns the former ones.
+    pub(super) fn replace_targets(
+        &self,
+        targets: BTreeMap<ObjectName, Vec<TargetId>>,
+    ) -> BTreeMap<ObjectName, Vec<TargetId>> {
+        // A read that ends after its object was deleted leaves an entry, which no event removes.
+        self.last_writers
+            .lock()
+            .retain(|object, _| targets.contains_key(object));
+        std::mem::replace(&mut *self.targets.lock(), targets)
+    }
+
     /// Returns the target ids of an object. They are empty if no ScaledObject refers to it.
     pub(super) fn target_ids(&self, object: &ObjectName) -> Vec<TargetId> {
         self.targets.lock().get(object).cloned().unwrap_or_default()

@@ -211,8 +211,7 @@ impl TargetWatches {
         }
         for (scale_resource, targets) in targets {
             if let Some(known) = watched.get(&scale_resource) {
-                let former =
-                    std::mem::replace(&mut *known.resource.targets.lock(), targets.clone());
+                let former = known.resource.replace_targets(targets.clone());
                 // The watch may have reported these objects before they became targets. It does not repeat them.
                 let added = targets
                     .into_iter()
