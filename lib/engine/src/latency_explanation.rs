@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::evaluation::ConditionStatus;
 use crate::explanation::MetricValue;
+use crate::goal_outcome::GoalOutcome;
 use crate::latency::{LatencySource, LatencyStatus};
 
 /// How a goal for the latency took part in a decision.
@@ -17,6 +18,9 @@ pub struct LatencyExplanation {
     pub percentile: f64,
     /// Whether it is met.
     pub status: LatencyStatus,
+    /// How well it has been met. Earlier releases do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<GoalOutcome>,
     /// Why requests cannot be counted at the moment, with the particulars.
     pub detail: Option<String>,
     /// Where requests are counted, if that is known.

@@ -64,6 +64,7 @@ pub(crate) fn evaluate(
             max_latency: goal.max_latency,
             percentile: goal.percentile,
             status: obstacle.unwrap_or_else(|| learnt.status(totals.err())),
+            outcome: None,
             detail: estimate.and_then(|estimate| estimate.detail.clone()),
             source: estimate.and_then(|estimate| estimate.source.clone()),
             late_share: learnt.late_share(),

@@ -28,6 +28,7 @@ mod evaluation;
 mod evaluation_builder;
 mod explanation;
 mod facts;
+mod goal_outcome;
 mod head_start;
 mod history;
 mod hpa;
@@ -79,6 +80,7 @@ pub use explanation::{
     PodCounts, Proposal, Restraint, Step, TriggerExplanation, TriggerOutcome,
 };
 pub use facts::Facts;
+pub use goal_outcome::{GoalOutcome, GoalVerdict};
 pub use history::Recommendation;
 pub use latency::{
     LatencyEstimate, LatencyGap, LatencyGoal, LatencyMeter, LatencySource, LatencyStatus,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::evaluation::ConditionStatus;
 use crate::explanation::{Bound, Direction, Step};
+use crate::goal_outcome::GoalOutcome;
 use crate::queue::{Basis, QueueEstimate, WaitGoal, rule};
 
 /// How the replicas for a queue with a goal were computed.
@@ -17,6 +18,9 @@ pub struct QueueExplanation {
     pub max_wait: Duration,
     /// Whether it can be met.
     pub status: GoalStatus,
+    /// How well it has been met. Earlier releases do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<GoalOutcome>,
     /// Messages per second, over a few times the goal.
     pub arrival_rate: f64,
     /// Messages per second in the last seconds.
@@ -199,6 +203,7 @@ pub(crate) fn apply_rule(
         trigger: queue.trigger,
         max_wait: goal.max_wait,
         status,
+        outcome: None,
         arrival_rate: queue.arrival_rate,
         recent_arrival_rate: queue.recent_arrival_rate,
         waiting: queue.waiting,
