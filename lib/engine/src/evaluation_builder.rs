@@ -13,6 +13,7 @@ use crate::explanation::{
     Direction, Explanation, HpaCount, NextCause, NextChange, Step, TriggerExplanation, direction_of,
 };
 use crate::facts::{Facts, Proposed};
+use crate::goal_outcome::UnusedWaitGoal;
 use crate::observation::Observation;
 use crate::pacing::{Counts, Response};
 use crate::queue_explanation::{QueueExplanation, QueueNeed, note_limits};
@@ -261,12 +262,17 @@ impl<'a> EvaluationBuilder<'a> {
         }
         self.record_lead();
         note_limits(&mut self.queues, &self.steps, desired);
+        let unused_goal = self.spec.wait_goal.filter(|_| self.queues.is_empty());
         let explanation = Explanation {
             at: self.now,
             current,
             desired,
             triggers: self.triggers,
             queues: self.queues,
+            unused_wait_goal: unused_goal.map(|goal| UnusedWaitGoal {
+                max_wait: goal.max_wait,
+                has_queue: !self.observation.queues.is_empty(),
+            }),
             latency: None,
             steps: self.steps,
             next: self.next,

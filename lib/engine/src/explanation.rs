@@ -8,6 +8,7 @@ use std::time::Duration;
 use neap_units::{Diagnosis, MilliValue, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::goal_outcome::UnusedWaitGoal;
 use crate::latency_explanation::LatencyExplanation;
 use crate::queue_explanation::{GoalStatus, QueueExplanation};
 use crate::state::ScaleEvent;
@@ -26,6 +27,9 @@ pub struct Explanation {
     /// The calculation for each trigger with a goal for the wait.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub queues: Vec<QueueExplanation>,
+    /// The goal for the wait, if there is one and `queues` is empty. Earlier releases do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unused_wait_goal: Option<UnusedWaitGoal>,
     /// The part of a goal for the latency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<Box<LatencyExplanation>>,

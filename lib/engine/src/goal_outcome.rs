@@ -32,3 +32,12 @@ pub enum GoalVerdict {
     /// Too many were late.
     Missed,
 }
+
+/// A goal for the wait that has had no part in a decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnusedWaitGoal {
+    /// The goal.
+    pub max_wait: Duration,
+    /// Whether it applies to a trigger, which then could not be read.
+    pub has_queue: bool,
+}

@@ -80,7 +80,7 @@ pub use explanation::{
     PodCounts, Proposal, Restraint, Step, TriggerExplanation, TriggerOutcome,
 };
 pub use facts::Facts;
-pub use goal_outcome::{GoalOutcome, GoalVerdict};
+pub use goal_outcome::{GoalOutcome, GoalVerdict, UnusedWaitGoal};
 pub use history::Recommendation;
 pub use latency::{
     LatencyEstimate, LatencyGap, LatencyGoal, LatencyMeter, LatencySource, LatencyStatus,

@@ -42,6 +42,14 @@ pub const SCALING_DISABLED: &str = "ScalingDisabled";
 
 /// `WaitGoal=Unknown` of a ScaledObject: the goal applies to no queue that can be read.
 pub const NO_QUEUE: &str = "NoQueue";
+/// `WaitGoal=False`, `LatencyGoal=False` of a ScaledObject: too many messages or requests were late. `neap explain` has
+/// the share, and what to do.
+pub const GOAL_MISSED: &str = "GoalMissed";
+/// `WaitGoal=Unknown`, `LatencyGoal=Unknown` of a ScaledObject: there is nothing to judge, because the goal is starting
+/// or the workload is idle.
+pub const GOAL_PENDING: &str = "GoalPending";
+/// `WaitGoal=Unknown`, `LatencyGoal=Unknown` of a ScaledObject: the goal does not decide the replicas. The message says why.
+pub const GOAL_NOT_IN_EFFECT: &str = "GoalNotInEffect";
 
 /// `Contested=True` of a ScaledObject: [another client sets the replicas](../runbook.md#neaptargetcontested).
 pub const REPLICAS_RESET: &str = "ReplicasReset";
