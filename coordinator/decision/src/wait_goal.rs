@@ -20,6 +20,7 @@ pub(super) fn convert(object: &ScaledObject) -> Option<WaitGoal> {
     Some(WaitGoal {
         max_wait: MAX_WAIT.get(&object.metadata)?,
         time_per_message: TIME_PER_MESSAGE.get(&object.metadata),
+        concurrency: None,
         has_up_policies: up_policies().is_some_and(|policies| !policies.is_empty()),
     })
 }

@@ -95,7 +95,7 @@ pub use observation::{
 };
 pub use pods::{PodGroup, StartPeriods, group_of, sum_containers};
 pub use queue::{Basis, QueueEstimate, QueueMeter, WaitGoal, Workers};
-pub use queue_explanation::{GoalStatus, QueueExplanation, RateCalculation};
+pub use queue_explanation::{GoalStatus, QueueExplanation, QueueMode, RateCalculation, Term};
 pub use spec::{
     CapacityFloor, Fallback, FallbackBehavior, FirstStep, MAX_TRIGGERS, MetricSpec,
     ModifierMetricType, Pause, Resource, ResourceTarget, ScalingModifiers, ScalingSpec, Settings,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neap_units::Framework;
 use serde::{Deserialize, Serialize};
 
 use crate::evaluation::ConditionStatus;
@@ -37,6 +38,18 @@ pub struct QueueExplanation {
     pub calculation: Option<RateCalculation>,
     /// Whether the proposal is at least the current replicas, because the counters cannot be trusted yet.
     pub is_held: bool,
+    /// Whether the rates or the threshold decide.
+    #[serde(default)]
+    pub mode: QueueMode,
+    /// Whether the arrivals are derived from the depth, because the source does not count them.
+    #[serde(default)]
+    pub is_arrival_rate_estimated: bool,
+    /// The part of `waiting` that pods have taken and not started.
+    #[serde(default)]
+    pub prefetched: f64,
+    /// The framework that keeps the queue, if one was recognised.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub framework: Option<Framework>,
 }
 
 /// The part of a [`QueueExplanation`] that needs the rate of a pod.
@@ -54,6 +67,49 @@ pub struct RateCalculation {
     pub replicas: i32,
     /// Seconds that a message will wait if it arrives now.
     pub expected_wait: f64,
+    /// The term or limit from which `replicas` comes.
+    #[serde(default)]
+    pub decided_by: Term,
+}
+
+/// Whether the rates or the trigger's threshold decide.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum QueueMode {
+    /// The rates decide.
+    Rates,
+    /// The goal was missed lately. The larger of both proposals applies, and no pod is removed for a trial.
+    Cautious,
+    /// The rate of a pod is not known, so the threshold decides.
+    Threshold,
+    /// The measurements do not fit the stated time or concurrency, so the threshold decides.
+    Contradicted,
+    /// The decision is from another release.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// A term or limit of the rule for queues.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Term {
+    /// The mean arrival rate, with a reserve.
+    Arrivals,
+    /// The recent arrival rate and the backlog.
+    Backlog,
+    /// The growth that the arrivals have shown before.
+    Growth,
+    /// Fewer pods may do, but that is not certain yet.
+    Kept,
+    /// The number of partitions.
+    Partitions,
+    /// More pods have not been seen to help.
+    Ceiling,
+    /// The trigger's threshold.
+    Threshold,
+    /// The decision is from another release.
+    #[default]
+    #[serde(other)]
+    Other,
 }
 
 /// Whether a goal can be met. The variants are ordered by how much they need the user's attention.
@@ -190,6 +246,7 @@ pub(crate) fn apply_rule(
             catch_up: need.catch_up,
             replicas,
             expected_wait,
+            decided_by: Term::Other,
         }
     });
     let need = QueueNeed {
@@ -212,6 +269,10 @@ pub(crate) fn apply_rule(
         starting: queue.starting,
         calculation,
         is_held: need.is_held,
+        mode: QueueMode::Other,
+        is_arrival_rate_estimated: !queue.has_counters,
+        prefetched: 0.0,
+        framework: None,
     };
     (need, explanation)
 }

@@ -31,6 +31,6 @@ pub use leader::{LeaderId, NodeId};
 pub use milli::MilliValue;
 pub use object_key::{AutoscalerKind, ObjectKey};
 pub use quantity::{Format, Quantity, QuantityError};
-pub use queue::{PartitionOffsets, PodQueue, QueueCounters};
+pub use queue::{Framework, Jobs, PartitionOffsets, PodQueue, QueueCounters, SourceTraits};
 pub use target::TargetRef;
 pub use timestamp::Timestamp;

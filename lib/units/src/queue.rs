@@ -1,5 +1,9 @@
 //! What a source reports about a queue, beyond the value of its trigger.
 
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
 use crate::MilliValue;
 
 /// The state of a queue at one time. Totals count from an arbitrary start, because only their differences are used.
@@ -22,6 +26,48 @@ pub enum QueueCounters {
     Partitioned(Vec<PartitionOffsets>),
     /// Each pod has a queue of its own. Sorted by id.
     PerPod(Vec<PodQueue>),
+    /// A framework keeps the queue, and records the jobs that its workers hold.
+    Jobs(Jobs),
+}
+
+/// The unfinished jobs of a framework, without those that are not due yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Jobs {
+    /// It determines what `held` includes.
+    pub framework: Framework,
+    /// Jobs that no worker has taken.
+    pub queued: u64,
+    /// Jobs that workers have taken.
+    pub held: u64,
+    /// Total of the jobs that have entered the queue, if the framework counts them.
+    pub arrived: Option<u64>,
+    /// A job that has not started has waited at least this long.
+    pub oldest_wait: Option<Duration>,
+}
+
+/// A framework for background jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Framework {
+    /// Its held jobs are prefetched. Only with `acks_late` do they include the running ones.
+    Celery,
+    /// Its held jobs are prefetched or running.
+    Dramatiq,
+    /// Its held jobs are running.
+    BullMq,
+    /// Its held jobs were running at each worker's last heartbeat.
+    Sidekiq,
+    /// One that only a later release knows.
+    #[serde(other)]
+    Other,
+}
+
+/// How to read the depth that a kind of source reports.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SourceTraits {
+    /// The longest time that a change of the queue takes to show.
+    pub delay: Duration,
+    /// Whether the depth includes the messages on which pods are working.
+    pub counts_in_flight: bool,
 }
 
 /// The positions in one partition.

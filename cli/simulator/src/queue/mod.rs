@@ -9,19 +9,15 @@
 //! `service` builds the queue of requests from the same parts. For their latency, `spread` adds a queue at each pod.
 
 mod arrivals;
-mod backlog;
 mod model;
-mod partitioned;
 mod running;
 mod service;
 mod service_model;
-mod shared;
 mod source;
 mod spread;
-mod ticks;
-mod waits;
 
 pub use model::{QueueModel, Spacing};
+pub use neap_models::QueueSummary;
 pub use running::QueueInput;
 pub(crate) use running::RunningQueue;
 pub use service::RequestSummary;
@@ -29,4 +25,3 @@ pub(crate) use service::Service;
 pub use service_model::{ServiceModel, Signal};
 pub use source::{LagLimit, Measure, QueueSource};
 pub(crate) use spread::Spread;
-pub use waits::QueueSummary;

@@ -4,16 +4,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use neap_engine::{DecisionState, MetricSpec, QueueEstimate, QueueMeter, ScalingSpec};
+use neap_models::{Backlog, ConsumerGroup, Partitioned, QueueSummary, Shared, Ticks, Waits};
 use neap_units::{MilliValue, QueueCounters, Timestamp};
 
 use super::arrivals::Arrivals;
-use super::backlog::Backlog;
 use super::model::QueueModel;
-use super::partitioned::Partitioned;
-use super::shared::Shared;
 use super::source::{Measure, QueueSource};
-use super::ticks::Ticks;
-use super::waits::{QueueSummary, Waits};
 use crate::load::Series;
 use crate::workload::Workload;
 
@@ -86,7 +82,14 @@ impl<'a> RunningQueue<'a> {
             pods: 0,
             arrivals: Arrivals::new(input.arrivals, &input.model, ticks, start),
             messages: match input.model.partitions {
-                Some(count) => Messages::Partitioned(Partitioned::new(count, &input.model, ticks)),
+                Some(partitions) => {
+                    let group = ConsumerGroup {
+                        partitions,
+                        commit: input.model.commit,
+                        rebalance: input.model.rebalance,
+                    };
+                    Messages::Partitioned(Partitioned::new(group, ticks, input.model.seed))
+                }
                 None => Messages::Shared(Shared::new(ticks)),
             },
             waits: Waits::new(ticks, length, warm_up, input.max_wait),

@@ -3,16 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use neap_models::{Shared, Ticks, Waits};
 use neap_units::{MilliValue, Timestamp};
 use serde::Serialize;
 
 use super::arrivals::Arrivals;
 use super::model::QueueModel;
 use super::service_model::{ServiceModel, Signal};
-use super::shared::Shared;
 use super::spread::Spread;
-use super::ticks::Ticks;
-use super::waits::Waits;
 use crate::average::MovingAverage;
 use crate::load::Series;
 use crate::need;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use neap_engine::RequestCounts;
+use neap_models::Ticks;
 
 use super::service_model::ServiceModel;
-use super::ticks::Ticks;
 
 /// The sample has as many slots as can start so many requests in a tick.
 const REQUESTS_PER_TICK: u64 = 64;

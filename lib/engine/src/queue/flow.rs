@@ -170,6 +170,7 @@ impl Flow {
             QueueCounters::Partitioned(offsets) => {
                 return self.partitions.advance(offsets, (since, at), known);
             }
+            QueueCounters::Jobs(_) => return (Level::default(), None),
             QueueCounters::Depth(waiting) => {
                 let waiting = *waiting as f64;
                 let level = Level {

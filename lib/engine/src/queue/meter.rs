@@ -139,6 +139,12 @@ impl QueueMeter {
         }
     }
 
+    /// Returns the meter for a source with these traits.
+    #[must_use]
+    pub fn with_source(self, _source: neap_units::SourceTraits) -> Self {
+        self
+    }
+
     /// Records the pods. To be called before each evaluation.
     pub fn observe_workers(&mut self, workers: &Workers, now: Timestamp) {
         let count = |pods: i32| u32::try_from(pods).unwrap_or(0);
@@ -162,6 +168,9 @@ impl QueueMeter {
 
     /// Records a reading that was taken at `at`. It may be passed more than once.
     pub fn observe_queue(&mut self, counters: &QueueCounters, at: Timestamp) {
+        if let QueueCounters::Jobs(jobs) = counters {
+            return self.observe_queue(&QueueCounters::Depth(jobs.queued), at);
+        }
         let polled_at = self.repeats.polled_at();
         if polled_at.is_some_and(|last| at < last + MIN_INTERVAL) {
             return;

@@ -104,7 +104,9 @@ impl Repeats {
                 arrived, completed, ..
             } => [completed, arrived],
             QueueCounters::Depth(waiting) => [waiting; 2],
-            QueueCounters::Partitioned(_) | QueueCounters::PerPod(_) => return Poll::Renewed(at),
+            QueueCounters::Partitioned(_) | QueueCounters::PerPod(_) | QueueCounters::Jobs(_) => {
+                return Poll::Renewed(at);
+            }
         };
         let mut is_first = false;
         for (statistic, value) in self.statistics.iter_mut().zip(values) {

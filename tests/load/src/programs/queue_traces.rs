@@ -257,6 +257,7 @@ fn spec(threshold: f64, goal: Option<u64>) -> ScalingSpec {
         wait_goal: goal.map(|seconds| WaitGoal {
             max_wait: Duration::from_secs(seconds),
             time_per_message: None,
+            concurrency: None,
             has_up_policies: false,
         }),
         settings: Settings {

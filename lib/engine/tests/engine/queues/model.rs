@@ -85,6 +85,7 @@ impl Model {
         spec.wait_goal = Some(WaitGoal {
             max_wait: Duration::from_secs(10),
             time_per_message: None,
+            concurrency: None,
             has_up_policies: false,
         });
         let lanes = match kind {

@@ -5,13 +5,23 @@ use std::time::Duration;
 use fastrand::Rng;
 use neap_units::PartitionOffsets;
 
-use super::backlog::Backlog;
-use super::model::QueueModel;
-use super::ticks::Ticks;
-use super::waits::Waits;
+use crate::backlog::Backlog;
+use crate::ticks::Ticks;
+use crate::waits::Waits;
 
 /// Mean time until a consumer's next heartbeat, which starts its rebalance. The default interval is 3 s.
 const UNTIL_HEARTBEAT: Duration = Duration::from_millis(1_500);
+
+/// How consumers read a partitioned queue.
+#[derive(Clone, Copy, Debug)]
+pub struct ConsumerGroup {
+    /// Number of partitions. Each message goes to a random one.
+    pub partitions: u32,
+    /// Time between two commits of a consumer.
+    pub commit: Duration,
+    /// Time for which all consumers pause when their number has changed.
+    pub rebalance: Duration,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Partition {
@@ -30,16 +40,18 @@ impl Partition {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Consumer {
     /// The last tick of its current work.
     busy_until: u64,
     commits_at: u64,
 }
 
-#[derive(Debug)]
-pub(super) struct Partitioned {
-    pub(super) ticks: Ticks,
+/// Partitions and their consumers.
+#[derive(Clone, Debug)]
+pub struct Partitioned {
+    /// The speed of the consumers.
+    pub ticks: Ticks,
     commit_ticks: u64,
     rebalance_ticks: u64,
     partitions: Vec<Partition>,
@@ -53,21 +65,23 @@ pub(super) struct Partitioned {
 }
 
 impl Partitioned {
-    pub(super) fn new(partitions: u32, model: &QueueModel, ticks: Ticks) -> Self {
+    /// Creates empty partitions.
+    pub fn new(group: ConsumerGroup, ticks: Ticks, seed: u64) -> Self {
         Self {
             ticks,
             // A client commits a little after its interval has passed. So commits do not keep step with the polls.
-            commit_ticks: ticks.within(model.commit) + 1,
-            rebalance_ticks: ticks.within(model.rebalance),
-            partitions: vec![Partition::default(); partitions.max(1) as usize],
-            random: Rng::with_seed(model.seed).fork(),
+            commit_ticks: ticks.within(group.commit) + 1,
+            rebalance_ticks: ticks.within(group.rebalance),
+            partitions: vec![Partition::default(); group.partitions.max(1) as usize],
+            random: Rng::with_seed(seed).fork(),
             pods: None,
             rebalances_at: None,
             consumers: Vec::new(),
         }
     }
 
-    pub(super) fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
+    /// Runs one tick, in which messages have `arrived`.
+    pub fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
         self.produce(arrived, tick);
         match self.pods.replace(pods) {
             None => self.rebalance(pods, tick, 0),
@@ -127,7 +141,8 @@ impl Partitioned {
         }
     }
 
-    pub(super) fn offsets(&self) -> impl Iterator<Item = PartitionOffsets> {
+    /// Returns the offsets of each partition.
+    pub fn offsets(&self) -> impl Iterator<Item = PartitionOffsets> {
         (0..)
             .zip(&self.partitions)
             .map(|(id, partition)| PartitionOffsets {
@@ -137,7 +152,8 @@ impl Partitioned {
             })
     }
 
-    pub(super) fn backlogs(&mut self) -> impl Iterator<Item = &mut Backlog> {
+    /// Returns the backlog of each partition.
+    pub fn backlogs(&mut self) -> impl Iterator<Item = &mut Backlog> {
         self.partitions.iter_mut().map(|one| &mut one.backlog)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::waits::Waits;
+use crate::waits::Waits;
 
 /// A cohort spans at most this part of the age of the oldest. So a backlog of a year has a few thousand.
 const COHORTS_PER_AGE: u64 = 256;
@@ -14,26 +14,29 @@ struct Cohort {
     messages: u64,
 }
 
+/// Messages that wait.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Backlog {
+pub struct Backlog {
     cohorts: VecDeque<Cohort>,
     /// Total of the messages that have arrived.
-    pub(super) arrived: u64,
+    pub arrived: u64,
     /// Total of the messages that pods have taken.
-    pub(super) taken: u64,
+    pub taken: u64,
 }
 
 impl Backlog {
-    pub(super) fn waiting(&self) -> u64 {
+    /// Returns how many messages wait.
+    pub fn waiting(&self) -> u64 {
         self.arrived - self.taken
     }
 
     /// Returns the tick in which the oldest waiting message arrived.
-    pub(super) fn oldest_tick(&self) -> Option<u64> {
+    pub fn oldest_tick(&self) -> Option<u64> {
         Some(self.cohorts.front()?.tick)
     }
 
-    pub(super) fn push(&mut self, messages: u64, tick: u64) {
+    /// Adds messages that arrive in `tick`.
+    pub fn push(&mut self, messages: u64, tick: u64) {
         if messages == 0 {
             return;
         }
@@ -46,7 +49,7 @@ impl Backlog {
     }
 
     /// Takes up to `most` messages of the oldest cohort, and returns how many.
-    pub(super) fn take_oldest(&mut self, most: u64, tick: u64, waits: &mut Waits) -> u64 {
+    pub fn take_oldest(&mut self, most: u64, tick: u64, waits: &mut Waits) -> u64 {
         let Some(oldest) = self.cohorts.front_mut() else {
             return 0;
         };
@@ -61,7 +64,7 @@ impl Backlog {
     }
 
     /// Takes up to `most` messages, and returns how many.
-    pub(super) fn take(&mut self, most: u64, tick: u64, waits: &mut Waits) -> u64 {
+    pub fn take(&mut self, most: u64, tick: u64, waits: &mut Waits) -> u64 {
         let wanted = most.min(self.waiting());
         let mut left = wanted;
         while left > 0 {

@@ -2,14 +2,17 @@
 
 use std::collections::VecDeque;
 
-use super::backlog::Backlog;
-use super::ticks::Ticks;
-use super::waits::Waits;
+use crate::backlog::Backlog;
+use crate::ticks::Ticks;
+use crate::waits::Waits;
 
-#[derive(Debug)]
-pub(super) struct Shared {
-    pub(super) ticks: Ticks,
-    pub(super) backlog: Backlog,
+/// A queue and the messages on which its pods work.
+#[derive(Clone, Debug)]
+pub struct Shared {
+    /// The speed of the pods.
+    pub ticks: Ticks,
+    /// Messages that no pod has taken.
+    pub backlog: Backlog,
     /// The tick in which messages were taken, and how many. The oldest come first.
     batches: VecDeque<(u64, u64)>,
     /// The sum of `batches`.
@@ -17,7 +20,8 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(ticks: Ticks) -> Self {
+    /// Creates an empty queue.
+    pub fn new(ticks: Ticks) -> Self {
         Self {
             ticks,
             backlog: Backlog::default(),
@@ -26,7 +30,8 @@ impl Shared {
         }
     }
 
-    pub(super) fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
+    /// Runs one tick, in which messages have `arrived`.
+    pub fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
         self.backlog.push(arrived, tick);
         let is_done = |(taken_at, _): &mut (u64, u64)| tick - *taken_at >= self.ticks.per_batch;
         while let Some((_, messages)) = self.batches.pop_front_if(is_done) {
@@ -42,12 +47,12 @@ impl Shared {
     }
 
     /// Returns the messages that pods have on average during the last tick.
-    pub(super) fn mean_in_flight(&self) -> f64 {
+    pub fn mean_in_flight(&self) -> f64 {
         self.in_work as f64 / self.ticks.batch as f64
     }
 
     /// Returns the messages that pods have at one moment of the last tick, which `random` selects.
-    pub(super) fn in_flight(&self, random: &mut fastrand::Rng) -> u64 {
+    pub fn in_flight(&self, random: &mut fastrand::Rng) -> u64 {
         (self.in_work + random.u64(..self.ticks.batch)) / self.ticks.batch
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::ticks::Ticks;
+use crate::ticks::Ticks;
 
 /// The bits of an `f32` below its 8 highest of precision. Without them, it numbers buckets that are 0.4 % wide.
 const DROPPED_BITS: u32 = 15;
@@ -36,8 +36,8 @@ pub struct QueueSummary {
 }
 
 /// A histogram of waits, in ticks.
-#[derive(Debug)]
-pub(super) struct Waits {
+#[derive(Clone, Debug)]
+pub struct Waits {
     ticks: Ticks,
     /// Messages that arrived until this tick do not count.
     warm_up: u64,
@@ -52,12 +52,8 @@ pub(super) struct Waits {
 }
 
 impl Waits {
-    pub(super) fn new(
-        ticks: Ticks,
-        length: Duration,
-        warm_up: Duration,
-        goal: Option<Duration>,
-    ) -> Self {
+    /// Creates the histogram for a run of at most `length`.
+    pub fn new(ticks: Ticks, length: Duration, warm_up: Duration, goal: Option<Duration>) -> Self {
         let last = ticks.within(length);
         let period = last / PERIODS + 1;
         Self {
@@ -74,7 +70,7 @@ impl Waits {
     }
 
     /// Adds messages that arrived in the tick `arrived`, and were taken in `taken`.
-    pub(super) fn add(&mut self, messages: u64, arrived: u64, taken: u64) {
+    pub fn add(&mut self, messages: u64, arrived: u64, taken: u64) {
         if arrived <= self.warm_up {
             return;
         }
@@ -91,12 +87,13 @@ impl Waits {
     }
 
     /// Returns the start of each period, from that of the run, with the longest wait in seconds.
-    pub(super) fn over_time(&self) -> impl Iterator<Item = (Duration, f64)> {
+    pub fn over_time(&self) -> impl Iterator<Item = (Duration, f64)> {
         let periods = (0..).map(|index| self.ticks.duration(index * self.period));
         periods.zip(self.longest.iter().map(|wait| self.seconds(*wait)))
     }
 
-    pub(super) fn summary(
+    /// Returns the figures of the run.
+    pub fn summary(
         &self,
         waiting_at_end: u64,
         time_per_message: Duration,

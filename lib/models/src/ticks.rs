@@ -7,21 +7,23 @@ const MAX_LENGTH: Duration = Duration::from_millis(250);
 
 /// A tick is a multiple or a fraction of the time per message, so no work is lost to rounding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ticks {
+pub struct Ticks {
     /// In nanoseconds.
     length: u64,
     /// Messages that an idle pod takes in one tick.
-    pub(super) batch: u64,
+    pub batch: u64,
     /// Ticks for which it is busy then. Either this or `batch` is 1, except in a slowdown.
-    pub(super) per_batch: u64,
+    pub per_batch: u64,
 }
 
 impl Ticks {
-    pub(super) fn new(time_per_message: Duration) -> Self {
+    /// Returns the ticks for a queue of messages.
+    pub fn new(time_per_message: Duration) -> Self {
         Self::at_most(MAX_LENGTH, time_per_message)
     }
 
-    pub(super) fn at_most(length: Duration, time_per_message: Duration) -> Self {
+    /// Returns ticks that are no longer than `length`.
+    pub fn at_most(length: Duration, time_per_message: Duration) -> Self {
         let (most, time) = (nanos(length), nanos(time_per_message).max(1));
         let (batch, per_batch) = ((most / time).max(1), time.div_ceil(most));
         Self {
@@ -32,11 +34,12 @@ impl Ticks {
     }
 
     /// Returns the number of whole ticks in `duration`.
-    pub(super) fn within(self, duration: Duration) -> u64 {
+    pub fn within(self, duration: Duration) -> u64 {
         nanos(duration) / self.length
     }
 
-    pub(super) fn duration(self, ticks: u64) -> Duration {
+    /// Returns the length of so many ticks.
+    pub fn duration(self, ticks: u64) -> Duration {
         Duration::from_nanos(ticks.saturating_mul(self.length))
     }
 }
