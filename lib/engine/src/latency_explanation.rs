@@ -35,6 +35,12 @@ pub struct LatencyExplanation {
     pub down_window: Option<Duration>,
     /// The steered triggers get no more pods than these, because requests have become slower and not more.
     pub ceiling: Option<i32>,
+    /// The replicas that the manifest alone would run, while late requests keep the goal from running fewer.
+    #[serde(default)]
+    pub floor: Option<i32>,
+    /// The share of the load that is streams, from 0 to 1. The goal saves no pods on it.
+    #[serde(default)]
+    pub stream_share: f64,
     /// An estimate against the written targets, since the goal was set. Negative if pods were added.
     pub pod_hours_saved: f64,
 }

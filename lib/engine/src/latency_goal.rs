@@ -70,6 +70,8 @@ pub(crate) fn evaluate(
             late_share: learnt.late_share(),
             factor: factor.unwrap_or(1.0),
             ceiling,
+            floor: None,
+            stream_share: 0.0,
             targets: in_use,
             down_window,
             pod_hours_saved: learnt.savings.pod_seconds / 3600.0,

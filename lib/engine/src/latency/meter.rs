@@ -62,6 +62,8 @@ pub struct LatencyEstimate {
     pub detail: Option<String>,
     /// Whether Neap's decisions are written. Otherwise lateness tells nothing about them. The meter leaves it at `true`.
     pub is_in_control: bool,
+    /// The share of the requests in flight that are streams, which are not counted. The meter leaves it at 0.
+    pub stream_share: f64,
     pub(crate) totals: Result<Totals, LatencyGap>,
     pub(crate) workers: Workers,
 }
@@ -140,6 +142,7 @@ impl LatencyMeter {
             source: None,
             detail: None,
             is_in_control: true,
+            stream_share: 0.0,
             totals: self.current(now).ok_or(gap),
             workers: self.workers,
         }
