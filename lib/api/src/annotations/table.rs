@@ -69,6 +69,9 @@ table! {
     MAX_WAIT: Duration = "neap.dev/max-wait", [ScaledObject], duration, Refuse;
     /// Says how long one pod needs for a message, for a goal on a queue whose source does not show that.
     TIME_PER_MESSAGE: Duration = "neap.dev/time-per-message", [ScaledObject], duration, Refuse;
+    /// Says how many messages one pod handles at once, for a goal on a source that
+    /// [counts them as queued](../guides/queues.md#cloud-queues).
+    POD_CONCURRENCY: NonZeroU32 = "neap.dev/pod-concurrency", [ScaledObject], limit, Refuse;
     /// Adjusts the target values of the triggers to [a goal for the latency](../guides/latency.md).
     MAX_LATENCY: Duration = "neap.dev/max-latency", [ScaledObject, Route, Hpa], latency, Refuse;
     /// Says what percentage of the requests is to finish within `neap.dev/max-latency`. The default is 99.
