@@ -6,8 +6,10 @@ use neap_cluster::{PodInfo, PodTemplate, Readiness};
 use neap_decision::CompiledSpec;
 use neap_engine::{QueueEstimate, QueueMeter, WaitGoal, Workers};
 use neap_signals::pod_sample::{self, PodSample};
-use neap_triggers::{NodeLocal, RESOURCE_WINDOW, ResourceKind, ResourceSource, Source};
-use neap_units::{MilliValue, PodQueue, QueueCounters, Timestamp};
+use neap_triggers::{
+    NodeLocal, RESOURCE_WINDOW, ResourceKind, ResourceSource, Source, source_traits,
+};
+use neap_units::{MilliValue, PodQueue, QueueCounters, SourceTraits, Timestamp};
 
 use super::pod_metrics::QueueTotals;
 use super::polled_reading::PolledReading;
@@ -29,6 +31,7 @@ pub(super) struct QueueMeters(Vec<Meter>);
 struct Meter {
     metric_name: String,
     goal: WaitGoal,
+    source: SourceTraits,
     meter: QueueMeter,
     /// Only for `pod-metric` triggers.
     totals: QueueTotals,
@@ -63,13 +66,18 @@ impl Target {
         }
         let estimate = |&position: &usize| {
             let name = &compiled.spec.triggers[position].metric_name;
-            let is_same = |known: &Meter| known.metric_name == *name && known.goal == goal;
+            let trigger = &compiled.triggers[compiled.inputs[position].0];
+            let source = source_traits(trigger.trigger_type, |key| trigger.settings.text(key));
+            let is_same = |known: &Meter| {
+                known.metric_name == *name && known.goal == goal && known.source == source
+            };
             let mut known = match former.iter().position(is_same) {
                 Some(index) => former.swap_remove(index),
                 None => Meter {
                     metric_name: name.clone(),
                     goal,
-                    meter: QueueMeter::new(goal, &self.state, name),
+                    source,
+                    meter: QueueMeter::new(goal, &self.state, name).with_source(source),
                     totals: QueueTotals::default(),
                 },
             };

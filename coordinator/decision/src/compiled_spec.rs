@@ -645,6 +645,16 @@ mod tests {
     }
 
     #[test]
+    fn a_goal_for_the_wait_has_the_stated_concurrency() {
+        let stated = json!({"neap.dev/max-wait": "10s", "neap.dev/pod-concurrency": "16"});
+        let queue = json!({"type": "rabbitmq", "metadata": {
+            "host": "http://rabbitmq", "queueName": "work", "mode": "QueueLength", "value": "10",
+        }});
+        let goal = compile_annotated(stated, &[queue]).spec.wait_goal;
+        assert_eq!(goal.unwrap().concurrency, Some(16));
+    }
+
+    #[test]
     fn a_window_that_stays_open_for_days_is_a_warning() {
         let cron = json!({"type": "cron", "metadata": {
             "timezone": "UTC", "start": "0 7 * * 1-5", "end": "0 19 * * *", "desiredReplicas": "2",

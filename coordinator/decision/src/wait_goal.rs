@@ -1,7 +1,7 @@
 //! Converts `neap.dev/max-wait`, and finds the triggers to which it applies.
 
 use neap_api::ScaledObject;
-use neap_api::annotations::{MAX_WAIT, TIME_PER_MESSAGE};
+use neap_api::annotations::{MAX_WAIT, POD_CONCURRENCY, TIME_PER_MESSAGE};
 use neap_engine::WaitGoal;
 use neap_triggers::lint::{QUEUE_TYPES, goal_triggers};
 use neap_triggers::{BuiltTrigger, Source};
@@ -20,7 +20,7 @@ pub(super) fn convert(object: &ScaledObject) -> Option<WaitGoal> {
     Some(WaitGoal {
         max_wait: MAX_WAIT.get(&object.metadata)?,
         time_per_message: TIME_PER_MESSAGE.get(&object.metadata),
-        concurrency: None,
+        concurrency: POD_CONCURRENCY.get(&object.metadata).map(u32::from),
         has_up_policies: up_policies().is_some_and(|policies| !policies.is_empty()),
     })
 }

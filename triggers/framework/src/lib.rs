@@ -28,6 +28,7 @@ mod pooled;
 mod query;
 mod registry;
 mod settings;
+mod source_traits;
 mod subscriber;
 mod time_range;
 
@@ -64,6 +65,7 @@ pub use neap_connect::identity::PodIdentity;
 pub use neap_connect::{AllowedHosts, FieldError, PollError, Step};
 pub use pod_metric::{PodMetric, PodPort, QueueQueries};
 pub use registry::{KEDA_TYPES, build, fields};
+pub use source_traits::source_traits;
 pub use triggers::pod_metric::{
     POD_METRIC_PRESETS, Preset, is_usual_path as is_usual_metrics_path, pod_metric_preset,
 };

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use neap_api::annotations::{self, MAX_WAIT, POLLING_INTERVAL_AT_ZERO, TIME_PER_MESSAGE};
+use neap_api::annotations::{
+    self, MAX_WAIT, POD_CONCURRENCY, POLLING_INTERVAL_AT_ZERO, TIME_PER_MESSAGE,
+};
 use neap_api::http::RouteId;
 use neap_api::{POD_METRIC, ScaleTrigger, ScaledObject};
 
 use super::Warning;
+use crate::source_traits::source_traits;
 use crate::triggers::pod_metric::describes_queue;
 
 /// The types whose value is a number of messages or connections that wait.
@@ -96,14 +99,24 @@ pub fn has_goal_at_zero(object: &ScaledObject) -> bool {
 }
 
 pub(super) fn check(object: &ScaledObject, probe_delay: Option<Duration>) -> Vec<Warning> {
-    if TIME_PER_MESSAGE.get(&object.metadata).is_some() && MAX_WAIT.text(&object.metadata).is_none()
-    {
-        return vec![Warning::new(
-            NO_EFFECT,
-            annotations::path(TIME_PER_MESSAGE.key),
-            "it has no effect without a goal for the wait",
-            format!("set {MAX_WAIT}, or remove it"),
-        )];
+    if MAX_WAIT.text(&object.metadata).is_none() {
+        let stated = [
+            TIME_PER_MESSAGE
+                .get(&object.metadata)
+                .and(Some(TIME_PER_MESSAGE.key)),
+            POD_CONCURRENCY
+                .get(&object.metadata)
+                .and(Some(POD_CONCURRENCY.key)),
+        ];
+        let warning = |key| {
+            Warning::new(
+                NO_EFFECT,
+                annotations::path(key),
+                "it has no effect without a goal for the wait",
+                format!("set {MAX_WAIT}, or remove it"),
+            )
+        };
+        return stated.into_iter().flatten().map(warning).collect();
     }
     let Some(goal) = MAX_WAIT.get(&object.metadata) else {
         return Vec::new();
@@ -117,8 +130,41 @@ pub(super) fn check(object: &ScaledObject, probe_delay: Option<Duration>) -> Vec
     if triggers.any(is_polled) {
         warnings.extend(slow_polls(object, goal));
     }
+    for index in indexes {
+        warnings.extend(check_source(object, index, goal));
+    }
     if has_goal_at_zero(object) {
         warnings.extend(slow_start(goal, probe_delay.unwrap_or_default()));
+    }
+    warnings
+}
+
+fn check_source(object: &ScaledObject, index: usize, goal: Duration) -> Vec<Warning> {
+    let trigger = &object.spec.triggers[index];
+    let text = |name: &str| trigger.metadata.get(name).map_or("", String::as_str);
+    let source = source_traits(&trigger.type_, |key| text(key.name()));
+    let is_dramatiq = text("listName").starts_with("dramatiq:");
+    let mut warnings = Vec::new();
+    if (source.counts_in_flight || is_dramatiq) && POD_CONCURRENCY.text(&object.metadata).is_none()
+    {
+        warnings.push(Warning::new(
+            "goal-without-concurrency",
+            format!("spec.triggers[{index}]"),
+            "its source counts running messages together with those that wait, and the goal assumes one per pod",
+            format!("set {POD_CONCURRENCY} to the number of messages that a pod handles at once"),
+        ));
+    }
+    // Most readings are not as late as the latest.
+    if source.delay / 2 > goal {
+        warnings.push(Warning::new(
+            "goal-below-delay",
+            format!("spec.triggers[{index}]"),
+            format!(
+                "its source shows a backlog up to {:?} late, long after the goal of {goal:?}",
+                source.delay
+            ),
+            format!("raise {MAX_WAIT}"),
+        ));
     }
     warnings
 }

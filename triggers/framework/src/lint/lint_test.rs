@@ -395,6 +395,39 @@ fn a_goal_that_cannot_be_met_is_named() {
     check(goal("500ms"), idle, None, &["goal-below-start"]);
     let alone = json!({"neap.dev/time-per-message": "1s"});
     check(alone, json!({}), None, &["goal-without-effect"]);
+    let alone = json!({"neap.dev/pod-concurrency": "4"});
+    check(alone, json!({}), None, &["goal-without-effect"]);
+}
+
+#[test]
+fn a_goal_is_checked_against_what_its_source_counts_and_how_late() {
+    let (unstated, late) = ("goal-without-concurrency", "goal-below-delay");
+    for (trigger_type, fields, mut expected) in [
+        ("azure-queue", json!({}), vec![unstated]),
+        (
+            "azure-queue",
+            json!({"queueLengthStrategy": "visibleonly"}),
+            vec![],
+        ),
+        ("gcp-pubsub", json!({}), vec![unstated, late]),
+        ("aws-sqs-queue", json!({}), vec![]),
+        (
+            "redis",
+            json!({"listName": "dramatiq:default"}),
+            vec![unstated],
+        ),
+        ("redis", json!({"listName": "celery"}), vec![]),
+    ] {
+        let spec = json!({"triggers": [trigger(trigger_type, fields)]});
+        let mut goal = json!({"neap.dev/max-wait": "30s", "neap.dev/time-per-message": "1s"});
+        let found = warnings(manifest(goal.clone(), spec.clone()), Known::default());
+        assert_eq!(codes(&found), expected, "{spec}");
+
+        goal["neap.dev/pod-concurrency"] = json!("16");
+        expected.retain(|code| *code != unstated);
+        let found = warnings(manifest(goal, spec.clone()), Known::default());
+        assert_eq!(codes(&found), expected, "{spec}");
+    }
 }
 
 #[test]
