@@ -244,6 +244,7 @@ fn wanted(wire: &ScrapeDirective, key: &DirectiveKey) -> Result<Wanted, Problem>
         selectors: wire.selectors.clone(),
         labels: wire.labels.clone(),
         max_series: max_series as u32,
+        sums_if_too_many: wire.sums_if_too_many,
         ..ScrapeDirective::default()
     };
     let patterns =

@@ -10,6 +10,7 @@ use crate::{CompiledMatcher, Matcher, NAME_LABEL, Selection, SelectionError, Ser
 pub struct Filter {
     pub(crate) selectors: Vec<Selector>,
     labels: Vec<String>,
+    pub(crate) sums_if_too_many: bool,
     memory: usize,
 }
 
@@ -25,7 +26,9 @@ impl Filter {
     /// # Errors
     /// Returns an error if it exceeds a limit, or a regular expression is invalid.
     pub fn new(selection: &Selection) -> Result<Self, SelectionError> {
-        let Selection { selectors, labels } = selection;
+        let Selection {
+            selectors, labels, ..
+        } = selection;
         check_count("selectors", selectors.len(), Selection::MAX_SELECTORS)?;
         check_count("labels to keep", labels.len(), Selection::MAX_LABELS)?;
         labels.iter().try_for_each(|label| check_length(label))?;
@@ -48,6 +51,7 @@ impl Filter {
                     .sum::<usize>(),
             selectors,
             labels: labels.clone(),
+            sums_if_too_many: selection.sums_if_too_many,
         })
     }
 
@@ -63,7 +67,10 @@ impl Filter {
             .filter(|(name, _)| !self.labels.iter().any(|kept| kept == name))
             .flat_map(|(name, value)| [name, value])
             .peekable();
-        let kept = self.labels.iter().map(|name| shortened(sample.label(name)));
+        let kept = self.labels.iter().map(|name| match name.as_str() {
+            NAME_LABEL => shortened(sample.name()),
+            name => shortened(sample.label(name)),
+        });
         Series {
             selector,
             labels: kept.collect(),

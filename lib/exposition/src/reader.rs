@@ -54,6 +54,7 @@ struct Samples {
 struct Output {
     filter: Arc<Filter>,
     max_series: usize,
+    is_summed: bool,
     found: Result<BTreeMap<Series, f64>, TooManySeries>,
 }
 
@@ -63,6 +64,7 @@ impl Reader {
         let outputs = filters.into_iter().map(|(filter, max_series)| Output {
             filter,
             max_series: max_series.min(Selection::MAX_SERIES),
+            is_summed: false,
             found: Ok(BTreeMap::new()),
         });
         Self {
@@ -204,10 +206,23 @@ impl Samples {
             }
             // Duplicates count against no other limit.
             self.budget.spend(length)?;
-            let series = output.filter.series(position, &self.sample);
-            if let Entry::Vacant(entry) = found.entry(series) {
-                self.series_memory += series_memory(entry.key());
-                entry.insert(self.sample.value);
+            let mut series = output.filter.series(position, &self.sample);
+            if output.is_summed {
+                series.other_labels = Series::SUMMED;
+            }
+            match found.entry(series) {
+                Entry::Vacant(entry) => {
+                    self.series_memory += series_memory(entry.key());
+                    entry.insert(self.sample.value);
+                }
+                Entry::Occupied(sum) if output.is_summed => *sum.into_mut() += self.sample.value,
+                Entry::Occupied(_) => {}
+            }
+            if found.len() > output.max_series && output.filter.sums_if_too_many {
+                self.series_memory -= found.keys().map(series_memory).sum::<usize>();
+                *found = summed(std::mem::take(found));
+                self.series_memory += found.keys().map(series_memory).sum::<usize>();
+                output.is_summed = true;
             }
             if found.len() > output.max_series {
                 self.series_memory -= found.keys().map(series_memory).sum::<usize>();
@@ -216,6 +231,16 @@ impl Samples {
         }
         Ok(())
     }
+}
+
+/// Adds up the series that differ only in labels that are not kept.
+fn summed(all: BTreeMap<Series, f64>) -> BTreeMap<Series, f64> {
+    let mut sums: BTreeMap<Series, f64> = BTreeMap::new();
+    for (mut series, value) in all {
+        series.other_labels = Series::SUMMED;
+        *sums.entry(series).or_default() += value;
+    }
+    sums
 }
 
 /// Estimates the bytes of a series in a map. Its nodes may be half empty, and allocations are rounded up.

@@ -26,3 +26,8 @@ pub struct Series {
     /// those labels.
     pub other_labels: u64,
 }
+
+impl Series {
+    /// The value of `other_labels` in a [sum](crate::Selection::sums_if_too_many).
+    pub const SUMMED: u64 = u64::MAX;
+}

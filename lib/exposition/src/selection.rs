@@ -8,8 +8,10 @@ pub const NAME_LABEL: &str = "__name__";
 pub struct Selection {
     /// A series belongs to a selector if it satisfies all of its matchers.
     pub selectors: Vec<Vec<Matcher>>,
-    /// The labels whose values are kept. Sorted, and without the name of the metric.
+    /// The labels whose values are kept. Sorted. [`NAME_LABEL`] keeps the name of the metric.
     pub labels: Vec<String>,
+    /// Whether series that differ only in other labels are added up if there are too many.
+    pub sums_if_too_many: bool,
 }
 
 impl Selection {

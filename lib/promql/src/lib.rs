@@ -141,6 +141,25 @@ impl Query {
         })))
     }
 
+    /// Returns a query that only selects series, for a caller that reads the scrapes itself. Its value is NaN.
+    ///
+    /// # Errors
+    /// Returns an error if agents would refuse the selection.
+    pub fn selecting(selection: Selection) -> Result<Self, QueryError> {
+        let text = format!("{selection:?}");
+        let mut needs = Needs {
+            selection,
+            ..Needs::default()
+        };
+        needs.check_patterns()?;
+        Ok(Self(Arc::new(Compiled {
+            text,
+            root: Node::Constant(f64::NAN),
+            needs,
+            has_default: OnceLock::new(),
+        })))
+    }
+
     /// Returns the query as it was written.
     pub fn text(&self) -> &str {
         &self.0.text

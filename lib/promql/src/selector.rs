@@ -13,7 +13,7 @@ impl Needs {
     pub(crate) fn check_patterns(&mut self) -> Result<(), QueryError> {
         let own = Selection {
             selectors: vec![std::mem::take(&mut self.own_patterns)],
-            labels: Vec::new(),
+            ..Selection::default()
         };
         if own.selectors[0].len() > Selection::MAX_MATCHERS {
             return Err(QueryError(format!(

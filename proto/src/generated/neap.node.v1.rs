@@ -578,7 +578,8 @@ pub struct ScrapeDirective {
     /// At most 16.
     #[prost(message, repeated, tag = "8")]
     pub selectors: ::prost::alloc::vec::Vec<SeriesSelector>,
-    /// The labels whose values are sent, at most 8. Sorted.
+    /// The labels whose values are sent, at most 8. Sorted. For the name of the metric, older agents
+    /// send an empty value.
     #[prost(string, repeated, tag = "9")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// How long results are kept for the next leader, milliseconds, at most 600,000. The last result
@@ -588,6 +589,10 @@ pub struct ScrapeDirective {
     /// The scrape fails if it selects more series. Default and maximum 1,000.
     #[prost(uint32, tag = "11")]
     pub max_series: u32,
+    /// Above `max_series`, first add up the series that differ only in labels that are not sent. In a sum,
+    /// all bits of `other_labels` are set. Older agents ignore this.
+    #[prost(bool, tag = "12")]
+    pub sums_if_too_many: bool,
 }
 /// Selects the series that satisfy all matchers, at most 16.
 #[derive(Clone, PartialEq, ::prost::Message)]

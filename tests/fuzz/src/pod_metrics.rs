@@ -19,7 +19,14 @@ static FILTERS: LazyLock<[(Arc<Filter>, usize); 3]> = LazyLock::new(|| {
     };
     let filter = |selectors| {
         let labels = ["a", "exported_pod", "le"].map(str::to_owned).into();
-        Arc::new(Filter::new(&Selection { selectors, labels }).expect("valid"))
+        Arc::new(
+            Filter::new(&Selection {
+                selectors,
+                labels,
+                sums_if_too_many: false,
+            })
+            .expect("valid"),
+        )
     };
     let by_name = matcher(NAME_LABEL, MatchOp::Matches, "x(_.*)?");
     let by_bound = matcher("le", MatchOp::NotEqual, "1");

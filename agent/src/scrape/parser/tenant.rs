@@ -90,6 +90,7 @@ fn compile(selection: &[u8]) -> Compiled {
     let selection = Selection {
         selectors: wire.selectors.into_iter().map(selector).collect(),
         labels: wire.labels,
+        sums_if_too_many: wire.sums_if_too_many,
     };
     let filter =
         Filter::new(&selection).map_err(|error| Reason::Directive.because(error.to_string()))?;

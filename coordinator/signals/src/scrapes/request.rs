@@ -134,6 +134,7 @@ impl Request {
             id: need.id,
             selectors: need.selection.selectors.iter().map(selector).collect(),
             labels: need.selection.labels.clone(),
+            sums_if_too_many: need.selection.sums_if_too_many,
             history_ms: u32::try_from(need.window.as_millis()).unwrap_or(u32::MAX),
             max_series: u32::try_from(need.max_series()).unwrap_or(u32::MAX),
         }

@@ -5,6 +5,7 @@ mod clients;
 mod fuzz_corpus;
 mod matching;
 mod reading;
+mod sums;
 
 use std::sync::Arc;
 
@@ -30,7 +31,14 @@ fn selector(name: &str, labels: &[(&str, &str)]) -> Vec<Matcher> {
 
 fn filter(selectors: Vec<Vec<Matcher>>, labels: &[&str]) -> Arc<Filter> {
     let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-    Arc::new(Filter::new(&Selection { selectors, labels }).unwrap())
+    Arc::new(
+        Filter::new(&Selection {
+            selectors,
+            labels,
+            sums_if_too_many: false,
+        })
+        .unwrap(),
+    )
 }
 
 /// Reads a text at once and byte by byte, which must give the same.

@@ -103,7 +103,12 @@ fn each_limit_of_a_selection_is_checked() {
         ),
         (vec![large; 2], vec![], "too large"),
     ] {
-        let error = Filter::new(&Selection { selectors, labels }).unwrap_err();
+        let error = Filter::new(&Selection {
+            selectors,
+            labels,
+            sums_if_too_many: false,
+        })
+        .unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
 }

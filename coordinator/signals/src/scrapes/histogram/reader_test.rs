@@ -82,6 +82,7 @@ fn select(directive: &ScrapeDirective, page: &str) -> Option<Scrape> {
             .map(|one| one.matchers.iter().map(matcher).collect())
             .collect(),
         labels: directive.labels.clone(),
+        sums_if_too_many: directive.sums_if_too_many,
     };
     let filter = Arc::new(Filter::new(&selection).unwrap());
     let mut reader = Reader::new(vec![(filter, directive.max_series as usize)]);

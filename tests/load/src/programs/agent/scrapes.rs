@@ -126,7 +126,7 @@ fn directive(uid: &str, history: Duration) -> ScrapeDirective {
         selectors: SELECTED.map(selector).into(),
         labels: vec!["le".into()],
         history_ms: u32::try_from(history.as_millis()).unwrap_or(u32::MAX),
-        max_series: 0,
+        ..ScrapeDirective::default()
     }
 }
 
