@@ -103,7 +103,7 @@ pub use pod::{
 };
 pub use pod_shape::PodShape;
 pub use pod_template::{EnvVar, PodTemplate, TemplateContainer};
-pub use probe::Probe;
+pub use probe::{Probe, RecurringProbe};
 pub use replica_bounds::ReplicaBounds;
 pub use resize_record::RESIZE_MANAGER;
 pub use resource_version::ResourceVersion;

@@ -7,8 +7,8 @@ use neap_units::{Bytes, ContainerId, MilliValue, NodeName, PodUid};
 
 use crate::workload::{CONTROLLER_REVISION, DEPLOYMENT_REVISION, ROLLOUT_REVISION};
 use crate::{
-    Labels, MetricsConsent, PodSizing, Probe, QosClass, ResizeRestarts, ResourceVersion, SmallList,
-    UnixSecond, Workload,
+    Labels, MetricsConsent, PodSizing, Probe, QosClass, RecurringProbe, ResizeRestarts,
+    ResourceVersion, SmallList, UnixSecond, Workload,
 };
 
 /// `status.phase` of a pod.
@@ -137,6 +137,8 @@ pub struct PodSpec {
     pub host_network: bool,
     /// The pod is ready once these succeed. `None` if only the kubelet can determine that.
     pub probes: Option<Box<[Probe]>>,
+    /// The requests that the kubelet keeps sending.
+    pub recurring_probes: Box<[RecurringProbe]>,
     /// From the annotations, which come from the template too.
     pub metrics_consent: MetricsConsent,
     /// `status.qosClass`, which follows from the resources.

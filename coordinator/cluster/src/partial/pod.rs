@@ -141,6 +141,7 @@ impl PodConverter {
             overhead: requests_of(&spec.overhead),
             host_network: spec.host_network == Some(true),
             probes: super::probe::probes(spec),
+            recurring_probes: super::probe::recurring_probes(spec),
             metrics_consent: annotations
                 .map(MetricsConsent::from_annotations)
                 .unwrap_or_default(),

@@ -78,6 +78,7 @@ pub(super) struct PartialContainer<const HEAP: bool> {
     pub(super) name: String,
     pub(super) restart_policy: Option<String>,
     pub(super) startup_probe: Option<Box<PartialProbe>>,
+    pub(super) liveness_probe: Option<Box<PartialProbe>>,
     pub(super) readiness_probe: Option<Box<PartialProbe>>,
     #[serde(deserialize_with = "or_default")]
     pub(super) ports: Vec<PartialPort>,

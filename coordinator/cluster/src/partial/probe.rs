@@ -5,11 +5,12 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 
 use super::pod_fields::{PartialContainer, PartialPodSpec};
-use crate::Probe;
+use crate::{Probe, RecurringProbe};
 
 /// Limits of the probes of one pod, which are sent to all interceptors.
 const MAX_PROBES: usize = 8;
 const MAX_PROBE_BYTES: usize = 512;
+const DEFAULT_PERIOD_SECONDS: i32 = 10;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -17,6 +18,7 @@ pub(super) struct PartialProbe {
     http_get: Option<HTTPGetAction>,
     /// Has only a host and a port.
     tcp_socket: Option<HTTPGetAction>,
+    period_seconds: Option<i32>,
 }
 
 /// Returns the readiness and startup probes of all containers. `None` if only the kubelet can run one of them.
@@ -37,6 +39,28 @@ pub(super) fn probes<const HEAP: bool>(spec: &PartialPodSpec<HEAP>) -> Option<Bo
     }
     probes.dedup();
     (probes.len() <= MAX_PROBES).then(|| probes.into())
+}
+
+/// Returns the first readiness and liveness probes of the app containers that send HTTP requests.
+pub(super) fn recurring_probes<const HEAP: bool>(
+    spec: &PartialPodSpec<HEAP>,
+) -> Box<[RecurringProbe]> {
+    let containers = spec.containers.iter();
+    let probes = containers.flat_map(|one| one.readiness_probe.iter().chain(&one.liveness_probe));
+    let recurring = probes.filter_map(|probe| {
+        let action = probe.http_get.as_ref()?;
+        let path = action.path.as_deref().unwrap_or("/").split('?').next()?;
+        let period = probe.period_seconds.filter(|seconds| *seconds > 0);
+        Some(RecurringProbe {
+            port: match action.port {
+                IntOrString::Int(number) => u16::try_from(number).ok(),
+                IntOrString::String(_) => None,
+            },
+            path: path[..path.floor_char_boundary(MAX_PROBE_BYTES)].into(),
+            period_seconds: period.unwrap_or(DEFAULT_PERIOD_SECONDS).unsigned_abs(),
+        })
+    });
+    recurring.take(MAX_PROBES).collect()
 }
 
 fn convert<const HEAP: bool>(
@@ -85,6 +109,23 @@ mod tests {
         let ports = json!([{"name": "admin", "containerPort": 81}]);
         let spec = json!({"containers": [{"ports": ports, "readinessProbe": probe}]});
         probes::<false>(&serde_json::from_value(spec).unwrap())
+    }
+
+    #[test]
+    fn readiness_and_liveness_probes_recur() {
+        let spec = json!({"containers": [{
+            "startupProbe": {"httpGet": {"port": 80}},
+            "readinessProbe": {"httpGet": {"port": 80, "path": "/up?a"}, "periodSeconds": 2},
+            "livenessProbe": {"httpGet": {"port": "http"}},
+        }]});
+        let probes = recurring_probes::<false>(&serde_json::from_value(spec).unwrap());
+        let fields = probes
+            .iter()
+            .map(|one| (one.port, &*one.path, one.period_seconds));
+        assert_eq!(
+            Vec::from_iter(fields),
+            [(Some(80), "/up", 2), (None, "/", 10)]
+        );
     }
 
     #[test]
