@@ -29,7 +29,7 @@ impl PodHistograms {
     ) -> Counted {
         let goal = HistogramGoal {
             max_latency: goal.max_latency,
-            metric: goal.metric.clone(),
+            metric: goal.metric.as_ref().map(|metric| metric.name.clone()),
         };
         self.0.take_if(|reader| *reader.goal() != goal);
         let reader = self.0.get_or_insert_with(|| {

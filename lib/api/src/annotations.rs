@@ -4,6 +4,7 @@
 //! manual go through [`ALL`], so they know a new annotation as soon as it has a row.
 
 mod latency;
+mod selector;
 mod table;
 mod values;
 
@@ -11,7 +12,8 @@ use std::fmt;
 
 use kube_core::ObjectMeta;
 
-pub use latency::LatencyAnnotations;
+pub use latency::{LatencyAnnotations, histogram_unit};
+pub use selector::MetricSelector;
 pub use table::*;
 use values::Parsed;
 pub use values::{Percentile, ReplicaPeriod, ScaleIn};

@@ -1,10 +1,15 @@
 //! The annotations that make up a goal for the latency.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kube_core::ObjectMeta;
 
-use super::{LATENCY_METRIC, LATENCY_PERCENTILE, MAX_LATENCY, Percentile};
+use super::values::time_unit;
+use super::{
+    LATENCY_IGNORE_429, LATENCY_METRIC, LATENCY_PERCENTILE, LATENCY_UNIT, MAX_LATENCY,
+    MetricSelector, Percentile,
+};
 use crate::NotAllowed;
 
 /// A goal for the latency, as a ScaledObject, a route or an HPA states it.
@@ -15,12 +20,22 @@ pub struct LatencyAnnotations {
     /// [`LATENCY_PERCENTILE`].
     pub percentile: Percentile,
     /// [`LATENCY_METRIC`].
-    pub metric: Option<String>,
+    pub metric: Option<Arc<MetricSelector>>,
+    /// [`LATENCY_UNIT`].
+    pub unit: Option<Duration>,
+    /// [`LATENCY_IGNORE_429`].
+    pub ignores_429: bool,
 }
 
 impl LatencyAnnotations {
     /// Their keys. The others have no effect without the first.
-    pub const KEYS: [&str; 3] = [MAX_LATENCY.key, LATENCY_PERCENTILE.key, LATENCY_METRIC.key];
+    pub const KEYS: [&str; 5] = [
+        MAX_LATENCY.key,
+        LATENCY_PERCENTILE.key,
+        LATENCY_METRIC.key,
+        LATENCY_UNIT.key,
+        LATENCY_IGNORE_429.key,
+    ];
 
     /// Returns the goal of an object. With an invalid annotation it has none, because a default is not what was meant.
     pub fn of(metadata: &ObjectMeta) -> Option<Self> {
@@ -34,13 +49,28 @@ impl LatencyAnnotations {
     pub fn parse(metadata: &ObjectMeta) -> Result<Option<Self>, NotAllowed> {
         let max_latency = MAX_LATENCY.checked(metadata)?;
         let percentile = LATENCY_PERCENTILE.checked(metadata)?.unwrap_or_default();
-        let metric = LATENCY_METRIC.checked(metadata)?;
+        let metric = LATENCY_METRIC.checked(metadata)?.map(Arc::new);
+        let unit = LATENCY_UNIT.checked(metadata)?;
+        let ignores_429 = LATENCY_IGNORE_429.checked(metadata)?.unwrap_or_default();
         Ok(max_latency.map(|max_latency| Self {
             max_latency,
             percentile,
             metric,
+            unit,
+            ignores_429,
         }))
     }
+}
+
+/// Returns the unit of a histogram, if its name ends in one or is well known.
+pub fn histogram_unit(name: &str) -> Option<Duration> {
+    let unit = match name.strip_suffix("_bucket").unwrap_or(name) {
+        // Some exporters of OpenTelemetry leave the unit out of the name.
+        "http_server_request_duration" => "s",
+        "http_server_duration" | "rpc_server_duration" => "ms",
+        name => name.rsplit('_').next()?,
+    };
+    time_unit(unit).ok()
 }
 
 #[cfg(test)]

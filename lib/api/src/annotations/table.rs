@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::IfInvalid::{Assume, Ignore, Pause, Refuse, RefuseAndAssume};
+use super::selector::MetricSelector;
 use super::values::{self, Percentile, ReplicaPeriod, ScaleIn};
 use super::{Annotation, Kind};
 
@@ -77,7 +78,11 @@ table! {
     /// Says what percentage of the requests is to finish within `neap.dev/max-latency`. The default is 99.
     LATENCY_PERCENTILE: Percentile = "neap.dev/latency-percentile", [ScaledObject, Route, Hpa], percentile, Refuse;
     /// Names the pods' histogram from which Neap [counts late requests](latency.md).
-    LATENCY_METRIC: String = "neap.dev/latency-metric", [ScaledObject, Route, Hpa], metric_name, Refuse;
+    LATENCY_METRIC: MetricSelector = "neap.dev/latency-metric", [ScaledObject, Route, Hpa], selector, Refuse;
+    /// States the unit of `neap.dev/latency-metric`, if its name has none.
+    LATENCY_UNIT: Duration = "neap.dev/latency-unit", [ScaledObject, Route, Hpa], time_unit, Refuse;
+    /// Leaves requests with the status 429 out of the goal. Otherwise they count as late.
+    LATENCY_IGNORE_429: bool = "neap.dev/latency-ignore-429", [ScaledObject, Route, Hpa], boolean, Refuse;
     /// Lets [busy pods stay](../guides/scale-in.md).
     SCALE_IN: ScaleIn = "neap.dev/scale-in", [ScaledObject], scale_in, Refuse;
     /// Goes from zero straight to the recommendation, regardless of `behavior.scaleUp`.

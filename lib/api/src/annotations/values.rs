@@ -7,12 +7,12 @@ use std::time::Duration;
 use neap_units::parse_go_duration;
 use serde::Deserialize;
 
+use super::selector::MetricSelector;
+
 /// Maximum number of entries of a schedule.
 const MAX_PERIODS: usize = 16;
 /// Maximum length of a list that is kept for every pod.
 const MAX_LIST_BYTES: usize = 2_048;
-/// Maximum length of the name of a metric.
-const MAX_NAME_BYTES: usize = 200;
 
 /// A value, or else a description of what is allowed.
 pub(super) type Parsed<T> = Result<T, Cow<'static, str>>;
@@ -132,18 +132,20 @@ pub(super) fn percentile(text: &str) -> Parsed<Percentile> {
     }
 }
 
-/// The name of a metric
-pub(super) fn metric_name(text: &str) -> Parsed<String> {
-    let may_start = |c: char| c.is_ascii_alphabetic() || matches!(c, '_' | ':');
-    let is_name =
-        text.starts_with(may_start) && text.chars().all(|c| may_start(c) || c.is_ascii_digit());
-    if is_name && text.len() <= MAX_NAME_BYTES {
-        return Ok(text.to_owned());
+/// The name of a metric, with up to 6 label matchers
+pub(super) fn selector(text: &str) -> Parsed<MetricSelector> {
+    MetricSelector::parse(text).map_err(Cow::Owned)
+}
+
+/// `s`, `ms`, `us` or `ns`
+pub(super) fn time_unit(text: &str) -> Parsed<Duration> {
+    match text {
+        "s" | "seconds" => Ok(Duration::from_secs(1)),
+        "ms" | "milliseconds" => Ok(Duration::from_millis(1)),
+        "us" | "microseconds" => Ok(Duration::from_micros(1)),
+        "ns" | "nanoseconds" => Ok(Duration::from_nanos(1)),
+        _ => Err("s, ms, us or ns".into()),
     }
-    Err(format!(
-        "the name of a metric, such as request_duration_seconds, of at most {MAX_NAME_BYTES} bytes"
-    )
-    .into())
 }
 
 /// A duration of `1s` or more, or a number of seconds

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use neap_api::ScaledObject;
 use neap_api::annotations::{
-    ALL, Annotation, IfInvalid, Kind, LatencyAnnotations, MAX_LATENCY, path,
+    ALL, Annotation, IfInvalid, Kind, LATENCY_METRIC, LATENCY_UNIT, LatencyAnnotations,
+    MAX_LATENCY, histogram_unit, path,
 };
 
 use super::goal::NO_EFFECT;
@@ -55,7 +56,33 @@ pub fn annotation_warnings(
         .filter_map(|key| misplaced(key, *kind).or_else(|| unknown(key, &known)))
         .chain(of_values)
         .chain(strays.map(without_goal))
+        .chain(latency_unit(written))
         .collect()
+}
+
+/// An unknown unit is no error, because the buckets may show that it is seconds.
+fn latency_unit(written: &BTreeMap<String, String>) -> Option<Warning> {
+    written.get(MAX_LATENCY.key)?;
+    match (
+        written.get(LATENCY_METRIC.key),
+        written.get(LATENCY_UNIT.key),
+    ) {
+        (Some(text), None) if histogram_unit(&LATENCY_METRIC.value_of(text)?.name).is_none() => {
+            Some(Warning::new(
+                "unknown-unit",
+                path(LATENCY_METRIC.key),
+                "the name has no unit, so the goal has no effect unless the buckets are plainly in seconds",
+                format!("set {LATENCY_UNIT} to s, ms, us or ns"),
+            ))
+        }
+        (None, Some(_)) => Some(Warning::new(
+            NO_EFFECT,
+            path(LATENCY_UNIT.key),
+            "it has no effect on the histograms that Neap finds by itself",
+            format!("set {LATENCY_METRIC}, or remove it"),
+        )),
+        _ => None,
+    }
 }
 
 fn without_goal(key: &str) -> Warning {
@@ -124,4 +151,28 @@ fn name_of(kind: Kind) -> &'static str {
 /// Returns the prefix and the name.
 fn split(key: &str) -> (&str, &str) {
     key.split_once('/').unwrap_or(("", key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_histogram_needs_a_known_or_stated_unit() {
+        let (metric, unit) = (LATENCY_METRIC.key, (LATENCY_UNIT.key, "ms"));
+        for (mut written, code) in [
+            (vec![(metric, "render_time")], Some("unknown-unit")),
+            (vec![(metric, "render_time"), unit], None),
+            (vec![(metric, "render_ms_bucket{a='b'}")], None),
+            (vec![(metric, "rpc_server_duration")], None),
+            (vec![unit], Some(NO_EFFECT)),
+        ] {
+            written.push((MAX_LATENCY.key, "1s"));
+            let pairs = written
+                .iter()
+                .map(|&(key, text)| (key.to_owned(), text.to_owned()));
+            let found = annotation_warnings(&[Kind::Hpa], Some(&BTreeMap::from_iter(pairs)));
+            assert_eq!(found.first().map(|one| one.code), code, "{written:?}");
+        }
+    }
 }
