@@ -75,10 +75,11 @@ impl Target {
         });
         let mut counted = match &mut known.counter {
             Counter::Interceptors(last) => {
-                let totals = sources
-                    .store
-                    .requests()
-                    .read_latencies(&self.key, sources.now);
+                let totals = sources.store.requests().read_latencies(
+                    &self.key,
+                    goal.ignores_429,
+                    sources.now,
+                );
                 count_since(last, totals)
             }
             Counter::Pods(histograms) => histograms.read(self, goal, sources),
@@ -90,6 +91,7 @@ impl Target {
         known.meter.observe_workers(&self.workers(), now);
         known.meter.observe_requests(counted.counts, now);
         let mut estimate = known.meter.estimate(now);
+        estimate.stream_share = sources.store.requests().stream_share(&self.key);
         estimate.source = counted.source;
         estimate.detail = counted.detail;
         self.request_meter = Some(known);

@@ -228,6 +228,8 @@ impl Session {
                         finished: latencies.finished,
                         late: latencies.late,
                     },
+                    throttled: latencies.throttled,
+                    open_streams: latencies.open_streams,
                 }),
             };
             Some((BackendId::parse(&route.route)?, report))

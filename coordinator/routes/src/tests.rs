@@ -254,8 +254,10 @@ async fn a_latency_goal_reaches_the_interceptor_and_its_counts_come_back() {
         route: route.id,
         latencies: Some(Latencies {
             max_latency_us: route.max_latency_us,
-            finished,
-            late,
+            finished: finished + 7,
+            late: late + 7,
+            throttled: 7,
+            open_streams: 0,
         }),
         ..RouteLoad::default()
     };
@@ -266,7 +268,7 @@ async fn a_latency_goal_reaches_the_interceptor_and_its_counts_come_back() {
     };
     interceptor.send(FromInterceptor::Load(load)).await;
     let counted = async {
-        while store.read_latencies(&target, now) != Ok(RequestCounts { finished, late }) {
+        while store.read_latencies(&target, true, now) != Ok(RequestCounts { finished, late }) {
             tokio::task::yield_now().await;
         }
     };

@@ -124,6 +124,7 @@ impl<'a> Traffic<'a> {
                     finished: 1_000,
                     late: self.late,
                 },
+                ..LatencyReport::default()
             }),
         };
         let route = BackendId::Route(RouteId::new(RouteKind::InterceptorRoute, key("web")));

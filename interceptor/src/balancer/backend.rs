@@ -53,6 +53,8 @@ struct State {
     slots: Slots,
     queue: Queue,
     in_flight: u32,
+    /// A part of `in_flight`.
+    open_streams: u32,
     received: u64,
     /// The load of the route's namesake of the other kind, if that has served before: its part of `received`, and nothing in flight.
     namesake: Option<RouteLoad>,
@@ -129,8 +131,7 @@ impl State {
 fn empty_latencies(route: &Route) -> Option<Latencies> {
     (route.max_latency_us > 0).then_some(Latencies {
         max_latency_us: route.max_latency_us,
-        finished: 0,
-        late: 0,
+        ..Latencies::default()
     })
 }
 
@@ -149,6 +150,7 @@ impl Backend {
             slots: Slots::default(),
             queue: Queue::default(),
             in_flight: 0,
+            open_streams: 0,
             received: 0,
             namesake: None,
             received_at_tick: 0,
@@ -226,6 +228,9 @@ impl Backend {
         }
         if state.route.max_latency_us != route.max_latency_us {
             state.latencies = empty_latencies(&route);
+            if state.open_streams > 0 {
+                self.report(false);
+            }
         }
         state.has_started &= !route.endpoints.is_empty();
         state.route = route;
@@ -260,6 +265,7 @@ impl Backend {
         self.is_changed.store(false, Ordering::Relaxed);
         let waiting = u32::try_from(state.queue.len()).unwrap_or(u32::MAX);
         let empty = empty_latencies(&state.route);
+        let latencies = std::mem::replace(&mut state.latencies, empty);
         let load = RouteLoad {
             route: state.route.id.clone(),
             in_flight: state.in_flight,
@@ -267,7 +273,10 @@ impl Backend {
             held: waiting.min(state.in_flight),
             received: state.received_by_id(),
             cold_start: state.cold_start.take_report(),
-            latencies: std::mem::replace(&mut state.latencies, empty),
+            latencies: latencies.map(|ended| Latencies {
+                open_streams: state.open_streams,
+                ..ended
+            }),
         };
         std::iter::once(load).chain(state.namesake.clone())
     }
@@ -321,6 +330,12 @@ impl Backend {
             endpoint,
             is_timed,
         }
+    }
+
+    pub(super) fn change_open_streams(self: &Arc<Self>, change: i32) {
+        let mut state = self.state.lock();
+        state.open_streams = state.open_streams.saturating_add_signed(change);
+        self.report(false);
     }
 
     /// Ends a request.

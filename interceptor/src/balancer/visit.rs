@@ -46,6 +46,7 @@ pub(crate) struct Visit {
     endpoint: Option<Arc<Endpoint>>,
     /// Whether the request had to wait because no endpoint was ready.
     was_cold: bool,
+    is_stream: bool,
     /// Set if the request counts for a latency goal. Boxed, so that others do not have to move it around.
     pub(crate) stopwatch: Option<Box<Stopwatch>>,
 }
@@ -65,6 +66,7 @@ impl Visit {
             bytes,
             endpoint: arrival.endpoint,
             was_cold: false,
+            is_stream: false,
             stopwatch: is_timed.then(|| Box::new(Stopwatch::start())),
         }
     }
@@ -123,6 +125,14 @@ impl Visit {
         self.backend.allow_retry()
     }
 
+    /// Counts the request among the open streams until it ends.
+    pub(crate) fn mark_as_stream(&mut self) {
+        if !self.is_stream && self.admission != Admission::Uncounted {
+            self.is_stream = true;
+            self.backend.change_open_streams(1);
+        }
+    }
+
     /// Records that the endpoint has answered. Returns whether that ends a cold start.
     pub(crate) fn answered(&self) -> bool {
         if self.was_cold {
@@ -135,6 +145,9 @@ impl Visit {
 impl Drop for Visit {
     fn drop(&mut self) {
         self.backend.limits.leave();
+        if self.is_stream {
+            self.backend.change_open_streams(-1);
+        }
         let outcome = self.stopwatch.as_deref().map(Stopwatch::outcome);
         self.backend
             .leave(self.admission, self.endpoint.as_ref(), outcome);

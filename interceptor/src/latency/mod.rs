@@ -6,5 +6,5 @@
 mod stopwatch;
 mod transfer;
 
-pub(crate) use stopwatch::{Outcome, Stopwatch};
+pub(crate) use stopwatch::{Outcome, Stopwatch, begins_stream};
 pub(crate) use transfer::Upload;

@@ -24,6 +24,8 @@ enum Ending {
     Open,
     Complete,
     Failed,
+    /// Status 429. Overloaded servers shed load with it, but it may also enforce a quota.
+    Throttled,
     Stream,
 }
 
@@ -46,11 +48,12 @@ impl Outcome {
             Ending::Stream => return,
             // Nobody knows whether it would have been in time.
             Ending::Open if !is_slow => return,
-            Ending::Open | Ending::Failed => true,
+            Ending::Open | Ending::Failed | Ending::Throttled => true,
             Ending::Complete => is_slow,
         };
         latencies.finished += 1;
         latencies.late += u64::from(is_late);
+        latencies.throttled += u64::from(self.ending == Ending::Throttled);
     }
 }
 
@@ -86,9 +89,10 @@ impl Stopwatch {
 
     /// Observes the status of a response, also of the interceptor's own.
     pub(crate) fn on_status(&mut self, status: StatusCode) {
-        // Overloaded servers shed load with 429.
-        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+        if status.is_server_error() {
             self.fail();
+        } else if status == StatusCode::TOO_MANY_REQUESTS {
+            self.fail_as(Ending::Throttled);
         }
     }
 
@@ -97,7 +101,7 @@ impl Stopwatch {
         self.until_headers = Some(self.arrival.elapsed());
         self.on_status(response.status());
         self.check_grpc_status(response.headers());
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS || is_stream(response.headers()) {
+        if begins_stream(response) {
             self.end(Ending::Stream);
         }
         self.check_rest(response.body());
@@ -130,8 +134,12 @@ impl Stopwatch {
 
     /// Makes the request late, unless the client has broken off its body. With HTTP/2 that looks like a failure of the endpoint.
     pub(crate) fn fail(&mut self) {
+        self.fail_as(Ending::Failed);
+    }
+
+    fn fail_as(&mut self, ending: Ending) {
         if !self.is_upload(|upload| upload.is_broken) {
-            self.end(Ending::Failed);
+            self.end(ending);
         }
     }
 
@@ -141,17 +149,22 @@ impl Stopwatch {
             .is_some_and(|upload| test(&upload.lock()))
     }
 
+    /// Whether the request has turned out to be a stream.
+    pub(crate) fn is_stream(&self) -> bool {
+        let has_second_message = |transfer: &Transfer| transfer.after_first_message() > Some(0);
+        self.ending == Ending::Stream
+            || (self.is_grpc
+                && (has_second_message(&self.download) || self.is_upload(has_second_message)))
+    }
+
     /// Returns the outcome if the request ends now.
     pub(crate) fn outcome(&self) -> Outcome {
         let until_headers = self.until_headers.unwrap_or_else(|| self.arrival.elapsed());
         let mut time = until_headers + self.download.waited();
-        let mut further = self.download.after_first_message();
         if let Some(upload) = &self.upload {
-            let upload = upload.lock();
-            time = time.saturating_sub(upload.waited());
-            further = further.max(upload.after_first_message());
+            time = time.saturating_sub(upload.lock().waited());
         }
-        let ending = if self.is_grpc && further > Some(0) {
+        let ending = if self.is_stream() {
             Ending::Stream
         } else if self.ending == Ending::Complete && self.is_upload(|upload| upload.is_broken) {
             Ending::Open
@@ -185,7 +198,12 @@ impl Stopwatch {
     }
 }
 
-fn is_stream(headers: &HeaderMap) -> bool {
+/// Whether the head of a response shows that it is a stream.
+pub(crate) fn begins_stream<B>(response: &Response<B>) -> bool {
+    response.status() == StatusCode::SWITCHING_PROTOCOLS || has_stream_type(response.headers())
+}
+
+fn has_stream_type(headers: &HeaderMap) -> bool {
     headers.get(header::CONTENT_TYPE).is_some_and(|value| {
         STREAM_TYPES.iter().any(|name| {
             let start = value.as_bytes().get(..name.len());

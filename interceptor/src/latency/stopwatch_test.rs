@@ -143,3 +143,14 @@ async fn a_call_of_grpc_is_a_stream_if_either_side_sends_a_second_message() {
     let idle_watch = [ask, OK, reply, PodPauses, Millis(900)];
     assert_eq!(count(true, &idle_watch).await, UNCOUNTED);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_status_429_is_also_counted_by_itself() {
+    let mut latencies = Latencies::default();
+    for status in [StatusCode::TOO_MANY_REQUESTS, StatusCode::BAD_GATEWAY] {
+        let mut watch = Stopwatch::start();
+        watch.on_status(status);
+        watch.outcome().add_to(&mut latencies);
+    }
+    assert_eq!((latencies.late, latencies.throttled), (2, 1));
+}

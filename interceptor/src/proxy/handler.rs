@@ -24,7 +24,7 @@ use super::target::Target;
 use super::timeouts::Timeouts;
 use super::tunnel;
 use crate::balancer::{Admission, Visit};
-use crate::latency::Stopwatch;
+use crate::latency::{Stopwatch, begins_stream};
 use crate::metrics::Metrics;
 use crate::routes::{Routes, ServedRoute};
 use crate::static_response::StaticResponse;
@@ -73,6 +73,10 @@ pub(crate) struct InFlight {
 impl InFlight {
     pub(super) fn stopwatch(&mut self) -> Option<&mut Stopwatch> {
         self.reserved.visit.stopwatch.as_deref_mut()
+    }
+
+    pub(super) fn mark_as_stream(&mut self) {
+        self.reserved.visit.mark_as_stream();
     }
 }
 
@@ -263,6 +267,10 @@ impl Proxy {
             .inspect_err(|failure| record_failure(&mut visit, failure))?;
         if let Some(stopwatch) = &mut visit.stopwatch {
             stopwatch.on_response(&response);
+        }
+        // Also without a stopwatch: a stream may outlast a start from zero, or be older than the goal.
+        if begins_stream(&response) {
+            visit.mark_as_stream();
         }
         let upgrade = match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => Some(upgrade.ok_or(Failure::UnexpectedUpgrade)?),

@@ -79,6 +79,9 @@ impl Body for ResponseBody {
                 let frame = Pin::new(&mut *body).poll_frame(context);
                 if let Some(stopwatch) = in_flight.stopwatch() {
                     stopwatch.on_poll(&frame, &*body);
+                    if stopwatch.is_stream() {
+                        in_flight.mark_as_stream();
+                    }
                 }
                 if let Poll::Ready(Some(Ok(frame))) = &frame {
                     in_flight.observation.bytes += frame.data_ref().map_or(0, Bytes::len);

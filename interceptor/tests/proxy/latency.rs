@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use http::Request;
-use neap_proto::http::{Overflow, Route, StaticResponse, Timeouts};
+use neap_proto::http::{Overflow, Route, RouteLoad, StaticResponse, Timeouts};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::support::{Pod, endpoint, get, request, route, wait_until, with_route};
 
@@ -144,4 +144,25 @@ async fn pods_that_turn_unready_are_no_start_from_zero() {
         assert_eq!(interceptor.get("web", "/").await.status, 202);
         assert_eq!(stream.latencies_after(&web, total).await, expected);
     }
+}
+
+#[tokio::test]
+async fn a_stream_is_reported_while_it_is_open_even_if_the_goal_is_newer() {
+    let pod = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut web = route("web", vec![endpoint(pod.local_addr().unwrap(), true)]);
+    let (interceptor, _coordinator, mut stream) = with_route(web.clone(), &[]).await;
+    tokio::spawn(get(interceptor.proxy, "web", "/"));
+    let (mut events, _) = pod.accept().await.unwrap();
+    events.read_u8().await.unwrap();
+    let head = b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ncontent-length: 1\r\n\r\n";
+    events.write_all(head).await.unwrap();
+    web.max_latency_us = HOUR_US;
+    stream.send_routes(false, vec![web.clone()]);
+    let open = |load: &RouteLoad| load.latencies.map(|counts| counts.open_streams);
+    stream
+        .wait_for_load(&web, |load| open(load) == Some(1))
+        .await;
+    events.write_all(b"\n").await.unwrap();
+    let load = stream.wait_for_load(&web, |load| load.in_flight == 0).await;
+    assert_eq!(open(&load), Some(0));
 }

@@ -85,6 +85,12 @@ pub struct Latencies {
     /// Requests that took longer, or failed.
     #[prost(uint64, tag = "3")]
     pub late: u64,
+    /// The part of `late` that had the status 429. Older interceptors set neither this nor the next field.
+    #[prost(uint64, tag = "4")]
+    pub throttled: u64,
+    /// The streams among the requests that are in flight now.
+    #[prost(uint32, tag = "5")]
+    pub open_streams: u32,
 }
 /// The end of a cold start. Times are ages when the message was created, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

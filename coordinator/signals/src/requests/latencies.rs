@@ -17,12 +17,16 @@ const DELIVERY_TIME: Duration = Duration::from_secs(5);
 const UNCOUNTED_FOR: Duration = Duration::from_secs(30);
 
 /// The requests that have ended at one interceptor since its previous report.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LatencyReport {
     /// The goal with which they were compared.
     pub max_latency: Duration,
     /// Their numbers.
     pub counts: RequestCounts,
+    /// The late ones that had the status 429.
+    pub throttled: u64,
+    /// The streams among the requests that are still in flight.
+    pub open_streams: u32,
 }
 
 /// Why the counts of the interceptors do not show whether a target meets its goal.
@@ -51,6 +55,7 @@ pub enum Uncounted {
 pub(super) struct CountedGoal {
     max_latency: Duration,
     counts: RequestCounts,
+    counts_without_429: RequestCounts,
     /// When the goal, the routes or the leader last changed.
     pub(super) since: BootTime,
     /// The last interceptor that did not compare a request with the goal.
@@ -70,6 +75,7 @@ impl RequestStore {
             let goal = CountedGoal {
                 max_latency,
                 counts: RequestCounts::default(),
+                counts_without_429: RequestCounts::default(),
                 since: now,
                 uncounted: None,
             };
@@ -89,6 +95,7 @@ impl RequestStore {
     pub fn read_latencies(
         &self,
         target: &ObjectKey,
+        ignores_429: bool,
         now: BootTime,
     ) -> Result<RequestCounts, Uncounted> {
         let state = self.state.lock();
@@ -109,8 +116,23 @@ impl RequestStore {
             (None, Some((pod, at))) if now.since(*at) < UNCOUNTED_FOR => {
                 Err(Uncounted::Interceptor(pod.clone()))
             }
+            (None, _) if ignores_429 => Ok(goal.counts_without_429),
             (None, _) => Ok(goal.counts),
         }
+    }
+
+    /// Returns the share of streams among the requests in flight on the routes of `target`, from 0 to 1.
+    pub fn stream_share(&self, target: &ObjectKey) -> f64 {
+        let state = self.state.lock();
+        let (mut streams, mut in_flight) = (0.0, 0.0_f64);
+        for name in state.routes_of(target) {
+            for report in state.reports(&name) {
+                let open = report.latencies.map_or(0, |counts| counts.open_streams);
+                streams += f64::from(open.min(report.in_flight));
+                in_flight += f64::from(report.in_flight);
+            }
+        }
+        streams / in_flight.max(1.0)
     }
 
     /// Returns the goals by the names of their routes, and their changes.
@@ -150,6 +172,10 @@ impl State {
             match report {
                 Some(report) if report.max_latency == goal.max_latency => {
                     goal.counts.include(report.counts);
+                    goal.counts_without_429.include(RequestCounts {
+                        finished: report.counts.finished.saturating_sub(report.throttled),
+                        late: report.counts.late.saturating_sub(report.throttled),
+                    });
                 }
                 Some(report) if report.counts.finished == 0 => {}
                 _ if now.since(goal.since) >= DELIVERY_TIME => {

@@ -366,7 +366,7 @@ impl State {
     }
 
     /// Returns the last report of each interceptor on the routes with a name.
-    fn reports(&self, name: &ObjectKey) -> impl Iterator<Item = &RouteReport> {
+    pub(super) fn reports(&self, name: &ObjectKey) -> impl Iterator<Item = &RouteReport> {
         ids_of(name).into_iter().flat_map(|id| {
             let interceptors = self.interceptors.values();
             interceptors.filter_map(move |interceptor| interceptor.routes.get(&id))

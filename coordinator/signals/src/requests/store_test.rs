@@ -508,6 +508,7 @@ fn timed(name: &str, seconds: u32, finished: u64, late: u64) -> (BackendId, Rout
     report.latencies = Some(LatencyReport {
         max_latency: seconds * SECOND,
         counts: RequestCounts { finished, late },
+        ..LatencyReport::default()
     });
     (id, report)
 }
@@ -520,7 +521,7 @@ impl Bench {
 
     /// Returns the finished and the late requests of the target.
     fn latencies(&self, now: BootTime) -> Result<(u64, u64), Uncounted> {
-        let counts = self.store.read_latencies(&target(), now)?;
+        let counts = self.store.read_latencies(&target(), false, now)?;
         Ok((counts.finished, counts.late))
     }
 }
@@ -601,4 +602,26 @@ fn a_route_has_the_shortest_goal_of_its_targets() {
     assert_eq!(goal(), Some(2 * SECOND));
     bench.store.set_latency_goal(&target(), None, at(0));
     assert_eq!(goal(), None);
+}
+
+#[test]
+fn streams_and_the_status_429_are_added_over_interceptors() {
+    let bench = Bench::start();
+    bench.set_goal(1, at(0));
+    assert_eq!(bench.store.stream_share(&target()), 0.0);
+    for (pod, throttled, open_streams) in [("a", 8, 5), ("b", 0, 0)] {
+        let (id, mut report) = timed("web", 1, 100, 10);
+        report.in_flight = 10;
+        report.latencies = report.latencies.map(|counts| LatencyReport {
+            throttled,
+            open_streams,
+            ..counts
+        });
+        let writer = bench.connect(pod, "1", at(1));
+        writer.write(true, &[(id, report)], at(1)).unwrap();
+    }
+    assert_eq!(bench.store.stream_share(&target()), 0.25);
+    assert_eq!(bench.latencies(at(1)), Ok((200, 20)));
+    let without_429 = bench.store.read_latencies(&target(), true, at(1)).unwrap();
+    assert_eq!((without_429.finished, without_429.late), (192, 12));
 }
