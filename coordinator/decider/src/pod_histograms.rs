@@ -29,7 +29,9 @@ impl PodHistograms {
     ) -> Counted {
         let goal = HistogramGoal {
             max_latency: goal.max_latency,
-            metric: goal.metric.as_ref().map(|metric| metric.name.clone()),
+            metric: goal.metric.clone(),
+            unit: goal.unit,
+            ignores_429: goal.ignores_429,
         };
         self.0.take_if(|reader| *reader.goal() != goal);
         let reader = self.0.get_or_insert_with(|| {
@@ -39,7 +41,7 @@ impl PodHistograms {
         let (counts, detail) = match reader.read(pods, sources.now) {
             Ok(counts) => (Ok(counts), None),
             Err((pod, gap)) => {
-                let (gap, text) = describe(gap, reader.goal().metric.as_deref());
+                let (gap, text) = describe(gap);
                 (Err(gap), Some(format!("pod {pod} {text}")))
             }
         };
@@ -51,7 +53,7 @@ impl PodHistograms {
     }
 }
 
-fn describe(gap: HistogramGap, metric: Option<&str>) -> (LatencyGap, String) {
+fn describe(gap: HistogramGap) -> (LatencyGap, String) {
     use LatencyGap::{CoarseBuckets, NoHistogram, NoReadings};
     match gap {
         HistogramGap::Coarse { below, above } => {
@@ -67,20 +69,31 @@ fn describe(gap: HistogramGap, metric: Option<&str>) -> (LatencyGap, String) {
             let text = "has no bucket that ends above half the goal and within it";
             (CoarseBuckets, format!("{text}{nearest}"))
         }
-        HistogramGap::Unread(reason) => (NoReadings, format!("is unread: {reason}")),
-        HistogramGap::NoMetrics(reason) => {
-            (NoHistogram, format!("has no readable metrics: {reason}"))
+        HistogramGap::UnknownUnit => {
+            let text =
+                "has the histogram, but its unit is unknown: state it in neap.dev/latency-unit";
+            (NoHistogram, text.to_owned())
         }
-        HistogramGap::NoHistogram => {
-            let name = metric.unwrap_or("a usual histogram");
-            let mut text = format!(
-                "has metrics, but no buckets of {name}; they may appear with its first request"
-            );
-            if metric.is_none() {
-                text += ". Spring Boot needs the property management.metrics.distribution.slo.http.server.requests";
-            }
-            (NoHistogram, text)
-        }
+        HistogramGap::Unread(reason) => (NoReadings, format!("is unread: {}", with_advice(reason))),
+        HistogramGap::NoMetrics(reason) => (
+            NoHistogram,
+            format!("has no readable metrics: {}", with_advice(reason)),
+        ),
+        HistogramGap::NoHistogram(clause) => (NoHistogram, clause),
+    }
+}
+
+/// Agents report their limits as text, and for the author of a query.
+fn with_advice(reason: String) -> String {
+    let limits = [
+        "too many series",
+        "answer is larger than",
+        "matching takes too long",
+    ];
+    if limits.into_iter().any(|limit| reason.contains(limit)) {
+        "its metrics have too many series: label requests by route and not by URL, in Flask with group_by=\"url_rule\"".to_owned()
+    } else {
+        reason
     }
 }
 
@@ -91,16 +104,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_histogram_is_named_if_the_user_has_named_it() {
-        let text = |metric| describe(HistogramGap::NoHistogram, metric).1;
-        assert!(text(Some("own")).ends_with("of own; they may appear with its first request"));
-        assert!(text(None).contains("Spring Boot needs"));
+    fn only_a_page_above_a_limit_gets_advice_on_its_labels() {
+        let text = |reason: &str| describe(HistogramGap::Unread(reason.to_owned())).1;
+        assert!(text("the answer is larger than 8 MiB").contains("by route and not by URL"));
+        assert_eq!(text("HTTP status 500"), "is unread: HTTP status 500");
     }
 
     #[test]
     fn the_nearest_bounds_are_written_as_goals_are() {
         let [below, above] = [500, 2_500].map(|millis| Some(Duration::from_millis(millis)));
-        let (gap, text) = describe(HistogramGap::Coarse { below, above }, None);
+        let (gap, text) = describe(HistogramGap::Coarse { below, above });
         assert_eq!(gap, LatencyGap::CoarseBuckets);
         assert!(
             text.ends_with("the nearest end at 500ms and 2.5s"),

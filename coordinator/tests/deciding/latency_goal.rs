@@ -305,14 +305,13 @@ async fn a_rollout_lowers_a_raised_target_until_it_is_proven_again() {
 
 /// Answers for a pod that finishes a request in each millisecond. One in 200 takes more than 250 ms.
 fn histogram(directive: ScrapeDirective, millis: u64) -> Scrape {
-    let buckets = [(0, "+Inf", millis), (1, "0.25", millis - millis / 200)];
-    // The search for the histogram has only the first selector.
-    let selected = buckets.into_iter().take(directive.selectors.len());
-    let (series, values) = selected
-        .map(|(selector, bound, count)| {
+    let buckets = [("+Inf", millis), ("0.25", millis - millis / 200)];
+    let (series, values) = buckets
+        .into_iter()
+        .map(|(bound, count)| {
+            let value = |label: &String| String::from(if label == "le" { bound } else { "" });
             let series = ScrapedSeries {
-                selector,
-                labels: vec![bound.to_owned()],
+                labels: directive.labels.iter().map(value).collect(),
                 ..ScrapedSeries::default()
             };
             (series, count as f64)

@@ -4,7 +4,11 @@
 //! near the goal are read. They are cumulative, so the next scrape makes up for a missed one.
 
 mod buckets;
+mod inventory;
+mod known;
+mod outcome;
 mod pod;
+mod probes;
 mod queries;
 mod reader;
 
@@ -12,6 +16,8 @@ pub use pod::HistogramGap;
 pub use queries::HistogramGoal;
 pub use reader::{HistogramReader, HistogramReading};
 
+#[cfg(test)]
+mod frameworks_test;
 #[cfg(test)]
 mod reader_test;
 #[cfg(test)]

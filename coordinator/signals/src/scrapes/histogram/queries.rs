@@ -1,155 +1,30 @@
-//! The usual histograms of requests, and the series that agents select from them.
+//! The series that agents select from a pod's histograms.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::annotations::{MetricSelector, histogram_unit};
+use neap_exposition::MatchOp::{self, Equal, Matches, NotMatches};
+use neap_exposition::{Matcher, NAME_LABEL, Selection, Series};
 use neap_promql::{Query, QueryError};
-use neap_proto::http::GRPC_FAILURES;
 
-const SECOND: Duration = Duration::from_secs(1);
-const MILLISECOND: Duration = Duration::from_millis(1);
+use super::known::{COUNTERS, Convention, FINER, USUAL};
+use super::probes::USUAL_PATHS;
 
-/// The routes of probes and scrapes. They are fast, and would hide late requests.
-const PROBES: &str = "/?(?:healthz?|livez?|readyz?|ping|metrics)/?|/health/.*|.*/actuator/.*";
-/// The status of a WebSocket, whose duration is that of the connection.
-const UPGRADED: &str = "101";
-/// Envoy's 0 and Micrometer's `UNKNOWN` mean that the client has left. Such a request counts by its time.
-const FAILED: &str = "5..|429";
-
-/// What the labels of a histogram mean.
-#[derive(Clone, Copy, Debug)]
-struct Labels {
-    routes: &'static [&'static str],
-    statuses: &'static [&'static str],
-    grpc_codes: &'static [&'static str],
-    /// Further matchers for the requests that count, each after a comma.
-    counted: &'static str,
-    /// The same for those that have succeeded, as alternatives.
-    succeeded: &'static [&'static str],
-}
-
-const NONE: Labels = Labels {
-    routes: &[],
-    statuses: &[],
-    grpc_codes: &[],
-    counted: "",
-    succeeded: &[""],
-};
-const ISTIO: Labels = Labels {
-    routes: &[],
-    statuses: &["response_code"],
-    grpc_codes: &["grpc_response_status"],
-    // With `source`, a sidecar counts the pod's own calls.
-    counted: r#",reporter="destination""#,
-    // A response that breaks keeps its status, and gets a flag.
-    succeeded: &[r#",reporter="destination",response_flags!~".*U(?:[CRT]|PE).*""#],
-};
-const OTEL: Labels = Labels {
-    // Prometheus's client for Ruby has the same name, with `path`.
-    routes: &["http_route", "path"],
-    // Histograms that are written by hand have this name too.
-    statuses: &["code", "http_response_status_code", "status", "status_code"],
-    grpc_codes: &[],
-    counted: "",
-    // ASP.NET Core also names an exception that a handler has turned into a client error.
-    succeeded: &[
-        r#",error_type="""#,
-        r#",error_type!="",http_response_status_code=~"4..""#,
-    ],
-};
-const OLD_OTEL: Labels = Labels {
-    routes: &["http_route", "http_target"],
-    statuses: &["http_status_code"],
-    ..NONE
-};
-const MICROMETER: Labels = Labels {
-    routes: &["uri"],
-    statuses: &["status"],
-    // A response that breaks keeps its status. The listed exceptions mean that the client has left.
-    succeeded: &[
-        r#",status=~"2..",exception=~"(?:[Nn]one|(?:IO|EOF|Eof|Aborted|ClientAbort|AsyncRequestNotUsable)Exception)?""#,
-        r#",status!~"2..""#,
-    ],
-    ..NONE
-};
-const OTHER: Labels = Labels {
-    routes: &["handler", "http_route", "path", "route", "uri"],
-    statuses: &[
-        "code",
-        "http_response_status_code",
-        "http_status_code",
-        "response_code",
-        "status",
-        "status_code",
-    ],
-    ..OTEL
-};
-
-/// The first that a pod has is used. For vLLM, the others would measure whole streams. A sidecar also measures the
-/// time before the server accepts a request. Some exporters of OpenTelemetry leave the unit out of the name.
-const USUAL: [(&str, Duration, Labels); 7] = [
-    ("vllm:time_to_first_token_seconds", SECOND, NONE),
-    ("istio_request_duration_milliseconds", MILLISECOND, ISTIO),
-    ("http_server_request_duration_seconds", SECOND, OTEL),
-    ("http_server_request_duration", SECOND, OTEL),
-    ("http_server_requests_seconds", SECOND, MICROMETER),
-    ("http_server_duration_milliseconds", MILLISECOND, OLD_OTEL),
-    ("http_server_duration", MILLISECOND, OLD_OTEL),
-];
+/// The selector of [`Purpose::Inventory`] for what Spring Boot exposes even without buckets.
+pub(super) const MICROMETER_TIMER: u8 = 1;
 
 /// What is counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistogramGoal {
     /// A request that takes longer is late.
     pub max_latency: Duration,
-    /// The name of the histogram; `None` for the usual ones.
-    pub metric: Option<String>,
-}
-
-#[derive(Debug)]
-pub(super) struct Histogram {
-    pub(super) name: Arc<str>,
-    pub(super) unit: Duration,
-    labels: Labels,
-}
-
-impl Histogram {
-    fn named(name: &str) -> Self {
-        let name = name.strip_suffix("_bucket").unwrap_or(name);
-        let (unit, labels) = match USUAL.into_iter().find(|(usual, ..)| *usual == name) {
-            Some((_, unit, labels)) => (unit, labels),
-            None if name.ends_with("_milliseconds") || name.ends_with("_ms") => {
-                (MILLISECOND, OTHER)
-            }
-            None => (SECOND, OTHER),
-        };
-        let name = name.into();
-        Self { name, unit, labels }
-    }
-
-    /// Selects the totals of the requests that count.
-    fn finished(&self) -> String {
-        let (name, counted) = (&self.name, self.labels.counted);
-        let routes = matchers(self.labels.routes, "!~", PROBES);
-        let statuses = matchers(self.labels.statuses, "!=", UPGRADED);
-        format!(r#"{{__name__="{name}_bucket",le="+Inf"{counted}{routes}{statuses}}}"#)
-    }
-
-    /// Selects the buckets of successful requests whose bounds match a pattern.
-    fn succeeded(&self, bounds: &str) -> String {
-        let name = &self.name;
-        let statuses = matchers(self.labels.statuses, "!~", FAILED);
-        let codes = matchers(self.labels.grpc_codes, "!~", &GRPC_FAILURES.join("|"));
-        let selectors = self.labels.succeeded.iter().map(|succeeded| {
-            format!(r#"{{__name__="{name}_bucket",le=~"{bounds}"{succeeded}{codes}{statuses}}}"#)
-        });
-        selectors.collect::<Vec<_>>().join(" or ")
-    }
-}
-
-fn matchers(labels: &[&str], operator: &str, value: &str) -> String {
-    let matcher = |label: &&str| format!(",{label}{operator}\"{value}\"");
-    labels.iter().map(matcher).collect::<Vec<_>>().concat()
+    /// The histogram; `None` for the usual ones.
+    pub metric: Option<Arc<MetricSelector>>,
+    /// The stated unit of `metric`.
+    pub unit: Option<Duration>,
+    /// Whether requests with the status 429 are left out.
+    pub ignores_429: bool,
 }
 
 /// Why a page is read. A number is an index into [`HistogramGoal::histograms`].
@@ -157,33 +32,196 @@ fn matchers(labels: &[&str], operator: &str, value: &str) -> String {
 pub(super) enum Purpose {
     /// Has one selector for each histogram.
     Search,
-    /// The first selector has the finished requests, and the others the buckets of successful ones near the goal.
+    /// Has the names of all histograms.
+    Inventory,
+    /// Has one selector for each [`Part`], with the buckets near the goal.
     Count(usize),
-    /// Has all buckets, to name the nearest ones.
+    /// The same with all buckets.
     Bounds(usize),
+}
+
+/// What a selector contributes to the counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Part {
+    Buckets,
+    /// The totals of those that have no label for the path.
+    WithoutPath,
+    /// See [`COUNTERS`].
+    Counter,
+    /// See [`FINER`].
+    Finer,
+}
+
+#[derive(Debug)]
+pub(super) struct Histogram {
+    pub(super) name: Arc<str>,
+    /// The name of [`Part::Finer`].
+    pub(super) finer: Option<Arc<str>>,
+    pub(super) unit: Option<Duration>,
+    pub(super) convention: Convention,
+    /// The labels that agents send, sorted.
+    labels: Vec<&'static str>,
+    /// The selectors without their bounds, beginning with [`Part::Buckets`].
+    parts: Vec<(Part, Vec<Matcher>)>,
+}
+
+impl Histogram {
+    fn new(name: &str, unit: Option<Duration>, selected: &[Matcher]) -> Self {
+        let name = name.strip_suffix("_bucket").unwrap_or(name);
+        let name = with_ending(name, (FINER.1, FINER.0)).unwrap_or_else(|| name.to_owned());
+        let convention = Convention::of(&name);
+        // Whoever asks for certain values of a label gets them.
+        let is_open = |label: &str| {
+            !selected
+                .iter()
+                .any(|one| one.label == label && matches!(one.op, Equal | Matches))
+        };
+        let selector = |metric: &str, op: MatchOp, path: &'static str| {
+            let routes = convention.routes.iter().map(|label| (*label, op, path));
+            let defaults = convention
+                .counted
+                .iter()
+                .copied()
+                .filter(|(label, ..)| is_open(label));
+            let own = defaults
+                .chain(routes)
+                .map(|(label, op, value)| matcher(label, op, value));
+            Vec::from_iter(own.chain([named(metric)]).chain(selected.iter().cloned()))
+        };
+        let buckets = format!("{name}_bucket");
+        let mut parts = vec![(Part::Buckets, selector(&buckets, NotMatches, USUAL_PATHS))];
+        if !convention.routes.is_empty() {
+            parts.push((Part::WithoutPath, selector(&buckets, Equal, "")));
+        }
+        if let Some(counter) = COUNTERS
+            .into_iter()
+            .find_map(|ends| with_ending(&name, ends))
+        {
+            parts.push((Part::Counter, selector(&counter, NotMatches, USUAL_PATHS)));
+        }
+        // Without labels, it would include the requests that the user has left out.
+        let finer = with_ending(&name, FINER).filter(|_| selected.is_empty());
+        if let Some(finer) = &finer {
+            parts.push((Part::Finer, vec![named(&format!("{finer}_bucket"))]));
+        }
+        let mut labels = Vec::from_iter(convention.outcomes.iter().copied().chain(["le"]));
+        labels.sort_unstable();
+        Self {
+            unit: unit.or_else(|| histogram_unit(&name)),
+            name: name.into(),
+            finer: finer.map(Arc::from),
+            convention,
+            labels,
+            parts,
+        }
+    }
+
+    pub(super) fn part_of(&self, series: &Series) -> Option<Part> {
+        Some(self.parts.get(usize::from(series.selector))?.0)
+    }
+
+    /// Returns the labels that show how the requests of a series have ended.
+    pub(super) fn outcome_labels<'a>(&self, series: &'a Series) -> Vec<(&'static str, &'a str)> {
+        let values = series.labels.iter().map(|value| &**value);
+        let labels = self.labels.iter().copied().zip(values);
+        labels
+            .filter(|(label, value)| *label != "le" && !value.is_empty())
+            .collect()
+    }
+
+    /// Returns the value of `le`.
+    pub(super) fn written_bound<'a>(&self, series: &'a Series) -> Option<&'a str> {
+        let position = self.labels.iter().position(|label| *label == "le")?;
+        series.labels.get(position).map(|value| &**value)
+    }
+
+    /// Returns the finite bound of a bucket. It is rounded, because clients compute bounds such as 0.30000000000000004.
+    pub(super) fn bound_of(&self, series: &Series) -> Option<Duration> {
+        let number: f64 = self.written_bound(series)?.parse().ok()?;
+        let micros = (number * self.unit_or_second().as_secs_f64() * 1e6).round();
+        (micros.is_finite() && micros > 0.0).then_some(Duration::from_micros(micros as u64))
+    }
+
+    fn unit_or_second(&self) -> Duration {
+        self.unit.unwrap_or(Duration::from_secs(1))
+    }
+
+    /// Selects all parts, with the buckets whose bounds match a pattern.
+    fn selection(&self, bounds: &str) -> Selection {
+        let selectors = self.parts.iter().cloned().map(|(part, mut matchers)| {
+            match part {
+                Part::Buckets | Part::Finer => matchers.push(matcher("le", Matches, bounds)),
+                Part::WithoutPath => matchers.push(last_bucket()),
+                Part::Counter => {}
+            }
+            matchers
+        });
+        selection(selectors.collect(), &self.labels)
+    }
+}
+
+fn with_ending(name: &str, (old, new): (&str, &str)) -> Option<String> {
+    name.strip_suffix(old).map(|start| format!("{start}{new}"))
+}
+
+fn matcher(label: &str, op: MatchOp, value: &str) -> Matcher {
+    let (label, value) = (label.to_owned(), value.to_owned());
+    Matcher { label, op, value }
+}
+
+fn named(metric: &str) -> Matcher {
+    matcher(NAME_LABEL, Equal, metric)
+}
+
+fn last_bucket() -> Matcher {
+    matcher("le", Equal, "+Inf")
+}
+
+fn selection(selectors: Vec<Vec<Matcher>>, labels: &[&str]) -> Selection {
+    Selection {
+        selectors,
+        labels: labels.iter().map(|label| (*label).to_owned()).collect(),
+        sums_if_too_many: true,
+    }
 }
 
 impl HistogramGoal {
     /// Returns the histograms to search for, the best first.
     pub(super) fn histograms(&self) -> Vec<Histogram> {
         match &self.metric {
-            Some(name) => vec![Histogram::named(name)],
-            None => USUAL.map(|(name, ..)| Histogram::named(name)).into(),
+            Some(metric) => vec![Histogram::new(&metric.name, self.unit, &metric.matchers)],
+            None => USUAL
+                .map(|(name, _)| Histogram::new(name, None, &[]))
+                .into(),
         }
     }
 
-    /// Returns a query that only selects series. It is never evaluated.
-    pub(super) fn query(&self, purpose: Purpose) -> Result<Query, QueryError> {
-        let all = self.histograms();
-        let selectors: Vec<String> = match purpose {
-            Purpose::Search => all.iter().map(Histogram::finished).collect(),
-            Purpose::Count(index) => {
-                let bounds = self.near_bounds(all[index].unit);
-                vec![all[index].finished(), all[index].succeeded(&bounds)]
+    /// Returns the user's conditions on the series.
+    pub(super) fn matchers(&self) -> &[Matcher] {
+        self.metric
+            .as_ref()
+            .map_or(&[][..], |metric| metric.matchers.as_slice())
+    }
+
+    /// Returns a query that only selects series. `all` are its [histograms](Self::histograms).
+    pub(super) fn query(&self, all: &[Histogram], purpose: Purpose) -> Result<Query, QueryError> {
+        Query::selecting(match purpose {
+            Purpose::Search => {
+                let totals = all
+                    .iter()
+                    .map(|one| [one.parts[0].1.clone(), vec![last_bucket()]].concat());
+                selection(totals.collect(), &[])
             }
-            Purpose::Bounds(index) => vec![all[index].succeeded(".+")],
-        };
-        Query::parse(&format!("sum by (le) ({})", selectors.join(" or ")))
+            Purpose::Inventory => {
+                let any = vec![matcher(NAME_LABEL, Matches, ".+_bucket"), last_bucket()];
+                let timer = vec![named("http_server_requests_seconds_count")];
+                selection(vec![any, timer], &[NAME_LABEL])
+            }
+            Purpose::Count(index) => {
+                all[index].selection(&self.near_bounds(all[index].unit_or_second()))
+            }
+            Purpose::Bounds(index) => all[index].selection(".+"),
+        })
     }
 
     /// Whether a bucket can stand for the goal. A lower one would add pods for a goal that nobody has set.
@@ -194,6 +232,10 @@ impl HistogramGoal {
     /// Returns a pattern for `+Inf`, and for the bounds whose magnitude and first digit may be accepted. All of
     /// Micrometer's 69 buckets would exceed the limit of series with 15 routes.
     fn near_bounds(&self, unit: Duration) -> String {
+        if unit < Duration::from_millis(1) {
+            // Bounds of a million and more have an exponent.
+            return ".+".to_owned();
+        }
         let (mut patterns, mut step) = (vec!["[+]Inf".to_owned()], unit / 10_000);
         for place in 0..10_usize {
             let digits = (1..=9_u32).filter(|&digit| {

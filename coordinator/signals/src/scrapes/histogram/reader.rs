@@ -11,7 +11,7 @@ use neap_triggers::PodMetric;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 
-use super::pod::{HistogramGap, MAX_GAP, PodHistogram};
+use super::pod::{HistogramGap, MAX_GAP, PodHistogram, WARM_REQUESTS};
 use super::queries::{Histogram, HistogramGoal, Purpose};
 use crate::scrapes::node::guest_key;
 use crate::scrapes::page::Page;
@@ -22,7 +22,7 @@ use crate::scrapes::store::{ScrapeStore, ScrapeSubscription, has_been_ready};
 /// Time for which a pod may be unread. After that the others prove nothing: it may have all the late requests.
 const GRACE: Duration = Duration::from_secs(15);
 /// A pod without a histogram may have had no request yet, until the others have finished this many each.
-const MAX_IDLE: f64 = 100.0;
+const MAX_IDLE: f64 = WARM_REQUESTS as f64;
 
 /// When a pod's requests were last known.
 #[derive(Clone, Copy, Debug)]
@@ -115,7 +115,8 @@ impl HistogramReader {
             let (pages, known) = (Page::candidates(pod), former.remove(&pod.uid));
             let known = known.filter(|(state, _)| state.pages == pages);
             let (mut state, mut since) =
-                known.unwrap_or_else(|| (PodHistogram::new(pages), present));
+                known.unwrap_or_else(|| (PodHistogram::new(pod, pages), present));
+            state.has_started |= pod.ready == Readiness::True || has_been_ready(pod);
             let had_histogram = state.source().is_some();
             let counts = self.read_pod(pod, &mut state, &mut wanted, now);
             if !had_histogram && state.source().is_some() {
@@ -123,7 +124,7 @@ impl HistogramReader {
                 since = present;
             }
             // An overloaded pod fails its probes too. Only one that is still starting has no requests.
-            let has_started = had_histogram || pod.ready == Readiness::True || has_been_ready(pod);
+            let has_started = had_histogram || state.has_started;
             match counts {
                 Ok(counts) => {
                     sum.include(counts);
@@ -142,9 +143,9 @@ impl HistogramReader {
         let may_be_idle =
             |since: Mark| counted > 0 && self.requests_per_pod - since.requests_per_pod < MAX_IDLE;
         let gaps = gaps.into_iter().filter_map(|(gap, pod, since)| match gap {
-            HistogramGap::Coarse { .. } => Some((gap, pod)),
+            HistogramGap::Coarse { .. } | HistogramGap::UnknownUnit => Some((gap, pod)),
             _ if is_counting && now.since(since.at) < GRACE => None,
-            HistogramGap::NoHistogram if may_be_idle(since) => None,
+            HistogramGap::NoHistogram(_) if may_be_idle(since) => None,
             HistogramGap::NoMetrics(reason) if self.source.is_some() => {
                 Some((HistogramGap::Unread(reason), pod))
             }
@@ -182,7 +183,9 @@ impl HistogramReader {
     ) -> Result<RequestCounts, HistogramGap> {
         let mut fetch = |page: &Page, purpose: Purpose| -> LastScrape {
             let query = self.queries.entry(purpose);
-            let query = query.or_insert_with(|| self.goal.query(purpose)).clone();
+            let query = query
+                .or_insert_with(|| self.goal.query(&self.histograms, purpose))
+                .clone();
             let query = query.map_err(|error| NoScrape::Failed(error.to_string()))?;
             let entry = wanted.entry((page.clone(), purpose));
             let (metric, pods) =
@@ -201,9 +204,10 @@ impl HistogramReader {
 
     fn update_source(&mut self) {
         let sources = self.pods.values().filter_map(|(state, _)| state.source());
-        let best = sources.min_by_key(|&(index, bucket)| (bucket.is_none(), index, bucket));
-        if let Some((index, bucket)) = best {
-            let metric = self.histograms[index].name.clone();
+        let best = sources.min_by_key(|&(index, bucket, _)| (bucket.is_none(), index, bucket));
+        if let Some((index, bucket, is_finer)) = best {
+            let Histogram { name, finer, .. } = &self.histograms[index];
+            let metric = finer.as_ref().filter(|_| is_finer).unwrap_or(name).clone();
             self.source = Some(LatencySource::Histogram { metric, bucket });
             for (state, _) in self.pods.values_mut() {
                 state.compare_with(index);

@@ -2,8 +2,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_api::annotations::LATENCY_METRIC;
 use neap_cluster::testing::pod;
-use neap_cluster::{Container, ContainerRole, PodInfo, Readiness};
+use neap_cluster::{Container, ContainerRole, PodInfo, PodSpec, Readiness};
 use neap_engine::{LatencySource, RequestCounts};
 use neap_exposition::{Filter, MatchOp, Matcher, Reader, Selection};
 use neap_proto::node::label_matcher::Op;
@@ -16,17 +17,19 @@ use crate::scrapes::ScrapeWriter;
 use crate::{SignalLimits, SignalStore};
 
 pub(super) const OTEL: &str = "http_server_request_duration_seconds";
-const ISTIO: &str = "istio_request_duration_milliseconds";
+pub(super) const ISTIO: &str = "istio_request_duration_milliseconds";
 pub(super) const MICROMETER: &str = "http_server_requests_seconds";
 
 /// A leader, and an agent that reads written pages with the real parser.
 pub(super) struct Test {
     store: Arc<SignalStore>,
-    agent: ScrapeWriter,
+    pub(super) agent: ScrapeWriter,
+    /// Whether the agent is of a release that neither adds up series nor sends names.
+    pub(super) is_agent_old: bool,
     reader: HistogramReader,
     pods: Vec<Arc<PodInfo>>,
     /// By `UID:PORT/PATH`.
-    pages: HashMap<String, String>,
+    pub(super) pages: HashMap<String, String>,
     second: u64,
     /// Seconds by which scrapes are older than their message.
     age: u64,
@@ -44,7 +47,7 @@ fn server(name: &str, ports: &[u16]) -> Arc<PodInfo> {
     builder.done()
 }
 
-fn buckets(name: &str, labels: &str, buckets: &[(&str, u64)]) -> String {
+pub(super) fn buckets(name: &str, labels: &str, buckets: &[(&str, u64)]) -> String {
     let line =
         |(le, count): &(&str, u64)| format!("{name}_bucket{{le=\"{le}\",{labels}}} {count}\n");
     buckets.iter().map(line).collect::<Vec<_>>().concat()
@@ -103,11 +106,22 @@ fn select(directive: &ScrapeDirective, page: &str) -> Option<Scrape> {
 
 impl Test {
     pub(super) fn new(millis: u64, metric: Option<&str>) -> Self {
+        Self::with(millis, metric, |_| {})
+    }
+
+    pub(super) fn with(
+        millis: u64,
+        metric: Option<&str>,
+        change: impl FnOnce(&mut HistogramGoal),
+    ) -> Self {
         let store = SignalStore::new(SignalLimits::default());
-        let goal = HistogramGoal {
+        let mut goal = HistogramGoal {
             max_latency: Duration::from_millis(millis),
-            metric: metric.map(str::to_owned),
+            metric: metric.map(|text| Arc::new(LATENCY_METRIC.value_of(text).unwrap())),
+            unit: None,
+            ignores_429: false,
         };
+        change(&mut goal);
         Self {
             agent: store.scrapes().connect(&NodeName::new("n1").unwrap(), true),
             reader: HistogramReader::new(
@@ -120,6 +134,7 @@ impl Test {
             pages: HashMap::new(),
             second: 10,
             age: 0,
+            is_agent_old: false,
         }
     }
 
@@ -137,6 +152,19 @@ impl Test {
         self.pages.insert(format!("{pod}:80/metrics"), page);
     }
 
+    /// Returns the spec of the first pod.
+    pub(super) fn spec(&mut self) -> &mut PodSpec {
+        Arc::make_mut(&mut Arc::make_mut(&mut self.pods[0]).spec)
+    }
+
+    /// Returns what the pod has in place of the histogram.
+    pub(super) fn inventory(&mut self) -> String {
+        match self.gap(3) {
+            HistogramGap::NoHistogram(clause) => clause,
+            other => panic!("{other:?}"),
+        }
+    }
+
     fn now(&self) -> BootTime {
         BootTime::from_nanos(self.second * 1_000_000_000)
     }
@@ -144,7 +172,15 @@ impl Test {
     /// Scrapes and reads once a second, and returns the last reading.
     pub(super) fn run(&mut self, seconds: u64) -> HistogramReading {
         self.second += 1;
-        let answer = |one: ScrapeDirective| {
+        let answer = |mut one: ScrapeDirective| {
+            if self.is_agent_old {
+                one.sums_if_too_many = false;
+                one.labels = one
+                    .labels
+                    .iter()
+                    .map(|label| label.replace("__name__", "absent"))
+                    .collect();
+            }
             let page = self
                 .pages
                 .get(&format!("{}:{}{}", one.pod_uid, one.port, one.path));
@@ -306,7 +342,12 @@ fn a_fake_sidecar_shows_broken_responses_by_their_flags() {
 #[test]
 fn bounds_of_every_magnitude_are_found() {
     for millis in [1, 7, 10, 19, 100, 999, 1_000, 1_500, 30_000, 600_000] {
-        for (name, unit) in [("own_seconds", 1e6), ("own_ms", 1e3)] {
+        for (name, unit) in [
+            ("own_seconds", 1e6),
+            ("own_ms", 1e3),
+            ("own_us", 1.0),
+            ("own_ns", 1e-3),
+        ] {
             for micros in [millis * 501, millis * 1_000] {
                 let mut test = Test::new(millis, Some(&format!("{name}_bucket")));
                 let le = (micros as f64 / unit).to_string();
@@ -319,7 +360,7 @@ fn bounds_of_every_magnitude_are_found() {
 
 #[test]
 fn the_longest_name_fits_into_a_query() {
-    let name = "n".repeat(200);
+    let name = "n".repeat(198) + "_s";
     let mut test = Test::new(100, Some(name.as_str()));
     test.serve("a", buckets(&name, "", &[("0.1", 1), ("+Inf", 1)]));
     assert_eq!(test.run(3), counts(0, 0));
@@ -381,7 +422,7 @@ fn a_pod_may_lack_the_histogram_only_while_it_starts_or_may_be_idle() {
     test.serve("c", "up 1\n".to_owned());
     assert_eq!(test.run(20), counts(0, 0));
     test.serve("a", otel(190, 200));
-    assert_eq!(test.gap(1), HistogramGap::NoHistogram);
+    assert!(matches!(test.gap(1), HistogramGap::NoHistogram(_)));
 }
 
 #[test]
@@ -462,7 +503,7 @@ fn a_lack_of_histograms_is_told_from_a_lack_of_readings() {
     assert!(matches!(test.gap(1), HistogramGap::Unread(_)));
     assert!(matches!(test.gap(1), HistogramGap::NoMetrics(_)));
     test.serve("a", format!("{MICROMETER}_count 7\n"));
-    assert_eq!(test.gap(1), HistogramGap::NoHistogram);
+    assert!(matches!(test.gap(1), HistogramGap::NoHistogram(_)));
     test.agent = test
         .store
         .scrapes()
@@ -480,7 +521,7 @@ fn nothing_is_read_without_a_known_port_and_an_allowed_path() {
     ] {
         let mut test = Test::new(300, None);
         test.pods = vec![server("a", ports)];
-        let spec = Arc::make_mut(&mut Arc::make_mut(&mut test.pods[0]).spec);
+        let spec = test.spec();
         spec.metrics_consent.prometheus_path = Some("/quit".into());
         assert!(matches!(test.gap(2), HistogramGap::NoMetrics(text) if text.contains(advice)));
         assert!(test.agent.directives().is_empty());
@@ -492,7 +533,7 @@ fn only_the_best_histogram_is_read_until_the_reader_is_dropped() {
     let mut test = Test::new(300, None);
     test.pods = vec![server("a", &[8080, 15090])];
     // As with `neap up`, where a name leads to the port on which the process listens.
-    let spec = Arc::make_mut(&mut Arc::make_mut(&mut test.pods[0]).spec);
+    let spec = test.spec();
     spec.containers[0].named_tcp_ports = [("metrics".into(), 80)].into();
     test.serve("a", otel(1, 1));
     assert_eq!(test.run(5), counts(0, 0));
@@ -500,10 +541,10 @@ fn only_the_best_histogram_is_read_until_the_reader_is_dropped() {
         let page = buckets(
             ISTIO,
             r#"reporter="destination""#,
-            &[("250", 1), ("+Inf", requests)],
+            &[("250", requests), ("+Inf", requests)],
         );
         test.pages.insert("a:15090/stats/prometheus".into(), page);
-        test.serve("a", otel(requests, requests));
+        test.serve("a", otel(1, requests));
         assert_eq!(test.run(seconds), counts(expected, expected));
     }
     assert_eq!(test.agent.directives().len(), 1);

@@ -5,7 +5,6 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::HistogramGap;
 use super::reader_test::{MICROMETER, OTEL, Test, counts};
 
 /// Long enough for a fast request on a busy machine. Slow ones take 2.6 s.
@@ -228,5 +227,5 @@ fn real_micrometer_without_buckets_has_no_histogram() {
     });
     let mut test = Test::new(GOAL_MS, None);
     test.serve("a", page);
-    assert_eq!(test.gap(3), HistogramGap::NoHistogram);
+    assert!(test.inventory().contains("Spring Boot needs"));
 }
