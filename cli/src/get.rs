@@ -89,6 +89,7 @@ async fn get(args: &GetArgs, clock: &CommandClock, out: &mut dyn Write) -> Resul
         scope,
         labels,
         widths: Vec::new(),
+        has_goals: false,
     };
     let listing = printer.fetch(&coordinator).await?;
     as_of::warn(listing.as_of.as_ref());
@@ -134,6 +135,13 @@ fn warn_of_pauses(listing: &Listing) {
     }
 }
 
+fn goal_column(target: &TargetSummary) -> String {
+    if target.goals.is_empty() {
+        return "<none>".to_owned();
+    }
+    Vec::from_iter(target.goals.iter().map(ToString::to_string)).join(", ")
+}
+
 fn by_key(listing: &Listing) -> BTreeMap<(String, String), TargetSummary> {
     let key = |target: &TargetSummary| (target.namespace.clone(), target.name.clone());
     let targets = listing.targets.iter();
@@ -161,6 +169,8 @@ struct ListPrinter<'a> {
     labels: Option<LabelSelector>,
     /// Column widths of the table. Empty until the header is printed.
     widths: Vec<usize>,
+    /// Whether the table has the column `GOAL`.
+    has_goals: bool,
 }
 
 impl ListPrinter<'_> {
@@ -245,6 +255,12 @@ impl ListPrinter<'_> {
         let all_namespaces = self.scope.namespace.is_none();
         let wide = self.args.output == Some(GetOutput::Wide);
         let of_hpas = self.scope.kind() == AutoscalerKind::Hpa;
+        if self.widths.is_empty() {
+            self.has_goals = listing
+                .targets
+                .iter()
+                .any(|(target, _)| !target.goals.is_empty());
+        }
         let mut table = Table::new();
         if self.widths.is_empty() && !self.args.no_headers {
             let mut names = vec![
@@ -265,6 +281,7 @@ impl ListPrinter<'_> {
             if wide {
                 names.extend(["DESIRED", "SCALED-BY", "FAULT"]);
             }
+            names.extend(self.has_goals.then_some("GOAL"));
             table.row(names);
         }
         for (target, _) in &listing.targets {
@@ -302,6 +319,7 @@ impl ListPrinter<'_> {
                 row.push(or_unknown(target.owner.as_ref()));
                 row.push(target.fault.clone().unwrap_or_else(|| "<none>".to_owned()));
             }
+            row.extend(self.has_goals.then(|| goal_column(target)));
             table.row(row);
         }
         table.write_aligned(&mut self.widths, out)?;

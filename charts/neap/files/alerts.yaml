@@ -84,6 +84,26 @@ groups:
           summary: Another client keeps changing the replicas of a target
           description: 'Another client keeps changing the replicas of {{ $value }} targets. Neap writes them at most once in 15 s.'
           runbook: docs/runbook.md#neaptargetcontested
+      - alert: NeapGoalMissed
+        # Unlike "for", the count survives a failover, and the idle times between bursts.
+        expr: >-
+          max by (namespace, kind, name, goal) (neap_goal_state{state="missed"} and on (job, instance) neap_leader == 1)
+          and count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="missed"}))[1h:1m]) > 30
+        labels:
+          severity: warning
+        annotations:
+          summary: A workload misses its goal
+          description: 'The goal for the {{ $labels.goal }} was missed for most of the last hour. "neap explain {{ $labels.kind }}/{{ $labels.name }} -n {{ $labels.namespace }}" says why.'
+          runbook: docs/runbook.md#neapgoalmissed
+      - alert: NeapGoalNotInEffect
+        expr: max by (namespace, kind, name, goal) (neap_goal_state{state="not_in_effect"} and on (job, instance) neap_leader == 1)
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: A workload is scaled without its goal
+          description: 'The goal for the {{ $labels.goal }} has no effect. "neap explain {{ $labels.kind }}/{{ $labels.name }} -n {{ $labels.namespace }}" says why.'
+          runbook: docs/runbook.md#neapgoalnotineffect
       - alert: NeapScaleDownHeld
         expr: neap_targets_scale_down_held > 0 and neap_leader == 1
         for: 1m

@@ -4,7 +4,8 @@ use std::io::Write;
 use std::time::Duration;
 
 use jiff::Timestamp as Wall;
-use neap_answers::overview::Kind;
+use neap_answers::goals::{self, GoalKind};
+use neap_answers::overview::{Fact, Kind};
 use neap_answers::wording::{Account, goal_lines, remedy};
 use neap_answers::{Decision, Gap, TargetDetails};
 use neap_engine::{Condition, ConditionStatus, ConditionType, Explanation, Step};
@@ -43,6 +44,9 @@ pub(super) fn write(
     if let Some(problem) = &details.controller_problem {
         line("HPA controller", printable(problem));
     }
+    if let Some(error) = &details.refused_goal {
+        line("Goal not in effect", printable(error));
+    }
     if let Some(latest) = &details.latest {
         let ago = age::human(age::since(latest.at, now));
         let at = latest.at.strftime("%Y-%m-%dT%H:%M:%SZ");
@@ -54,7 +58,9 @@ pub(super) fn write(
         None => writeln!(out, "\nNo decision yet.")?,
         Some(latest) => {
             decision(latest, out)?;
-            latency_goal(&latest.evaluation.why, out)?;
+            let account = Account::of(&latest.evaluation.why).applied(latest.scaled);
+            goal("Wait", account.wait_facts(), out)?;
+            goal("Latency", account.latency_facts(), out)?;
             conditions(latest, out)?;
         }
     }
@@ -102,12 +108,11 @@ fn decision(latest: &Decision, out: &mut dyn Write) -> Result<(), CliError> {
     Ok(table.write(out)?)
 }
 
-fn latency_goal(why: &Explanation, out: &mut dyn Write) -> Result<(), CliError> {
-    let facts = Account::of(why).latency_facts();
+fn goal(title: &str, facts: Vec<Fact>, out: &mut dyn Write) -> Result<(), CliError> {
     if facts.is_empty() {
         return Ok(());
     }
-    writeln!(out, "\nLatency:")?;
+    writeln!(out, "\n{title}:")?;
     let mut table = Table::new();
     for fact in facts {
         table.row([format!("  {}", fact.label), printable(&fact.value)]);
@@ -161,10 +166,14 @@ fn conditions(latest: &Decision, out: &mut dyn Write) -> Result<(), CliError> {
             },
         ]);
     }
-    if let Some(goal) = &latest.evaluation.why.latency {
+    for goal in goals::of_decision(&latest.evaluation.why, latest.scaled) {
+        let type_ = match goal.state.kind {
+            GoalKind::Wait => "  WaitGoal",
+            GoalKind::Latency => "  LatencyGoal",
+        };
         // Its own section has the message.
-        let (status, reason, _) = goal.status.condition();
-        table.row(["  LatencyGoal", status.name(), reason, ""]);
+        let (status, reason, _) = goal.state.condition();
+        table.row([type_, status.name(), reason, ""]);
     }
     table.write(out)?;
     Ok(())
@@ -323,6 +332,30 @@ mod tests {
             "  LatencyGoal   True     GoalMet",
         ];
         assert!(text.contains(&expected.join("\n")), "{text}");
+    }
+
+    #[test]
+    fn an_ignored_goal_for_the_wait_has_a_section_and_a_condition() {
+        let goal = r#""unused_wait_goal": {"max_wait": {"secs": 20, "nanos": 0}, "has_queue": false}, "next""#;
+        let details: TargetDetails =
+            serde_json::from_str(&DETAILS.replacen(r#""next""#, goal, 1)).unwrap();
+        let mut out = Vec::new();
+        write(
+            &details,
+            0,
+            "2026-11-22T02:31:10Z".parse().unwrap(),
+            &mut out,
+        )
+        .unwrap();
+        let text = String::from_utf8(out).unwrap();
+        for part in [
+            "Wait:\n  Goal         99% of the messages started within 20 s",
+            "  Status       The goal is not in effect. No trigger",
+            "set neap.dev/time-per-message",
+            "  WaitGoal      Unknown   NoQueue",
+        ] {
+            assert!(text.contains(part), "{part} in {text}");
+        }
     }
 
     #[test]

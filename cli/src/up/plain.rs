@@ -121,6 +121,7 @@ fn target_line(row: &TargetRow, previous: Option<&TargetRow>) -> String {
         row.scaled_object, row.target, row.running, row.ready
     )];
     parts.extend(row.triggers.iter().map(trigger_text));
+    parts.extend(row.goals.iter().map(ToString::to_string));
     parts.extend(row.reason.clone());
     parts.join("; ")
 }
@@ -208,6 +209,7 @@ mod tests {
             reason: None,
             why: format!("invalid metrics (1 invalid out of 1), first error is: {error}"),
             fault: None,
+            goals: Vec::new(),
         };
         assert_eq!(
             target_line(&row, None),
@@ -239,6 +241,7 @@ mod tests {
             reason: Some("the maximum is 8".into()),
             why: "above target".into(),
             fault: None,
+            goals: Vec::new(),
         };
         let mut out = Vec::new();
         let mut plain = PlainView::new(&mut out);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neap_answers::goals::{Goal, GoalSummary};
 use neap_answers::health;
 use neap_answers::overview::Health;
 use neap_answers::wording::{Account, released_reason};
@@ -34,6 +35,8 @@ pub(super) struct TargetRow {
     /// `maxReplicaCount`.
     pub(super) max: i32,
     pub(super) triggers: Vec<TriggerRow>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) goals: Vec<GoalSummary>,
     /// Reason for the number of replicas, in one line.
     #[serde(skip)]
     pub(super) reason: Option<String>,
@@ -77,6 +80,7 @@ impl TargetRow {
             let mut row = row.clone();
             row.reason = None;
             row.why.clear();
+            row.goals.iter_mut().for_each(|goal| goal.late = None);
             for trigger in &mut row.triggers {
                 trigger.value = None;
                 trigger.cause = None;
@@ -216,6 +220,9 @@ impl TargetStates {
                 .iter()
                 .map(|trigger| trigger_row(trigger, Account::of(why)))
         });
+        let goals = evaluation
+            .iter()
+            .flat_map(|one| Account::of(&one.explanation).goals());
         Some(TargetRow {
             scaled_object: key.to_string(),
             target: format!("{}/{}", target.kind, target.name),
@@ -226,6 +233,7 @@ impl TargetStates {
             min: entry.object.min_replicas(),
             max: entry.object.max_replicas(),
             triggers: triggers.collect(),
+            goals: goals.map(Goal::summary).collect(),
             reason: evaluation.and_then(shown_reason),
             why: evaluation
                 .map(|evaluation| released_reason(&evaluation.events, &evaluation.explanation))

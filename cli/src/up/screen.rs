@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use neap_engine::GoalVerdict;
 use neap_local::{Report, resident_memory};
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -24,7 +25,7 @@ const HISTORY_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_MESSAGES: usize = 200;
 /// Minimum height of the messages, in lines.
 const MIN_MESSAGES_HEIGHT: u16 = 6;
-/// Height of a target without its triggers, in lines: name, history (2) and reason.
+/// Height of a target without its triggers and goals, in lines: name, history (2) and reason.
 const TARGET_HEIGHT: u16 = 4;
 
 /// Draws the state of all targets on the terminal. Dropping it restores the terminal.
@@ -257,6 +258,13 @@ impl FrameContent<'_> {
                 )
             })
             .collect();
+        details.extend(row.goals.iter().map(|goal| {
+            let colour = match goal.verdict {
+                GoalVerdict::Met | GoalVerdict::Pending => Color::Reset,
+                GoalVerdict::NotInEffect | GoalVerdict::Missed => Color::Yellow,
+            };
+            Line::styled(format!("  {goal}"), Style::new().fg(colour))
+        }));
         details.push(match &row.fault {
             Some(fault) => Line::styled(format!("  {fault}"), Style::new().fg(Color::Red)),
             None => Line::styled(
@@ -319,7 +327,8 @@ fn wrap(head: &str, text: &str, width: usize) -> Vec<String> {
 
 /// Returns the height of a target in lines.
 fn target_height(row: &TargetRow) -> u16 {
-    TARGET_HEIGHT + u16::try_from(row.triggers.len()).unwrap_or(u16::MAX - TARGET_HEIGHT)
+    TARGET_HEIGHT
+        + u16::try_from(row.triggers.len() + row.goals.len()).unwrap_or(u16::MAX - TARGET_HEIGHT)
 }
 
 #[cfg(test)]
@@ -350,6 +359,11 @@ mod tests {
                 target: Some("3".into()),
                 active: None,
                 error: None,
+            }],
+            goals: vec![neap_answers::goals::GoalSummary {
+                name: "wait".into(),
+                verdict: GoalVerdict::NotInEffect,
+                ..Default::default()
             }],
             why: String::new(),
             reason: Some("held by the scaleDown window".into()),
@@ -386,6 +400,7 @@ mod tests {
             "first decision after 321 ms",
             "3 replicas  2 of 3 ready, min 1, max 8",
             "s0-queue: 15 (target 3)",
+            "wait goal not in effect",
             "held by the scaleDown window",
             "spec.triggers: empty",
             "█",

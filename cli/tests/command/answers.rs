@@ -512,3 +512,26 @@ fn top_sends_its_arguments_and_shows_errors_of_the_coordinator() {
         stderr(&output)
     );
 }
+
+#[test]
+fn get_has_a_column_for_goals_only_if_there_are_any() {
+    let plain = working("web", ("neap", None), (2, 2));
+    let mut worker = working("worker", ("neap", None), (3, 3));
+    worker["goals"] = json!([{"name": "wait", "verdict": "Missed", "estimated": true, "late": "about 25% in the last 5 minutes"}]);
+    let get = |targets: &[Value]| {
+        let coordinator =
+            FakeCoordinator::start(&[("/api/v1/targets", 200, list(targets, &as_of(0)))]);
+        stdout(&coordinator.neap(&["get", "-n", "shop"]))
+    };
+    let text = get(&[plain.clone(), worker]);
+    let last_cells = Vec::from_iter(text.lines().filter_map(|line| line.rsplit("   ").next()));
+    assert_eq!(
+        last_cells,
+        [
+            "GOAL",
+            "<none>",
+            "wait goal missed (estimated; late: about 25% in the last 5 minutes)"
+        ]
+    );
+    assert!(get(&[plain]).contains("AGE\n"));
+}

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use neap_answers::goals::{self, Goal};
 use neap_answers::overview::{Health, Kind};
 use neap_answers::{ColdStart, Lead, Sample, TargetDetails, TargetSummary, health};
 use neap_cluster::Owner;
@@ -262,7 +263,12 @@ impl DecisionSink for DecisionLog {
         };
         decision.lead = lead.map(Box::new);
         let decision = Arc::new(decision);
-        let entry = state.set_health(key, health::of_decision(&evaluation.explanation));
+        let judge = if is_scaled {
+            health::of_decision
+        } else {
+            health::of_observation
+        };
+        let entry = state.set_health(key, judge(&evaluation.explanation));
         let previous = entry.latest.as_ref().map(|latest| latest.desired);
         *entry = TargetEntry {
             latest: Some(decision.clone()),
@@ -382,11 +388,14 @@ impl TargetEntry {
             latest.render(key, || summarize_triggers(evaluation, &self.metric_targets))
         });
         let (fault_kind, fault) = self.shown_fault().unzip();
+        let scaled = latest.is_some_and(|latest| latest.is_scaled);
+        let goals = evaluation.map(|one| goals::of_decision(&one.explanation, scaled));
         TargetSummary {
             current: evaluation.map(|evaluation| evaluation.explanation.current),
             desired: evaluation.map(|evaluation| evaluation.desired),
             with_surplus_pods: evaluation.and_then(|one| one.explanation.with_surplus_pods),
-            scaled: latest.is_some_and(|latest| latest.is_scaled),
+            scaled,
+            goals: goals.into_iter().flatten().map(Goal::summary).collect(),
             owner: self.owner.as_ref().map(ToString::to_string),
             fault,
             fault_kind,

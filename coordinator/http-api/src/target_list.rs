@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use neap_answers::goals::{GoalKind, GoalSummary};
 use neap_answers::overview::Kind;
 use neap_answers::{StandbyCheck, TargetSummary};
 use neap_cluster::{ClusterCache, TargetState};
+use neap_engine::GoalVerdict;
 use neap_outcomes::health;
 use neap_tasks::isolate;
 use neap_units::ObjectKey;
@@ -49,6 +51,16 @@ fn set_object_fields(cache: &ClusterCache, key: &ObjectKey, summary: &mut Target
     let created = object.metadata().creation_timestamp.as_ref();
     let owner = cache.owner(key);
     summary.adopted = health::is_adopted(&entry);
+    if health::refused_goal(&entry).is_some() {
+        summary.health = summary
+            .health
+            .map(|decided| health::with_controller(decided, &entry));
+        summary.goals = vec![GoalSummary {
+            name: GoalKind::Latency.name().to_owned(),
+            verdict: GoalVerdict::NotInEffect,
+            ..GoalSummary::default()
+        }];
+    }
     summary.standby_check = object.hpa().map(|_| StandbyCheck {
         problem: cache.standby_problem(key),
     });

@@ -86,6 +86,7 @@ async fn details(
     if let Some(entry) = state.cache.autoscaler(&key) {
         details.adopted = health::is_adopted(&entry);
         details.standby = entry.object.has_standby();
+        details.refused_goal = health::refused_goal(&entry).map(str::to_owned);
         details.controller_problem = health::controller_problem(&entry).map(str::to_owned);
     }
     if state.is_leading() {

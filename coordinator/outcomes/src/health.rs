@@ -13,9 +13,15 @@ pub fn with_owner(decided: Health, owner: &Owner) -> Health {
     }
 }
 
-/// Corrects it by whether the HPA controller can scale the target.
+/// Corrects it by whether the HPA controller can scale the target, and whether its goal was refused.
 pub fn with_controller(decided: Health, entry: &AutoscalerEntry) -> Health {
-    controller_problem(entry).map_or(decided, |_| decided.min(Health::Warning))
+    let problem = controller_problem(entry).or(refused_goal(entry));
+    problem.map_or(decided, |_| decided.min(Health::Warning))
+}
+
+/// Returns why an adopted HPA is scaled without its goal for the latency.
+pub fn refused_goal(entry: &AutoscalerEntry) -> Option<&str> {
+    entry.object.hpa()?.latency_error.as_deref()
 }
 
 /// Returns whether the target is an HPA that leaves the scaling to Neap.

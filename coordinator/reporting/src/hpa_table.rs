@@ -11,6 +11,7 @@ use neap_outcomes::{Report, Verdict};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
+use crate::goal_conditions;
 use crate::status_table::StatusCounts;
 
 /// Interval at which a lasting problem is reported again. By default, the API server deletes an Event after an hour.
@@ -215,9 +216,10 @@ fn latency_problem(entry: &AutoscalerEntry, report: &Report) -> Option<(&'static
     let Verdict::Evaluated { evaluation, .. } = &report.verdict else {
         return None;
     };
-    let status = evaluation.explanation.latency.as_ref()?.status;
-    let (_, reason, message) = status.condition();
-    status.is_problem().then(|| (reason, message.to_owned()))
+    let state = goal_conditions::states(report, evaluation).next()?;
+    let (_, reason, message) = state.condition();
+    goal_conditions::is_worth_an_event(&goal_conditions::of_state(state))
+        .then_some((reason, message))
 }
 
 /// Returns the reason and the text of each failure in a report.

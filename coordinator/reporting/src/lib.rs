@@ -3,6 +3,7 @@
 //! Status and events are derived from the [`Report`](neap_outcomes::Report)s that the decider publishes.
 
 mod compat_series;
+mod goal_conditions;
 mod hpa_table;
 mod keda_events;
 mod merge;

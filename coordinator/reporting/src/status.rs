@@ -12,10 +12,11 @@ use neap_api::{
 };
 use neap_cluster::EventSeverity::{self, Normal, Warning};
 use neap_cluster::Owner;
-use neap_engine::{ConditionType, Evaluation, LatencyStatus, MetricSpec, ScalingSpec};
+use neap_engine::{ConditionType, Evaluation, MetricSpec, ScalingSpec};
 use neap_outcomes::{FORMULA_METRIC, Report, Verdict};
 use neap_units::clock::Clock;
 
+use crate::goal_conditions;
 use crate::keda_events::check_message;
 
 /// Condition type: another client keeps changing the replicas.
@@ -26,11 +27,6 @@ const AGENTS_MISSING: &str = "AgentsMissing";
 const DATA_MISSING: &str = "DataMissing";
 /// Condition type: the workload is not scaled down, because its event source seems to have lost its data.
 const SCALE_DOWN_HELD: &str = "ScaleDownHeld";
-
-/// Condition type: nothing keeps the workload from meeting `neap.dev/max-wait`.
-const WAIT_GOAL: &str = "WaitGoal";
-/// Condition type: enough requests finish within `neap.dev/max-latency`.
-const LATENCY_GOAL: &str = "LatencyGoal";
 
 /// `lastActiveTime` is rounded down to a multiple of this, to save status writes.
 const LAST_ACTIVE_RESOLUTION: Duration = Duration::from_secs(30);
@@ -84,14 +80,7 @@ pub(super) fn status(
             let ready = check_failed(&check_message(report, fault));
             condition::set(&mut conditions, ready);
             set_activity_unknown(&mut conditions);
-            if condition::find(&conditions, LATENCY_GOAL).is_some() {
-                let (status, reason, _) = LatencyStatus::NotSteering.condition();
-                let message = "the object is not ready, so the goal has no effect";
-                condition::set(
-                    &mut conditions,
-                    Condition::new(LATENCY_GOAL, status.name(), reason, message),
-                );
-            }
+            goal_conditions::withdraw(&mut conditions);
         }
         Verdict::Evaluated {
             evaluation,
@@ -104,8 +93,7 @@ pub(super) fn status(
         } => {
             set_evaluated_fields(report, evaluation, &mut status, clock);
             set_evaluated_conditions(report, &evaluation.conditions, &mut conditions);
-            set_wait_goal(report, evaluation, &mut conditions);
-            set_latency_goal(report, evaluation, &mut conditions);
+            goal_conditions::set(report, evaluation, &mut conditions);
             set_own_condition(&mut conditions, CONTESTED, contested.as_ref().map(|manager| {
                 (reason::REPLICAS_RESET, format!("{manager} keeps changing spec.replicas of the target; Neap writes it at most once in 15 s"))
             }));
@@ -170,50 +158,6 @@ fn set_own_condition(
         }
         None => {}
     }
-}
-
-/// Reports the queue that needs the most attention. Until a new leader has read one, the condition stays as it is.
-fn set_wait_goal(report: &Report, evaluation: &Evaluation, conditions: &mut Vec<Condition>) {
-    let Some(spec) = &report.spec else {
-        return;
-    };
-    let mut computed = evaluation.conditions.iter();
-    let is_unread = computed.any(|given| given.reason == reason::TRIGGERS_NOT_READ);
-    if spec.wait_goal.is_none() {
-        conditions.retain(|condition| condition.type_ != WAIT_GOAL);
-    } else if let Some(goal) = evaluation.explanation.goal_status() {
-        let (status, reason, message) = goal.condition();
-        let goal = Condition::new(WAIT_GOAL, status.name(), reason, message);
-        condition::set(conditions, goal);
-    } else if !is_unread || condition::find(conditions, WAIT_GOAL).is_none() {
-        let message = "the goal applies to no queue that can be read";
-        condition::set(
-            conditions,
-            Condition::new(WAIT_GOAL, state::UNKNOWN, reason::NO_QUEUE, message),
-        );
-    }
-}
-
-fn set_latency_goal(report: &Report, evaluation: &Evaluation, conditions: &mut Vec<Condition>) {
-    if let Some(goal) = &evaluation.explanation.latency {
-        let (status, reason, message) = goal.status.condition();
-        condition::set(
-            conditions,
-            Condition::new(LATENCY_GOAL, status.name(), reason, message),
-        );
-    } else if report
-        .spec
-        .as_ref()
-        .is_some_and(|spec| spec.latency_goal.is_none())
-    {
-        conditions.retain(|condition| condition.type_ != LATENCY_GOAL);
-    }
-}
-
-fn is_latency_problem(reason: &str) -> bool {
-    LatencyStatus::PROBLEMS
-        .iter()
-        .any(|one| one.condition().1 == reason)
 }
 
 fn in_status(type_: &str, given: &neap_engine::Condition) -> Condition {
@@ -469,8 +413,7 @@ pub(super) fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Tran
             AGENTS_MISSING | DATA_MISSING | SCALE_DOWN_HELD | types::CAPACITY_SHORT if is_true => {
                 (Warning, reason)
             }
-            WAIT_GOAL if condition.status == state::FALSE => (Warning, reason),
-            LATENCY_GOAL if is_latency_problem(reason) => (Warning, reason),
+            _ if goal_conditions::is_worth_an_event(condition) => (Warning, reason),
             _ => return None,
         };
         Some(Transition {
@@ -513,22 +456,27 @@ mod tests {
     }
 
     #[test]
-    fn only_a_goal_that_cannot_be_met_causes_an_event() {
+    fn only_a_missed_or_ignored_goal_for_the_wait_causes_an_event() {
         let before = Condition::initial();
         let events = [state::TRUE, state::UNKNOWN, state::FALSE].map(|status| {
             let mut after = before.clone();
-            after.push(condition(WAIT_GOAL, status, "Reason"));
+            after.push(condition("WaitGoal", status, "Reason"));
             reasons(&before, &after).len()
         });
         assert_eq!(events, [0, 0, 1]);
+        let events = ["GoalPending", "Learning", "NoQueue", "NoCounters"]
+            .map(|reason| reasons(&[], &[condition("WaitGoal", state::UNKNOWN, reason)]).len());
+        assert_eq!(events, [0, 0, 1, 1]);
     }
 
     #[test]
     fn a_goal_for_the_latency_causes_an_event_only_if_the_user_has_to_act() {
-        use LatencyStatus::{Adjusting, Met, NoHistogram, PodsDoNotHelp, TooFewRequests};
+        use neap_engine::LatencyStatus::{
+            Adjusting, Met, NoHistogram, PodsDoNotHelp, TooFewRequests,
+        };
         let events = [Met, Adjusting, TooFewRequests, NoHistogram, PodsDoNotHelp].map(|goal| {
             let (status, reason, _) = goal.condition();
-            reasons(&[], &[condition(LATENCY_GOAL, status.name(), reason)]).len()
+            reasons(&[], &[condition("LatencyGoal", status.name(), reason)]).len()
         });
         assert_eq!(events, [0, 0, 0, 1, 1]);
     }

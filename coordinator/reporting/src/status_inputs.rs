@@ -9,6 +9,7 @@ use neap_engine::ScalingSpec;
 use neap_outcomes::{Report, Verdict};
 use neap_units::clock::Clock;
 
+use crate::goal_conditions;
 use crate::status::last_active_second;
 
 /// All that [`status`](crate::status::status) reads of a report. A busy target reports each second, and these rarely change.
@@ -75,9 +76,7 @@ fn hash_verdict(report: &Report, clock: &dyn Clock, hasher: &mut impl Hasher) {
                 .map(|shortage| (&shortage.reason, &shortage.message))
                 .hash(hasher);
             evaluation.conditions.hash(hasher);
-            evaluation.explanation.goal_status().hash(hasher);
-            let latency = evaluation.explanation.latency.as_ref();
-            latency.map(|goal| goal.status).hash(hasher);
+            goal_conditions::states(report, evaluation).for_each(|state| state.hash(hasher));
             evaluation.state.original_replicas().hash(hasher);
             last_active_second(report, evaluation, clock).hash(hasher);
             for (metric, health) in evaluation.state.health() {
@@ -115,6 +114,31 @@ mod tests {
             without_data: Vec::new(),
             incomplete: None,
         }
+    }
+
+    #[test]
+    fn the_verdict_of_a_goal_changes_the_inputs_and_its_late_share_does_not() {
+        let clock = ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH);
+        let base = report("u", "");
+        let inputs = |name: &str, late_share: f64, seconds: u64| {
+            let goal = serde_json::json!({"max_latency": Duration::from_secs(1), "percentile": 99, "status": "Met",
+                "factor": 1, "targets": [], "pod_hours_saved": 0, "outcome":
+                {"verdict": name, "late_share": late_share, "period": Duration::from_secs(seconds), "is_estimated": false}});
+            let verdict = verdict(0, |evaluation| {
+                let why = &mut evaluation.explanation;
+                (why.desired, why.steps) = (1, Vec::new());
+                why.latency = serde_json::from_value(goal).unwrap();
+            });
+            StatusInputs::of(
+                &Report {
+                    verdict,
+                    ..base.clone()
+                },
+                &clock,
+            )
+        };
+        assert_eq!(inputs("Missed", 0.1, 60), inputs("Missed", 0.2, 75));
+        assert_ne!(inputs("Missed", 0.01, 60), inputs("Met", 0.01, 60));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::compat_series::target_series;
 use crate::hpa_table::HpaTable;
-use crate::metrics::FailingHpas;
+use crate::metrics::{FailingHpas, GoalCollector};
 use crate::status_table::{StatusTable, StatusWrite};
 
 /// Maximum number of events in the queue. A namespace may have half of what the others leave. Further ones are dropped
@@ -57,6 +57,7 @@ pub struct StatusReporter {
     pending: Mutex<Pending>,
     hpas: Mutex<HpaTable>,
     failing_hpas: FailingHpas,
+    goals: GoalCollector,
     cache: Arc<ClusterCache>,
     changed: Notify,
     status_writer: Arc<dyn StatusWriter>,
@@ -76,7 +77,10 @@ impl StatusReporter {
     ) -> Arc<Self> {
         let failing_hpas = FailingHpas::default();
         metrics.add_workload_collector(Box::new(failing_hpas.clone()));
+        let goals = GoalCollector::default();
+        metrics.add_workload_collector(Box::new(goals.clone()));
         Arc::new(Self {
+            goals,
             failing_hpas,
             pending: Mutex::default(),
             hpas: Mutex::new(HpaTable::new(cache.clone())),
@@ -281,6 +285,7 @@ impl StatusReporter {
         if ended {
             // The next leader publishes the same series: those of this replica would be outdated duplicates.
             deleted.extend(table.keys().cloned());
+            self.goals.clear();
         }
         if ended && !started {
             self.hpas.lock().reset();
@@ -292,6 +297,7 @@ impl StatusReporter {
         for key in deleted {
             table.remove(&key);
             self.hpas.lock().remove(&key);
+            self.goals.remove(&key);
             self.metrics.compat.forget(&key);
         }
         let (mut pause, mut now) = (self.pause(), self.clock.boottime());
@@ -302,6 +308,7 @@ impl StatusReporter {
                 held.push((key, report));
                 continue;
             }
+            self.goals.update(&report);
             let events = match key.kind {
                 AutoscalerKind::ScaledObject => {
                     let (events, series) = render(report, table, self.clock.as_ref());

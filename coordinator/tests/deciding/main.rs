@@ -16,6 +16,7 @@ mod hpas;
 mod http_access;
 mod http_api;
 mod http_requests;
+mod ignored_goals;
 mod invalid_objects;
 mod latency_goal;
 mod mass_scale_down;

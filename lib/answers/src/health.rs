@@ -1,11 +1,9 @@
 //! What a decision amounts to.
 
-use neap_engine::{
-    Bound, ConditionStatus, Explanation, LatencyExplanation, Step, TriggerExplanation,
-    TriggerOutcome,
-};
+use neap_engine::{Bound, Explanation, Step, TriggerExplanation, TriggerOutcome};
 use neap_units::FailureKind;
 
+use crate::goals;
 use crate::overview::Health;
 
 /// Judges a decision. It runs for each evaluation, so it allocates nothing.
@@ -22,8 +20,7 @@ pub fn of_decision(why: &Explanation) -> Health {
     } else if failing > 0 && failing == usable.count() {
         Health::Failing
     } else if failing > 0
-        || missed_goal(why).is_some()
-        || hindered_latency_goal(why).is_some()
+        || goals::of_decision(why, true).any(|goal| goal.state.needs_attention())
         || demand_beyond_maximum(why).is_some()
     {
         Health::Warning
@@ -36,10 +33,18 @@ pub fn of_decision(why: &Explanation) -> Health {
         )
     }) {
         Health::Failing
-    } else if why.desired == 0 || has(|step| matches!(step, Step::Inactive)) {
+    } else if goals::is_idle(why) {
         Health::Idle
     } else {
         Health::Healthy
+    }
+}
+
+/// Judges a decision that is not applied, so that its goals have no effect.
+pub fn of_observation(why: &Explanation) -> Health {
+    match of_decision(why) {
+        Health::Healthy if goals::of_decision(why, false).next().is_some() => Health::Warning,
+        health => health,
     }
 }
 
@@ -59,19 +64,6 @@ pub fn error_of(trigger: &TriggerExplanation) -> Option<&str> {
 pub(crate) fn is_unread(trigger: &TriggerExplanation) -> bool {
     matches!(trigger.outcome, TriggerOutcome::Failed { .. })
         && trigger.diagnosis.unwrap_or_default().kind == FailureKind::NotReadYet
-}
-
-/// Returns why the goal for the wait in a queue cannot be met.
-pub(crate) fn missed_goal(why: &Explanation) -> Option<&'static str> {
-    let (status, _, message) = why.goal_status()?.condition();
-    (status == ConditionStatus::False).then_some(message)
-}
-
-/// Returns the goal for the latency if the user has to act on its status.
-pub(crate) fn hindered_latency_goal(why: &Explanation) -> Option<&LatencyExplanation> {
-    why.latency
-        .as_deref()
-        .filter(|goal| goal.status.is_problem())
 }
 
 /// Returns the replicas that the triggers ask for, and the index of the leading one unless that is the formula.

@@ -3,6 +3,7 @@
 //! The two may have different versions: unknown fields are ignored, and nearly all fields may be absent.
 
 mod demand;
+pub mod goals;
 pub mod health;
 pub mod jobs;
 mod lead;
@@ -221,6 +222,9 @@ pub struct TargetSummary {
     /// What the fault or the last decision amounts to. Earlier releases do not report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health: Option<Health>,
+    /// Its goals for the wait and the latency. Earlier releases do not report them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub goals: Vec<goals::GoalSummary>,
     /// Triggers in the order of the spec, followed by the formula if there is one.
     pub triggers: Vec<TriggerSummary>,
     /// The last cold start that the leader has observed.
@@ -358,6 +362,9 @@ pub struct TargetDetails<D = Decision> {
     /// Why the HPA controller cannot scale an HPA that is not adopted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller_problem: Option<String>,
+    /// Why an adopted HPA is scaled without its goal for the latency.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_goal: Option<String>,
     /// The last cold start that the leader has observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start: Option<ColdStart>,

@@ -137,7 +137,8 @@ impl FromStr for Kind {
 pub enum Health {
     /// It does not work: it is invalid, or all of its triggers fail.
     Failing,
-    /// It works in part: a trigger fails, or the maximum or a lack of nodes keeps it below the demand.
+    /// It works in part: a trigger fails, a goal is missed or ignored, or the maximum or a lack of nodes keeps it below the
+    /// demand.
     Warning,
     /// It follows the demand.
     Healthy,

@@ -258,6 +258,33 @@
     neap-interceptor-a: {neap_interceptor_connected: 0}
   firing: {5: [*no_leader]}
 
+- name: only a goal that stays missed or ignored fires
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1
+      neap_goal_state{namespace="shop", kind="scaledobject", name="bursts", goal="wait", state="missed"}: 1x19 stale _x4 1x20 stale
+      neap_goal_state{namespace="shop", kind="hpa", name="web", goal="latency", state="not_in_effect"}: 1
+      neap_goal_state{namespace="shop", kind="scaledobject", name="once", goal="wait", state="missed"}: _x25 1x20 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="good", goal="wait", state="met"}: 1
+      neap_goal_state{namespace="shop", kind="scaledobject", name="new", goal="wait", state="pending"}: 1
+      neap_goal_state{namespace="shop", kind="scaledobject", name="batch", goal="wait", state="idle"}: 1
+      neap_goal_state{namespace="shop", kind="scaledobject", name="paused", goal="wait", state="not_steering"}: 1
+    neap-coordinator-1:
+      neap_leader: 0
+      neap_goal_state{namespace="shop", kind="scaledobject", name="good", goal="wait", state="missed"}: 1
+      neap_goal_state{namespace="shop", kind="scaledobject", name="new", goal="wait", state="not_in_effect"}: 1
+  firing:
+    29: []
+    40:
+      - alert: NeapGoalMissed
+        labels: {severity: warning, namespace: shop, kind: scaledobject, name: bursts, goal: wait}
+        says: The goal for the wait was missed for most of the last hour. "neap explain scaledobject/bursts -n shop" says why.
+      - &goal_ignored
+        alert: NeapGoalNotInEffect
+        labels: {severity: warning, namespace: shop, kind: hpa, name: web, goal: latency}
+        says: The goal for the latency has no effect. "neap explain hpa/web -n shop" says why.
+    50: [*goal_ignored]
+
 - name: adopted HPAs that are refused or fail are named
   exported:
     neap-coordinator-0:

@@ -56,8 +56,10 @@ step_goal() {
   check "without messages, the rate of a pod is unknown" goal_is Unknown Learning || return
   # They stay below the threshold, so one worker has a backlog for 20 s or until the goal adds more.
   redis -r 200 xadd "$ns" '*' job any >/dev/null
-  check "Neap learns the rate from a backlog, and scales by it" goal_is True ScalingByRates || return
-  check "neap explain shows the calculation" \
-    soon prints 'goal: wait at most 10 s; expected now' run_neap explain scaledobject/worker -n "$ns"
+  # Some of them may be late, so the verdict can be either.
+  check "Neap learns the rate from a backlog, and neap explain shows the calculation" \
+    soon prints 'goal: wait at most 10 s; expected now' run_neap explain scaledobject/worker -n "$ns" || return
+  check "it shows a verdict" soon prints 'Status +The goal is (met|missed)' run_neap explain scaledobject/worker -n "$ns"
+  check "the verdict is a metric" soon prints '^neap_goal_state.*goal="wait",state="(met|missed)"' leader_metrics "$neap_namespace"
   check "the expected wait is a metric" soon prints '^neap_queue_expected_wait_seconds' leader_metrics "$neap_namespace"
 }

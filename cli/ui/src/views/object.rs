@@ -16,9 +16,9 @@ pub(super) fn view(page: &Page<'_>, object: &Object, data: &ObjectData) -> Marku
     let (details, target) = (&data.details, data.target.as_ref());
     let metrics = target.map_or(&[][..], |target| &target.pod_metrics);
     let latest = target.and_then(|target| target.latest.as_ref());
-    let latency = latest.map_or_else(Vec::new, |latest| {
-        Account::of(&latest.evaluation.why).latency_facts()
-    });
+    let account = latest.map(|latest| Account::of(&latest.evaluation.why).applied(latest.scaled));
+    let wait = account.map(Account::wait_facts).unwrap_or_default();
+    let latency = account.map(Account::latency_facts).unwrap_or_default();
     html! {
         div.heading id="heading" { (heading(page, details)) (counts(data)) }
         @if !details.problems.is_empty() { (problems(&details.problems)) }
@@ -33,6 +33,7 @@ pub(super) fn view(page: &Page<'_>, object: &Object, data: &ObjectData) -> Marku
                 (facts("facts", "Details", &details.facts))
             }
         }
+        @if !wait.is_empty() { (facts("wait", "Wait", &wait)) }
         @if !latency.is_empty() { (facts("latency", "Latency", &latency)) }
         @if let Some(target) = target {
             div.columns id="decisions" {

@@ -212,3 +212,20 @@ fn a_goal_for_the_latency_has_a_card_and_marks_the_target_that_it_steers() {
     assert_has(&steered, "70%<small>in place of 50%</small>");
     assert!(!page(Value::Null).contains("Latency"));
 }
+
+#[test]
+fn an_ignored_goal_for_the_wait_has_a_card_with_its_remedy() {
+    let why = json!({"at": 0, "current": 4, "desired": 4, "steps": [],
+        "unused_wait_goal": {"max_wait": Duration::from_secs(20), "has_queue": false},
+        "triggers": [{"metric_name": "jobs", "kind": "metrics-api", "outcome": {"NotComputed": {}}}]});
+    let target = json!({"namespace": "shop", "name": "web",
+        "latest": {"at": "2026-11-22T02:01:00Z", "scaled": true, "evaluation": {"why": why}}});
+    let data = Data::Object(Box::new(ObjectData {
+        details: from_value(json!({})).unwrap(),
+        values: from_value(json!({})).unwrap(),
+        target: from_value(target).unwrap(),
+    }));
+    let page = render("/scaledobject/shop/web", &[], Ok(&data), None);
+    assert_has(&page, "<dd>The goal is not in effect. No trigger");
+    assert_has(&page, "set neap.dev/time-per-message");
+}

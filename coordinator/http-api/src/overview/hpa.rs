@@ -3,7 +3,7 @@
 use neap_answers::overview::Problem;
 use neap_answers::wording::Obstacle;
 use neap_cluster::{AutoscalerEntry, ClusterCache, Owner};
-use neap_outcomes::health::{controller_problem, needs_neap};
+use neap_outcomes::health::{controller_problem, needs_neap, refused_goal};
 use neap_units::ObjectKey;
 
 /// Returns the sentence on an HPA if something matters more than Neap's decision.
@@ -14,6 +14,9 @@ pub(super) fn sentence(
 ) -> Option<String> {
     Some(match cache.adoption_problem(key) {
         Some(problem) => Obstacle::Adoption(&problem).sentence(key, true),
+        None if let Some(error) = refused_goal(entry) => {
+            Obstacle::RefusedGoal(error).sentence(key, true)
+        }
         None => Obstacle::Controller(controller_problem(entry)?).sentence(key, false),
     })
 }
@@ -44,5 +47,6 @@ pub(super) fn problems(
         .map(|problem| Obstacle::Adoption(&problem).problem(key));
     let stopped =
         controller_problem(entry).map(|problem| Obstacle::Controller(problem).problem(key));
-    refused.into_iter().chain(stopped).collect()
+    let goal = refused_goal(entry).map(|error| Obstacle::RefusedGoal(error).problem(key));
+    refused.into_iter().chain(stopped).chain(goal).collect()
 }

@@ -224,11 +224,9 @@ fn problems(
     let min = entry.object.min_replicas();
     let decided = latest.decision.as_ref().and_then(|decision| {
         explain(key, decision, min, |decision| {
-            Account::of(decision.evaluation).problems(
-                Kind::of_target(key),
-                fault,
-                shortage.is_some(),
-            )
+            Account::of(decision.evaluation)
+                .applied(decision.scaled)
+                .problems(Kind::of_target(key), fault, shortage.is_some())
         })
     });
     problems.extend(shortage.map(|shortage| Obstacle::NoNodes(&shortage.message).problem(key)));

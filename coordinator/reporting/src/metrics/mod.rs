@@ -2,12 +2,14 @@
 
 mod capacity;
 mod cluster;
+mod goals;
 mod hpas;
 mod process;
 mod raft;
 
 pub use capacity::CapacityCollector;
 pub use cluster::ClusterCollector;
+pub(crate) use goals::GoalCollector;
 pub(crate) use hpas::FailingHpas;
 pub use hpas::HpaCollector;
 pub use process::{ProcessCollector, ProcessUsage};

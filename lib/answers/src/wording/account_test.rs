@@ -331,6 +331,23 @@ fn a_diagnosis_that_does_not_fit_leaves_the_whole_message() {
 }
 
 #[test]
+fn a_goal_that_applies_to_no_trigger_is_not_healthy() {
+    let mut worker = Worker::new(3);
+    let goal = serde_json::json!({"max_wait": Duration::from_secs(20), "has_up_policies": false});
+    worker.spec.wait_goal = serde_json::from_value(goal).unwrap();
+    let unread = worker.read(Reading::Failed(Failure::not_read_yet(worker.now)));
+    assert_eq!(health::of_decision(&unread.explanation), Health::Unknown);
+    let evaluation = worker.after(0, 30);
+    assert_eq!(
+        row(&evaluation),
+        "Warning Runs 3 replicas: the queue is at 10 per replica (target 10). The goal for the wait is not in effect."
+    );
+    let facts = Account::of(&evaluation.explanation).wait_facts();
+    assert_eq!(facts[0].value, "99% of the messages started within 20 s");
+    assert!(facts[2].value.contains("set neap.dev/time-per-message"));
+}
+
+#[test]
 fn a_goal_shows_its_calculation() {
     let queue = serde_json::json!({"trigger": 0, "max_wait": Duration::from_secs(10), "status": "ScalingByRates",
         "arrival_rate": 0.5, "recent_arrival_rate": 2, "waiting": 600, "start_time": Duration::from_secs(15),

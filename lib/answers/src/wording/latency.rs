@@ -2,43 +2,71 @@
 
 use std::time::Duration;
 
-use neap_engine::{LatencyExplanation, LatencySource, LatencyStatus, MetricValue, SteeredTarget};
+use neap_engine::{
+    GoalVerdict, LatencyExplanation, LatencySource, LatencyStatus, MetricValue, SteeredTarget,
+};
 use neap_units::FailureKind;
 
 use super::Account;
-use super::remedy::{advice, of_kind};
+use super::remedy::{NOT_STEERING, of_kind};
 use super::trigger::amount;
-use super::words::{brief, capitalized, count, number, seconds};
+use super::verdict::late_share;
+use super::words::{brief, count, number, percent, seconds};
 use crate::demand::steered_target;
-use crate::health::hindered_latency_goal;
-use crate::overview::{Fact, Problem};
+use crate::goals::GoalKind;
+use crate::overview::Fact;
 
 impl Account<'_> {
     /// Describes the goal for the latency. Empty if there is none.
     pub fn latency_facts(self) -> Vec<Fact> {
-        let Some(goal) = self.why.latency.as_deref() else {
+        let mut states = self.goals().map(|goal| goal.state);
+        let state = states.find(|state| state.kind == GoalKind::Latency);
+        let Some((goal, state)) = self.why.latency.as_deref().zip(state) else {
             return Vec::new();
         };
         let limit = latency(goal.max_latency);
         let aim = format!("{}% of the requests within {limit}", goal.percentile);
-        let late = goal.late_share.map(|share| {
-            let [late, allowed] = [share * 100.0, 100.0 - goal.percentile].map(percent);
-            format!("{late} recently ({allowed} allowed)")
+        let late = match goal.outcome {
+            Some(outcome) => late_share(outcome),
+            // Earlier releases do not report the period.
+            None => goal
+                .late_share
+                .map(|share| percent(share * 100.0) + " recently"),
+        };
+        let late =
+            late.map(|late| format!("{late} ({} allowed)", percent(100.0 - goal.percentile)));
+        let floor = goal.floor.map(|pods| {
+            format!(
+                "{}, as without the goal, because requests were late",
+                count(pods, "pod")
+            )
         });
+        let streams = (goal.stream_share >= 0.01).then(|| {
+            format!(
+                "{:.0}% of the load, which gets the manifest's target",
+                goal.stream_share * 100.0
+            )
+        });
+        let mut hours = balance(goal.pod_hours_saved);
+        if state.verdict == GoalVerdict::Missed && goal.pod_hours_saved > 0.0 {
+            hours += ", but the goal is missed";
+        }
         let targets = Vec::from_iter(goal.targets.iter().map(|target| self.in_use(target)));
         let window = goal.down_window.map(seconds);
         let ceiling = goal.ceiling.map(|pods| count(pods, "pod"));
         Fact::list([
             ("Goal", Some(aim)),
-            ("Status", Some(capitalized(state(goal.status)) + ".")),
+            ("Status", Some(state.sentences())),
             ("Details", goal.detail.clone()),
-            ("What to do", remedy(goal).map(str::to_owned)),
+            ("What to do", self.goal_remedy(state)),
             ("Late or failed", late),
             ("Counted", goal.source.as_ref().map(source)),
             ("Target in use", Some(targets.join("; "))),
             ("Spare pods stay", window),
             ("Ceiling", ceiling),
-            ("Pod-hours", Some(balance(goal.pod_hours_saved))),
+            ("At least", floor),
+            ("Streams", streams),
+            ("Pod-hours", Some(hours)),
         ])
     }
 
@@ -48,18 +76,25 @@ impl Account<'_> {
         (target.in_use != target.written).then_some(target.written)
     }
 
-    /// Returns what keeps the goal from working, if the user has to act.
-    pub(super) fn latency_problem(self) -> Option<Problem> {
-        let goal = hindered_latency_goal(self.why)?;
-        Some(advice(state(goal.status), remedy(goal)?))
-    }
-
     /// Returns a clause on the goal's ceiling, if the `replicas` of a trigger, or else of the formula, have reached it.
     pub(super) fn latency_ceiling(self, trigger: Option<usize>, replicas: i32) -> Option<String> {
         steered_target(self.why, trigger)?;
         let ceiling = self.why.latency.as_ref()?.ceiling?;
         (replicas >= ceiling)
             .then(|| format!("the goal allows only {ceiling} until more requests finish"))
+    }
+
+    /// Returns a clause on the goal's floor, if the `replicas` of a steered trigger or formula are just that.
+    pub(super) fn latency_floor(self, trigger: Option<usize>, replicas: i32) -> Option<String> {
+        let target = steered_target(self.why, trigger)?;
+        let floor = self.why.latency.as_ref()?.floor?;
+        (replicas == floor && target.in_use != target.written)
+            .then(|| format!("the manifest's {floor} stay, because requests were late"))
+    }
+
+    /// Returns what to do about the status of the goal.
+    pub(super) fn latency_remedy(self, verdict: GoalVerdict) -> Option<&'static str> {
+        remedy(self.why.latency.as_deref()?, verdict)
     }
 
     fn in_use(self, target: &SteeredTarget) -> String {
@@ -76,29 +111,12 @@ impl Account<'_> {
     }
 }
 
-fn state(status: LatencyStatus) -> &'static str {
-    match status {
-        LatencyStatus::Met => "the goal is met",
-        LatencyStatus::Limited => "too many requests are late, and no more pods are allowed",
-        LatencyStatus::PodsDoNotHelp => "too many requests are late, and more pods have not helped",
-        LatencyStatus::NoHistogram => "the goal for the latency finds no histogram on the pods",
-        LatencyStatus::CoarseBuckets => {
-            "no bucket of the histogram ends near the goal for the latency"
-        }
-        LatencyStatus::NoLoadTrigger => "the goal for the latency has no trigger to steer",
-        // The messages of these conditions have no advice that a remedy would repeat.
-        LatencyStatus::Adjusting
-        | LatencyStatus::TooFewRequests
-        | LatencyStatus::NoReadings
-        | LatencyStatus::NotSteering
-        | LatencyStatus::Other => status.condition().2,
-    }
-}
-
-fn remedy(goal: &LatencyExplanation) -> Option<&'static str> {
+fn remedy(goal: &LatencyExplanation, verdict: GoalVerdict) -> Option<&'static str> {
     Some(match goal.status {
-        LatencyStatus::Met => return None,
-        LatencyStatus::Adjusting => "Wait for the late share to fall.",
+        LatencyStatus::Met if verdict <= GoalVerdict::Pending => return None,
+        LatencyStatus::Met | LatencyStatus::Adjusting => {
+            "Wait for the late share to fall. If it recurs, raise the minimum of replicas, or let pods start faster."
+        }
         LatencyStatus::Limited => {
             "Raise the maximum, loosen behavior.scaleUp, or lower the target in the manifest."
         }
@@ -109,17 +127,20 @@ fn remedy(goal: &LatencyExplanation) -> Option<&'static str> {
             "Wait for more requests. If there are always few, lower neap.dev/latency-percentile."
         }
         LatencyStatus::NoHistogram => {
-            "See what a pod exposes with neap metrics, and name its histogram in neap.dev/latency-metric."
+            "Expose a histogram of request durations, or name the right one in neap.dev/latency-metric."
         }
         LatencyStatus::CoarseBuckets => {
             "Set neap.dev/max-latency to the end of a bucket, or add such a bucket."
         }
         LatencyStatus::NoReadings => match goal.source {
             Some(LatencySource::Interceptors) => of_kind(FailureKind::Interceptor, false),
+            _ if goal.detail.is_some() => {
+                "Correct what the details name. If agents are missing, run neap doctor."
+            }
             _ => of_kind(FailureKind::Agent, false),
         },
         LatencyStatus::NoLoadTrigger => "Add a trigger that measures the load, such as cpu.",
-        LatencyStatus::NotSteering => "End the pause, or let Neap scale this workload.",
+        LatencyStatus::NotSteering => NOT_STEERING,
         LatencyStatus::Other => "Upgrade the neap command.",
     })
 }
@@ -144,12 +165,6 @@ fn balance(saved: f64) -> String {
             number(hours)
         ),
     }
-}
-
-/// Keeps enough decimals to compare a share with a goal such as 99.99 %.
-fn percent(value: f64) -> String {
-    let scale = if value < 0.1 { 1e4 } else { 1e2 };
-    format!("{}%", (value * scale).round() / scale)
 }
 
 fn latency(time: Duration) -> String {

@@ -68,12 +68,12 @@ fn added_pods_are_no_savings_and_an_unknown_share_is_not_zero() {
 }
 
 #[test]
-fn each_status_has_a_remedy_and_warns_only_if_the_user_has_to_act() {
+fn each_status_has_a_remedy_and_warns_if_the_goal_is_missed_or_ignored() {
     for (status, remedy, warns) in [
-        ("Adjusting", "Wait", false),
+        ("Adjusting", "Wait", true),
         ("TooFewRequests", "neap.dev/latency-percentile", false),
         ("NoReadings", "an agent runs", false),
-        ("NotSteering", "pause", false),
+        ("NotSteering", "pause", true),
         ("OfALaterRelease", "Upgrade", false),
         ("Limited", "maximum", true),
         ("PodsDoNotHelp", "slow dependency", true),
@@ -93,9 +93,11 @@ fn each_status_has_a_remedy_and_warns_only_if_the_user_has_to_act() {
         );
         let problems = Account::of(&why).problems(Kind::ScaledObject, None, false);
         assert_eq!(problems.len(), usize::from(warns), "{status}");
-        for problem in problems {
-            assert!(sentence(&why).contains(&problem.message), "{status}");
-        }
+        assert_eq!(
+            sentence(&why).contains(". The goal for the latency is "),
+            warns,
+            "{status}"
+        );
     }
     let route = decision(
         json!({"status": "NoReadings", "source": "Interceptors", "detail": "one is silent"}),
@@ -112,4 +114,23 @@ fn a_ceiling_is_the_reason_only_once_it_is_reached() {
         assert_eq!(reasons[0].title, title);
         assert_eq!(sentence(&why).contains("allows only"), ceiling == 4);
     }
+}
+
+#[test]
+fn a_miss_shows_its_period_and_the_floor_whatever_the_status_is() {
+    let outcome = json!({"verdict": "Missed", "late_share": 0.056, "period": Duration::from_secs(600), "is_estimated": false});
+    let why = decision(json!({"outcome": outcome, "floor": 4}));
+    assert_eq!(health::of_decision(&why), Health::Warning);
+    assert_eq!(
+        fact(&why, "Late or failed").unwrap(),
+        "5.6% in the last 10 minutes (0.1% allowed)"
+    );
+    assert!(
+        fact(&why, "Pod-hours")
+            .unwrap()
+            .ends_with("but the goal is missed")
+    );
+    assert!(sentence(&why).ends_with(
+        "and the manifest's 4 stay, because requests were late. The goal for the latency is missed."
+    ));
 }

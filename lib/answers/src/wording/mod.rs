@@ -11,6 +11,8 @@ pub mod scaled_job;
 mod sentence;
 mod step;
 mod trigger;
+mod verdict;
+mod wait;
 mod why_not;
 mod words;
 
@@ -18,25 +20,46 @@ mod words;
 mod account_test;
 #[cfg(test)]
 mod latency_test;
+#[cfg(test)]
+mod wait_test;
 
 use neap_engine::Explanation;
+
+use crate::goals::{self, Goal};
 
 pub use obstacle::{Obstacle, without_decision};
 pub use released::released_reason;
 pub use route::{RouteAccount, Traffic};
 pub use step::{Effect, surplus_pods};
-pub use trigger::{failure_cause, goal_lines};
+pub use trigger::failure_cause;
+pub use verdict::verdict_name;
+pub use wait::goal_lines;
 pub use words::{brief, count, metric, number, some_of};
 
 /// Puts one decision into words.
 #[derive(Clone, Copy, Debug)]
 pub struct Account<'a> {
     why: &'a Explanation,
+    is_applied: bool,
 }
 
 impl<'a> Account<'a> {
     /// Returns the account of a decision.
     pub fn of(why: &'a Explanation) -> Self {
-        Self { why }
+        Self {
+            why,
+            is_applied: true,
+        }
+    }
+
+    /// Says whether Neap scales the workload. If it only observes it, its goals have no effect.
+    #[must_use]
+    pub fn applied(self, is_applied: bool) -> Self {
+        Self { is_applied, ..self }
+    }
+
+    /// Returns the goals of the decision.
+    pub fn goals(self) -> impl Iterator<Item = Goal> {
+        goals::of_decision(self.why, self.is_applied)
     }
 }

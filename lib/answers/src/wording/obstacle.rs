@@ -17,6 +17,8 @@ pub enum Obstacle<'a> {
     Adoption(&'a str),
     /// The HPA controller cannot scale the HPA.
     Controller(&'a str),
+    /// The adopted HPA is scaled without its goal for the latency.
+    RefusedGoal(&'a str),
     /// KEDA has left the HPA of this name behind.
     LeftoverHpa(&'a str),
     /// The ScaledObject of this name has the same workload.
@@ -33,6 +35,7 @@ impl Obstacle<'_> {
             Self::Undecodable(error) => ("Cannot be read", error),
             Self::Adoption(error) => ("Neap cannot adopt it", error),
             Self::Controller(error) => ("The HPA controller cannot scale it", error),
+            Self::RefusedGoal(error) => ("The goal for the latency is not in effect", error),
             _ if is_own => ("Cannot scale as configured", problem.as_str()),
             _ => ("Neap could not scale it as configured", problem.as_str()),
         };
@@ -52,6 +55,10 @@ impl Obstacle<'_> {
             Self::Controller(error) => advice(
                 format!("the HPA controller cannot scale it: {error}"),
                 &format!("Read its conditions and Events: kubectl describe {hpa}"),
+            ),
+            Self::RefusedGoal(error) => advice(
+                format!("the goal for the latency is not in effect: {error}"),
+                "Correct that, or remove neap.dev/max-latency.",
             ),
             Self::LeftoverHpa(name) => advice(
                 format!("the HPA {name} is left over"),

@@ -7,8 +7,11 @@ use neap_units::{Diagnosis, FailureKind};
 
 use super::Account;
 use super::words::capitalized;
-use crate::health::{demand_beyond_maximum, error_of, missed_goal};
+use crate::goals::{GoalCause, GoalState};
+use crate::health::{demand_beyond_maximum, error_of};
 use crate::overview::{Kind, Problem};
+
+pub(super) const NOT_STEERING: &str = "End the pause, or let Neap scale this workload.";
 
 pub(super) fn of_kind(kind: FailureKind, is_of_trigger: bool) -> &'static str {
     match kind {
@@ -136,9 +139,33 @@ impl Account<'_> {
                 &format!("Raise {field}, or find out why the demand is so high."),
             )
         });
-        let goal = missed_goal(self.why)
-            .map(|reason| advice(reason, "Remove that obstacle, or allow a longer wait."));
-        let problems = triggers.chain(formula).chain(maximum.or(goal));
-        problems.chain(self.latency_problem()).collect()
+        let problems = triggers.chain(formula).chain(maximum);
+        let goals = self
+            .goals()
+            .filter_map(|goal| self.goal_problem(goal.state));
+        problems.chain(goals).collect()
+    }
+
+    fn goal_problem(self, state: GoalState) -> Option<Problem> {
+        let remedy = self
+            .goal_remedy(state)
+            .filter(|_| state.needs_attention())?;
+        let cause = state.cause_clause().map(|cause| format!(": {cause}"));
+        Some(advice(
+            state.headline() + &cause.unwrap_or_default(),
+            &remedy,
+        ))
+    }
+
+    pub(super) fn goal_remedy(self, state: GoalState) -> Option<String> {
+        Some(match state.cause {
+            GoalCause::Queue(status) => self.queue_remedy(state, status)?,
+            GoalCause::Contradicted => capitalized(state.annotation_advice()) + ".",
+            GoalCause::NoQueue => self.remedy_without_queue().to_owned(),
+            GoalCause::Unreadable => "Correct the error of the trigger.".to_owned(),
+            GoalCause::NotReadYet => return None,
+            GoalCause::Latency(_) => self.latency_remedy(state.verdict)?.to_owned(),
+            GoalCause::NotSteering => NOT_STEERING.to_owned(),
+        })
     }
 }

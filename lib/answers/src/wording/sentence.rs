@@ -3,13 +3,16 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use neap_engine::{Bound, Direction, HoldCause, Step, TriggerExplanation, TriggerOutcome};
+use neap_engine::{
+    Bound, Direction, GoalVerdict, HoldCause, Step, TriggerExplanation, TriggerOutcome,
+};
 use neap_units::Timestamp;
 
 use super::Account;
 use super::trigger::{comparison, failure_cause, is_http};
-use super::words::{brief, count, number, time_left};
-use crate::health::{demand, demand_beyond_maximum, is_unread, missed_goal};
+use super::wait::deciding_numbers;
+use super::words::{brief, capitalized, count, number, time_left};
+use crate::health::{demand, demand_beyond_maximum, is_unread};
 
 const NO_DEMAND: &str = "no trigger is active";
 
@@ -53,6 +56,7 @@ impl Account<'_> {
     }
 
     /// Returns the sentence on a decision that was made `age` ago. `owner` scales the workload in place of Neap.
+    /// A goal that is missed or ignored gets a second sentence.
     pub fn sentence(self, owner: Option<&str>, age: Duration) -> String {
         let (current, desired) = (self.why.current, self.why.desired);
         let running = count(current, "replica");
@@ -69,7 +73,13 @@ impl Account<'_> {
             (None, Some(left)) if desired == current => format!("Holds {running} for {left}"),
             (None, _) => self.action(),
         };
-        format!("{action}: {clause}.")
+        let mut text = format!("{action}: {clause}.");
+        for goal in self.applied(owner.is_none()).goals() {
+            if goal.state.verdict >= GoalVerdict::NotInEffect {
+                text += &format!(" {}.", capitalized(&goal.state.headline()));
+            }
+        }
+        text
     }
 
     fn action(self) -> String {
@@ -94,7 +104,6 @@ impl Account<'_> {
             .or_else(|| self.head_start())
             .or_else(|| steps().find_map(|step| self.limit(step)))
             .or_else(|| self.next_sync())
-            .or_else(|| missed_goal(self.why).map(|reason| reason.replace(':', ";").into()))
             .or_else(|| self.latency_obstacle())
             .or_else(|| self.surplus_pods())
             .unwrap_or_else(|| self.reading().into())
@@ -110,11 +119,11 @@ impl Account<'_> {
 
     fn latency_obstacle(self) -> Option<Cause> {
         let (needed, index) = demand(self.why)?;
-        let obstacle = match self.latency_problem() {
-            Some(problem) if self.why.desired == self.why.current => problem.message,
-            _ => self.latency_ceiling(index, needed)?,
-        };
-        Some(format!("{}, but {obstacle}", self.reading()).into())
+        if let Some(floor) = self.latency_floor(index, needed) {
+            return Some(format!("{}, and {floor}", self.reading()).into());
+        }
+        let ceiling = self.latency_ceiling(index, needed)?;
+        Some(format!("{}, but {ceiling}", self.reading()).into())
     }
 
     fn failure(self) -> Option<Cause> {
@@ -184,6 +193,7 @@ impl Account<'_> {
             Step::Deactivated { to, .. } if *to == self.why.desired => {
                 Some(format!("{}, and the cooldown has ended", idle()).into())
             }
+            Step::CoolingDown { .. } if self.sheds_during_cooldown() => None,
             // Until then, the HPA's rules may still remove all replicas but one.
             Step::CoolingDown { until, .. } if self.why.desired == self.why.current => {
                 Some(Cause {
@@ -198,6 +208,16 @@ impl Account<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Returns whether a goal for the wait may remove replicas at any time, although no trigger is active.
+    pub(super) fn sheds_during_cooldown(self) -> bool {
+        self.why.desired > 1
+            && self
+                .why
+                .queues
+                .iter()
+                .any(|queue| queue.calculation.is_some())
     }
 
     fn head_start(self) -> Option<Cause> {
@@ -324,15 +344,7 @@ impl Account<'_> {
         if let Some(queue) = self.goal_of(index)
             && let Some(calculation) = queue.calculation
         {
-            let [rate, waiting, pod_rate] = [
-                queue.recent_arrival_rate,
-                queue.waiting,
-                calculation.pod_rate,
-            ]
-            .map(number);
-            return Some(format!(
-                "the queue has {waiting} waiting and gets {rate} per second, and one pod handles {pod_rate}"
-            ));
+            return Some(deciding_numbers(&queue, &calculation));
         }
         if let Some(floor) = proposal.raised_by_floor {
             return Some(format!("the recent arrival rate needs {floor}"));

@@ -1,8 +1,6 @@
 //! The name of a trigger, and what it has contributed to a decision.
 
-use neap_engine::{
-    Basis, GoalStatus, MetricValue, Proposal, QueueExplanation, TriggerExplanation, TriggerOutcome,
-};
+use neap_engine::{MetricValue, Proposal, QueueExplanation, TriggerExplanation, TriggerOutcome};
 
 use super::Account;
 use super::words::{brief, count, metric, number};
@@ -202,51 +200,4 @@ fn proposed(
         parts.extend(applies.then(|| note.to_owned()));
     }
     parts.join(", ")
-}
-
-/// Returns the calculation for a queue with a goal, in up to five lines.
-pub fn goal_lines(queue: &QueueExplanation) -> Vec<String> {
-    let (goal, start) = (queue.max_wait.as_secs_f64(), queue.start_time.as_secs_f64());
-    let (_, _, message) = queue.status.condition();
-    let Some(own) = &queue.calculation else {
-        return vec![format!("goal: wait at most {goal} s; {message}")];
-    };
-    let basis = match own.basis {
-        Basis::Estimated => "estimated",
-        Basis::Measured | Basis::Confirmed => "measured under a backlog",
-        Basis::Trial => "raised for a trial",
-        Basis::FormerRevision => "learnt before the rollout",
-        Basis::Guess => "a guess, which only removes pods",
-        Basis::Stated => "as stated",
-    };
-    let rates = [own.pod_rate, queue.arrival_rate, queue.recent_arrival_rate];
-    let [pod_rate, mean, recent] = rates.map(|rate| {
-        let decimals = if (1e-9..1.0).contains(&rate) { 3 } else { 1 };
-        format!("{rate:.decimals$}/s")
-    });
-    let wait = own.expected_wait;
-    let mut lines = vec![
-        format!("goal: wait at most {goal} s; expected now: {wait:.1} s"),
-        format!("one pod: {pod_rate} ({basis}), ready after {start:.1} s"),
-        format!("steady: {mean} arrive: {}", count(own.steady, "pod")),
-        format!(
-            "catching up: {recent} arrive now, {:.0} wait, {} ready and {} starting: {}",
-            queue.waiting,
-            count(queue.ready, "pod"),
-            queue.starting,
-            count(own.catch_up, "pod")
-        ),
-    ];
-    lines.extend(match queue.status {
-        GoalStatus::ScalingByRates if own.replicas < own.catch_up => Some(format!(
-            "limited to {}, because nothing shows that more would help",
-            count(own.replicas, "pod")
-        )),
-        GoalStatus::ScalingByRates if queue.is_held => {
-            Some("no scale down until the counters have been read for a minute".to_owned())
-        }
-        GoalStatus::ScalingByRates => None,
-        _ => Some(message.to_owned()),
-    });
-    lines
 }

@@ -19,6 +19,9 @@ impl Account<'_> {
             .steps
             .iter()
             .filter(|step| !ends_with_cooldown(step, why))
+            .filter(|step| {
+                !(matches!(step, Step::CoolingDown { .. }) && self.sheds_during_cooldown())
+            })
             // At a bound, the end of a window changes nothing.
             .filter(|step| bound.is_none() || !matches!(step, Step::Stabilized { .. }))
             .map(|step| self.effect(step))
@@ -80,6 +83,11 @@ fn demand(direction: Direction, why: &Explanation) -> Effect {
         && let Some(ceiling) = Account::of(why).latency_ceiling(index, replicas)
     {
         return Effect::new("Goal for the latency", capitalized(&ceiling) + ".");
+    }
+    if direction == Direction::Down
+        && let Some(floor) = Account::of(why).latency_floor(index, replicas)
+    {
+        return Effect::new("Goal for the latency", capitalized(&floor) + ".");
     }
     let trigger = index.and_then(|index| why.triggers.get(index));
     let name = Account::of(why).proposer(index);

@@ -18,11 +18,22 @@ pub fn count(number: impl Into<i128>, noun: &str) -> String {
 
 /// Returns a time such as `4 more minutes`.
 pub(super) fn time_left(left: Duration) -> String {
-    match left.as_secs_f64().round() as u64 {
-        seconds @ ..90 => count(seconds.max(1), "more second"),
-        seconds @ 90..5_400 => count((seconds + 30) / 60, "more minute"),
-        seconds => count(seconds.saturating_add(1_800) / 3_600, "more hour"),
+    span(left).replace(' ', " more ")
+}
+
+/// Returns a time such as `4 minutes`.
+pub(super) fn span(time: Duration) -> String {
+    match time.as_secs_f64().round() as u64 {
+        seconds @ ..90 => count(seconds.max(1), "second"),
+        seconds @ 90..5_400 => count((seconds + 30) / 60, "minute"),
+        seconds => count(seconds.saturating_add(1_800) / 3_600, "hour"),
     }
+}
+
+/// Keeps enough decimals to compare a share with a goal such as 99.99 %.
+pub(super) fn percent(value: f64) -> String {
+    let scale = if value < 0.1 { 1e4 } else { 1e2 };
+    format!("{}%", (value * scale).round() / scale)
 }
 
 /// Leaves out the decimals that nobody would read.

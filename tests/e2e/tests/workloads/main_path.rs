@@ -128,8 +128,13 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
         );
     }
     if rule == QueueRule::WaitGoal {
-        bed.await_condition(&ns, "prefork", "WaitGoal", "True")
-            .await?;
+        // The verdict still covers the first seconds, in which one pod had all of the load.
+        let goal = bed.condition(&ns, "prefork", "WaitGoal").await?;
+        let (_, reason, message) = goal.context("no condition WaitGoal")?;
+        ensure!(
+            ["ScalingByRates", "GoalMissed"].contains(&reason.as_str()),
+            "{reason}: {message}"
+        );
         let explained = bed.explain(&ns, "prefork").await?;
         for change in explained["changes"].as_array().into_iter().flatten().rev() {
             let why = &change["evaluation"]["why"];
