@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use neap_answers::goals::{self, GoalState};
 use neap_answers::wording::{Account, released_reason};
 use neap_decision::{Circumstances, ReplicaSchedule, decide};
 use neap_engine::{
-    DecisionState, LatencyEstimate, LatencyExplanation, LatencyMeter, MetricSpec, Observation, Pod,
-    ScalingSpec, ValueTarget,
+    DecisionState, GoalVerdict, LatencyEstimate, LatencyExplanation, LatencyMeter, MetricSpec,
+    Observation, Pod, ScalingSpec, ValueTarget,
 };
 use neap_units::Timestamp;
 
@@ -130,6 +131,9 @@ pub fn simulate(scenario: &Scenario<'_>) -> Outcome {
     let finish = |queue: RunningQueue<'_>| queue.finish(scenario.end, summary.replica_seconds);
     let (queue, waits) = world.queue.map(finish).unzip();
     summary.queue = queue;
+    if let Some(last) = simulator.last_goal {
+        summary.judge(scenario.spec, last);
+    }
     Outcome {
         changes: simulator.changes,
         track: simulator.track,
@@ -145,6 +149,8 @@ struct Simulator<'a> {
     state: DecisionState,
     latency_meter: LatencyMeter,
     last_latency: Option<Box<LatencyExplanation>>,
+    /// An idle end of the run does not replace an earlier verdict.
+    last_goal: Option<GoalState>,
     reference_hpa: Option<ReferenceHpa<'a>>,
     is_in_outage: bool,
     next_fault_change: Timestamp,
@@ -229,6 +235,7 @@ impl<'a> Simulator<'a> {
             state: DecisionState::default(),
             latency_meter: LatencyMeter::default(),
             last_latency: None,
+            last_goal: None,
             external_index: 0,
             first_evaluation: scenario.start + environment.phase,
             last_evaluation: Timestamp::MIN,
@@ -401,6 +408,12 @@ impl<'a> Simulator<'a> {
         let evaluation = decision.evaluation;
         self.last_latency
             .clone_from(&evaluation.explanation.latency);
+        let is_pending = |state: GoalState| state.verdict == GoalVerdict::Pending;
+        if let Some(goal) = goals::of_decision(&evaluation.explanation, true).last()
+            && (!is_pending(goal.state) || self.last_goal.is_none_or(is_pending))
+        {
+            self.last_goal = Some(goal.state);
+        }
         let period_change = decision
             .next_period_change
             .map(|change| Timestamp::from_millis(change.as_millisecond()));

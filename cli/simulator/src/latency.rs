@@ -11,6 +11,7 @@ use crate::queue::ServiceModel;
 /// As [`simulate`]. If there is a goal for the latency, it also compares with a run without that.
 pub(crate) fn simulate_and_compare(scenario: &Scenario<'_>) -> Outcome {
     let mut outcome = simulate(scenario);
+    let is_missed = outcome.summary.misses_goal();
     if scenario.spec.latency_goal.is_some()
         && let Some(latency) = &mut outcome.summary.latency
     {
@@ -25,7 +26,7 @@ pub(crate) fn simulate_and_compare(scenario: &Scenario<'_>) -> Outcome {
             ..scenario.clone()
         });
         let saved = without.summary.replica_seconds - outcome.summary.replica_seconds;
-        latency.pod_hours_saved = Some(saved / 3_600.0);
+        latency.pod_hours_saved = (saved <= 0.0 || !is_missed).then_some(saved / 3_600.0);
         latency.late_share_without_goal =
             without.summary.latency.and_then(|other| other.late_share);
     }

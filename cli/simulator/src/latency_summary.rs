@@ -1,6 +1,5 @@
 //! The figures of a simulation with a goal for the latency.
 
-use neap_api::annotations;
 use neap_engine::{LatencyExplanation, LatencyStatus, MetricValue, SteeredTarget};
 use serde::Serialize;
 
@@ -14,14 +13,13 @@ pub struct LatencySummary {
     pub max_latency: f64,
     /// From 0 to 1. Absent without requests.
     pub late_share: Option<f64>,
-    /// Whether the object's goal is met at the end. Absent without one.
-    #[serde(serialize_with = "as_reason")]
-    pub status: Option<LatencyStatus>,
+    /// The reason of the goal's condition at the end, but never `GoalMet` if the run missed the goal. Absent without one.
+    pub status: Option<&'static str>,
     /// The targets that the goal steers.
     pub targets: Vec<TargetInUse>,
     /// The late share of a second run, without the goal. [`crate::simulate`] does not make that run.
     pub late_share_without_goal: Option<f64>,
-    /// Against that run. Negative if pods were added.
+    /// Against that run. Negative if pods were added. Absent if pods were saved by missing the goal.
     pub pod_hours_saved: Option<f64>,
 }
 
@@ -33,15 +31,6 @@ pub struct TargetInUse {
     pub written: f64,
     /// The value at the end of the simulation.
     pub in_use: f64,
-}
-
-fn as_reason<S: serde::Serializer>(
-    status: &Option<LatencyStatus>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    status
-        .map(|status| status.condition().1)
-        .serialize(serializer)
 }
 
 impl LatencySummary {
@@ -58,7 +47,7 @@ impl LatencySummary {
         Self {
             max_latency: spread.limit(),
             late_share: spread.late_share(),
-            status: last.map(|last| last.status),
+            status: last.map(|last| last.status.condition().1),
             targets: steered.map(target).collect(),
             late_share_without_goal: None,
             pod_hours_saved: None,
@@ -72,15 +61,16 @@ impl LatencySummary {
     }
 
     pub(crate) fn describe_pod_hours(&self) -> Option<String> {
-        let saved = self.pod_hours_saved?;
+        let Some(saved) = self.pod_hours_saved else {
+            return self
+                .late_share_without_goal
+                .map(|_| "no saving: the goal is missed".to_owned());
+        };
         let direction = if saved < 0.0 { "added" } else { "saved" };
         Some(format!("{:.1} {direction}", saved.abs()))
     }
 
-    /// Returns why the goal is not met at the end.
-    pub(crate) fn warning(&self) -> Option<String> {
-        let status = self.status.filter(|status| *status != LatencyStatus::Met)?;
-        let (key, (_, _, message)) = (annotations::MAX_LATENCY.key, status.condition());
-        Some(format!("{key} at the end: {message}"))
+    pub(crate) fn is_met_at_end(&self) -> bool {
+        self.status == Some(LatencyStatus::Met.condition().1)
     }
 }

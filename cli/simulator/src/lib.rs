@@ -41,6 +41,7 @@ pub mod size;
 mod summary;
 mod tune;
 mod usage;
+mod verdict;
 mod workload;
 
 use neap_console::{clock, error, table};
@@ -59,4 +60,5 @@ pub use reference_hpa::ReferenceHpa;
 pub use run::{prepare, run};
 pub use summary::Summary;
 pub use tune::{TuneArgs, tune};
+pub use verdict::RunVerdict;
 pub use workload::PodModel;

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
+use neap_answers::wording::verdict_name;
 use neap_units::Timestamp;
 use serde::Serialize;
 
@@ -69,6 +70,15 @@ pub(super) fn text(
     add_rows(&mut table, &rows, &summaries);
     add_request_rows(&mut table, &summaries);
     add_queue_rows(&mut table, &summaries);
+    if summaries.iter().any(|one| one.goal.is_some()) {
+        let verdict: Row<Summary> = ("goal, over the whole run", |f| {
+            f.goal
+                .as_ref()
+                .map_or("-", |goal| verdict_name(goal.verdict))
+                .to_owned()
+        });
+        add_rows(&mut table, &[verdict], &summaries);
+    }
     table.write(out)?;
     for result in results {
         writeln!(out, "\n{}", result.label)?;

@@ -10,7 +10,6 @@ use super::args::{Format, ScenarioArgs, SimulateArgs};
 use super::experiment::{Experiment, check_columns};
 use super::gather::gather;
 use super::latency;
-use super::latency_summary::LatencySummary;
 use super::object::{SimulatedObject, check_reads, object_with_vpa};
 use super::period::Period;
 use super::print::{self, SimulationResult};
@@ -49,8 +48,7 @@ pub fn run(args: &SimulateArgs, clock: &CommandClock, out: &mut dyn Write) -> Re
         }
         let scenario = experiment.scenario(period);
         let outcome = latency::simulate_and_compare(&scenario);
-        let figures = outcome.summary.latency.as_ref();
-        if let Some(warning) = figures.and_then(LatencySummary::warning) {
+        if let Some(warning) = outcome.summary.goal_warning() {
             eprintln!("Warning: {}: {warning}", object.label);
         }
         let sizing = experiment.sizing.as_ref();

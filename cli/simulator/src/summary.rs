@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use neap_answers::goals::GoalState;
+use neap_api::condition::reason;
+use neap_engine::{GoalVerdict, ScalingSpec};
 use serde::Serialize;
 
 use crate::latency_summary::LatencySummary;
 use crate::queue::{QueueSummary, RequestSummary};
+use crate::verdict::{ALLOWED_LATE_MESSAGES, RunVerdict};
 
 /// Totals and averages of a simulation. Times are in seconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -49,6 +53,38 @@ pub struct Summary {
     /// How many of them were late, if there is a goal for their latency.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<LatencySummary>,
+    /// Whether the object's goal was met, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub goal: Option<RunVerdict>,
+}
+
+impl Summary {
+    /// Judges the goal of `spec` by the other figures.
+    pub(crate) fn judge(&mut self, spec: &ScalingSpec, last: GoalState) {
+        self.goal =
+            if let Some((latency, goal)) = self.latency.as_mut().zip(spec.latency_goal.as_ref()) {
+                let run = RunVerdict::new(latency.late_share, 1.0 - goal.percentile / 100.0, last);
+                if run.verdict == GoalVerdict::Missed && latency.is_met_at_end() {
+                    latency.status = Some(reason::GOAL_MISSED);
+                }
+                Some(run)
+            } else {
+                self.queue.as_ref().map(|queue| {
+                    let late_share = queue.within_goal.map(|within| 1.0 - within);
+                    RunVerdict::new(late_share, ALLOWED_LATE_MESSAGES, last)
+                })
+            };
+    }
+
+    pub(crate) fn misses_goal(&self) -> bool {
+        self.goal
+            .as_ref()
+            .is_some_and(|goal| goal.verdict == GoalVerdict::Missed)
+    }
+
+    pub(crate) fn goal_warning(&self) -> Option<String> {
+        self.goal.as_ref()?.warning.clone()
+    }
 }
 
 /// Sums over periods of time, in milliseconds.
@@ -128,6 +164,7 @@ impl Totals {
             queue: None,
             requests: None,
             latency: None,
+            goal: None,
         }
     }
 }

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::search::{RESERVE, SEARCHED_TENTHS, front};
 use super::subject::{Subject, Trial};
 use crate::duration;
-use crate::latency_summary::LatencySummary;
 use crate::period::Period;
 use crate::print::{ratio, wait};
 use crate::table::Table;
@@ -284,8 +283,7 @@ impl Report<'_> {
                 "the load is too short to trust these figures: the check covers {checked}, and scaling down waits up to {window}. Give at least {enough}, and better several days."
             ));
         }
-        let latency = self.searched.best.summary.latency.as_ref();
-        warnings.extend(latency.and_then(LatencySummary::warning));
+        warnings.extend(self.searched.best.summary.goal_warning());
         let shortfalls = [best, &self.searched.best]
             .into_iter()
             .filter_map(Trial::shortfall);

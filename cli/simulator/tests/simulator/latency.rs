@@ -43,6 +43,23 @@ fn a_loose_goal_saves_pods_against_a_run_without_it() {
 }
 
 #[test]
+fn a_goal_that_is_met_only_at_the_end_is_missed_and_saves_nothing() {
+    // The pods for a surge start too late. The calm hours after it run fewer pods than the manifest.
+    let flags = "--load generate:step,from=10,to=50,at=5m,for=3h --requests time=100ms --pods cpu=1,ready=180s";
+    let object = with_goal(on_cpu("40"), "3s");
+    let all = figures(&object, flags);
+    assert!(
+        number(&all["mean"]) < number(&figures(&on_cpu("40"), flags)["mean"]),
+        "{all}"
+    );
+    assert_eq!(all["goal"]["verdict"], "Missed", "{all}");
+    assert_eq!(all["latency"]["status"], "GoalMissed");
+    assert_eq!(all["latency"]["podHoursSaved"], Value::Null);
+    let text = run(&object, &format!("simulate {flags}")).unwrap();
+    assert!(text.contains("no saving: the goal is missed"), "{text}");
+}
+
+#[test]
 fn a_tight_goal_adds_pods() {
     let latency = &figures(&with_goal(on_cpu("90"), "500ms"), STEADY)["latency"];
     assert!(number(&latency["podHoursSaved"]) < 0.0, "{latency}");

@@ -24,6 +24,21 @@ fn assert_near(value: &Value, expected: f64, tolerance: f64) {
 }
 
 #[test]
+fn the_goal_is_judged_by_all_messages_of_the_run() {
+    let mut object = fixed(4);
+    object["metadata"]["annotations"] =
+        json!({"neap.dev/max-wait": "10s", "neap.dev/time-per-message": "1s"});
+    for (first_rate, verdict) in [(2, "Met"), (8, "Missed")] {
+        let flags = format!(
+            "--load generate:step,from={first_rate},to=2,at=2m,for=1h,step=1s --pods time-per-message=1s"
+        );
+        let goal = simulation(&object, &flags)["figures"]["goal"].take();
+        assert_eq!(goal["verdict"], verdict, "{goal}");
+        assert_eq!(goal["warning"].is_string(), verdict == "Missed", "{goal}");
+    }
+}
+
+#[test]
 fn a_burst_waits_as_long_as_the_pods_need_for_it() {
     // 100 s of twice what 4 pods can do. The last message waits for 100 s, whatever the time per message.
     for (time, rate) in [("0.01ms", 800_000.0), ("70ms", 114.286), ("2s", 4.0)] {
