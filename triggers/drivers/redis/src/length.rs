@@ -11,11 +11,13 @@ use neap_triggers::{
     PushSource, QueryKey, QuickCheck, Source, SourceReading, TriggerConfig,
 };
 use neap_units::{MilliValue, QueueCounters};
+use tokio::time::Instant;
 
 use crate::client::{RedisClient, Reply, response_error, unexpected};
 use crate::fields::{
     CONNECTION_FIELDS, DATABASE_INDEX, PUSH_KEYSPACE_EVENTS, find_link, normalize_connection,
 };
+use crate::jobs::JobFinder;
 use crate::keyspace_events::{COLLECTION_EVENTS, KeyspaceEvents};
 use crate::link::{Commands, RedisLink, RedisLinks};
 use crate::settings::Deployment;
@@ -60,7 +62,7 @@ pub(crate) fn build(
         name,
         activation: activation_value,
         has_push,
-        wants_counters,
+        jobs: wants_counters.then(Box::default),
         key,
     };
     let activation = Activation::Above(activation_value as f64);
@@ -79,7 +81,8 @@ struct Length {
     /// `activationListLength`.
     activation: i64,
     has_push: bool,
-    wants_counters: bool,
+    /// Only with a goal for the wait.
+    jobs: Option<Box<JobFinder>>,
     key: Digest,
 }
 
@@ -89,18 +92,35 @@ impl Length {
             .link
             .as_ref()
             .map_err(|error| PollError::Config(error.clone()))?;
+        let started = Instant::now();
         let length = link.run_within(call.timeout, self).await;
+        let length = length.map(|length| length.max(0));
+        let jobs = match (&self.jobs, &length) {
+            (Some(finder), Ok(length)) => {
+                // The length must arrive in time even if the jobs do not.
+                let timeout = call.timeout.saturating_sub(started.elapsed()) / 2;
+                let call = PollCall { timeout, ..call };
+                finder
+                    .find(link, &self.name, length.unsigned_abs(), call)
+                    .await
+            }
+            _ => None,
+        };
+        let (queued, held) = jobs.map_or((0, 0), |jobs| (jobs.queued, jobs.held));
         if let Some(idle) = &self.idle {
-            idle.set((length == Ok(0)).then(|| self.name.clone()));
+            let is_idle = length == Ok(0) && queued == 0 && held == 0;
+            idle.set(is_idle.then(|| self.name.clone()));
         }
         let length = length?;
-        let depth = QueueCounters::Depth(length.try_into().unwrap_or(0));
+        let depth = QueueCounters::Depth(length.unsigned_abs());
+        let counters = jobs.map_or(depth, QueueCounters::Jobs);
         Ok(SourceReading {
-            values: vec![MilliValue::from_units(length.max(0))],
-            active: length > self.activation,
+            values: vec![MilliValue::from_units(length)],
+            // Jobs with a priority are in other keys, and would otherwise wait at zero for ever.
+            active: length.max(queued as i64) > self.activation,
             no_data: false,
             incomplete: None,
-            counters: self.wants_counters.then(|| Arc::new(depth)),
+            counters: self.jobs.is_some().then(|| Arc::new(counters)),
         })
     }
 }
@@ -111,6 +131,10 @@ impl QuickCheck for Length {
             let (Ok(link), Some(idle)) = (&self.link, &self.idle) else {
                 return false;
             };
+            // Only a poll sees the jobs in a framework's other keys.
+            if self.jobs.is_some() && idle.take_review() {
+                return false;
+            }
             let sweep = |keys| async move { link.run(&MissingKeys(keys)).await };
             idle.is_unchanged(max_age, sweep).await
         })

@@ -5,6 +5,7 @@
 
 mod client;
 mod fields;
+mod jobs;
 mod keyspace_events;
 mod length;
 mod link;

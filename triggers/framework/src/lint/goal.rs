@@ -150,7 +150,7 @@ fn check_source(object: &ScaledObject, index: usize, goal: Duration) -> Vec<Warn
         warnings.push(Warning::new(
             "goal-without-concurrency",
             format!("spec.triggers[{index}]"),
-            "its source counts running messages together with those that wait, and the goal assumes one per pod",
+            "its source counts running messages together with those that wait, so the goal cannot tell them apart",
             format!("set {POD_CONCURRENCY} to the number of messages that a pod handles at once"),
         ));
     }

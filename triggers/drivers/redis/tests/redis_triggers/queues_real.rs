@@ -1,67 +1,14 @@
 //! Counters and sweeps, with a real server.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::support::Redis;
+use crate::server::{Server, counters};
 use neap_connect::traffic;
+use neap_triggers::BuiltTrigger;
 use neap_triggers::testing::{poll, polled};
-use neap_triggers::{BuiltTrigger, TriggerConfig, TriggerContext, build};
 use neap_units::QueueCounters;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-struct Server {
-    redis: Redis,
-    context: TriggerContext,
-}
-
-impl Server {
-    async fn start() -> Self {
-        Self::start_with(&[]).await
-    }
-
-    async fn start_with(arguments: &[&str]) -> Self {
-        Self {
-            redis: Redis::start(arguments).await,
-            context: TriggerContext::new(neap_driver_redis::triggers()).with_local_addresses(true),
-        }
-    }
-
-    /// `fields` are pairs such as `a=b c=d`.
-    fn trigger(&self, trigger_type: &str, fields: &str, wants_counters: bool) -> BuiltTrigger {
-        let mut config = TriggerConfig::new(trigger_type, self.context.clone());
-        let fields = format!("address={} password=s3cret {fields}", self.redis.address());
-        let pairs = fields.split(' ').filter_map(|pair| pair.split_once('='));
-        config.metadata = pairs
-            .map(|(key, value)| (key.into(), value.into()))
-            .collect();
-        config.wants_counters = wants_counters;
-        build(&config).expect("valid")
-    }
-
-    async fn run(&self, commands: &str) {
-        for command in commands.split("; ") {
-            self.redis.run(&Vec::from_iter(command.split(' '))).await;
-        }
-    }
-
-    /// Runs `command` for each number, which replaces the `#` in it.
-    async fn repeat(&self, numbers: RangeInclusive<u64>, command: &str) {
-        let words = format!("'{}'", command.replace(' ', "', '")).replace("'#'", "number");
-        let (first, last) = numbers.into_inner();
-        let script = format!("for number = {first}, {last} do redis.call({words}) end");
-        self.redis.run(&["EVAL", &script, "0"]).await;
-    }
-
-    /// Adds `count` entries of `size` bytes to `stream`.
-    async fn add(&self, stream: &str, count: u32, size: usize) {
-        let value = "x".repeat(size);
-        for _ in 0..count {
-            self.redis.run(&["XADD", stream, "*", "a", &value]).await;
-        }
-    }
-}
 
 fn shared(arrived: u64, completed: u64, waiting: u64, in_flight: u64) -> Option<QueueCounters> {
     Some(QueueCounters::Shared {
@@ -70,11 +17,6 @@ fn shared(arrived: u64, completed: u64, waiting: u64, in_flight: u64) -> Option<
         waiting,
         in_flight: Some(in_flight),
     })
-}
-
-async fn counters(built: &BuiltTrigger) -> Option<QueueCounters> {
-    let reading = poll(built).await.expect("a value");
-    reading.counters.as_deref().cloned()
 }
 
 /// Lets a second pass, and checks all queues as the poller would. Returns those that need a poll, and the number of
