@@ -188,7 +188,6 @@ impl Workload {
             replicas: self.replicas(),
             ready: self.ready(),
             revision: (self.replicas() > 0).then_some(1),
-            cpu_share: None,
         }
     }
 

@@ -2,26 +2,17 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use neap_cluster::{PodInfo, PodTemplate, Readiness};
+use neap_cluster::{PodInfo, Readiness};
 use neap_decision::CompiledSpec;
 use neap_engine::{QueueEstimate, QueueMeter, WaitGoal, Workers};
 use neap_signals::pod_sample::{self, PodSample};
-use neap_triggers::{
-    NodeLocal, RESOURCE_WINDOW, ResourceKind, ResourceSource, Source, source_traits,
-};
+use neap_triggers::{NodeLocal, Source, source_traits};
 use neap_units::{MilliValue, PodQueue, QueueCounters, SourceTraits, Timestamp};
 
 use super::pod_metrics::QueueTotals;
 use super::polled_reading::PolledReading;
 use super::reading_sources::ReadingSources;
 use super::target::Target;
-
-/// The CPU usage from which the rate of a pod can be estimated.
-const POD_CPU: ResourceSource = ResourceSource {
-    resource: ResourceKind::Cpu,
-    container: None,
-    window: RESOURCE_WINDOW,
-};
 
 /// The meters of a target, in the order of [`CompiledSpec::queues`]. Only the leader has any.
 #[derive(Debug, Default)]
@@ -37,11 +28,6 @@ struct Meter {
     totals: QueueTotals,
 }
 
-/// Returns what the agents have to measure of the pods for the goal, besides the sources of the triggers.
-pub(super) fn source_for_goal(compiled: &CompiledSpec) -> Option<Source> {
-    (!compiled.queues.is_empty()).then_some(Source::Resource(POD_CPU))
-}
-
 impl Target {
     /// Passes the latest readings to the meters, and returns their estimates.
     pub(super) fn estimate_queues(&mut self, sources: &ReadingSources<'_>) -> Vec<QueueEstimate> {
@@ -52,10 +38,7 @@ impl Target {
         let Some(goal) = compiled.spec.wait_goal else {
             return Vec::new();
         };
-        let mut workers = Workers {
-            cpu_share: self.cpu_share(sources),
-            ..self.workers()
-        };
+        let mut workers = self.workers();
         let now = sources.decision_clock.at(sources.now);
         let namespace = &self.key.namespace;
         if !sources.cache.has_current_pods(namespace, sources.now) {
@@ -136,7 +119,6 @@ impl Target {
         pods.filter(|pod| pod.is_active() && pod.ready == Readiness::True)
     }
 
-    /// Returns the pods, without their CPU usage.
     pub(super) fn workers(&self) -> Workers {
         let mut revisions = self.ready_pods().map(revision);
         let first = revisions.next().flatten();
@@ -144,29 +126,7 @@ impl Target {
             replicas: self.replicas(),
             ready: i32::try_from(self.ready_pods().count()).unwrap_or(i32::MAX),
             revision: first.filter(|_| revisions.all(|other| other == first)),
-            cpu_share: None,
         }
-    }
-
-    /// Returns the share of their CPU time that the ready pods use. `None` if agents measure none of them.
-    fn cpu_share(&self, sources: &ReadingSources<'_>) -> Option<f64> {
-        let source = Source::Resource(POD_CPU);
-        let samples = self
-            .ready_pods()
-            .filter_map(|pod| sample(pod, &source, sources));
-        let (cores, pods) = samples.fold((0.0, 0.0), |(cores, pods), sample| {
-            (cores + sample.milli / 1e3, pods + 1.0)
-        });
-        let used: f64 = (pods > 0.0).then(|| cores / pods)?;
-        let template = self.workload.as_ref()?.template.as_deref();
-        // Nothing shows that a program has more threads than it keeps busy.
-        let available = used.ceil().max(1.0);
-        Some(
-            used / template
-                .and_then(cpu_limit)
-                .unwrap_or(available)
-                .min(available),
-        )
     }
 
     /// Returns the accept queues of the ready pods. `None` if no pod has a sample.
@@ -242,12 +202,4 @@ pub(super) fn revision(pod: &PodInfo) -> Option<u32> {
     Some(bytes.fold(0, |sum: u32, byte| {
         sum.wrapping_mul(31).wrapping_add(byte.into())
     }))
-}
-
-/// Returns the cores that a pod may use. `None` without a limit.
-fn cpu_limit(template: &PodTemplate) -> Option<f64> {
-    let containers = template.containers.iter().chain(&template.sidecars);
-    let of_containers = containers.map(|container| Some(container.limits.cpu?.as_f64()));
-    let of_pod = template.limits.cpu.map(MilliValue::as_f64);
-    of_pod.or(of_containers.sum()).filter(|cores| *cores > 0.0)
 }

@@ -8,19 +8,14 @@ use neap_units::{NodeName, PodUid};
 
 use super::http_requests::listeners;
 use super::pod_work::{WorkSource, connection_requests};
-use super::queue_meters::source_for_goal;
 use super::target::{SpecState, Target};
 
 impl Target {
     /// Updates the pods whose signals cause an evaluation. Returns the changes: the signals to watch for
     /// each pod, or the empty set to stop watching it.
     pub(super) fn update_watched_signals(&mut self) -> Vec<(PodUid, Subscription)> {
-        let for_goal = self.compiled().and_then(|spec| source_for_goal(spec));
         let sources = self.triggers().iter().map(|trigger| &trigger.source);
-        let signals: Subscription = sources
-            .chain(&for_goal)
-            .map(pod_sample::subscription)
-            .collect();
+        let signals: Subscription = sources.map(pod_sample::subscription).collect();
         let watched: HashMap<PodUid, Subscription> = self
             .current_pods()
             .filter(|_| signals != Subscription::default())
@@ -42,12 +37,8 @@ impl Target {
     /// Returns the signals that the agent of each node has to report for this target.
     pub(super) fn signal_requests(&self) -> BTreeMap<NodeName, Vec<SamplingRequest>> {
         let mut requests: BTreeMap<NodeName, Vec<SamplingRequest>> = BTreeMap::new();
-        let for_goal = self.compiled().and_then(|spec| source_for_goal(spec));
         let sources = self.triggers().iter().map(|trigger| &trigger.source);
-        let signals: Vec<_> = sources
-            .chain(&for_goal)
-            .flat_map(pod_sample::sampling_requests)
-            .collect();
+        let signals: Vec<_> = sources.flat_map(pod_sample::sampling_requests).collect();
         let has_route = self.triggers().iter().any(measures_requests);
         let counts_connections = matches!(WorkSource::of(self), Some(WorkSource::Connections));
         for pod in self.current_pods() {

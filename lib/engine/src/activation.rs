@@ -13,6 +13,7 @@ use crate::metrics::TriggerInputs;
 use crate::normalize::{self, Moving};
 use crate::observation::Observation;
 use crate::pacing::Counts;
+use crate::pause::is_disabled;
 use crate::queue::QueueEstimate;
 use crate::rate_limits;
 use crate::reason;
@@ -70,6 +71,28 @@ pub(crate) fn keep_flowing_queues_active(
     for queue in observation.queues.iter().filter(flowing) {
         if let Some(TriggerInput::Value(_)) = inputs.get(queue.trigger) {
             active[queue.trigger] = Some(true);
+        }
+    }
+}
+
+/// Keeps the same triggers active until one replica is left. Several busy pods can keep a queue empty.
+pub(crate) fn keep_workers_active(
+    active: &mut [Option<bool>],
+    inputs: &[TriggerInput<'_>],
+    builder: &EvaluationBuilder<'_>,
+) {
+    let (spec, needs) = (builder.spec, &builder.queue_needs);
+    let last = spec.hpa_min();
+    if spec.inactive_replicas() >= last || builder.observation.spec_replicas <= last {
+        return;
+    }
+    // Another trigger, or the behavior, may never let the replicas fall to one.
+    let can_fall = needs.len() == spec.triggers.len() && !is_disabled(spec, Direction::Down);
+    for need in needs {
+        if need.replicas.is_some_and(|own| can_fall || own > last)
+            && let Some(TriggerInput::Value(_)) = inputs.get(need.trigger)
+        {
+            active[need.trigger] = Some(true);
         }
     }
 }

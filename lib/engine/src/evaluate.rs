@@ -80,6 +80,7 @@ pub(crate) fn apply_rules(
         .and_then(|composite| composite.value.as_ref().ok().copied());
     let mut active = activation::active_triggers(spec, &triggers);
     activation::keep_flowing_queues_active(&mut active, &triggers, observation, spec);
+    activation::keep_workers_active(&mut active, &triggers, &builder);
     let inputs = TriggerInputs {
         triggers: &triggers,
         composite: composite.as_ref(),

@@ -25,7 +25,9 @@ impl Growth {
     pub(crate) fn add(&mut self, load: f64, span: Duration, now: Timestamp) {
         while let Some((_, earlier)) = self.loads.pop_front_if(|(at, _)| now.since(*at) >= span) {
             match self.peaks.front_mut() {
-                Some((start, peak)) if now.since(*start) < PERIOD => *peak = peak.max(load - earlier),
+                Some((start, peak)) if now.since(*start) < PERIOD => {
+                    *peak = peak.max(load - earlier)
+                }
                 _ => self.peaks.push_front((now, (load - earlier).max(0.0))),
             }
             self.peaks.truncate(PERIODS);

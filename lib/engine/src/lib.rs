@@ -18,6 +18,7 @@
 #![forbid(unsafe_code)]
 
 mod activation;
+mod added_pods;
 mod behavior;
 mod capacity;
 mod codec;
@@ -29,6 +30,7 @@ mod evaluation_builder;
 mod explanation;
 mod facts;
 mod goal_outcome;
+mod growth;
 mod head_start;
 mod history;
 mod hpa;
@@ -94,8 +96,8 @@ pub use observation::{
     ValueReading,
 };
 pub use pods::{PodGroup, StartPeriods, group_of, sum_containers};
-pub use queue::{Basis, QueueEstimate, QueueMeter, WaitGoal, Workers};
-pub use queue_explanation::{GoalStatus, QueueExplanation, QueueMode, RateCalculation, Term};
+pub use queue::{Basis, QueueEstimate, QueueMeter, QueueMode, Term, WaitGoal, Workers};
+pub use queue_explanation::{GoalStatus, QueueExplanation, RateCalculation};
 pub use spec::{
     CapacityFloor, Fallback, FallbackBehavior, FirstStep, MAX_TRIGGERS, MetricSpec,
     ModifierMetricType, Pause, Resource, ResourceTarget, ScalingModifiers, ScalingSpec, Settings,

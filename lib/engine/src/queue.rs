@@ -1,40 +1,60 @@
 //! Scaling a queue by a goal for the wait of its messages.
 //!
 //! ```text
-//! counters ─▶ flow ─┬─▶ arrivals ──┐
-//!                   └─▶ pod_rate ──┼─▶ QueueEstimate ─▶ rule ─▶ proposal
-//! replicas ─▶ starts ──────────────┘
+//! busy     = arrival rate / rate of a pod
+//!
+//! arrivals = busy + a reserve for chance
+//! growth   = (busy + its recurring growth within a start) * start / (start + goal)
+//! backlog  = busy lately + work that will wait when a new pod is ready / time left
+//!
+//! replicas = max(arrivals, growth, backlog), but no more than can help
 //! ```
 //!
-//! `partitions` and `depth` are the parts of `flow` for those sources, and `repeats` filters its input. `calm`, `trials`,
-//! `slowdown` and `ceiling` are parts of `pod_rate`. `progress` notices stalled pods, and `rises` sizes the reserve.
+//! The [`QueueMode`] says what becomes of that number:
 //!
-//! A [`QueueMeter`] turns successive counters into a [`QueueEstimate`]. It is soft state, which a new leader rebuilds
-//! in seconds. What takes longer to learn is part of the estimate, and [`crate::evaluate`] copies it into the decision
-//! state. The rule itself depends on nothing but the estimate. `docs/guides/queues.md` explains it for users.
+//! | mode | when | proposal |
+//! |---|---|---|
+//! | `Rates` | normally | the replicas above |
+//! | `Cautious` | the goal was missed lately, or part of the load is unknown | the larger of those and the threshold's |
+//! | `Threshold` | the rate of a pod is unknown | the threshold's |
+//! | `Contradicted` | the measurements do not fit what the user has stated | the threshold's |
+//!
+//! `rule` has the formula, and depends on nothing but a [`QueueEstimate`]. A [`QueueMeter`] measures that:
+//!
+//! ```text
+//! counters ─▶ repeats ─▶ flow ─┬─▶ arrivals ─┐
+//!     (partitions, depth)      ├─▶ pod_rate ─┤
+//!                              ├─▶ brake ────┼─▶ QueueEstimate
+//!                              └─▶ lateness ─┤
+//! replicas ─▶ starts ────────────────────────┘
+//! ```
+//!
+//! The meter is soft state. [`crate::evaluate`] copies what it has learnt about the pods into the decision state.
 
 mod arrivals;
-mod calm;
-mod ceiling;
+mod brake;
+mod decaying;
 mod depth;
+mod estimate;
 mod flow;
 mod goal;
+mod interval;
+mod lateness;
 mod learnt;
+mod level;
 mod meter;
 mod partitions;
 mod pod_rate;
-mod progress;
 mod repeats;
-mod rises;
 pub(crate) mod rule;
-mod slowdown;
 mod starts;
-mod trials;
 
+pub use estimate::{QueueEstimate, QueueMode};
 pub use goal::WaitGoal;
 pub use learnt::Basis;
 pub(crate) use learnt::{Ceiling, Learnt, PodRate, Slowdown};
-pub use meter::{QueueEstimate, QueueMeter, Workers};
+pub use meter::{QueueMeter, Workers};
+pub use rule::Term;
 
 /// Returns the middle of `values`, or the higher of the two in the middle.
 fn median(values: impl Iterator<Item = f64>) -> Option<f64> {

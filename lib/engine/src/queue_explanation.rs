@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::evaluation::ConditionStatus;
 use crate::explanation::{Bound, Direction, Step};
-use crate::goal_outcome::GoalOutcome;
-use crate::queue::{Basis, QueueEstimate, WaitGoal, rule};
+use crate::goal_outcome::{GoalOutcome, GoalVerdict};
+use crate::queue::{Basis, QueueEstimate, QueueMode, Term, WaitGoal, rule};
 
 /// How the replicas for a queue with a goal were computed.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -63,53 +63,13 @@ pub struct RateCalculation {
     pub steady: i32,
     /// Pods for the recent arrival rate and the backlog.
     pub catch_up: i32,
-    /// The result: at least the larger of both, within the number of useful pods.
+    /// The trigger's proposal.
     pub replicas: i32,
     /// Seconds that a message will wait if it arrives now.
     pub expected_wait: f64,
     /// The term or limit from which `replicas` comes.
     #[serde(default)]
     pub decided_by: Term,
-}
-
-/// Whether the rates or the trigger's threshold decide.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum QueueMode {
-    /// The rates decide.
-    Rates,
-    /// The goal was missed lately. The larger of both proposals applies, and no pod is removed for a trial.
-    Cautious,
-    /// The rate of a pod is not known, so the threshold decides.
-    Threshold,
-    /// The measurements do not fit the stated time or concurrency, so the threshold decides.
-    Contradicted,
-    /// The decision is from another release.
-    #[default]
-    #[serde(other)]
-    Other,
-}
-
-/// A term or limit of the rule for queues.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Term {
-    /// The mean arrival rate, with a reserve.
-    Arrivals,
-    /// The recent arrival rate and the backlog.
-    Backlog,
-    /// The growth that the arrivals have shown before.
-    Growth,
-    /// Fewer pods may do, but that is not certain yet.
-    Kept,
-    /// The number of partitions.
-    Partitions,
-    /// More pods have not been seen to help.
-    Ceiling,
-    /// The trigger's threshold.
-    Threshold,
-    /// The decision is from another release.
-    #[default]
-    #[serde(other)]
-    Other,
 }
 
 /// Whether a goal can be met. The variants are ordered by how much they need the user's attention.
@@ -203,64 +163,58 @@ pub(crate) fn apply_rule(
     goal: &WaitGoal,
     current: i32,
 ) -> (QueueNeed, QueueExplanation) {
-    let mut status = if queue.has_counters {
-        GoalStatus::Learning
-    } else {
-        GoalStatus::NoCounters
-    };
-    let is_blocked = queue.is_blocked;
+    let is_blocked =
+        queue.learnt.is_stalled && queue.partitions.is_none() && !queue.level.is_confined;
+    let is_held =
+        is_blocked || (!queue.is_settled && (queue.has_counters || queue.pod_rate.is_some()));
+    let mut uses_threshold = queue.mode == QueueMode::Cautious;
     let calculation = queue.pod_rate.map(|(pod_rate, basis)| {
-        let need = rule::need(queue, pod_rate, goal.max_wait, current);
-        let expected_wait = rule::expected_wait(queue, pod_rate);
-        // One more pod than the arrivals need gets past a message that blocks another.
-        let steady = need.steady.saturating_add(is_blocked.into());
-        let mut replicas = steady.max(need.replicas);
-        status = if basis == Basis::Guess {
-            GoalStatus::Learning
-        } else if current == 0 && queue.start_time > goal.max_wait {
-            GoalStatus::StartTooSlow
-        } else if queue.pods_hold_messages {
-            GoalStatus::MessagesHeld
-        } else {
-            GoalStatus::ScalingByRates
-        };
-        let partitions = queue.partitions.and_then(|count| i32::try_from(count).ok());
-        if let Some(limit) = partitions.filter(|limit| replicas > *limit) {
-            replicas = limit;
-            if is_late(expected_wait, goal.max_wait) {
-                status = GoalStatus::TooFewPartitions;
-            }
+        let mut need = rule::need(queue, pod_rate, goal, current);
+        // A guess only removes pods.
+        if basis == Basis::Guess && need.replicas > current {
+            (need.replicas, need.decided_by, uses_threshold) = (current, Term::Kept, true);
         }
-        replicas = replicas.min(queue.ceiling.unwrap_or(i32::MAX));
-        // The ceiling also explains late messages during a trial, or while the rule asks for no more pods.
-        if queue.ceiling.is_some() && is_late(expected_wait, goal.max_wait) {
-            status = GoalStatus::NoThroughputGain;
-        }
-        if queue.is_stuck {
-            status = GoalStatus::NoProgress;
-        }
+        need.at_least(if is_held { current } else { 0 }, Term::Kept);
         RateCalculation {
             pod_rate,
             basis,
             steady: need.steady,
             catch_up: need.catch_up,
-            replicas,
-            expected_wait,
-            decided_by: Term::Other,
+            replicas: need.replicas,
+            expected_wait: rule::expected_wait(queue, pod_rate),
+            decided_by: need.decided_by,
         }
     });
     let need = QueueNeed {
         trigger: queue.trigger,
         replicas: calculation.map(|own| own.replicas),
-        lacks_held_messages: status == GoalStatus::MessagesHeld,
-        is_guess: calculation.is_some_and(|own| own.basis == Basis::Guess),
-        is_held: is_blocked || (!queue.is_settled && status != GoalStatus::NoCounters),
+        uses_threshold,
+        is_held,
     };
+    let late = calculation.filter(|own| is_late(own.expected_wait, goal.max_wait));
+    let status = match calculation {
+        None if queue.has_counters => GoalStatus::Learning,
+        None => GoalStatus::NoCounters,
+        _ if queue.level.is_stuck => GoalStatus::NoProgress,
+        _ if late.is_some() && queue.ceiling.is_some() => GoalStatus::NoThroughputGain,
+        _ if late.is_some_and(|own| own.decided_by == Term::Partitions) => {
+            GoalStatus::TooFewPartitions
+        }
+        Some(own) if own.basis == Basis::Guess => GoalStatus::Learning,
+        _ if current == 0 && queue.start_time > goal.max_wait => GoalStatus::StartTooSlow,
+        _ if queue.pods_hold_messages => GoalStatus::MessagesHeld,
+        _ => GoalStatus::ScalingByRates,
+    };
+    let mut outcome = queue.outcome;
+    // No message is late yet, but those that arrive now will be, unless more pods come in time.
+    if outcome.verdict == GoalVerdict::Met && late.is_some() {
+        outcome.verdict = GoalVerdict::Pending;
+    }
     let explanation = QueueExplanation {
         trigger: queue.trigger,
         max_wait: goal.max_wait,
         status,
-        outcome: None,
+        outcome: Some(outcome),
         arrival_rate: queue.arrival_rate,
         recent_arrival_rate: queue.recent_arrival_rate,
         waiting: queue.waiting,
@@ -268,11 +222,11 @@ pub(crate) fn apply_rule(
         ready: queue.ready,
         starting: queue.starting,
         calculation,
-        is_held: need.is_held,
-        mode: QueueMode::Other,
+        is_held,
+        mode: queue.mode,
         is_arrival_rate_estimated: !queue.has_counters,
-        prefetched: 0.0,
-        framework: None,
+        prefetched: queue.level.prefetched,
+        framework: queue.level.framework,
     };
     (need, explanation)
 }
@@ -307,14 +261,22 @@ pub(crate) fn note_limits(queues: &mut [QueueExplanation], steps: &[Step], desir
     }
 }
 
+/// Notes that the threshold of a trigger has asked for more than the rates.
+pub(crate) fn note_threshold(queues: &mut [QueueExplanation], trigger: usize, replicas: i32) {
+    let queue = queues.iter_mut().find(|queue| queue.trigger == trigger);
+    if let Some(own) = queue.and_then(|queue| queue.calculation.as_mut()) {
+        (own.replicas, own.decided_by) = (replicas, Term::Threshold);
+    }
+}
+
 /// What a queue with a goal needs.
 #[derive(Clone, Copy)]
 pub(crate) struct QueueNeed {
     pub(crate) trigger: usize,
     /// `None` while the trigger's threshold applies.
     pub(crate) replicas: Option<i32>,
-    lacks_held_messages: bool,
-    is_guess: bool,
+    /// Whether the threshold applies too, if it asks for more.
+    uses_threshold: bool,
     is_held: bool,
 }
 
@@ -322,8 +284,7 @@ impl QueueNeed {
     /// Returns what the trigger proposes in place of `by_threshold`, for a target with `current` replicas.
     pub(crate) fn proposal(&self, by_threshold: i32, current: i32) -> i32 {
         let replicas = match self.replicas {
-            Some(own) if self.lacks_held_messages => own.max(by_threshold),
-            Some(own) if self.is_guess => own.min(by_threshold.max(current)),
+            Some(own) if self.uses_threshold => own.max(by_threshold),
             Some(own) => own,
             None => by_threshold,
         };

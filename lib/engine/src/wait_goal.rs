@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::behavior::{Behavior, ScalingPolicy, ScalingRules};
 use crate::observation::{Observation, Reading};
-use crate::queue::QueueEstimate;
+use crate::queue::{Basis, QueueEstimate};
 use crate::spec::ScalingSpec;
 
 /// Maximum number of triggers in a spec with a goal. Each may need two entries in the decision state.
@@ -34,7 +34,15 @@ pub(crate) fn adjusted_spec<'a>(
     }
     let mut spec = spec.clone();
     let behavior = spec.behavior.get_or_insert_with(Behavior::default);
-    if !queues.iter().any(is_known) && spec.wait_goal.is_some_and(|goal| !goal.has_up_policies) {
+    let is_learning = |queue: &QueueEstimate| {
+        queue
+            .pod_rate
+            .is_none_or(|(_, basis)| basis == Basis::Guess)
+    };
+    if has_partitions
+        && queues.iter().all(is_learning)
+        && spec.wait_goal.is_some_and(|goal| !goal.has_up_policies)
+    {
         behavior.scale_up.policies = spaced_out();
     }
     // Neither a fallback nor a schedule is the goal's proposal.
@@ -48,7 +56,7 @@ pub(crate) fn adjusted_spec<'a>(
     if by_goal.count() == spec.triggers.len() {
         let starts = queues
             .iter()
-            .map(|queue| queue.start_time * STARTS_PER_DOWN_WINDOW);
+            .map(|queue| queue.start_time * STARTS_PER_DOWN_WINDOW + queue.delay);
         let window = starts.fold(MIN_DOWN_WINDOW, Duration::max);
         spec.settings.downscale_stabilization = spec.settings.downscale_stabilization.min(window);
     }

@@ -63,6 +63,21 @@ impl Backlog {
         taken
     }
 
+    /// Moves the oldest message to `other`, where it keeps its age. Returns whether there was one.
+    pub(crate) fn pass_oldest(&mut self, other: &mut Self) -> bool {
+        let Some(oldest) = self.cohorts.front_mut() else {
+            return false;
+        };
+        let tick = oldest.tick;
+        oldest.messages -= 1;
+        self.cohorts.pop_front_if(|oldest| oldest.messages == 0);
+        self.taken += 1;
+        let place = other.cohorts.partition_point(|cohort| cohort.tick <= tick);
+        other.cohorts.insert(place, Cohort { tick, messages: 1 });
+        other.arrived += 1;
+        true
+    }
+
     /// Takes up to `most` messages, and returns how many.
     pub fn take(&mut self, most: u64, tick: u64, waits: &mut Waits) -> u64 {
         let wanted = most.min(self.waiting());

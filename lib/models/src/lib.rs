@@ -6,13 +6,18 @@
 mod backlog;
 mod partitioned;
 mod poisson;
+mod prefetching;
+mod queue;
 mod shared;
+mod statistics;
 mod ticks;
 mod waits;
 
 pub use backlog::Backlog;
-pub use partitioned::{ConsumerGroup, Partitioned};
+pub use partitioned::ConsumerGroup;
 pub use poisson::poisson;
+pub use queue::{Consumers, Faults, Queue};
 pub use shared::Shared;
+pub use statistics::Statistics;
 pub use ticks::Ticks;
 pub use waits::{QueueSummary, Waits};

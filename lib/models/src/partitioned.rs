@@ -31,6 +31,7 @@ struct Partition {
     fetched: u64,
     /// The last tick of the work on the message that was taken last.
     busy_until: u64,
+    is_blocked: bool,
 }
 
 impl Partition {
@@ -49,9 +50,9 @@ struct Consumer {
 
 /// Partitions and their consumers.
 #[derive(Clone, Debug)]
-pub struct Partitioned {
+pub(crate) struct Partitioned {
     /// The speed of the consumers.
-    pub ticks: Ticks,
+    pub(crate) ticks: Ticks,
     commit_ticks: u64,
     rebalance_ticks: u64,
     partitions: Vec<Partition>,
@@ -66,7 +67,7 @@ pub struct Partitioned {
 
 impl Partitioned {
     /// Creates empty partitions.
-    pub fn new(group: ConsumerGroup, ticks: Ticks, seed: u64) -> Self {
+    pub(crate) fn new(group: ConsumerGroup, ticks: Ticks, seed: u64) -> Self {
         Self {
             ticks,
             // A client commits a little after its interval has passed. So commits do not keep step with the polls.
@@ -81,7 +82,7 @@ impl Partitioned {
     }
 
     /// Runs one tick, in which messages have `arrived`.
-    pub fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
+    pub(crate) fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
         self.produce(arrived, tick);
         match self.pods.replace(pods) {
             None => self.rebalance(pods, tick, 0),
@@ -127,8 +128,8 @@ impl Partitioned {
     /// Consumers commit before they give up their partitions, and all of them pause.
     fn rebalance(&mut self, pods: u64, tick: u64, pause: u64) {
         let resumes_after = (tick - 1).saturating_add(pause);
+        self.commit_all();
         for partition in &mut self.partitions {
-            partition.committed = partition.backlog.taken;
             partition.fetched = partition.backlog.arrived;
         }
         let count = pods.min(self.partitions.len() as u64);
@@ -141,8 +142,21 @@ impl Partitioned {
         }
     }
 
+    pub(crate) fn commit_all(&mut self) {
+        for partition in &mut self.partitions {
+            partition.committed = partition.backlog.taken;
+        }
+    }
+
+    /// Selects, by their index, the partitions from which no message is taken.
+    pub(crate) fn block(&mut self, is_blocked: impl Fn(usize) -> bool) {
+        for (index, partition) in self.partitions.iter_mut().enumerate() {
+            partition.is_blocked = is_blocked(index);
+        }
+    }
+
     /// Returns the offsets of each partition.
-    pub fn offsets(&self) -> impl Iterator<Item = PartitionOffsets> {
+    pub(crate) fn offsets(&self) -> impl Iterator<Item = PartitionOffsets> {
         (0..)
             .zip(&self.partitions)
             .map(|(id, partition)| PartitionOffsets {
@@ -153,7 +167,7 @@ impl Partitioned {
     }
 
     /// Returns the backlog of each partition.
-    pub fn backlogs(&mut self) -> impl Iterator<Item = &mut Backlog> {
+    pub(crate) fn backlogs(&mut self) -> impl Iterator<Item = &mut Backlog> {
         self.partitions.iter_mut().map(|one| &mut one.backlog)
     }
 }
@@ -181,6 +195,7 @@ fn next_to_read(own: &mut [Partition]) -> Option<&mut Partition> {
         false => one.backlog.oldest_tick(),
     };
     own.iter_mut()
+        .filter(|one| !one.is_blocked)
         .filter_map(|one| Some((fetched_at(one)?, one)))
         .min_by_key(|(tick, _)| *tick)
         .map(|(_, one)| one)

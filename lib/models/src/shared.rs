@@ -17,6 +17,10 @@ pub struct Shared {
     batches: VecDeque<(u64, u64)>,
     /// The sum of `batches`.
     in_work: u64,
+    /// If set, it moves the tick of each batch by up to half of the time per message.
+    pub(crate) variation: Option<fastrand::Rng>,
+    /// The most messages that can be finished in the next tick.
+    pub(crate) max_finished: u64,
 }
 
 impl Shared {
@@ -27,21 +31,47 @@ impl Shared {
             backlog: Backlog::default(),
             batches: VecDeque::new(),
             in_work: 0,
+            variation: None,
+            max_finished: u64::MAX,
+        }
+    }
+
+    /// Returns an empty queue whose pods work alike.
+    pub(crate) fn empty_copy(&mut self) -> Self {
+        Self {
+            variation: self.variation.as_mut().map(fastrand::Rng::fork),
+            ..Self::new(self.ticks)
         }
     }
 
     /// Runs one tick, in which messages have `arrived`.
     pub fn step(&mut self, tick: u64, arrived: u64, pods: u64, waits: &mut Waits) {
         self.backlog.push(arrived, tick);
-        let is_done = |(taken_at, _): &mut (u64, u64)| tick - *taken_at >= self.ticks.per_batch;
-        while let Some((_, messages)) = self.batches.pop_front_if(is_done) {
-            self.in_work -= messages;
+        let mut allowed = self.max_finished;
+        while allowed > 0
+            && let Some((taken_at, messages)) = self.batches.front_mut()
+            && tick.saturating_sub(*taken_at) >= self.ticks.per_batch
+        {
+            let finished = allowed.min(*messages);
+            allowed -= finished;
+            *messages -= finished;
+            self.in_work -= finished;
+            self.batches.pop_front_if(|(_, left)| *left == 0);
         }
         // A pod that is removed finishes its message.
         let room = (pods * self.ticks.batch).saturating_sub(self.in_work);
         let taken = self.backlog.take(room, tick, waits);
         if taken > 0 {
-            self.batches.push_back((tick, taken));
+            let half = self.ticks.per_batch / 2;
+            let vary =
+                |random: &mut fastrand::Rng| (tick + random.u64(..=2 * half)).saturating_sub(half);
+            let taken_at = self.variation.as_mut().map_or(tick, vary);
+            let place = self
+                .batches
+                .iter()
+                .rposition(|(other, _)| *other <= taken_at);
+            self.batches
+                .insert(place.map_or(0, |index| index + 1), (taken_at, taken));
             self.in_work += taken;
         }
     }

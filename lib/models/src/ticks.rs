@@ -33,6 +33,16 @@ impl Ticks {
         }
     }
 
+    /// Returns ticks of the same length, for pods that need about `time_per_message`.
+    pub fn with_time(self, time_per_message: Duration) -> Self {
+        let time = nanos(time_per_message).max(1);
+        Self {
+            batch: (self.length / time).max(1),
+            per_batch: (time / self.length).max(1),
+            ..self
+        }
+    }
+
     /// Returns the number of whole ticks in `duration`.
     pub fn within(self, duration: Duration) -> u64 {
         nanos(duration) / self.length

@@ -1,11 +1,9 @@
 //! A queue and the pods that work on it.
 //!
 //! ```text
-//! load ──▶ arrivals ──▶ shared or partitioned ──┬─▶ source ──▶ trigger, meter
-//!                        (each has backlogs)    └─▶ waits
+//! load ──▶ arrivals ──▶ neap_models::Queue ──▶ source ──▶ trigger, meter
 //! ```
 //!
-//! Time passes in ticks, and the messages of one tick travel together. So a busy queue costs no more than a quiet one.
 //! `service` builds the queue of requests from the same parts. For their latency, `spread` adds a queue at each pod.
 
 mod arrivals;

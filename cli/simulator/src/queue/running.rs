@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use neap_engine::{DecisionState, MetricSpec, QueueEstimate, QueueMeter, ScalingSpec};
-use neap_models::{Backlog, ConsumerGroup, Partitioned, QueueSummary, Shared, Ticks, Waits};
-use neap_units::{MilliValue, QueueCounters, Timestamp};
+use neap_models::{ConsumerGroup, Consumers, Queue, QueueSummary, Ticks, Waits};
+use neap_units::{MilliValue, QueueCounters, SourceTraits, Timestamp};
 
 use super::arrivals::Arrivals;
 use super::model::QueueModel;
@@ -29,12 +29,6 @@ pub struct QueueInput<'a> {
 }
 
 #[derive(Debug)]
-enum Messages {
-    Shared(Shared),
-    Partitioned(Partitioned),
-}
-
-#[derive(Debug)]
 pub(crate) struct RunningQueue<'a> {
     input: &'a QueueInput<'a>,
     /// Index of the trigger in the spec.
@@ -42,17 +36,10 @@ pub(crate) struct RunningQueue<'a> {
     activation: MilliValue,
     start: Timestamp,
     ticks: Ticks,
-    /// The last tick that has ended.
-    tick: u64,
     /// The ready pods since the last call of `observe_workers`.
     pods: u64,
     arrivals: Arrivals<'a>,
-    messages: Messages,
-    waits: Waits,
-    /// Separate from that of the arrivals, which must not depend on the number of polls.
-    random: fastrand::Rng,
-    /// Those of the last poll, kept for their memory.
-    counters: QueueCounters,
+    queue: Queue,
     /// Only with a goal.
     meter: Option<QueueMeter>,
 }
@@ -65,68 +52,64 @@ impl<'a> RunningQueue<'a> {
         period: Range<Timestamp>,
         warm_up: Duration,
     ) -> Self {
-        let (ticks, start) = (Ticks::new(input.time_per_message), period.start);
-        let (goal, spec) = (spec.wait_goal, &spec.triggers[trigger]);
-        let meter = |goal| QueueMeter::new(goal, &DecisionState::default(), &spec.metric_name);
-        let length = period.end.since(start);
-        Self {
+        let (model, start) = (&input.model, period.start);
+        let stated = spec.wait_goal.and_then(|goal| goal.concurrency);
+        let concurrency = stated.filter(|_| model.partitions.is_none()).unwrap_or(1);
+        let ticks = Ticks::new(input.time_per_message.saturating_mul(concurrency));
+        let consumers = match model.partitions {
+            Some(partitions) => Consumers::Group(ConsumerGroup {
+                partitions,
+                commit: model.commit,
+                rebalance: model.rebalance,
+            }),
+            None => Consumers::Competing {
+                concurrency,
+                prefetch: 0,
+                has_varying_times: false,
+            },
+        };
+        let waits = Waits::new(ticks, period.end.since(start), warm_up, input.max_wait);
+        let mut running = Self {
             input,
             trigger,
-            activation: match spec.metric {
+            activation: match spec.triggers[trigger].metric {
                 MetricSpec::External { activation, .. } => activation,
                 _ => MilliValue::ZERO,
             },
             start,
             ticks,
-            tick: 0,
             pods: 0,
             arrivals: Arrivals::new(input.arrivals, &input.model, ticks, start),
-            messages: match input.model.partitions {
-                Some(partitions) => {
-                    let group = ConsumerGroup {
-                        partitions,
-                        commit: input.model.commit,
-                        rebalance: input.model.rebalance,
-                    };
-                    Messages::Partitioned(Partitioned::new(group, ticks, input.model.seed))
-                }
-                None => Messages::Shared(Shared::new(ticks)),
-            },
-            waits: Waits::new(ticks, length, warm_up, input.max_wait),
-            random: fastrand::Rng::with_seed(!input.model.seed),
-            counters: QueueCounters::Partitioned(Vec::new()),
-            meter: goal.map(meter),
-        }
+            queue: Queue::new(consumers, ticks, waits, model.seed),
+            meter: None,
+        };
+        running.restart(spec, &DecisionState::default());
+        running
     }
 
     /// Forgets what the meter has not stored in `state`, as a new leader does.
     pub(crate) fn restart(&mut self, spec: &ScalingSpec, state: &DecisionState) {
         let name = &spec.triggers[self.trigger].metric_name;
+        let source = self.input.source;
+        let traits = SourceTraits {
+            counts_in_flight: source.measure == Measure::Unfinished && !source.depth_is_waiting,
+            ..SourceTraits::default()
+        };
         self.meter = spec
             .wait_goal
-            .map(|goal| QueueMeter::new(goal, state, name));
+            .map(|goal| QueueMeter::new(goal, state, name).with_source(traits));
     }
 
     /// Lets a message take `factor` times its usual time from now on.
     pub(crate) fn set_slowdown(&mut self, factor: u32) {
-        let ticks = match &mut self.messages {
-            Messages::Shared(queue) => &mut queue.ticks,
-            Messages::Partitioned(queue) => &mut queue.ticks,
-        };
-        ticks.per_batch = self.ticks.per_batch * u64::from(factor);
+        self.queue.ticks.per_batch = self.ticks.per_batch * u64::from(factor);
     }
 
     /// Lets messages arrive and pods work until `now`.
     pub(crate) fn advance(&mut self, now: Timestamp) {
         let last = self.ticks.within(now.since(self.start));
-        while self.tick < last {
-            self.tick += 1;
-            let (tick, pods, waits) = (self.tick, self.pods, &mut self.waits);
-            let arrived = self.arrivals.during(tick);
-            match &mut self.messages {
-                Messages::Shared(queue) => queue.step(tick, arrived, pods, waits),
-                Messages::Partitioned(queue) => queue.step(tick, arrived, pods, waits),
-            }
+        for tick in self.queue.tick() + 1..=last {
+            self.queue.step(self.arrivals.during(tick), self.pods);
         }
     }
 
@@ -141,19 +124,22 @@ impl<'a> RunningQueue<'a> {
     /// Returns the value of the trigger and whether it is active. The meter gets the counters.
     pub(crate) fn poll(&mut self) -> (MilliValue, bool) {
         let source = self.input.source;
-        let (count, limited) = self.read_counters();
+        let mut counters = self.queue.counters();
+        let (count, limited) = self.count(&counters);
         if let Some(meter) = &mut self.meter {
-            let depth = QueueCounters::Depth(match self.counters {
-                QueueCounters::Shared { waiting, .. } if source.depth_is_waiting => waiting,
-                _ => limited,
-            });
-            let counters = if source.has_counters {
-                &self.counters
-            } else {
-                &depth
-            };
+            let mut depth = limited;
+            if let QueueCounters::Shared {
+                waiting, in_flight, ..
+            } = &mut counters
+                && source.depth_is_waiting
+            {
+                (depth, *in_flight) = (*waiting, None);
+            }
+            if !source.has_counters {
+                counters = QueueCounters::Depth(depth);
+            }
             // With the time of the poll, the rates would vary with the number of ticks between two polls.
-            meter.observe_queue(counters, self.start + self.ticks.duration(self.tick));
+            meter.observe_queue(&counters, self.start + self.queue.elapsed());
         }
         let value = |count: u64| match source.measure {
             Measure::ArrivalRate => self.arrivals.rate(),
@@ -169,19 +155,14 @@ impl<'a> RunningQueue<'a> {
         }
     }
 
-    /// Updates `counters`. Returns the messages that the trigger counts, without and with the limit of a lag.
-    fn read_counters(&mut self) -> (u64, u64) {
+    /// Returns the messages that the trigger counts, without and with the limit of a lag.
+    fn count(&self, counters: &QueueCounters) -> (u64, u64) {
         let measure = self.input.source.measure;
-        match &self.messages {
-            Messages::Shared(queue) => {
-                let (waiting, in_flight) =
-                    (queue.backlog.waiting(), queue.in_flight(&mut self.random));
-                self.counters = QueueCounters::Shared {
-                    arrived: queue.backlog.arrived,
-                    completed: queue.backlog.taken - in_flight,
-                    waiting,
-                    in_flight: (!self.input.source.depth_is_waiting).then_some(in_flight),
-                };
+        match counters {
+            &QueueCounters::Shared {
+                waiting, in_flight, ..
+            } => {
+                let in_flight = in_flight.unwrap_or(0);
                 let count = match measure {
                     Measure::Waiting | Measure::ArrivalRate => waiting,
                     Measure::InFlight => in_flight,
@@ -189,13 +170,9 @@ impl<'a> RunningQueue<'a> {
                 };
                 (count, count)
             }
-            Messages::Partitioned(queue) => {
-                if let QueueCounters::Partitioned(offsets) = &mut self.counters {
-                    offsets.clear();
-                    offsets.extend(queue.offsets());
-                }
+            QueueCounters::Partitioned(all) => {
                 let (mut lag, mut partitions, mut lagging) = (0, 0, 0);
-                for offsets in queue.offsets() {
+                for offsets in all {
                     lag += offsets.end - offsets.committed;
                     partitions += 1;
                     lagging += u64::from(offsets.end > offsets.committed);
@@ -205,6 +182,7 @@ impl<'a> RunningQueue<'a> {
                     _ => (lag, lag),
                 }
             }
+            _ => (0, 0),
         }
     }
 
@@ -220,15 +198,12 @@ impl<'a> RunningQueue<'a> {
         replica_seconds: f64,
     ) -> (QueueSummary, Vec<(Timestamp, f64)>) {
         self.advance(end);
-        let empty = |backlog: &mut Backlog| backlog.take(u64::MAX, self.tick, &mut self.waits);
-        let left = match &mut self.messages {
-            Messages::Shared(queue) => std::iter::once(&mut queue.backlog).map(empty).sum(),
-            Messages::Partitioned(queue) => queue.backlogs().map(empty).sum(),
-        };
+        let left = self.queue.purge();
         let summary = self
+            .queue
             .waits
             .summary(left, self.input.time_per_message, replica_seconds);
-        let waits = self.waits.over_time();
+        let waits = self.queue.waits.over_time();
         (
             summary,
             waits

@@ -12,6 +12,7 @@ use crate::explanation::{MetricValue, NextCause};
 use crate::facts::Proposed;
 use crate::messages::{self, MetricError};
 use crate::observation::{Failure, PodReadings, Reading, Timing, ValueReading};
+use crate::queue_explanation::note_threshold;
 use crate::replica_calculator::{self as calculator, Calculation, PodTarget};
 use crate::spec::{CapacityFloor, MetricSpec, Resource, ResourceTarget, TriggerSpec, ValueTarget};
 use crate::trigger_input::{TriggerInput, WRONG_READING, reading};
@@ -47,10 +48,16 @@ pub(super) fn compute(
         // The arrivals of a pod without a sample are unknown.
         let is_partial = calculation.pods.is_some_and(|pods| pods.missing > 0);
         let lowest = if is_partial { current } else { 0 };
-        calculation.replicas = queue.proposal(calculation.replicas, current).max(lowest);
+        let proposal = queue.proposal(calculation.replicas, current);
+        calculation.replicas = proposal.max(lowest);
         if let Some(own) = queue.replicas {
-            (calculation.within_tolerance, computed.raised_by_floor) = (false, None);
-            (computed.load, timing) = (Load::of(calculation.replicas.into()), None);
+            if proposal > own {
+                // The threshold keeps its own pace and limits.
+                note_threshold(&mut builder.queues, index, proposal);
+            } else {
+                (calculation.within_tolerance, computed.raised_by_floor) = (false, None);
+                (computed.load, timing) = (Load::of(calculation.replicas.into()), None);
+            }
             // The HPA's limits dampen a rule that overshoots. This one counts the starting pods instead.
             if builder
                 .spec

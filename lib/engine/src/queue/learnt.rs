@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 /// How the rate of a pod is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Basis {
-    /// From messages in flight, CPU time or a short backlog.
+    /// From messages in flight, the throughput or a short backlog.
     Estimated,
     /// Measured under a backlog.
     Measured,
     /// Raised for a trial, because there has been no backlog for long.
     Trial,
-    /// Measured under the backlog that ended a trial. No further trial follows for hours.
+    /// Measured under the backlog that ended a trial. Only releases up to 0.2.0 set it.
     Confirmed,
     /// Learnt before the last rollout.
     FormerRevision,
-    /// Not known: it is raised each minute, until a backlog shows it.
+    /// Not known: it is raised step by step, until a backlog shows it.
     Guess,
     /// From `neap.dev/time-per-message`.
     Stated,
@@ -29,7 +29,7 @@ pub enum Basis {
 pub(crate) struct PodRate {
     pub(crate) per_second: f64,
     pub(crate) basis: Basis,
-    /// The lack of a backlog alone does not raise the rate beyond this. With `None`, it does not raise it at all.
+    /// The highest rate that was stated or measured for these pods.
     pub(crate) trial_limit: Option<f64>,
     pub(crate) at: Timestamp,
 }
@@ -48,6 +48,7 @@ pub(crate) struct Ceiling {
 pub(crate) struct Slowdown {
     /// Messages per second that one pod handled before.
     pub(crate) former_rate: f64,
+    /// Only 0.2.0 needs it, after a rollback.
     pub(crate) since: Timestamp,
 }
 

@@ -2,28 +2,29 @@
 
 use std::time::Duration;
 
-use neap_units::{QueueCounters, Timestamp};
+use neap_units::{Framework, Jobs, QueueCounters, SourceTraits, Timestamp};
 
-use super::arrivals::{Arrivals, mean_seconds};
-use super::flow::{Flow, Interval, Known, Level};
+use super::arrivals::Arrivals;
+use super::brake::Brake;
+use super::estimate::{QueueEstimate, QueueMode};
+use super::flow::Flow;
 use super::goal::WaitGoal;
-use super::learnt::{Basis, Learnt, PodRate};
-use super::pod_rate::{PodRateLearner, Pods};
-use super::progress::Progress;
+use super::interval::{FEW_MESSAGES, Interval, Known, MEASURING_SECONDS};
+use super::lateness::{ALLOWED_SHARE, Lateness, PERIOD};
+use super::learnt::{Basis, Learnt};
+use super::level::Level;
+use super::pod_rate::PodRateLearner;
 use super::repeats::{Poll, Repeats};
-use super::rises::Rises;
 use super::starts::Starts;
+use crate::goal_outcome::{GoalOutcome, GoalVerdict};
+use crate::growth::Growth;
 
 /// Assumed until a start has been timed, or has taken longer.
 const DEFAULT_START_TIME: Duration = Duration::from_secs(15);
 /// Readings that follow the last one sooner are left out. Their difference would be mostly noise.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
-/// Time for which the arrivals have to be followed without a break before the target scales down.
-const SETTLING_SECONDS: f64 = 60.0;
-
-/// A message counts as abandoned once it has been in flight for this multiple of the usual time.
-const ABANDONED_AFTER: f64 = 3.0;
-
+/// A new meter removes no pod for this time. Arrivals that cannot be measured for as long are forgotten.
+const SETTLING_TIME: Duration = Duration::from_secs(60);
 /// A counter that falls and returns jumps twice. After that, it is believed.
 const MAX_JUMPS: u8 = 2;
 
@@ -36,113 +37,68 @@ pub struct Workers {
     pub ready: i32,
     /// Identifies the template of the pods. `None` if there are none, or during a rollout.
     pub revision: Option<u32>,
-    /// The share of their CPU time that the ready pods use, if it is measured.
-    pub cpu_share: Option<f64>,
-}
-
-/// What is known about a queue at one time. It is the input of the rule.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct QueueEstimate {
-    /// Index of the trigger in [`crate::ScalingSpec::triggers`].
-    pub trigger: usize,
-    /// Messages per second, over a few times the goal.
-    pub arrival_rate: f64,
-    /// The standard error of that.
-    pub arrival_error: f64,
-    /// Messages per second in the last seconds.
-    pub recent_arrival_rate: f64,
-    /// Messages that wait for a pod.
-    pub waiting: f64,
-    /// Messages that pods have taken and not finished. 0 if the source does not count them.
-    pub in_flight: f64,
-    /// Messages per second that one pod can handle. While it is `None`, the trigger's threshold applies.
-    pub pod_rate: Option<(f64, Basis)>,
-    /// Time from a change of the replicas until a pod is ready.
-    pub start_time: Duration,
-    /// Pods that are ready.
-    pub ready: u32,
-    /// Pods that are starting.
-    pub starting: u32,
-    /// Seconds that the starting pods will have worked, in sum, when a pod that is requested now is ready.
-    pub head_start: f64,
-    /// Number of partitions, if each has one consumer.
-    pub partitions: Option<u32>,
-    /// More pods than these have added no throughput.
-    pub ceiling: Option<i32>,
-    /// Whether the source counts the messages that arrive and that are finished.
-    pub has_counters: bool,
-    /// Whether messages have arrived since the reading before the last one. `None` until there are two readings in a
-    /// row. Also `None` if nothing has arrived, but a pod may still be working on a message.
-    pub is_flowing: Option<bool>,
-    /// Whether the queue or one of its partitions makes no progress.
-    pub is_stuck: bool,
-    /// Whether pods have taken more messages than they finish within the goal. A backlog may be hidden among those.
-    pub pods_hold_messages: bool,
-    /// Whether the arrival rate is known well enough to scale down.
-    pub is_settled: bool,
-    /// The share by which the arrival rate typically rises during a start.
-    pub(crate) typical_rise: f64,
-    /// The backlog adds no pods beyond this number. It is 0 if pods have no effect on it, or cannot reach it.
-    pub(crate) backlog_limit: Option<i32>,
-    /// Whether a queue that all pods share is stuck.
-    pub(crate) is_blocked: bool,
-    /// Time for which a stalled queue has made no progress.
-    pub(crate) stalled_for: Duration,
-    pub(crate) learnt: Learnt,
 }
 
 /// Measures a queue. The same calls give the same estimates.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct QueueMeter {
     goal: WaitGoal,
+    source: SourceTraits,
     learnt: Learnt,
     starts: Starts,
-    cpu_share: Option<f64>,
     repeats: Repeats,
     flow: Flow,
-    progress: Progress,
-    rises: Rises,
-    level: Level,
-    has_counters: bool,
     /// `None` before the first interval.
     arrivals: Option<Arrivals>,
-    /// Seconds since the first reading, or since the last jump.
-    unbroken_seconds: f64,
+    growth: Growth,
+    learner: PodRateLearner,
+    brake: Brake,
+    lateness: Lateness,
+    /// The last reading that was measured, and the interval before it.
+    level: Level,
+    interval: Option<Interval>,
+    is_depth: bool,
+    /// The times of the first reading, and of the last one that was measured.
+    read: Option<(Timestamp, Timestamp)>,
     /// Whether a poll has failed since the last reading.
     has_gap: bool,
-    /// Intervals in a row that were dropped.
-    jumps: u8,
-    /// When a message last arrived, was taken or was finished, or else the time of the first reading.
-    moved_at: Option<Timestamp>,
-    learner: PodRateLearner,
+    /// Readings in a row that gave no interval, and the time that they cover.
+    dropped: (u8, Duration),
+    /// Time since a message last arrived, was taken or was finished.
+    idle_for: Duration,
+    /// Time in which messages have waited and none was finished.
+    standstill: Duration,
+    /// See [`Known::calm_seconds`].
+    calm_seconds: f64,
+    /// Whether a broker has more messages in flight than the pods finish within the goal.
+    may_hide_backlog: bool,
+    /// When prefetched jobs alone last exceeded the goal.
+    overfetched_at: Option<Timestamp>,
 }
 
 impl QueueMeter {
-    pub(crate) fn with_learnt(goal: WaitGoal, learnt: Learnt) -> Self {
+    pub(crate) fn with_learnt(goal: WaitGoal, mut learnt: Learnt) -> Self {
+        // Releases up to 0.2.0 also stored a limit for rates that were never measured.
+        if let Some(rate) = learnt
+            .pod_rate
+            .as_mut()
+            .filter(|_| learnt.slowdown.is_none())
+        {
+            let is_measured = matches!(rate.basis, Basis::Measured | Basis::Confirmed);
+            rate.trial_limit = is_measured.then_some(rate.trial_limit.unwrap_or(rate.per_second));
+        }
         Self {
             goal,
             learnt,
             starts: Starts::new(&learnt),
-            cpu_share: None,
-            repeats: Repeats::default(),
-            flow: Flow::default(),
-            progress: Progress::default(),
-            rises: Rises::default(),
-            level: Level::default(),
-            has_counters: true,
-            arrivals: None,
-            unbroken_seconds: 0.0,
-            has_gap: false,
-            jumps: 0,
-            moved_at: None,
-            learner: PodRateLearner::default(),
+            ..Self::default()
         }
     }
 
     /// Returns the meter for a source with these traits.
     #[must_use]
-    pub fn with_source(self, _source: neap_units::SourceTraits) -> Self {
-        self
+    pub fn with_source(self, source: SourceTraits) -> Self {
+        Self { source, ..self }
     }
 
     /// Records the pods. To be called before each evaluation.
@@ -153,172 +109,281 @@ impl QueueMeter {
         self.learnt.start_time = start_time.or(self.learnt.start_time);
         let is_unknown = self.learnt.start_time.is_none();
         self.learnt.first_start = self.starts.oldest_request().filter(|_| is_unknown);
-        self.cpu_share = workers.cpu_share;
         let Some(revision) = workers.revision else {
             return;
         };
         let former = self.learnt.revision.replace(revision);
         if former.is_some_and(|former| former != revision) {
             // The old rate is a better guess than the threshold, which would remove pods until messages wait.
-            self.learnt.pod_rate = self.learnt.pod_rate.map(PodRate::of_former_revision);
-            self.learnt.ceiling = None;
+            if let Some(rate) = &mut self.learnt.pod_rate
+                && rate.basis != Basis::Guess
+            {
+                (rate.basis, rate.trial_limit) = (Basis::FormerRevision, None);
+            }
+            (self.learnt.ceiling, self.learnt.slowdown) = (None, None);
             self.learner = PodRateLearner::default();
         }
     }
 
     /// Records a reading that was taken at `at`. It may be passed more than once.
     pub fn observe_queue(&mut self, counters: &QueueCounters, at: Timestamp) {
-        if let QueueCounters::Jobs(jobs) = counters {
-            return self.observe_queue(&QueueCounters::Depth(jobs.queued), at);
-        }
         let polled_at = self.repeats.polled_at();
         if polled_at.is_some_and(|last| at < last + MIN_INTERVAL) {
             return;
         }
-        match self.repeats.observe(counters, at, self.flow.last_at()) {
+        match self
+            .repeats
+            .observe(counters, at, self.read.map(|(_, last)| last))
+        {
             Poll::Renewed(at) => self.measure(counters, at),
             Poll::FirstStep => {
                 // The repeated values before it looked like an idle queue.
-                self.arrivals.take_if(|arrivals| arrivals.mean() == 0.0);
+                self.arrivals.take_if(|arrivals| arrivals.raw_mean() == 0.0);
                 self.observe_gap();
                 self.measure(counters, at);
             }
             Poll::Repeated => {
-                if let QueueCounters::Shared { waiting, .. } = *counters
+                if let QueueCounters::Shared {
+                    waiting, in_flight, ..
+                } = *counters
                     && !self.level.is_stuck
                 {
                     self.level.waiting = waiting as f64;
+                    self.level.in_flight = in_flight.map(|count| count as f64);
                 }
             }
         }
     }
 
-    fn measure(&mut self, counters: &QueueCounters, at: Timestamp) {
-        let last_at = self.flow.last_at();
-        let pod_rate = self.pod_rate().map(|(rate, _)| rate);
-        let known = Known {
-            starts: &self.starts,
-            start_time: self.start_time(at),
-            mean_seconds: mean_seconds(self.goal.max_wait, pod_rate),
-            pod_rate,
-            arrival_rate: self.arrivals.as_ref().map(Arrivals::mean),
-            possible_rate: self.possible_rate(),
-            keeps_jumping: self.jumps >= MAX_JUMPS,
-        };
-        let learnt = &mut self.learnt;
-        let (mut level, mut interval) =
-            self.flow.advance(counters, at, &known, &mut learnt.ceiling);
-        // An incomplete count that stays at its limit is no standstill.
-        if let Some(interval) = interval.as_ref().filter(|_| !self.has_gap) {
-            self.progress.add(
-                interval,
-                &level,
-                &known,
-                learnt.start_time,
-                &mut learnt.is_stalled,
-            );
-        }
-        if known.is_stuck(self.progress.standstill()) {
-            (level.waiting, level.is_stuck) = (0.0, true);
-            // The arrivals of a depth assume that the ready pods work.
-            if let Some(interval) = interval
-                .as_mut()
-                .filter(|one| one.completed.is_none() && known.starts.ready() > 0)
-            {
-                interval.arrived = 0.0;
-            }
-        }
-        let has_taken = level.in_flight > self.level.in_flight;
-        self.level = level;
-        let has_moved = |one: Interval| one.arrived > 0.0 || one.completed > Some(0.0);
-        if self.moved_at.is_none() || has_taken || interval.is_some_and(has_moved) {
-            self.moved_at = Some(at);
-        }
-        self.has_counters = !matches!(counters, QueueCounters::Depth(_));
-        let last_at = last_at.filter(|_| !std::mem::take(&mut self.has_gap));
-        let Some((interval, since)) = interval.zip(last_at) else {
-            self.unbroken_seconds = 0.0;
-            self.jumps = last_at.map_or(0, |_| self.jumps.saturating_add(1));
-            return;
-        };
-        self.jumps = 0;
-        self.unbroken_seconds += interval.seconds;
-        let arrivals = self.arrivals.get_or_insert_default();
-        arrivals.add(
-            interval.arrived,
-            interval.seconds,
-            self.goal.max_wait,
-            pod_rate,
-        );
-        // The estimate from a depth rises with each backlog that shows the arrivals again.
-        if self.has_counters && self.unbroken_seconds >= SETTLING_SECONDS {
-            let rate = arrivals.mean();
-            self.rises.add(rate, self.start_time(at), at);
-        }
-        let pods = Pods {
-            range: self.starts.range(since),
-            ready: self.starts.ready(),
-            cpu_share: self.cpu_share,
-            hold_messages: self.pods_hold_messages(),
-            stated_rate: self.stated_rate(),
-        };
-        self.learner
-            .add(&interval, &level, &pods, &mut self.learnt, at);
-    }
-
     /// Records that the source has failed or has given no counters. Nothing is derived across the gap.
     pub fn observe_gap(&mut self) {
-        self.has_gap = self.flow.last_at().is_some();
-        self.unbroken_seconds = 0.0;
+        (self.has_gap, self.interval) = (true, None);
+    }
+
+    fn measure(&mut self, counters: &QueueCounters, at: Timestamp) {
+        let (first, since) = self.read.unwrap_or((at, at));
+        self.read = Some((first, at));
+        self.is_depth = matches!(
+            counters,
+            QueueCounters::Depth(_) | QueueCounters::Jobs(Jobs { arrived: None, .. })
+        );
+        // The parts of the meter change while they read these.
+        let starts = std::mem::take(&mut self.starts);
+        let known = self.known(&starts, since, at);
+        let (level, interval) = self.flow.advance(counters, at, &known);
+        let has_gap = std::mem::take(&mut self.has_gap);
+        self.interval = interval.filter(|_| !has_gap);
+        let has_moved =
+            |one: Interval| one.taken > 0.0 || one.arrived > 0.0 || one.completed > Some(0.0);
+        self.idle_for = if interval.is_some_and(has_moved) {
+            Duration::ZERO
+        } else {
+            self.idle_for + at.since(since)
+        };
+        self.level = level;
+        self.follow_waits(&known, at);
+        self.follow_standstill(&known, at);
+        if let Some(interval) = self.interval {
+            self.dropped = Default::default();
+            self.follow_rates(&interval, &known, at);
+        } else {
+            self.dropped = (
+                self.dropped.0.saturating_add(1),
+                self.dropped.1 + at.since(since),
+            );
+            self.arrivals = self.arrivals.filter(|_| !self.is_blind());
+        }
+        self.starts = starts;
+    }
+
+    fn known<'a>(&self, starts: &'a Starts, since: Timestamp, at: Timestamp) -> Known<'a> {
+        let pod_rate = self.pod_rate().map(|(rate, _)| rate);
+        let at_ceiling = self
+            .learnt
+            .ceiling
+            .zip(pod_rate)
+            .map(|(ceiling, rate)| ceiling.throughput / rate);
+        Known {
+            since,
+            starts,
+            source: self.source,
+            max_wait: self.goal.max_wait,
+            concurrency: self.goal.concurrency,
+            pod_rate,
+            is_guess: self
+                .learnt
+                .pod_rate
+                .is_some_and(|rate| rate.basis == Basis::Guess),
+            arrival_rate: self.arrivals.as_ref().map(Arrivals::raw_mean),
+            useful_pods: at_ceiling
+                .or(self.brake.doubted_above())
+                .unwrap_or(f64::INFINITY),
+            keeps_jumping: self.dropped.0 >= MAX_JUMPS,
+            calm_seconds: self.calm_seconds,
+            lead: self.start_time(at) + self.source.delay,
+        }
+    }
+
+    fn follow_waits(&mut self, known: &Known<'_>, at: Timestamp) {
+        if self.is_ambiguous() || (self.is_depth && known.pod_rate.is_none()) {
+            return;
+        }
+        let (level, max_wait) = (&self.level, self.goal.max_wait);
+        let pod_seconds = f64::from(known.starts.ready().max(1)) * max_wait.as_secs_f64();
+        let is_late = level.oldest_wait > Some(max_wait);
+        // Celery only records for how long workers have held a job.
+        let is_overfetched = (is_late && level.framework == Some(Framework::Celery))
+            || known
+                .pod_rate
+                .is_some_and(|rate| level.prefetched > rate * pod_seconds);
+        if is_overfetched {
+            self.overfetched_at = Some(at);
+        }
+        let taken = self.interval.map(|interval| interval.taken);
+        self.lateness.add(
+            (taken, level.waiting),
+            is_late || is_overfetched,
+            max_wait,
+            at,
+        );
+    }
+
+    /// More pods do not help a queue that is stuck, so its backlog does not count.
+    fn follow_standstill(&mut self, known: &Known<'_>, at: Timestamp) {
+        let has_pods = known.starts.ready() + known.starts.starting() > 0;
+        match self.interval {
+            Some(interval) if interval.is_standstill && has_pods => {
+                self.standstill += at.since(known.since);
+                self.learnt.is_stalled |=
+                    known.is_stuck(self.standstill.saturating_sub(known.lead));
+            }
+            Some(_) => (self.standstill, self.learnt.is_stalled) = (Duration::ZERO, false),
+            None => {}
+        }
+        if self.learnt.is_stalled {
+            (self.level.waiting, self.level.is_stuck) = (0.0, true);
+        }
+    }
+
+    fn follow_rates(&mut self, interval: &Interval, known: &Known<'_>, at: Timestamp) {
+        let is_calm = !interval.is_saturated && self.mode() == QueueMode::Rates;
+        self.calm_seconds = if is_calm {
+            self.calm_seconds + interval.seconds
+        } else {
+            0.0
+        };
+        let span = known.lead + Duration::from_secs_f64(MEASURING_SECONDS);
+        // The estimate from a depth grows with each backlog that shows the arrivals again.
+        let shows_growth = !self.is_depth && self.age() >= SETTLING_TIME;
+        let arrivals = self.arrivals.get_or_insert_default();
+        arrivals.add(interval.arrived, interval.seconds, known);
+        if interval.is_hidden {
+            arrivals.divide(known.probe(interval.seconds));
+        }
+        self.learner
+            .add(interval, &self.level, known, &mut self.learnt, at);
+        if shows_growth {
+            self.growth.add(arrivals.raw_mean(), span, at);
+        }
+        self.brake
+            .add(interval, known, &mut self.learnt.ceiling, at);
+        let in_time = arrivals.raw_mean() * self.goal.max_wait.as_secs_f64();
+        let slots = known.slots(known.starts.range(known.since).most);
+        self.may_hide_backlog = self.level.framework.is_none()
+            && slots > 0.0
+            && self.level.in_flight > Some(2.0 * slots + in_time);
     }
 
     /// Returns what is known at `now`, for the trigger with this index.
     #[must_use]
     pub fn estimate(&self, trigger: usize, now: Timestamp) -> QueueEstimate {
-        let start_time = self.start_time(now);
-        let arrivals = self.arrivals.as_ref();
-        let Learnt {
-            ceiling,
-            is_stalled,
-            ..
-        } = self.learnt;
-        let limit_of_depth = |(rate, _)| self.flow.backlog_limit(self.starts.ready(), rate);
-        let certainty = arrivals.map_or(0.0, Arrivals::certainty);
+        let (start_time, mode) = (self.start_time(now), self.mode());
+        let arrivals = self.arrivals.unwrap_or_default();
+        let shown = self
+            .learner
+            .unconfirmed
+            .zip(self.pod_rate().map(|(_, basis)| basis));
+        let has_overfetched = self.overfetched_at.is_some_and(|at| now.since(at) < PERIOD);
         QueueEstimate {
             trigger,
-            arrival_rate: certainty * arrivals.map_or(0.0, Arrivals::mean),
-            arrival_error: arrivals.map_or(0.0, Arrivals::error),
-            recent_arrival_rate: certainty * arrivals.map_or(0.0, Arrivals::recent),
+            arrival_rate: arrivals.mean().per_second(),
+            arrival_error: arrivals.mean().error(),
+            recent_arrival_rate: arrivals.recent(),
             waiting: self.level.waiting,
-            in_flight: self.level.in_flight.unwrap_or(0.0),
-            pod_rate: self.pod_rate(),
+            pod_rate: shown
+                .or(self.pod_rate())
+                .filter(|_| mode != QueueMode::Contradicted),
             start_time,
             ready: self.starts.ready(),
             starting: self.starts.starting(),
             head_start: self.starts.head_start(start_time, now),
             partitions: self.level.partitions,
-            ceiling: ceiling.map(|ceiling| ceiling.max_pods(now)),
-            has_counters: self.has_counters,
-            is_flowing: self.is_flowing(now),
-            is_stuck: self.level.is_stuck,
-            pods_hold_messages: self.pods_hold_messages(),
-            is_settled: self.unbroken_seconds >= SETTLING_SECONDS,
-            typical_rise: self.rises.typical(),
-            backlog_limit: if is_stalled || self.level.is_confined {
-                Some(0)
-            } else {
-                self.pod_rate().and_then(limit_of_depth)
-            },
-            is_blocked: self.level.is_stuck
-                && self.level.partitions.is_none()
-                && !self.level.is_confined,
-            stalled_for: if is_stalled {
-                self.progress.standstill()
-            } else {
-                Duration::ZERO
-            },
+            ceiling: self.learnt.ceiling.map(|ceiling| ceiling.max_pods(now)),
+            has_counters: !self.is_depth,
+            is_settled: self.age() >= SETTLING_TIME,
+            mode,
+            is_flowing: self.is_flowing(),
+            pods_hold_messages: self.may_hide_backlog || (has_overfetched && self.is_missed()),
+            is_hidden: self
+                .interval
+                .map_or(self.is_depth, |interval| interval.is_hidden),
+            growth: self.growth.recurring(),
+            is_in_doubt: self.brake.doubted_above().is_some(),
+            stuck_for: self.standstill * u32::from(self.learnt.is_stalled),
+            delay: self.source.delay,
+            outcome: self.outcome(mode),
+            level: self.level,
             learnt: self.learnt,
         }
+    }
+
+    fn mode(&self) -> QueueMode {
+        if self.pod_rate().is_none() {
+            QueueMode::Threshold
+        } else if self.is_ambiguous() {
+            QueueMode::Contradicted
+        } else if self.is_missed() || self.is_blind() || self.may_hide_backlog {
+            QueueMode::Cautious
+        } else if self.is_depth && self.learnt.ceiling.is_some() {
+            // A backlog that neither grows old nor yields to more pods is probably none.
+            QueueMode::Contradicted
+        } else {
+            QueueMode::Rates
+        }
+    }
+
+    fn outcome(&self, mode: QueueMode) -> GoalOutcome {
+        GoalOutcome {
+            verdict: match mode {
+                _ if self.is_missed() => GoalVerdict::Missed,
+                QueueMode::Rates if self.lateness.share.is_some() => GoalVerdict::Met,
+                QueueMode::Rates => GoalVerdict::Pending,
+                QueueMode::Threshold if !self.is_depth => GoalVerdict::Pending,
+                _ => GoalVerdict::NotInEffect,
+            },
+            late_share: self.lateness.share,
+            period: self.age().min(PERIOD),
+            is_estimated: self.is_depth || self.level.partitions.is_some() || self.level.is_per_pod,
+        }
+    }
+
+    fn is_missed(&self) -> bool {
+        self.lateness.share > Some(ALLOWED_SHARE) || self.level.is_stuck
+    }
+
+    /// Whether readings arrive, but cannot be compared with each other.
+    fn is_blind(&self) -> bool {
+        self.dropped.0 > MAX_JUMPS && self.dropped.1 >= SETTLING_TIME
+    }
+
+    /// Whether nothing tells the running jobs from those that wait.
+    fn is_ambiguous(&self) -> bool {
+        self.level.framework == Some(Framework::Dramatiq) && self.goal.concurrency.is_none()
+    }
+
+    fn age(&self) -> Duration {
+        self.read
+            .map_or(Duration::ZERO, |(first, last)| last.since(first))
     }
 
     fn start_time(&self, now: Timestamp) -> Duration {
@@ -328,54 +393,29 @@ impl QueueMeter {
         self.learnt.start_time.unwrap_or(at_least)
     }
 
-    fn is_flowing(&self, now: Timestamp) -> Option<bool> {
-        if !self.has_counters {
-            return Some(false);
-        }
-        let has_arrivals = self.arrivals.as_ref().is_some_and(Arrivals::is_flowing);
-        let is_recent = |((rate, _), moved_at): ((f64, Basis), Timestamp)| {
-            now.since(moved_at).as_secs_f64() * rate < ABANDONED_AFTER
+    fn is_flowing(&self) -> Option<bool> {
+        // A message counts as abandoned once a pod could have finished a few in its place.
+        let concurrency = f64::from(self.goal.concurrency.unwrap_or(1));
+        let is_recent = |(rate, _): (f64, Basis)| {
+            self.idle_for.as_secs_f64() < FEW_MESSAGES * concurrency / rate
         };
-        let is_at_work = self.level.in_flight > Some(0.0)
-            && self.pod_rate().zip(self.moved_at).is_some_and(is_recent);
-        // A new leader cannot tell a message in progress from one that was abandoned long ago.
-        let is_known = self.unbroken_seconds > 0.0 && (has_arrivals || !is_at_work);
-        is_known.then_some(has_arrivals)
-    }
-
-    fn pods_hold_messages(&self) -> bool {
-        let in_work = f64::from(
-            self.starts
-                .range(self.flow.last_at().unwrap_or_default())
-                .most,
-        );
-        let arrival_rate = self.arrivals.as_ref().map_or(0.0, Arrivals::mean);
-        let limit = 2.0 * in_work + arrival_rate * self.goal.max_wait.as_secs_f64();
-        in_work > 0.0 && self.level.in_flight.is_some_and(|count| count > limit)
-    }
-
-    /// A guess from a quiet time can be far too low. Commits that match the arrivals must not look like a jump then.
-    fn possible_rate(&self) -> f64 {
-        match (self.pod_rate(), &self.arrivals) {
-            (Some((_, Basis::Guess)), Some(arrivals)) => {
-                arrivals.recent() / f64::from(self.starts.ready().max(1))
-            }
-            // Nor must the end of a slowdown.
-            _ => self
-                .learnt
-                .slowdown
-                .map_or(0.0, |slowdown| slowdown.former_rate),
-        }
-    }
-
-    fn stated_rate(&self) -> Option<f64> {
-        let time = self.goal.time_per_message?;
-        Some(time.as_secs_f64().recip())
+        let is_held = self.level.in_flight > Some(0.0) || self.level.prefetched > 0.0;
+        let is_counted = !self.is_depth || self.level.framework.is_some();
+        let is_at_work = is_held && is_counted && self.pod_rate().is_some_and(is_recent);
+        let has_arrivals = !self.is_depth && !self.is_blind() && self.interval?.arrived > 0.0;
+        (has_arrivals || !is_at_work).then_some(has_arrivals)
     }
 
     fn pod_rate(&self) -> Option<(f64, Basis)> {
-        let learnt = self.learnt.pod_rate;
-        let learnt = learnt.map(|rate| (rate.per_second, rate.basis));
-        learnt.or(self.stated_rate().map(|rate| (rate, Basis::Stated)))
+        let stated = self
+            .goal
+            .time_per_message
+            .map(|time| (time.as_secs_f64().recip(), Basis::Stated));
+        // A guess only serves to save pods.
+        let learnt = self
+            .learnt
+            .pod_rate
+            .filter(|rate| rate.basis != Basis::Guess || !self.is_missed());
+        learnt.map(|rate| (rate.per_second, rate.basis)).or(stated)
     }
 }

@@ -7,14 +7,12 @@ use std::time::Duration;
 
 use neap_units::{PartitionOffsets, Timestamp};
 
-use super::flow::{BusyWork, Interval, Known, Level, Work};
+use super::interval::{BusyWork, Interval, Known, Work};
+use super::level::Level;
+use super::repeats::MAX_PERIOD;
 
 /// Kafka's clients commit at this interval by default.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
-/// Some commit less often. A longer time without a commit is always taken for a backlog.
-const MAX_COMMIT_INTERVAL: Duration = Duration::from_secs(60);
-/// Consumers may pause for this time after their number has changed. It is the interval of their heartbeats.
-const REBALANCE: Duration = Duration::from_secs(3);
 /// A partition without a message for this time does not count when the work is divided among the consumers.
 const IDLE_AFTER: Duration = Duration::from_secs(600);
 /// Waiting messages per consumer at which hardly any consumer is idle.
@@ -123,7 +121,7 @@ impl Partition {
             let backlog = (self.unfinished() - arrived * unseen).max(0.0);
             if completed >= BUSY_MESSAGES && backlog == 0.0 {
                 // The consumer has kept up, so it has chosen the time of this commit.
-                self.commit_interval = span.min(MAX_COMMIT_INTERVAL);
+                self.commit_interval = span.min(MAX_PERIOD);
             }
             (self.backlog, self.progress_at) = (Some(backlog), at);
         }
@@ -174,7 +172,8 @@ impl Partitions {
         let pods = known.starts.range(since).most;
         is_continuous &= known.pod_rate.is_none() || known.is_plausible(completed, pods, span);
         let seconds = at.since(since).as_secs_f64();
-        let is_undisturbed = since >= known.starts.last_change() + REBALANCE + COMMIT_INTERVAL;
+        // Consumers pause after their number has changed, and the next commit still shows that.
+        let is_undisturbed = since >= known.starts.last_change() + COMMIT_INTERVAL * 3 / 2;
         let busy = backlog.filter(|_| is_undisturbed).map(|backlog| {
             let pods = known.starts.range(since);
             let certain = if backlog.is_moving { pods.fewest } else { 0 };
@@ -191,6 +190,7 @@ impl Partitions {
             busy,
             is_saturated: backlog.is_some(),
             is_standstill: completed == 0.0 && (level.waiting > 0.0 || level.is_stuck),
+            ..Interval::default()
         };
         (level, is_continuous.then_some(interval))
     }
@@ -228,10 +228,9 @@ impl Partitions {
         let is_stuck = |one: &Partition| one.is_stuck(at, known) && one.lag() > 1.0;
         Level {
             waiting: self.all.iter().map(|one| one.waiting(at, known)).sum(),
-            in_flight: None,
             partitions: Some(self.count(|_| true)).filter(|count| *count > 0),
             is_stuck: self.all.iter().any(is_stuck),
-            is_confined: false,
+            ..Level::default()
         }
     }
 
@@ -263,11 +262,16 @@ mod tests {
         starts.observe(1, 1, time(0));
         let known = Known {
             starts: &starts,
-            start_time: Duration::ZERO,
-            mean_seconds: 0.0,
+            since: time(0),
+            source: Default::default(),
+            max_wait: Duration::ZERO,
+            concurrency: None,
             pod_rate,
+            is_guess: false,
             arrival_rate: None,
-            possible_rate: 0.0,
+            useful_pods: f64::INFINITY,
+            calm_seconds: 0.0,
+            lead: Duration::ZERO,
             keeps_jumping: false,
         };
         let readings = phases

@@ -8,14 +8,12 @@ use std::time::Duration;
 
 use neap_units::{QueueCounters, Timestamp};
 
-use super::starts::push_bounded;
+use super::starts::{SAMPLES, push_bounded};
 
 /// A smaller change may be single messages, with real pauses between them.
 const MIN_STEP: u64 = 10;
-/// A longer time without a change is a real pause.
-const MAX_PERIOD: Duration = Duration::from_secs(90);
-/// Number of steps from which the period is known.
-const STEPS: usize = 6;
+/// A longer time without new statistics or a commit is a real pause.
+pub(super) const MAX_PERIOD: Duration = Duration::from_secs(90);
 
 /// One number of the statistics. Publishers and consumers may report at different times.
 #[derive(Clone, Debug, Default)]
@@ -46,7 +44,7 @@ impl Statistic {
             self.steps.clear();
             return false;
         }
-        push_bounded(&mut self.steps, (at.since(since), was_repeated), STEPS);
+        push_bounded(&mut self.steps, (at.since(since), was_repeated), SAMPLES);
         is_first && was_repeated
     }
 

@@ -12,8 +12,8 @@ use super::median;
 const WARM_UP: Duration = Duration::from_secs(20);
 /// A pod that is not ready after this time tells nothing about the usual start.
 const MAX_START_TIME: Duration = Duration::from_secs(900);
-/// Number of starts whose median is the start time.
-const MAX_STARTS: usize = 7;
+/// Number of samples that are kept of a start time, a rate or a period.
+pub(super) const SAMPLES: usize = 5;
 /// Maximum number of entries in the other lists.
 const MAX_ENTRIES: usize = 64;
 
@@ -29,7 +29,7 @@ struct Starting {
 /// The ready pods during some time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PodRange {
-    /// Ready and warm all the time.
+    /// Ready all the time.
     pub(super) fewest: u32,
     /// The most that were ready at once.
     pub(super) most: u32,
@@ -102,7 +102,7 @@ impl Starts {
             group.pods -= finished;
             if group.is_timed && !self.is_unconfirmed {
                 let seconds = now.since(group.since).as_secs_f64();
-                push_bounded(&mut self.durations, seconds, MAX_STARTS);
+                push_bounded(&mut self.durations, seconds, SAMPLES);
                 has_timed = true;
             }
             if group.pods == 0 {
@@ -162,15 +162,23 @@ impl Starts {
     }
 
     /// Returns the ready pods from `since` until now.
-    pub(super) fn range(&self, since: Timestamp) -> PodRange {
-        let counts = |since: Timestamp| {
-            let first = self.changes.iter().rposition(|(at, _)| *at <= since);
-            let changes = self.changes.range(first.unwrap_or(0)..);
-            changes.map(|(_, ready)| *ready)
-        };
+    pub(super) fn ready_since(&self, since: Timestamp) -> PodRange {
+        let first = self.changes.iter().rposition(|(at, _)| *at <= since);
+        let counts = self
+            .changes
+            .range(first.unwrap_or(0)..)
+            .map(|(_, ready)| *ready);
         PodRange {
-            fewest: counts(since - WARM_UP).min().unwrap_or(0),
-            most: counts(since).max().unwrap_or(0),
+            fewest: counts.clone().min().unwrap_or(0),
+            most: counts.max().unwrap_or(0),
+        }
+    }
+
+    /// The same, but `fewest` only counts the pods that were warm.
+    pub(super) fn range(&self, since: Timestamp) -> PodRange {
+        PodRange {
+            fewest: self.ready_since(since - WARM_UP).fewest,
+            ..self.ready_since(since)
         }
     }
 }

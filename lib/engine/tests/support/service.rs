@@ -275,7 +275,6 @@ impl Service {
             replicas,
             ready: self.ready() as i32,
             revision: Some(self.revision),
-            cpu_share: None,
         };
         let counts = std::mem::take(&mut self.unreported);
         self.meter.observe_workers(&workers, now);

@@ -187,16 +187,17 @@ impl Case {
         self.annotate("neap.dev/max-wait", "30s");
         self.annotate("neap.dev/time-per-message", "200ms");
         self.add_column("arrivals", |second| pods(second) * 5.0);
+        // The thresholds are so high that the goal decides even after a miss.
         // A build without drivers cannot read their targets.
         self.flags += match queue {
-            Queue::Partitions => " --target kafka=50 --queue partitions=96",
-            Queue::Depth => " --target redis=50",
+            Queue::Partitions => " --target kafka=1000000 --queue partitions=96",
+            Queue::Depth => " --target redis=1000000",
             Queue::InFlight | Queue::Counters => "",
         };
         self.push_trigger(match queue {
-            Queue::InFlight => rabbitmq(50)["spec"]["triggers"][0].take(),
+            Queue::InFlight => rabbitmq(1_000_000)["spec"]["triggers"][0].take(),
             Queue::Counters => json!({"type": "pod-metric", "metadata": {
-                "port": "8000", "query": "sum(waiting)", "threshold": "50",
+                "port": "8000", "query": "sum(waiting)", "threshold": "1000000",
                 "waitingQuery": "sum(waiting)", "completedQuery": "sum(rate(done_total[5s]))",
             }}),
             Queue::Partitions => json!({"type": "kafka", "metadata": {

@@ -7,6 +7,9 @@ use neap_simulator::Fault;
 use super::case::Queue::{Counters, Depth, InFlight, Partitions};
 use super::case::{Case, Queue, cases, first_second, replicas_at};
 
+/// A miss counts for ten minutes. Only then does a probe begin to remove pods.
+const FORGETTING: i64 = 1_800;
+
 /// Adds a steady queue for which the initial replicas are enough. Returns how many of them are busy.
 fn add_steady(case: &mut Case, queue: Queue) -> i32 {
     let busy = case.random.i32(4..=8);
@@ -35,7 +38,7 @@ fn a_backlog_behind_stalled_pods_stops_adding_pods() {
 fn assert_slowdown_is_forgotten(mut case: Case, queue: Queue, seconds: i64) {
     let start = case.random.i64(120..180);
     let end = start + seconds;
-    case.length = end + 600;
+    case.length = end + FORGETTING;
     let busy = add_steady(&mut case, queue);
     let factor = case.random.u32(3..=4);
     case.fail(Fault::SlowPods(factor), start..end);
@@ -68,12 +71,12 @@ fn with_fast_polls_a_short_slowdown_on_partitions_gets_its_pods() {
 }
 
 #[test]
-fn ten_minutes_after_an_eightfold_slowdown_only_the_window_keeps_pods() {
+fn half_an_hour_after_an_eightfold_slowdown_only_the_window_keeps_pods() {
     const DOWN_WINDOW: i64 = 300;
     for mut case in cases(4, 0) {
         poll_fast(&mut case);
         let end = case.random.i64(1_200..2_400);
-        (case.start_time, case.length) = (180, end + 600 + DOWN_WINDOW);
+        (case.start_time, case.length) = (180, end + FORGETTING + DOWN_WINDOW);
         let queue = case.in_turn(&[InFlight, Counters, Partitions, Depth]);
         let busy = add_steady(&mut case, queue);
         case.fail(Fault::SlowPods(8), 120..end);
@@ -84,7 +87,7 @@ fn ten_minutes_after_an_eightfold_slowdown_only_the_window_keeps_pods() {
 }
 
 #[test]
-fn a_slowdown_of_minutes_is_forgotten_within_ten_minutes() {
+fn a_slowdown_of_minutes_is_forgotten_within_half_an_hour() {
     for mut case in cases(8, 0) {
         let queue = case.in_turn(&[InFlight, Counters, Partitions, Depth]);
         let seconds = case.random.i64(240..600);
@@ -93,7 +96,7 @@ fn a_slowdown_of_minutes_is_forgotten_within_ten_minutes() {
 }
 
 #[test]
-fn a_slowdown_of_up_to_an_hour_is_forgotten_within_ten_minutes() {
+fn a_slowdown_of_up_to_an_hour_is_forgotten_within_half_an_hour() {
     for mut case in cases(4, 0) {
         let seconds = case.random.i64(2_400..3_600);
         assert_slowdown_is_forgotten(case, Counters, seconds);

@@ -11,9 +11,9 @@ const RATE: f64 = 40.0;
 /// Applies a fault to a steady queue of each kind. Returns the queues a minute later.
 fn check(fault: impl Fn(&mut Model)) -> [Model; 2] {
     [Kind::Shared, Kind::Partitioned(48)].map(|kind| {
-        let mut model = Model::new(kind, 1);
-        model.run(240, RATE);
-        let before = *model.replicas.last().unwrap();
+        let mut model = Model::steady(kind, 15, RATE).without_threshold();
+        model.run(120, RATE);
+        let before = model.calculation().unwrap().steady;
         model.forget_results();
         fault(&mut model);
         model.run(60, RATE);
@@ -32,7 +32,7 @@ fn counters_that_reset_or_jump_change_nothing() {
     for totals in [&[0][..], &[1 << 40], &[0, 1 << 20]] {
         let models = check(|model| {
             for total in totals {
-                model.shift_counters(*total);
+                model.queue.restart_counters(*total);
                 model.run(1, RATE);
             }
         });
@@ -44,33 +44,33 @@ fn counters_that_reset_or_jump_change_nothing() {
 fn a_purged_queue() {
     check(|model| {
         model.spec.max_replicas = 12;
-        model.add(50_000, model.now());
+        model.add(50_000);
         model.run(30, RATE);
-        model.purge();
+        model.queue.purge();
     });
 }
 
 #[test]
-fn a_purge_that_is_small_in_each_partition_is_noticed() {
+fn a_purge_that_is_small_in_each_partition_is_not_taken_for_work() {
     let mut model = Model::new(Kind::Partitioned(48), 1);
     model.spec.max_replicas = 12;
     model.run(240, RATE);
-    model.add(7_000, model.now());
+    model.add(7_000);
     model.run(10, RATE);
-    model.purge();
-    model.run(5, RATE);
-    assert!(model.last.unwrap().explanation.queues[0].is_held);
+    model.queue.purge();
+    model.run(30, RATE);
+    model.assert_pod_rate(5.0);
 }
 
 #[test]
 fn a_purge_between_rebalances_is_not_taken_for_work() {
     let mut model = Model::new(Kind::Partitioned(48), 1);
     model.start_seconds = 1.0;
-    model.add(3_000, 0.0);
+    model.add(3_000);
     for (step, replicas) in [4, 5].repeat(3).into_iter().enumerate() {
         (model.spec.min_replicas, model.spec.max_replicas) = (replicas, replicas);
         if step == 2 {
-            model.purge();
+            model.queue.purge();
         }
         model.run(7, 2.0);
     }
@@ -85,7 +85,7 @@ fn a_low_guess_does_not_turn_commits_into_jumps() {
     model.seconds_per_message = 0.0001;
     model.run(120, 3.0);
     model.run(180, 300.0);
-    assert!(!model.last.unwrap().explanation.queues[0].is_held);
+    assert!(!model.explanation().is_held);
 }
 
 #[test]
@@ -99,7 +99,10 @@ fn a_long_rebalance() {
 #[test]
 fn a_poison_message_is_reported_and_does_not_drive_the_replicas_up_for_good() {
     let models = check(|model| {
-        model.blocked_lane = Some(0);
+        model.queue.faults.blocked_partition = Some(0);
+        if model.kind == Kind::Shared {
+            model.paused_until = f64::INFINITY;
+        }
         model.run(600, RATE);
     });
     for model in models {
@@ -113,7 +116,7 @@ fn a_poison_message_is_reported_and_does_not_drive_the_replicas_up_for_good() {
 fn a_failed_poll_does_not_let_a_stuck_backlog_count_again() {
     let mut model = Model::new(Kind::Partitioned(48), 1);
     model.run(240, RATE);
-    model.blocked_lane = Some(0);
+    model.queue.faults.blocked_partition = Some(0);
     model.run(1_800, RATE);
     model.forget_results();
     model.is_failing = true;
@@ -128,7 +131,7 @@ fn a_new_leader_does_not_take_a_busy_queue_for_an_idle_one() {
     let mut model = Model::new(Kind::Shared, 1);
     model.spec.cooldown = Duration::ZERO;
     model.seconds_per_message = 0.0001;
-    model.add(10, 0.0);
+    model.add(10);
     model.run(60, RATE);
     model.forget_results();
     model.fail_over();
@@ -140,7 +143,7 @@ fn a_new_leader_does_not_take_a_busy_queue_for_an_idle_one() {
 fn a_new_leader_does_not_wake_an_idle_target() {
     let mut model = Model::new(Kind::Shared, 1);
     (model.spec.min_replicas, model.spec.idle_replicas) = (3, Some(1));
-    model.add(10, 0.0);
+    model.add(10);
     model.run(600, 1e-9);
     model.forget_results();
     model.fail_over();
@@ -152,9 +155,9 @@ fn a_new_leader_does_not_wake_an_idle_target() {
 fn a_new_leader_does_not_wake_an_idle_target_for_an_abandoned_message() {
     let mut model = Model::new(Kind::Shared, 1);
     (model.spec.min_replicas, model.spec.idle_replicas) = (3, Some(1));
-    model.spec.wait_goal.as_mut().unwrap().time_per_message = Some(Duration::from_secs(10));
+    model.goal().time_per_message = Some(Duration::from_secs(10));
     model.seconds_per_message = 100_000.0;
-    model.add(1, 0.0);
+    model.add(1);
     model.run(600, 1e-9);
     model.forget_results();
     model.fail_over();
@@ -178,4 +181,14 @@ fn a_source_that_fails() {
         model.is_failing = false;
     });
     assert_eq!(models.map(|model| model.changes()), [0, 0]);
+}
+
+#[test]
+fn a_batch_that_is_purged_at_once_is_not_taken_for_work() {
+    let mut model = Model::steady(Kind::Partitioned(48), 30, 10.0);
+    model.add(3_000);
+    model.run(4, 10.0);
+    model.queue.purge();
+    model.run(30, 10.0);
+    model.assert_pod_rate(5.0);
 }

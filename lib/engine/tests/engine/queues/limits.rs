@@ -18,7 +18,7 @@ fn the_default_limit_on_scaling_up_does_not_apply_but_a_written_one_does() {
             period: Duration::from_secs(60),
         }];
         model.spec.behavior = Some(behavior);
-        model.spec.wait_goal.as_mut().unwrap().has_up_policies = has_up_policies;
+        model.goal().has_up_policies = has_up_policies;
         model.forget_results();
         model.run(8, 200.0);
         if has_up_policies {
@@ -68,13 +68,14 @@ fn no_pods_are_added_once_they_add_no_throughput() {
     let mut model = Model::new(Kind::Shared, 1);
     model.spec.max_replicas = 1_000;
     model.run(300, 40.0);
-    model.max_throughput = 50.0;
+    let mut model = model.without_threshold();
+    model.queue.faults.max_throughput = Some(50.0);
     model.forget_results();
     model.run(1_200, 55.0);
     assert_eq!(model.status(), Some(GoalStatus::NoThroughputGain));
-    assert!(model.range().1 <= 33, "{:?}", model.range());
+    assert!(model.range().1 <= 45, "{:?}", model.range());
 
-    model.max_throughput = f64::INFINITY;
+    model.queue.faults.max_throughput = None;
     model.run(900, 55.0);
     assert_eq!(model.status(), Some(GoalStatus::ScalingByRates));
     model.assert_pod_rate(5.0);

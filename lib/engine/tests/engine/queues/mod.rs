@@ -4,6 +4,8 @@ mod brakes;
 mod faults;
 mod limits;
 mod model;
+mod outcomes;
 mod properties;
 mod scaling;
+mod sources;
 mod statistics;

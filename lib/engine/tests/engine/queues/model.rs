@@ -1,19 +1,20 @@
-//! A queue with workers, message by message, and the engine that scales them. The faults are switches on [`Model`].
+//! The engine in a closed loop with the model of a queue that `neap simulate` uses too.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use neap_engine::{
-    DecisionState, Evaluation, Failure, GoalStatus, Observation, QueueMeter, RateCalculation,
-    Reading, ScalingSpec, WaitGoal, Workers, evaluate,
+    DecisionState, Evaluation, Failure, GoalStatus, Observation, QueueExplanation, QueueMeter,
+    RateCalculation, Reading, ScalingSpec, WaitGoal, Workers, evaluate,
 };
-use neap_units::{PartitionOffsets, QueueCounters, Timestamp};
+use neap_models::{
+    ConsumerGroup, Consumers, Queue, QueueSummary, Statistics, Ticks, Waits, poisson,
+};
+use neap_units::{Framework, QueueCounters, SourceTraits, Timestamp};
 
 use crate::support::{external, spec, units, value};
 
-const STEPS_PER_SECOND: u32 = 10;
-const COMMIT_SECONDS: f64 = 5.0;
-const REBALANCE_SECONDS: f64 = 3.0;
+const TICK: Duration = Duration::from_millis(50);
+const LONGEST_RUN: Duration = Duration::from_secs(24 * 3_600);
 
 /// What the source reports.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -21,26 +22,13 @@ pub(crate) enum Kind {
     /// As Redis streams.
     Shared,
     /// As Kafka, with so many partitions.
-    Partitioned(usize),
+    Partitioned(u32),
     /// As a Redis list.
     Depth,
-}
-
-#[derive(Clone, Default)]
-struct Lane {
-    /// Arrival times.
-    waiting: VecDeque<f64>,
-    arrived: u64,
-    completed: u64,
-    committed: u64,
-}
-
-#[derive(Clone)]
-struct Worker {
-    ready_at: f64,
-    /// The lane of the message in work, and when that ends.
-    work: Option<(usize, f64)>,
-    commit_at: f64,
+    /// As Pub/Sub: one number that includes the messages in flight.
+    Unfinished,
+    /// As a framework on Redis.
+    Jobs(Framework),
 }
 
 #[derive(Clone)]
@@ -50,37 +38,36 @@ pub(crate) struct Model {
     pub(crate) seconds_per_message: f64,
     pub(crate) start_seconds: f64,
     pub(crate) polling_seconds: u32,
-    /// The source renews its statistics at this interval, and repeats them meanwhile.
-    pub(crate) statistics_seconds: u32,
+    pub(crate) queue: Queue,
+    /// The counters, and the value of the trigger.
+    pub(crate) statistics: Statistics<(QueueCounters, u64)>,
     pub(crate) counts_in_flight: bool,
-    /// Messages per second that all workers together can handle.
-    pub(crate) max_throughput: f64,
-    /// Whether the agents report the workers' time as CPU time.
-    pub(crate) uses_cpu: bool,
     pub(crate) revision: u32,
     pub(crate) is_failing: bool,
-    /// No message of this lane is taken.
-    pub(crate) blocked_lane: Option<usize>,
     /// No message is taken until then.
     pub(crate) paused_until: f64,
     pub(crate) state: DecisionState,
     pub(crate) last: Option<Evaluation>,
-    /// The replicas after each second, and the wait of each message, since [`Self::forget_results`].
+    /// The replicas after each second since [`Self::forget_results`].
     pub(crate) replicas: Vec<i32>,
-    pub(crate) waits: Vec<f64>,
+    concurrency: u32,
     second: u32,
     random: fastrand::Rng,
-    lanes: Vec<Lane>,
-    workers: Vec<Worker>,
-    ready: usize,
-    cpu_share: f64,
+    /// Messages that arrive in the next tick, beyond the rate.
+    batch: u64,
+    /// When each pod is ready.
+    pods: Vec<f64>,
     meter: Option<QueueMeter>,
-    statistics: Option<(QueueCounters, u64)>,
 }
 
 impl Model {
     /// Returns workers that take 200 ms per message and 15 s to start, with a goal of 10 s and a threshold of 25.
     pub(crate) fn new(kind: Kind, seed: u64) -> Self {
+        Self::concurrent(kind, seed, 1, 0)
+    }
+
+    /// The same with pods that work on several messages at once. Each of those takes so many times longer.
+    pub(crate) fn concurrent(kind: Kind, seed: u64, concurrency: u32, prefetch: u32) -> Self {
         let mut spec = spec(vec![external("queue", 25)]);
         spec.wait_goal = Some(WaitGoal {
             max_wait: Duration::from_secs(10),
@@ -88,37 +75,57 @@ impl Model {
             concurrency: None,
             has_up_policies: false,
         });
-        let lanes = match kind {
-            Kind::Partitioned(partitions) => partitions,
-            Kind::Shared | Kind::Depth => 1,
+        let consumers = match kind {
+            Kind::Partitioned(partitions) => Consumers::Group(ConsumerGroup {
+                partitions,
+                commit: Duration::from_secs(5),
+                rebalance: Duration::from_secs(3),
+            }),
+            _ => Consumers::Competing {
+                concurrency,
+                prefetch,
+                has_varying_times: true,
+            },
         };
+        let ticks = Ticks::at_most(TICK, TICK);
+        let waits = Waits::new(
+            ticks,
+            LONGEST_RUN,
+            Duration::ZERO,
+            spec.wait_goal.map(|goal| goal.max_wait),
+        );
         Self {
             spec,
             kind,
             seconds_per_message: 0.2,
             start_seconds: 15.0,
             polling_seconds: 1,
-            statistics_seconds: 1,
+            queue: Queue::new(consumers, ticks, waits, seed),
+            statistics: Statistics::default(),
             counts_in_flight: true,
-            max_throughput: f64::INFINITY,
-            uses_cpu: false,
             revision: 1,
             is_failing: false,
-            blocked_lane: None,
             paused_until: 0.0,
             state: DecisionState::default(),
             last: None,
             replicas: Vec::new(),
-            waits: Vec::new(),
+            concurrency,
             second: 0,
             random: fastrand::Rng::with_seed(seed),
-            lanes: vec![Lane::default(); lanes],
-            workers: Vec::new(),
-            ready: 0,
-            cpu_share: 0.0,
+            batch: 0,
+            pods: Vec::new(),
             meter: None,
-            statistics: None,
         }
+    }
+
+    /// Returns the model with a threshold that never asks for a second pod. It shows what the goal alone does.
+    pub(crate) fn without_threshold(mut self) -> Self {
+        self.spec.triggers = vec![external("queue", 1_000_000)];
+        self
+    }
+
+    pub(crate) fn goal(&mut self) -> &mut WaitGoal {
+        self.spec.wait_goal.as_mut().unwrap()
     }
 
     /// Returns workers with a stated time that have handled `rate` messages a second for a start and two minutes.
@@ -140,14 +147,19 @@ impl Model {
 
     /// Runs for `seconds`, in each of which `rate` messages arrive on average.
     pub(crate) fn run(&mut self, seconds: u32, rate: f64) {
+        let time = Duration::from_secs_f64(self.seconds_per_message) * self.concurrency;
+        self.queue.ticks = self.queue.ticks.with_time(time);
         for _ in 0..seconds {
-            for step in 0..STEPS_PER_SECOND {
-                let length = 1.0 / f64::from(STEPS_PER_SECOND);
-                self.step(self.now() + f64::from(step) * length, length, rate);
+            self.queue.faults.is_stalled = self.now() < self.paused_until;
+            let ready = self.ready();
+            for _ in 0..self.queue.ticks.within(Duration::from_secs(1)) {
+                let arrived = poisson(rate * TICK.as_secs_f64(), &mut self.random);
+                self.queue
+                    .step(arrived + std::mem::take(&mut self.batch), ready);
             }
             self.second += 1;
             self.decide();
-            self.replicas.push(self.workers.len() as i32);
+            self.replicas.push(self.pods.len() as i32);
         }
     }
 
@@ -155,106 +167,58 @@ impl Model {
         f64::from(self.second)
     }
 
-    pub(crate) fn add(&mut self, messages: u32, at: f64) {
-        for _ in 0..messages {
-            let lane = self.random.usize(..self.lanes.len());
-            self.lanes[lane].waiting.push_back(at);
-            self.lanes[lane].arrived += 1;
-        }
+    pub(crate) fn add(&mut self, messages: u64) {
+        self.batch += messages;
     }
 
-    fn step(&mut self, start: f64, length: f64, rate: f64) {
-        let mut gaps = -self.random.f64().ln() / rate;
-        while gaps < length {
-            self.add(1, start + gaps);
-            gaps -= self.random.f64().ln() / rate;
-        }
-        let ready = self.workers.iter().filter(|w| w.ready_at <= start).count();
-        let is_partitioned = matches!(self.kind, Kind::Partitioned(_));
-        if std::mem::replace(&mut self.ready, ready) != ready && is_partitioned {
-            self.paused_until = self.paused_until.max(start + REBALANCE_SECONDS);
-        }
-        let busy = self.workers.iter().filter(|w| w.work.is_some()).count() as f64;
-        self.cpu_share += (busy / ready.max(1) as f64 - self.cpu_share) * length / 15.0;
-        let seconds = self.seconds_per_message.max(busy / self.max_throughput);
-        for index in 0..ready {
-            let (first, stride) = if is_partitioned {
-                (index, ready)
-            } else {
-                (0, 1)
-            };
-            let own = (first..self.lanes.len()).step_by(stride);
-            let (worker, lanes) = (&mut self.workers[index], &mut self.lanes);
-            let mut now = start;
-            while worker.work.is_none_or(|(_, end)| end < start + length) {
-                if let Some((lane, end)) = worker.work.take() {
-                    lanes[lane].completed += 1;
-                    now = end;
-                }
-                let open = own.clone().filter(|lane| Some(*lane) != self.blocked_lane);
-                let heads = open.filter_map(|lane| Some((*lanes[lane].waiting.front()?, lane)));
-                let oldest = heads.min_by(|a, b| a.0.total_cmp(&b.0));
-                let Some((arrived_at, lane)) = oldest.filter(|_| now >= self.paused_until) else {
-                    break;
-                };
-                lanes[lane].waiting.pop_front();
-                now = now.max(arrived_at);
-                self.waits.push(now - arrived_at);
-                worker.work = Some((lane, now + seconds * (0.5 + self.random.f64())));
-            }
-            if start >= worker.commit_at {
-                worker.commit_at = start + COMMIT_SECONDS;
-                own.for_each(|lane| lanes[lane].committed = lanes[lane].completed);
-            }
-        }
+    fn ready(&self) -> u64 {
+        self.pods.iter().filter(|at| **at <= self.now()).count() as u64
     }
 
     /// Returns the counters, and the value of the trigger.
-    fn read(&self) -> (QueueCounters, u64) {
-        let lane = &self.lanes[0];
-        let waiting = lane.waiting.len() as u64;
+    fn read(&mut self) -> (QueueCounters, u64) {
+        let mut counters = self.queue.counters();
+        let value = match &mut counters {
+            QueueCounters::Shared {
+                waiting, in_flight, ..
+            } => {
+                in_flight.take_if(|_| !self.counts_in_flight);
+                *waiting
+                    + in_flight
+                        .filter(|_| self.kind == Kind::Unfinished)
+                        .unwrap_or(0)
+            }
+            QueueCounters::Partitioned(offsets) => {
+                let lag: u64 = offsets.iter().map(|one| one.end - one.committed).sum();
+                lag.min(25 * offsets.len() as u64)
+            }
+            other => panic!("{other:?}"),
+        };
         match self.kind {
-            Kind::Depth => (QueueCounters::Depth(waiting), waiting),
-            Kind::Shared => {
-                let busy = self.workers.iter().filter(|w| w.work.is_some()).count();
-                let counters = QueueCounters::Shared {
-                    arrived: lane.arrived,
-                    completed: lane.completed,
-                    waiting,
-                    in_flight: self.counts_in_flight.then_some(busy as u64),
-                };
-                (counters, waiting)
-            }
-            Kind::Partitioned(partitions) => {
-                let offsets = (0..).zip(&self.lanes).map(|(id, lane)| PartitionOffsets {
-                    id,
-                    end: lane.arrived,
-                    committed: lane.committed,
-                });
-                let lag: u64 = offsets.clone().map(|one| one.end - one.committed).sum();
-                let counters = QueueCounters::Partitioned(offsets.collect());
-                (counters, lag.min(25 * partitions as u64))
-            }
+            Kind::Depth | Kind::Unfinished => (QueueCounters::Depth(value), value),
+            Kind::Jobs(framework) => (QueueCounters::Jobs(self.queue.jobs(framework)), value),
+            Kind::Shared | Kind::Partitioned(_) => (counters, value),
         }
     }
 
     fn decide(&mut self) {
         let now = Timestamp::from_millis(i64::from(self.second) * 1000);
-        if self.statistics.is_none() || self.second.is_multiple_of(self.statistics_seconds) {
-            self.statistics = Some(self.read());
-        }
-        let (counters, depth) = self.statistics.clone().unwrap();
-        let replicas = self.workers.len() as i32;
+        let truth = self.read();
+        let (counters, depth) = self.statistics.report(truth, self.queue.elapsed()).clone();
+        let (replicas, ready) = (self.pods.len() as i32, self.ready() as i32);
         let mut queues = Vec::new();
         let is_polled = self.second.is_multiple_of(self.polling_seconds);
         if let Some(goal) = self.spec.wait_goal {
-            let new = || QueueMeter::new(goal, &self.state, "s0-queue");
+            let source = SourceTraits {
+                delay: self.statistics.delay + self.statistics.interval,
+                counts_in_flight: self.kind == Kind::Unfinished,
+            };
+            let new = || QueueMeter::new(goal, &self.state, "s0-queue").with_source(source);
             let meter = self.meter.get_or_insert_with(new);
             let workers = Workers {
                 replicas,
-                ready: self.ready as i32,
+                ready,
                 revision: Some(self.revision),
-                cpu_share: self.uses_cpu.then_some(self.cpu_share),
             };
             meter.observe_workers(&workers, now);
             match (is_polled, self.is_failing) {
@@ -291,16 +255,7 @@ impl Model {
 
     /// Sets the number of workers. Those that are removed finish their message.
     pub(crate) fn scale(&mut self, replicas: usize, ready_at: f64) {
-        for worker in self.workers.drain(replicas.min(self.workers.len())..) {
-            if let Some((lane, _)) = worker.work {
-                self.lanes[lane].completed += 1;
-            }
-        }
-        self.workers.resize_with(replicas, || Worker {
-            ready_at,
-            work: None,
-            commit_at: ready_at + COMMIT_SECONDS * self.random.f64(),
-        });
+        self.pods.resize(replicas, ready_at);
     }
 
     /// Another leader takes over. It has the encoded state, and nothing else.
@@ -309,35 +264,29 @@ impl Model {
         self.meter = None;
     }
 
-    /// Drops all messages that wait. The counters show them as finished.
-    pub(crate) fn purge(&mut self) {
-        for lane in &mut self.lanes {
-            lane.completed += lane.waiting.drain(..).count() as u64;
-            lane.committed = lane.completed;
-        }
-    }
-
-    /// Lets the totals of each lane count from another start.
-    pub(crate) fn shift_counters(&mut self, to: u64) {
-        for lane in &mut self.lanes {
-            lane.arrived = lane.arrived - lane.committed + to;
-            lane.completed = lane.completed - lane.committed + to;
-            lane.committed = to;
-        }
-    }
-
     pub(crate) fn forget_results(&mut self) {
         self.replicas.clear();
-        self.waits.clear();
+        let goal = self.spec.wait_goal.map(|goal| goal.max_wait);
+        self.queue.waits = Waits::new(self.queue.ticks, LONGEST_RUN, Duration::ZERO, goal);
     }
 
     /// Includes the messages that still wait.
+    fn summary(&self) -> QueueSummary {
+        let mut queue = self.queue.clone();
+        let left = queue.purge();
+        queue.waits.summary(left, Duration::ZERO, 0.0)
+    }
+
     pub(crate) fn wait_p99(&self) -> f64 {
-        let waiting = self.lanes.iter().flat_map(|lane| &lane.waiting);
-        let mut waits: Vec<f64> = waiting.map(|at| self.now() - at).collect();
-        waits.extend(&self.waits);
-        waits.sort_by(f64::total_cmp);
-        waits[waits.len() * 99 / 100]
+        self.summary().wait_p99.unwrap()
+    }
+
+    pub(crate) fn late_share(&self) -> f64 {
+        1.0 - self.summary().within_goal.unwrap()
+    }
+
+    pub(crate) fn explanation(&self) -> QueueExplanation {
+        self.last.as_ref().unwrap().explanation.queues[0]
     }
 
     pub(crate) fn mean_replicas(&self) -> f64 {

@@ -114,7 +114,7 @@ proptest! {
 fn models() -> impl Iterator<Item = (Model, f64)> {
     (0..8).map(|seed| {
         let mut random = fastrand::Rng::with_seed(seed);
-        let kinds = [Kind::Shared, Kind::Partitioned(random.usize(24..64))];
+        let kinds = [Kind::Shared, Kind::Partitioned(random.u32(24..64))];
         let mut model = Model::new(kinds[seed as usize % 2], seed);
         model.start_seconds = random.u32(2..30).into();
         (model, random.u32(20..60).into())

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use neap_engine::{Basis, GoalStatus};
+use neap_engine::{Basis, GoalStatus, Term};
 
 use super::model::{Kind, Model};
 use crate::support::external;
@@ -17,7 +17,8 @@ fn a_jump_of_the_load_stays_within_the_goal() {
     let depth = with_stated_time(Model::new(Kind::Depth, 1));
     let others = [Kind::Shared, Kind::Partitioned(48)].map(|kind| Model::new(kind, 1));
     for mut model in others.into_iter().chain([depth]) {
-        model.run(180, 25.0);
+        // The cold start misses the goal, which counts for ten minutes.
+        model.run(900, 25.0);
         model.forget_results();
         model.run(180, 45.0);
         model.run(180, 25.0);
@@ -37,8 +38,9 @@ fn the_threshold_applies_until_a_backlog_has_shown_the_rate() {
     model.run(50, 40.0);
     assert_eq!(model.status(), Some(GoalStatus::ScalingByRates));
     model.assert_pod_rate(5.0);
-    let queue = model.last.as_ref().unwrap().explanation.queues[0];
-    assert_eq!(queue.start_time, Duration::from_secs(12));
+    let queue = model.explanation();
+    // The meter sees new replicas at the next poll.
+    assert_eq!(queue.start_time, Duration::from_secs(11));
 }
 
 #[test]
@@ -51,20 +53,6 @@ fn without_a_backlog_the_rate_is_learnt_from_messages_in_flight() {
     model.run(180, 40.0);
     model.assert_pod_rate(5.0);
     assert!((9..=12).contains(model.replicas.last().unwrap()));
-}
-
-#[test]
-fn without_messages_in_flight_it_is_learnt_from_cpu_time() {
-    for uses_cpu in [true, false] {
-        let mut model = Model::new(Kind::Partitioned(48), 1);
-        model.uses_cpu = uses_cpu;
-        model.scale(24, 0.0);
-        model.run(280, 40.0);
-        assert_eq!(model.status() == Some(GoalStatus::Learning), !uses_cpu);
-        if uses_cpu {
-            model.assert_pod_rate(5.0);
-        }
-    }
 }
 
 #[test]
@@ -82,20 +70,6 @@ fn consumers_are_removed_step_by_step_until_a_backlog_shows_their_rate() {
 }
 
 #[test]
-fn a_backlog_that_rebalances_keep_from_being_measured_gives_a_first_guess() {
-    let mut model = Model::new(Kind::Partitioned(48), 1);
-    model.start_seconds = 1.0;
-    model.add(400, 0.0);
-    for replicas in [4, 5].repeat(5) {
-        (model.spec.min_replicas, model.spec.max_replicas) = (replicas, replicas);
-        model.run(7, 2.0);
-    }
-    let guess = model.calculation().unwrap();
-    assert_eq!(guess.basis, Basis::Guess);
-    assert!((2.0..5.0).contains(&guess.pod_rate), "{guess:?}");
-}
-
-#[test]
 fn a_depth_needs_the_time_per_message() {
     let mut model = Model::new(Kind::Depth, 1);
     model.run(120, 40.0);
@@ -107,10 +81,10 @@ fn a_depth_needs_the_time_per_message() {
 
 #[test]
 fn starting_pods_count_as_capacity_to_come() {
-    let mut model = with_stated_time(Model::new(Kind::Shared, 1));
+    let mut model = with_stated_time(Model::new(Kind::Shared, 1)).without_threshold();
     model.start_seconds = 60.0;
     model.run(300, 10.0);
-    model.add(1_500, model.now());
+    model.add(1_500);
     model.run(5, 10.0);
     model.forget_results();
     model.run(55, 10.0);
@@ -123,7 +97,7 @@ fn the_first_start_counts_while_it_lasts() {
     let mut model = with_stated_time(Model::new(Kind::Shared, 1));
     model.start_seconds = 180.0;
     model.run(100, 10.0);
-    let start = model.last.unwrap().explanation.queues[0].start_time;
+    let start = model.explanation().start_time;
     assert!((95..=100).contains(&start.as_secs()), "{start:?}");
 }
 
@@ -147,7 +121,7 @@ fn a_pod_that_is_removed_before_it_is_ready_leaves_no_start_time() {
     model.run(300, 19.0);
     assert!(model.last.as_ref().unwrap().desired > 4);
     model.run(500, 10.0);
-    let start = model.last.unwrap().explanation.queues[0].start_time;
+    let start = model.explanation().start_time;
     assert_eq!(start.as_secs(), 15);
 }
 
@@ -157,7 +131,7 @@ fn long_jobs_get_about_a_pod_each_and_keep_it() {
     model.seconds_per_message = 600.0;
     let mut model = with_stated_time(model);
     model.run(60, 1e-9);
-    model.add(20, model.now());
+    model.add(20);
     model.run(20, 1e-9);
     model.forget_results();
     model.run(270, 1e-9);
@@ -172,7 +146,7 @@ fn a_long_job_outlasts_the_cooldown_unless_it_is_abandoned() {
     model.seconds_per_message = 600.0;
     let mut model = with_stated_time(model);
     model.seconds_per_message = 100_000.0;
-    model.add(1, model.now());
+    model.add(1);
     model.run(20, 1e-9);
     model.forget_results();
     model.run(1_700, 1e-9);
@@ -188,7 +162,7 @@ fn a_job_that_has_waited_long_for_its_pod_is_not_abandoned() {
     (model.seconds_per_message, model.start_seconds) = (60.0, 300.0);
     let mut model = with_stated_time(model);
     model.seconds_per_message = 100_000.0;
-    model.add(1, model.now());
+    model.add(1);
     model.run(300, 1e-9);
     model.forget_results();
     model.run(150, 1e-9);
@@ -199,11 +173,11 @@ fn a_job_that_has_waited_long_for_its_pod_is_not_abandoned() {
 fn what_was_learnt_survives_a_failover() {
     let mut model = Model::new(Kind::Partitioned(48), 1);
     model.run(300, 40.0);
-    let before = model.last.as_ref().unwrap().explanation.queues[0];
+    let before = model.explanation();
     model.forget_results();
     model.fail_over();
     model.run(1, 40.0);
-    let after = model.last.as_ref().unwrap().explanation.queues[0];
+    let after = model.explanation();
     assert_eq!(after.start_time, before.start_time);
     let rates = [before, after].map(|queue| queue.calculation.unwrap().pod_rate);
     assert_eq!(rates[0], rates[1]);
@@ -262,7 +236,7 @@ fn a_queue_that_is_empty_at_each_poll_stays_active_while_messages_arrive() {
 #[test]
 fn the_explanation_shows_the_calculation() {
     let mut model = with_stated_time(Model::new(Kind::Depth, 1));
-    model.add(600, 0.0);
+    model.add(600);
     model.run(1, 1e-9);
     let why = model.last.unwrap().explanation;
     let (queue, own) = (why.queues[0], why.queues[0].calculation.unwrap());
@@ -304,4 +278,35 @@ fn the_reserve_covers_the_usual_rise_during_a_start() {
             "{start} s: {wait} s, {cost}"
         );
     }
+}
+
+#[test]
+fn a_rate_that_was_measured_with_cold_caches_is_raised() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.seconds_per_message = 0.6;
+    model.run(200, 40.0);
+    model.assert_pod_rate(1.0 / 0.6);
+    model.seconds_per_message = 0.2;
+    model.run(1_500, 40.0);
+    model.assert_pod_rate(5.0);
+}
+
+#[test]
+fn with_counters_and_quick_starts_the_pods_are_nearly_always_busy() {
+    let mut model = Model::steady(Kind::Shared, 5, 100.0);
+    model.run(600, 100.0);
+    assert!(model.mean_replicas() <= 22.5 && model.wait_p99() <= 10.0);
+}
+
+#[test]
+fn pods_are_kept_for_a_surge_once_it_has_recurred() {
+    let mut model = Model::steady(Kind::Shared, 60, 20.0);
+    let rounds = [(); 5].map(|()| {
+        model.run(780, 20.0);
+        let term = model.calculation().unwrap().decided_by;
+        model.forget_results();
+        model.run(120, 50.0);
+        (term == Term::Growth, model.wait_p99() <= 10.0)
+    });
+    assert_eq!([rounds[1], rounds[4]], [(false, false), (true, true)]);
 }

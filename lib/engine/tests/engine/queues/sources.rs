@@ -1,0 +1,175 @@
+//! Frameworks, cloud queues and other sources whose numbers are easy to misread.
+
+use std::time::Duration;
+
+use neap_engine::{GoalStatus, GoalVerdict, QueueMode};
+use neap_units::Framework::{self, BullMq, Celery, Dramatiq, Sidekiq};
+
+use super::model::{Kind, Model};
+use crate::support::external;
+
+/// Returns two workers that each finish one job a second, with a threshold of 5.
+fn workers(framework: Framework, seed: u64) -> Model {
+    let (concurrency, prefetch) = match framework {
+        Celery => (4, 16),
+        Dramatiq => (16, 16),
+        _ => (10, 0),
+    };
+    let mut model = Model::concurrent(Kind::Jobs(framework), seed, concurrency, prefetch);
+    model.spec.triggers = vec![external("queue", 5)];
+    (model.spec.min_replicas, model.spec.max_replicas) = (1, 8);
+    (model.seconds_per_message, model.start_seconds) = (1.0, 5.0);
+    model.state_time();
+    model.goal().concurrency = (framework == Dramatiq).then_some(concurrency);
+    model.scale(2, 0.0);
+    model
+}
+
+fn verdict(model: &Model) -> Option<GoalVerdict> {
+    Some(model.explanation().outcome?.verdict)
+}
+
+#[test]
+fn jobs_that_workers_hold_count() {
+    let results = [Celery, Dramatiq, BullMq, Sidekiq].map(|framework| {
+        let (mut late, mut pods) = (0.0, 0.0);
+        for seed in 1..=5 {
+            let mut model = workers(framework, seed);
+            for rate in [1.5, 3.5, 1.5] {
+                model.run(240, rate);
+            }
+            late += model.late_share() / 5.0;
+            pods += model.mean_replicas() / 5.0;
+        }
+        (framework, late, pods)
+    });
+    println!("{results:.3?}");
+    assert!(
+        results
+            .iter()
+            .all(|(_, late, pods)| *late <= 0.01 && *pods <= 4.0)
+    );
+}
+
+#[test]
+fn prefetch_that_exceeds_the_goal_is_reported_within_two_minutes() {
+    for framework in [Celery, Dramatiq] {
+        let mut model = workers(framework, 1);
+        model.run(240, 1.5);
+        model.add(80);
+        model.run(120, 1.5);
+        assert!(model.late_share() > 0.01);
+        assert_eq!(model.status(), Some(GoalStatus::MessagesHeld));
+        assert_eq!(verdict(&model), Some(GoalVerdict::Missed));
+        assert_eq!(model.explanation().framework, Some(framework));
+    }
+}
+
+#[test]
+fn held_jobs_that_may_be_running_need_a_stated_concurrency() {
+    let mut model = workers(Dramatiq, 1);
+    model.goal().concurrency = None;
+    model.run(100, 1.5);
+    assert_eq!(model.explanation().mode, QueueMode::Contradicted);
+    assert_eq!(verdict(&model), Some(GoalVerdict::NotInEffect));
+    model.assert_at_most(3);
+}
+
+#[test]
+fn deliveries_that_cost_nothing_are_no_load() {
+    for (deliveries, counts_in_flight) in [(40.0, true), (40.0, false), (2_000.0, true)] {
+        let mut model = Model::new(Kind::Shared, 1);
+        (model.seconds_per_message, model.start_seconds) = (0.5, 2.0);
+        model.goal().max_wait = Duration::from_secs(20);
+        model.statistics.interval = Duration::from_secs(5);
+        model.counts_in_flight = counts_in_flight;
+        model.state_time();
+        model.scale(2, 0.0);
+        model.run(20, 2.0);
+        model.queue.faults.free_deliveries = deliveries;
+        model.run(600, 2.0);
+        println!("{deliveries}/s: {:?} pods", model.range());
+        model.assert_at_most(4);
+    }
+}
+
+#[test]
+fn recurring_gaps_and_resets_do_not_hold_pods() {
+    for (good, failed) in [(48, 2), (1, 1), (20, 0)] {
+        let mut model = Model::steady(Kind::Shared, 30, 40.0);
+        for _ in 0..300 / (good + failed) {
+            for (seconds, is_failing) in [(failed, true), (good, false)] {
+                model.is_failing = is_failing;
+                model.run(seconds, 1.0);
+            }
+            model.queue.restart_counters(0);
+        }
+        assert_eq!(model.replicas.last(), Some(&1), "{good} s, {failed} s");
+    }
+}
+
+#[test]
+fn workers_reach_zero_only_from_one_idle_replica() {
+    for kind in [Kind::Depth, Kind::Shared] {
+        let mut model = Model::new(kind, 1);
+        (model.seconds_per_message, model.spec.cooldown) = (1.0, Duration::from_secs(30));
+        model.state_time();
+        model.run(3_600, 3.0);
+        model.run(1_200, 0.0);
+        let to_zero = model
+            .replicas
+            .windows(2)
+            .filter(|pair| pair[0] > 0 && pair[1] == 0);
+        assert_eq!(Vec::from_iter(to_zero.map(|pair| pair[0])), [1], "{kind:?}");
+    }
+}
+
+/// Returns six pods that each work on 16 messages of ten seconds, with a goal of a minute.
+fn cloud_queue(concurrency: Option<u32>) -> Model {
+    let mut model = Model::concurrent(Kind::Unfinished, 1, 16, 0);
+    model.spec.triggers = vec![external("queue", 16)];
+    (model.spec.min_replicas, model.seconds_per_message) = (1, 0.625);
+    model.goal().max_wait = Duration::from_secs(60);
+    model.goal().concurrency = concurrency;
+    model.state_time();
+    model.scale(6, 0.0);
+    model
+}
+
+#[test]
+fn messages_in_flight_are_no_backlog() {
+    for (concurrency, mode) in [
+        (Some(16), QueueMode::Rates),
+        (None, QueueMode::Contradicted),
+    ] {
+        let mut model = cloud_queue(concurrency);
+        model.run(900, 8.0);
+        model.run(600, 4.0);
+        model.forget_results();
+        model.run(600, 4.0);
+        println!("{concurrency:?}: {:.1} pods", model.mean_replicas());
+        assert!(model.mean_replicas() <= 4.5 && model.late_share() == 0.0);
+        assert_eq!(model.explanation().mode, mode);
+    }
+}
+
+#[test]
+fn pods_are_not_judged_before_a_delayed_source_can_show_them() {
+    let mut model = cloud_queue(Some(16));
+    model.statistics.interval = Duration::from_secs(60);
+    model.statistics.delay = Duration::from_secs(120);
+    model.goal().max_wait = Duration::from_secs(300);
+    model.run(900, 8.0);
+    model.forget_results();
+    let mut braked = 0;
+    for _ in 0..1_800 {
+        model.run(1, 32.0);
+        let queue = model.explanation();
+        braked += u32::from(
+            queue.status == GoalStatus::NoThroughputGain || queue.mode == QueueMode::Contradicted,
+        );
+    }
+    let (pods, late) = (model.mean_replicas(), model.late_share());
+    println!("{braked} s braked, {pods:.1} pods, {late:.3} late");
+    assert!(braked == 0 && late <= 0.01 && pods <= 30.0);
+}
