@@ -349,7 +349,7 @@ mod tests {
         .unwrap();
         let text = String::from_utf8(out).unwrap();
         for part in [
-            "Wait:\n  Goal         99% of the messages started within 20 s",
+            "Wait:\n  Goal         99% of the messages wait at most 20 s",
             "  Status       The goal is not in effect. No trigger",
             "set neap.dev/time-per-message",
             "  WaitGoal      Unknown   NoQueue",

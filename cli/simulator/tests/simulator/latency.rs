@@ -43,17 +43,20 @@ fn a_loose_goal_saves_pods_against_a_run_without_it() {
 }
 
 #[test]
-fn a_goal_that_is_met_only_at_the_end_is_missed_and_saves_nothing() {
-    // The pods for a surge start too late. The calm hours after it run fewer pods than the manifest.
+fn a_goal_that_is_met_only_at_the_end_is_missed() {
+    // The pods for an early surge start too late.
     let flags = "--load generate:step,from=10,to=50,at=5m,for=3h --requests time=100ms --pods cpu=1,ready=180s";
-    let object = with_goal(on_cpu("40"), "3s");
-    let all = figures(&object, flags);
-    assert!(
-        number(&all["mean"]) < number(&figures(&on_cpu("40"), flags)["mean"]),
-        "{all}"
-    );
+    let all = figures(&with_goal(on_cpu("40"), "3s"), flags);
     assert_eq!(all["goal"]["verdict"], "Missed", "{all}");
     assert_eq!(all["latency"]["status"], "GoalMissed");
+}
+
+#[test]
+fn fewer_pods_are_no_saving_if_the_goal_is_missed() {
+    let flags = "--load generate:step,from=50,to=200,at=58m,for=1h --requests time=100ms --pods cpu=1,ready=180s";
+    let object = with_goal(on_cpu("40"), "3s");
+    let (all, plain) = (figures(&object, flags), figures(&on_cpu("40"), flags));
+    assert!(number(&all["mean"]) < number(&plain["mean"]), "{all}");
     assert_eq!(all["latency"]["podHoursSaved"], Value::Null);
     let text = run(&object, &format!("simulate {flags}")).unwrap();
     assert!(text.contains("no saving: the goal is missed"), "{text}");

@@ -343,7 +343,7 @@ fn a_goal_that_applies_to_no_trigger_is_not_healthy() {
         "Warning Runs 3 replicas: the queue is at 10 per replica (target 10). The goal for the wait is not in effect."
     );
     let facts = Account::of(&evaluation.explanation).wait_facts();
-    assert_eq!(facts[0].value, "99% of the messages started within 20 s");
+    assert_eq!(facts[0].value, "99% of the messages wait at most 20 s");
     assert!(facts[2].value.contains("set neap.dev/time-per-message"));
 }
 

@@ -86,9 +86,9 @@ impl Account<'_> {
 
     /// Returns a clause on the goal's floor, if the `replicas` of a steered trigger or formula are just that.
     pub(super) fn latency_floor(self, trigger: Option<usize>, replicas: i32) -> Option<String> {
-        let target = steered_target(self.why, trigger)?;
+        steered_target(self.why, trigger)?;
         let floor = self.why.latency.as_ref()?.floor?;
-        (replicas == floor && target.in_use != target.written)
+        (replicas == floor)
             .then(|| format!("the manifest's {floor} stay, because requests were late"))
     }
 

@@ -134,7 +134,7 @@ impl GoalState {
             GoalCause::NotSteering => LatencyStatus::NotSteering.condition(),
             GoalCause::Contradicted => unknown(
                 reason::GOAL_NOT_IN_EFFECT,
-                "the measurements do not fit the annotations, so the trigger's threshold applies",
+                "an annotation is missing or does not fit the measurements, so the trigger's threshold applies",
             ),
             GoalCause::NoQueue => unknown(
                 reason::NO_QUEUE,

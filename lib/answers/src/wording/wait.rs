@@ -19,8 +19,7 @@ impl Account<'_> {
         let queue = worst_queue(self.why);
         let unused = self.why.unused_wait_goal.map(|goal| goal.max_wait);
         let limit = queue.map(|queue| queue.max_wait).or(unused);
-        let aim =
-            limit.map(|limit| format!("99% of the messages started within {}", seconds(limit)));
+        let aim = limit.map(|limit| format!("99% of the messages wait at most {}", seconds(limit)));
         let among_several = queue.filter(|_| self.why.queues.len() > 1);
         let trigger = among_several.and_then(|queue| self.why.triggers.get(queue.trigger));
         let prefetched = queue.filter(|queue| queue.prefetched >= 1.0).map(|queue| {
