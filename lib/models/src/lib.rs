@@ -8,6 +8,7 @@ mod partitioned;
 mod poisson;
 mod prefetching;
 mod queue;
+pub mod service;
 mod shared;
 mod statistics;
 mod ticks;

@@ -103,11 +103,7 @@ impl<'a> Service<'a> {
         let room = u64::from(ready.unsigned_abs()) * u64::from(self.model.concurrency);
         let tick_seconds = self.ticks.duration(1).as_secs_f64();
         if let Some(spread) = &mut self.spread {
-            spread.set_pods(
-                ready.unsigned_abs(),
-                self.queue.backlog.waiting(),
-                self.tick,
-            );
+            spread.set_pods(ready.unsigned_abs(), self.queue.backlog.waiting());
         }
         while self.tick < last {
             self.tick += 1;

@@ -11,6 +11,7 @@ mod tuning;
 use std::path::PathBuf;
 
 use loads::{BURSTY, HOUR};
+use neap_models::service::Work;
 use service::{Outcome, Service, WORK};
 use support::{cpu, external};
 
@@ -27,7 +28,7 @@ const ROOM_TO_SAVE: f64 = 0.68;
 struct Case<'a> {
     name: String,
     rates: &'a [f64],
-    work_varies: bool,
+    distribution: Work,
     start_seconds: i64,
     goal: f64,
     seed: u64,
@@ -36,7 +37,8 @@ struct Case<'a> {
 
 impl Case<'_> {
     fn run(&self, mut service: Service) -> Outcome {
-        (service.work_varies, service.start_seconds) = (self.work_varies, self.start_seconds);
+        (service.traffic.distribution, service.start_seconds) =
+            (self.distribution, self.start_seconds);
         service.run(&self.rates[..HOUR]);
         service.run(&self.rates[HOUR..])
     }
@@ -65,12 +67,12 @@ impl Case<'_> {
 
 fn cases<'a>(load: &str, rates: &'a [f64], seed: u64) -> Vec<Case<'a>> {
     let mut cases = Vec::new();
-    for (work, work_varies) in [("even", false), ("varied", true)] {
+    for (work, distribution) in [("even", Work::Even), ("varied", Work::Varied)] {
         for times in [10.0, 30.0] {
             cases.extend([5, 30, 180].map(|start_seconds| Case {
                 name: format!("{load} {work} x{times} {start_seconds}s"),
                 rates,
-                work_varies,
+                distribution,
                 start_seconds,
                 goal: times * WORK,
                 seed,
@@ -142,15 +144,15 @@ fn slow_dependency(seed: u64) {
     for trigger in [cpu(50), external("rate", 10), external("concurrency", 3)] {
         for start_seconds in [5, 30] {
             let mut service = Service::new(trigger.clone(), 0.7, seed);
-            (service.dependency, service.start_seconds) = (0.2, start_seconds);
+            (service.traffic.dependency, service.start_seconds) = (0.2, start_seconds);
             service.run_minutes(60);
             let before = service.run_minutes(5).pods;
-            service.dependency = 2.0;
+            service.traffic.dependency = 2.0;
             let mut most = service.run_minutes(2).most_pods;
-            service.dependency = 0.2;
+            service.traffic.dependency = 0.2;
             let mut seconds = 0;
             while f64::from(service.replicas()) > before.round() + 1.0 && seconds < HOUR {
-                most = most.max(service.run(&[service.rate]).most_pods);
+                most = most.max(service.run(&[service.traffic.rate]).most_pods);
                 seconds += 1;
             }
             let name = trigger.name.as_deref().unwrap_or("cpu");

@@ -1,7 +1,6 @@
-//! A Service in a closed loop with the engine, in steps of one second.
+//! The model of a service in a closed loop with the engine, in steps of one second.
 //!
-//! Requests arrive at random times, and each goes to a ready pod. A pod has one core, which is also its limit, and
-//! works off its own queue in order. Pods cost from the moment they are requested. A removed pod finishes its queue for free.
+//! A pod requests one core, which is also its limit. Pods cost from the moment they are requested.
 
 #![allow(dead_code, reason = "the tests and the benchmark each use a part")]
 
@@ -12,6 +11,7 @@ use neap_engine::{
     Observation, Pod, PodPhase, PodReadings, Reading, Ready, ReadyStatus, RequestCounts, Sample,
     ScalingSpec, TriggerSpec, Workers, evaluate,
 };
+use neap_models::service::{self as model, Serving, Step, Tally, Traffic};
 use neap_units::MilliValue;
 
 use crate::support::{self, at, units};
@@ -20,29 +20,14 @@ use crate::support::{self, at, units};
 pub(crate) const WORK: f64 = 0.05;
 /// Requests per second that keep ten pods busy.
 pub(crate) const RATE: f64 = 200.0;
-/// A request fails after waiting for this many seconds.
-const TIMEOUT: f64 = 10.0;
-/// No request takes this many seconds.
-const HORIZON: usize = 64;
 /// Seconds of the HPA's sync period, and of the windows of CPU usage and request rate.
 const PERIOD: usize = 15;
 
 #[derive(Clone, Default)]
 struct Server {
     ready_at: i64,
-    /// When its queue is empty, in seconds from the start of the current step.
-    free_at: f64,
     /// CPU time in each of the last seconds.
     busy: [f64; PERIOD],
-}
-
-/// Which ready pod gets a request.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Balancing {
-    /// As behind a Service.
-    Random,
-    /// The one with the shortest queue, much as behind an interceptor.
-    LeastBusy,
 }
 
 /// What happened during some time.
@@ -52,6 +37,7 @@ pub(crate) struct Outcome {
     pub(crate) pods: f64,
     pub(crate) most_pods: i32,
     pub(crate) late_share: f64,
+    pub(crate) refused_share: f64,
     pub(crate) writes: u32,
 }
 
@@ -60,14 +46,8 @@ pub(crate) struct Service {
     /// Its triggers can be `cpu`, and external ones named `rate` and `concurrency`. Any other has the value 30.
     pub(crate) spec: ScalingSpec,
     pub(crate) state: DecisionState,
-    pub(crate) rate: f64,
-    pub(crate) work: f64,
-    /// Whether the work of a request has an exponential distribution. Otherwise it is constant.
-    pub(crate) work_varies: bool,
-    /// Seconds that each request then waits for a dependency, without CPU.
-    pub(crate) dependency: f64,
-    pub(crate) failing_share: f64,
-    pub(crate) balancing: Balancing,
+    pub(crate) traffic: Traffic,
+    pub(crate) model: model::Service,
     /// The CPU usage of a pod that is always busy, in millicores. It requests 1,000.
     pub(crate) full_usage: f64,
     pub(crate) start_seconds: i64,
@@ -80,18 +60,13 @@ pub(crate) struct Service {
     /// Evaluations at each of those times.
     pub(crate) evaluations: u32,
     pub(crate) now: i64,
-    max_latency: f64,
     meter: LatencyMeter,
     last: Option<Evaluation>,
     servers: Vec<Server>,
     pods: Vec<Pod>,
-    /// The requests that end in each of the next seconds.
-    ending: [RequestCounts; HORIZON],
-    unreported: RequestCounts,
+    step: Step,
+    unreported: Tally,
     arrivals: [i64; PERIOD],
-    random: fastrand::Rng,
-    /// Quantiles of the exponential distribution. A logarithm per request would take most of the time.
-    exponential: Vec<f64>,
 }
 
 impl Service {
@@ -102,7 +77,10 @@ impl Service {
             percentile: LatencyGoal::DEFAULT_PERCENTILE,
             triggers: vec![0],
         };
-        let quantile = |index| -((f64::from(index) + 0.5) / 4096.0).ln();
+        let serving = Serving {
+            max_wait: 10.0,
+            ..Serving::default()
+        };
         Self {
             spec: ScalingSpec {
                 min_replicas: 1,
@@ -111,12 +89,12 @@ impl Service {
                 ..support::spec(vec![trigger])
             },
             state: DecisionState::default(),
-            rate: RATE,
-            work: WORK,
-            work_varies: false,
-            dependency: 0.0,
-            failing_share: 0.0,
-            balancing: Balancing::Random,
+            traffic: Traffic {
+                rate: RATE,
+                work: WORK,
+                ..Traffic::default()
+            },
+            model: model::Service::new(serving, max_latency, seed),
             full_usage: 1000.0,
             start_seconds: 30,
             revision: 1,
@@ -126,16 +104,13 @@ impl Service {
             interval: 1,
             evaluations: 1,
             now: 0,
-            max_latency,
             meter: LatencyMeter::default(),
             last: None,
             servers: vec![Server::default(); 20],
             pods: support::pods(20),
-            ending: [RequestCounts::default(); HORIZON],
-            unreported: RequestCounts::default(),
+            step: Step::default(),
+            unreported: Tally::default(),
             arrivals: [0; PERIOD],
-            random: fastrand::Rng::with_seed(seed),
-            exponential: (0..4096).map(quantile).collect(),
         }
     }
 
@@ -148,8 +123,15 @@ impl Service {
         self
     }
 
+    /// Returns the same service and requests under the manifest alone.
+    pub(crate) fn without_goal(&self) -> Self {
+        let mut plain = self.clone();
+        plain.spec.latency_goal = None;
+        plain
+    }
+
     pub(crate) fn set_goal(&mut self, seconds: f64) {
-        self.max_latency = seconds;
+        (self.model.max_latency, self.model.judged_latency) = (seconds, seconds);
         self.spec.latency_goal.as_mut().unwrap().max_latency = Duration::from_secs_f64(seconds);
     }
 
@@ -169,18 +151,21 @@ impl Service {
     }
 
     pub(crate) fn run_minutes(&mut self, minutes: usize) -> Outcome {
-        self.run(&vec![self.rate; minutes * 60])
+        self.run_seconds(minutes * 60)
+    }
+
+    pub(crate) fn run_seconds(&mut self, seconds: usize) -> Outcome {
+        self.run(&vec![self.traffic.rate; seconds])
     }
 
     /// Runs for one second at each of the rates.
     pub(crate) fn run(&mut self, rates: &[f64]) -> Outcome {
-        let (mut outcome, mut all) = (Outcome::default(), RequestCounts::default());
+        let (mut outcome, mut all, mut refused) = (Outcome::default(), Tally::default(), 0.0);
         for rate in rates {
-            let (ended, before) = (self.serve(*rate), self.replicas());
-            for sum in [&mut all, &mut self.unreported] {
-                sum.finished += ended.finished;
-                sum.late += ended.late;
-            }
+            let before = self.replicas();
+            self.serve(*rate);
+            all.add(self.step.arrived, 1.0);
+            refused += self.step.refused;
             self.now += 1;
             self.finish_starts();
             if self.now >= PERIOD as i64 && self.now % self.interval == 0 {
@@ -190,7 +175,8 @@ impl Service {
             outcome.most_pods = outcome.most_pods.max(before);
             outcome.writes += u32::from(self.replicas() != before);
         }
-        outcome.late_share = all.late as f64 / all.finished.max(1) as f64;
+        outcome.late_share = all.late_share().unwrap_or(0.0);
+        outcome.refused_share = refused / all.all.max(1.0);
         outcome
     }
 
@@ -199,51 +185,22 @@ impl Service {
             .partition_point(|server| server.ready_at <= self.now)
     }
 
-    /// Serves the requests of one second. Returns those that end in it. The requests do not depend on the pods.
-    fn serve(&mut self, rate: f64) -> RequestCounts {
-        let (second, ready) = (self.now as usize, self.ready());
-        let slot = second % PERIOD;
-        for server in &mut self.servers {
-            server.busy[slot] = server.free_at;
+    /// Serves the requests of one second.
+    fn serve(&mut self, rate: f64) {
+        let (slot, traffic) = (
+            self.now as usize % PERIOD,
+            Traffic {
+                rate,
+                ..self.traffic
+            },
+        );
+        self.model.set_pods(self.ready() as u32);
+        self.step = self.model.advance(self.now as f64 + 1.0, &traffic);
+        self.unreported.add(self.step.ended, 1.0);
+        self.arrivals[slot] = self.step.arrived.all as i64;
+        for (pod, server) in self.servers.iter_mut().enumerate() {
+            server.busy[slot] = self.model.utilization(pod);
         }
-        self.arrivals[slot] = 0;
-        let (mut time, spacing) = (0.0, rate.recip());
-        loop {
-            let bits = self.random.u64(..);
-            let draw = |index: u32| (bits >> (16 * index)) as usize & 0xffff;
-            time += self.exponential[draw(0) >> 4] * spacing;
-            if time >= 1.0 {
-                break;
-            }
-            self.arrivals[slot] += 1;
-            let size = if self.work_varies {
-                self.exponential[draw(1) >> 4]
-            } else {
-                1.0
-            };
-            let server = match self.balancing {
-                Balancing::Random => &mut self.servers[(draw(2) * ready) >> 16],
-                Balancing::LeastBusy => self.servers[..ready]
-                    .iter_mut()
-                    .min_by(|a, b| a.free_at.total_cmp(&b.free_at))
-                    .unwrap(),
-            };
-            let mut end = time + TIMEOUT;
-            if server.free_at < end {
-                server.free_at = server.free_at.max(time) + size * self.work;
-                server.busy[slot] += size * self.work;
-                end = server.free_at + self.dependency;
-            }
-            let has_failed = (draw(3) as f64) < self.failing_share * 65536.0;
-            let ending = &mut self.ending[(second + end as usize) % HORIZON];
-            ending.finished += 1;
-            ending.late += u64::from(has_failed || end - time > self.max_latency);
-        }
-        for server in &mut self.servers {
-            server.free_at = (server.free_at - 1.0).max(0.0);
-            server.busy[slot] -= server.free_at;
-        }
-        std::mem::take(&mut self.ending[second % HORIZON])
     }
 
     fn finish_starts(&mut self) {
@@ -276,12 +233,15 @@ impl Service {
             ready: self.ready() as i32,
             revision: Some(self.revision),
         };
-        let counts = std::mem::take(&mut self.unreported);
+        let (finished, late) = self.unreported.take_whole();
+        let counts = RequestCounts { finished, late };
         self.meter.observe_workers(&workers, now);
         self.meter
             .observe_requests(self.gap.map_or(Ok(counts), Err), now);
         let mut estimate = self.meter.estimate(now);
         estimate.is_in_control = self.is_in_control;
+        let in_flight = self.step.in_flight + self.step.streams;
+        estimate.stream_share = self.step.streams / in_flight.max(1.0);
 
         let window = Duration::from_secs(PERIOD as u64);
         let samples: Vec<_> = self
@@ -298,9 +258,7 @@ impl Service {
         let rate = [MilliValue::new(
             self.arrivals.iter().sum::<i64>() * 1000 / PERIOD as i64,
         )];
-        let in_flight = [units(
-            self.ending.iter().map(|one| one.finished as i64).sum(),
-        )];
+        let in_flight = [units(in_flight as i64)];
         let other = [units(30)];
         let read = |trigger: &TriggerSpec| match trigger.name.as_deref() {
             _ if self.triggers_fail => Reading::Failed(Failure::source("refused", now)),

@@ -1,6 +1,7 @@
 //! Missing counts, and lateness that pods do not cure.
 
 use neap_engine::{LatencyGap, LatencyStatus};
+use neap_models::service::Work;
 
 use super::{assert_within, services, services_on, settled};
 use crate::support::{cpu, external};
@@ -48,7 +49,7 @@ fn the_written_target_applies_while_counts_are_lost() {
 #[test]
 fn added_pods_outlast_a_short_loss_of_counts() {
     for mut service in services_on(cpu(80)) {
-        service.work_varies = true;
+        service.traffic.distribution = Work::Varied;
         service.run_minutes(30);
         let before = service.latency().factor;
         service.gap = Some(LatencyGap::NoReadings);
@@ -62,10 +63,10 @@ fn added_pods_outlast_a_short_loss_of_counts() {
 #[test]
 fn the_written_target_applies_to_few_requests() {
     for mut service in settled() {
-        service.rate = 0.3;
+        service.traffic.rate = 0.3;
         service.run_minutes(15);
         for failing_share in [0.0, 0.5] {
-            service.failing_share = failing_share;
+            service.traffic.failing_share = failing_share;
             service.run_minutes(10);
             let latency = service.latency();
             assert_eq!(
@@ -92,11 +93,12 @@ fn pods_that_do_not_help_are_taken_back() {
     for (dependency, failing_share) in [(1.0, 0.0), (0.0, 0.3), (0.0, 0.05)] {
         for mut service in settled() {
             let before = service.run_minutes(5).pods;
-            (service.dependency, service.failing_share) = (dependency, failing_share);
+            (service.traffic.dependency, service.traffic.failing_share) =
+                (dependency, failing_share);
             assert_within(service.run_minutes(20).most_pods, before, 2.0 * before);
             assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
             assert_within(service.run_minutes(5).pods / before, 0.85, 1.15);
-            (service.dependency, service.failing_share) = (0.0, 0.0);
+            (service.traffic.dependency, service.traffic.failing_share) = (0.0, 0.0);
             assert_within(service.run_minutes(10).pods / before, 0.85, 1.15);
             assert_ne!(service.latency().status, LatencyStatus::PodsDoNotHelp);
         }
@@ -106,9 +108,9 @@ fn pods_that_do_not_help_are_taken_back() {
 #[test]
 fn an_overload_from_a_raised_rate_is_not_taken_for_a_fault() {
     for mut service in services_on(external("rate", 10)) {
-        service.work = 0.03;
+        service.traffic.work = 0.03;
         service.run_minutes(40);
-        service.work = 0.08;
+        service.traffic.work = 0.08;
         service.run_minutes(20);
         assert_within(service.run_minutes(10).late_share, 0.0, 0.02);
     }
@@ -118,7 +120,7 @@ fn an_overload_from_a_raised_rate_is_not_taken_for_a_fault() {
 fn a_few_steady_failures_do_not_pile_up_pods() {
     for failing_share in [0.008, 0.015] {
         for mut service in services() {
-            service.failing_share = failing_share;
+            service.traffic.failing_share = failing_share;
             service.run_minutes(240);
             assert_within(service.run_minutes(240).pods, 13.0, 27.0);
         }
@@ -128,13 +130,13 @@ fn a_few_steady_failures_do_not_pile_up_pods() {
 #[test]
 fn two_minutes_of_a_slow_dependency_at_most_double_the_pods() {
     for mut service in services().chain(services_on(external("concurrency", 3))) {
-        service.dependency = 0.2;
+        service.traffic.dependency = 0.2;
         service.set_goal(0.7);
         service.run_minutes(25);
         let before = service.run_minutes(20).pods;
-        service.dependency = 2.0;
+        service.traffic.dependency = 2.0;
         let during = service.run_minutes(2);
-        service.dependency = 0.2;
+        service.traffic.dependency = 0.2;
         let after = [(); 5].map(|()| service.run_minutes(2));
         let most = after.iter().map(|part| part.most_pods);
         assert_within(most.fold(during.most_pods, i32::max), before, 2.0 * before);
@@ -149,9 +151,9 @@ fn the_goal_is_met_again_soon_after_an_incident() {
     for mut service in services_on(cpu(50)) {
         service.set_goal(1.5);
         service.run_minutes(20);
-        service.failing_share = 1.0;
+        service.traffic.failing_share = 1.0;
         service.run_minutes(2);
-        service.failing_share = 0.0;
+        service.traffic.failing_share = 0.0;
         service.run_minutes(4);
         assert_eq!(service.latency().status, LatencyStatus::Adjusting);
         service.run_minutes(4);
@@ -163,11 +165,11 @@ fn the_goal_is_met_again_soon_after_an_incident() {
 #[test]
 fn requests_in_flight_are_held_back_for_ten_minutes_only() {
     for mut service in services_on(external("concurrency", 3)) {
-        service.dependency = 0.2;
+        service.traffic.dependency = 0.2;
         service.set_goal(0.7);
         service.run_minutes(40);
         let before = service.run_minutes(5).pods;
-        service.dependency = 2.0;
+        service.traffic.dependency = 2.0;
         service.run_minutes(9);
         assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
         assert_within(
@@ -183,10 +185,10 @@ fn requests_in_flight_are_held_back_for_ten_minutes_only() {
 #[test]
 fn the_ceiling_alone_removes_no_pods() {
     for mut service in services_on(external("concurrency", 3)) {
-        service.dependency = 0.2;
+        service.traffic.dependency = 0.2;
         service.set_goal(5.0);
         service.run_minutes(10);
-        (service.dependency, service.spec.min_replicas) = (2.0, 60);
+        (service.traffic.dependency, service.spec.min_replicas) = (2.0, 60);
         service.run_minutes(1);
         service.spec.min_replicas = 1;
         service.run_minutes(7);
@@ -201,9 +203,9 @@ fn the_ceiling_alone_removes_no_pods() {
 fn silence_ends_the_steering_and_the_relief() {
     for mut service in settled() {
         let before = service.latency().factor;
-        service.dependency = 1.0;
+        service.traffic.dependency = 1.0;
         service.run_minutes(1);
-        service.dependency = 0.0;
+        service.traffic.dependency = 0.0;
         service.run(&[0.0; 135]);
         assert_eq!(service.latency().status, LatencyStatus::TooFewRequests);
         service.run(&[5.0; 90]);

@@ -2,8 +2,9 @@
 
 use std::f64::consts::TAU;
 
+use neap_models::service::Balancing;
+
 use super::{assert_within, services_on};
-use crate::service::Balancing;
 use crate::support::{cpu, external};
 
 /// The experiment of `tests/load/latency-goal-pods`.
@@ -13,8 +14,8 @@ fn the_goal_is_met_on_a_wave_although_full_pods_use_less_than_they_request() {
     let wave: Vec<f64> = (0..1200).map(|second| busy_pods(second) / 0.2).collect();
     for (balancing, most_late) in [(Balancing::Random, 0.01), (Balancing::LeastBusy, 0.001)] {
         for mut service in services_on(cpu(50)) {
-            (service.work, service.dependency) = (0.2, 0.3);
-            (service.balancing, service.full_usage) = (balancing, 920.0);
+            (service.traffic.work, service.traffic.dependency) = (0.2, 0.3);
+            (service.model.serving.balancing, service.full_usage) = (balancing, 920.0);
             (service.interval, service.start_seconds) = (1, 10);
             service.set_goal(2.5);
             service.scale_to(9);
@@ -24,9 +25,9 @@ fn the_goal_is_met_on_a_wave_although_full_pods_use_less_than_they_request() {
             assert_within(outcome.pods, 4.0, 6.0);
 
             let before = f64::from(service.replicas());
-            (service.rate, service.dependency) = (wave[0], 3.0);
+            (service.traffic.rate, service.traffic.dependency) = (wave[0], 3.0);
             assert_within(service.run_minutes(2).most_pods, before, 2.0 * before);
-            service.dependency = 0.3;
+            service.traffic.dependency = 0.3;
             assert!((0..10).any(|_| service.run_minutes(1).pods.round() <= before + 1.0));
         }
     }
@@ -36,7 +37,7 @@ fn the_goal_is_met_on_a_wave_although_full_pods_use_less_than_they_request() {
 #[test]
 fn the_example_saves_pods_within_ten_minutes() {
     for mut service in services_on(external("rate", 10)) {
-        (service.rate, service.balancing) = (95.0, Balancing::LeastBusy);
+        (service.traffic.rate, service.model.serving.balancing) = (95.0, Balancing::LeastBusy);
         service.set_goal(0.3);
         service.scale_to(10);
         assert_within(service.run_minutes(10).late_share, 0.0, 0.01);

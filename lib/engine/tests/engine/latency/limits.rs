@@ -54,7 +54,7 @@ fn the_target_does_not_rise_while_something_else_keeps_the_pods() {
             service.run_minutes(40);
             assert_within(service.replicas(), 20.0, 30.0);
             (service.spec, service.is_in_control) = (free, true);
-            service.run(&[service.rate; 30]);
+            service.run_seconds(30);
             assert_within(service.latency().factor, 1.0, 1.4);
         }
     }
@@ -101,7 +101,7 @@ fn without_a_trigger_for_the_load_the_status_says_so() {
 fn the_target_does_not_keep_falling_while_pods_wait_for_nodes() {
     for mut service in settled() {
         let before = service.latency().factor;
-        (service.start_seconds, service.rate) = (1200, 300.0);
+        (service.start_seconds, service.traffic.rate) = (1200, 300.0);
         service.run_minutes(35);
         assert_within(service.latency().factor / before, 0.7, 1.1);
     }
@@ -110,7 +110,7 @@ fn the_target_does_not_keep_falling_while_pods_wait_for_nodes() {
 #[test]
 fn failures_of_idle_pods_leave_no_trace() {
     for mut service in services() {
-        (service.spec.min_replicas, service.failing_share) = (60, 1.0);
+        (service.spec.min_replicas, service.traffic.failing_share) = (60, 1.0);
         assert_eq!(service.run_minutes(10).most_pods, 60);
         assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
         assert_within(service.latency().factor, 0.95, 1.0);

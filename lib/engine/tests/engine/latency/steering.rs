@@ -1,6 +1,7 @@
 //! The goal is met with few pods, and what was learnt lasts.
 
 use neap_engine::{DecisionState, LatencyGap, LatencyStatus};
+use neap_models::service::Work;
 
 use super::{assert_within, services, services_on, settled};
 use crate::support::{cpu, external};
@@ -21,7 +22,7 @@ fn the_goal_is_met_with_fewer_pods_and_the_saving_is_reported() {
 #[test]
 fn a_small_service_has_fewer_pods_within_twenty_minutes() {
     for mut service in services_on(cpu(50)) {
-        (service.rate, service.work) = (30.0, 0.13);
+        (service.traffic.rate, service.traffic.work) = (30.0, 0.13);
         service.set_goal(1.3);
         service.run_minutes(20);
         let outcome = service.run_minutes(20);
@@ -33,7 +34,7 @@ fn a_small_service_has_fewer_pods_within_twenty_minutes() {
 #[test]
 fn a_target_that_is_too_high_is_lowered_quickly() {
     for mut service in services_on(cpu(80)) {
-        service.work_varies = true;
+        service.traffic.distribution = Work::Varied;
         // The initial pods stay for the first five minutes.
         service.run_minutes(12);
         assert_within(service.latency().factor, 0.5, 0.9);
@@ -46,7 +47,7 @@ fn a_target_that_is_too_high_is_lowered_quickly() {
 #[test]
 fn a_surge_gets_its_pods_from_a_high_target() {
     for mut service in settled() {
-        service.rate *= 4.0;
+        service.traffic.rate *= 4.0;
         for _ in 0..5 {
             service.run_minutes(1);
             assert_ne!(service.latency().status, LatencyStatus::PodsDoNotHelp);
@@ -62,7 +63,7 @@ fn a_failover_keeps_what_was_learnt() {
         service.fail_over();
         assert_eq!(service.state, state);
         service.gap = Some(LatencyGap::NoReadings);
-        service.run(&[service.rate; 30]);
+        service.run_seconds(30);
         assert_eq!(service.latency().factor, before.factor);
         assert_eq!(service.latency().status, before.status);
         service.gap = None;
@@ -81,7 +82,7 @@ fn a_rollout_is_checked_again() {
             service.revision += 1;
             service.run_minutes(1);
             assert_within(service.latency().factor, 1.0, before * 0.95);
-            service.work = work;
+            service.traffic.work = work;
             assert_within(service.run_minutes(40).late_share, 0.0, 0.012);
             assert_within(service.latency().factor, least, most);
         }
@@ -92,7 +93,7 @@ fn a_rollout_is_checked_again() {
 fn another_goal_starts_from_the_written_target_and_none_leaves_no_state() {
     for mut service in settled() {
         service.set_goal(0.3);
-        service.run(&[service.rate; 5]);
+        service.run_seconds(5);
         assert_eq!(service.latency().factor, 1.0);
         let has_entry = |bytes: Vec<u8>| bytes.windows(8).any(|key| key == b"#latency");
         assert!(has_entry(service.state.encode()));
@@ -110,8 +111,8 @@ fn a_reading_is_applied_once() {
         for _ in 0..360 {
             let mut often = once.clone();
             often.evaluations = 3;
-            once.run(&[once.rate; 5]);
-            often.run(&[often.rate; 5]);
+            once.run_seconds(5);
+            often.run_seconds(5);
             assert_eq!(once.latency(), often.latency());
         }
     }
@@ -121,7 +122,7 @@ fn a_reading_is_applied_once() {
 fn nothing_is_learnt_between_two_syncs() {
     for mut service in settled() {
         let before = service.latency().clone();
-        service.run(&[service.rate; 10]);
+        service.run_seconds(10);
         assert_eq!(*service.latency(), before);
     }
 }
@@ -134,10 +135,10 @@ fn unobserved_time_does_not_count() {
         service.evaluations = 0;
         service.run_minutes(30);
         service.evaluations = 1;
-        service.run(&[service.rate; 5]);
+        service.run_seconds(5);
         assert_ne!(service.latency().status, LatencyStatus::Met);
         assert_eq!(service.latency().pod_hours_saved, before.pod_hours_saved);
-        service.run(&[service.rate; 15]);
+        service.run_seconds(15);
         assert_within(service.latency().factor / before.factor, 1.0, 1.03);
     }
 }
@@ -157,10 +158,10 @@ fn spare_pods_stay_longer_once_they_were_missed() {
 #[test]
 fn the_ceiling_gives_way_to_more_requests() {
     for mut service in services_on(external("concurrency", 3)) {
-        service.dependency = 0.2;
+        service.traffic.dependency = 0.2;
         service.set_goal(0.7);
         service.run_minutes(40);
-        service.rate *= 4.0;
+        service.traffic.rate *= 4.0;
         service.run_minutes(4);
         assert_within(service.run_minutes(2).late_share, 0.0, 0.01);
     }
@@ -187,7 +188,7 @@ fn a_stored_state_stays_readable() {
     service.state = DecisionState::decode(stored).unwrap();
     assert_eq!(service.state.encode(), stored);
     service.now = 2400;
-    service.run(&[service.rate; 5]);
+    service.run_seconds(5);
     let latency = service.latency();
     let learnt = format!(
         "{:.3} {:.3} {:?}",
