@@ -25,7 +25,7 @@ pub struct LatencyExplanation {
     pub detail: Option<String>,
     /// Where requests are counted, if that is known.
     pub source: Option<LatencySource>,
-    /// The share of late and failed requests in about the last half hour, from 0 to 1. `None` if it is unknown.
+    /// The share of late and failed requests in the period of the outcome, from 0 to 1. `None` if it is unknown.
     pub late_share: Option<f64>,
     /// The targets in use as a multiple of the written ones.
     pub factor: f64,
@@ -33,11 +33,14 @@ pub struct LatencyExplanation {
     pub targets: Vec<SteeredTarget>,
     /// The window for scaling down, if the goal has set it.
     pub down_window: Option<Duration>,
-    /// The steered triggers get no more pods than these, because requests have become slower and not more.
+    /// Only 0.2.0 sets it: the most pods that the steered triggers got while requests were slow.
     pub ceiling: Option<i32>,
     /// The replicas that the manifest alone would run, while late requests keep the goal from running fewer.
     #[serde(default)]
     pub floor: Option<i32>,
+    /// For how long the goal saves no pods, because many requests were late before the saved ones came back.
+    #[serde(default)]
+    pub saves_again_in: Option<Duration>,
     /// The share of the load that is streams, from 0 to 1. The goal saves no pods on it.
     #[serde(default)]
     pub stream_share: f64,

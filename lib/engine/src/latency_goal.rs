@@ -1,20 +1,23 @@
 //! Evaluates a target that has a goal for the latency.
 
+use std::time::Duration;
+
 use neap_units::Timestamp;
 
 use crate::evaluate::apply_rules;
 use crate::evaluation::Evaluation;
-use crate::latency::{LatencyGap, LatencyGoal, LatencyStatus, Learnt};
+use crate::latency::{LatencyGap, LatencyGoal, LatencyStatus, Learnt, Pace};
 use crate::latency_explanation::LatencyExplanation;
 use crate::latency_pods::{pods_of, written_window};
 use crate::latency_targets::Targets;
-use crate::metrics::ceiling;
 use crate::observation::Observation;
 use crate::spec::ScalingSpec;
 use crate::state::DecisionState;
 
-/// The default tolerance. The HPA's is as wide as the whole way from no late requests to an overload.
+/// The default tolerance while the goal saves pods. The HPA's is as wide as the whole way from no late requests to an overload.
 const TOLERANCE: f64 = 0.03;
+/// The part of the default window for scaling down that a search leaves. Pods that go later would let it overshoot.
+const SEARCH_WINDOW: f64 = 0.4;
 
 /// Decides with the targets in use, and learns from the requests if a period has ended.
 pub(crate) fn evaluate(
@@ -39,39 +42,33 @@ pub(crate) fn evaluate(
     }
     let decide = |learnt: &Learnt| {
         let factor = learnt.factor();
-        let (mut steered, in_use) = targets.apply(spec, factor.unwrap_or(1.0));
+        let (mut steered, in_use) = targets.apply(spec, factor);
         let mut down_window = None;
-        if factor.is_some() && targets.are_all() {
-            let settings = &mut steered.settings;
-            let window = learnt
-                .steering
-                .window
-                .length(settings.downscale_stabilization);
-            settings.tolerance = settings.tolerance.min(TOLERANCE);
-            settings.downscale_stabilization = window;
-            down_window = written_window(spec).is_none().then_some(window);
+        if factor > 1.0 && targets.are_all() {
+            steered.settings.tolerance = spec.settings.tolerance.min(TOLERANCE);
+            if learnt.steering.pace == Pace::Searching {
+                let window = &mut steered.settings.downscale_stabilization;
+                *window = window.mul_f64(SEARCH_WINDOW);
+                down_window = written_window(spec).is_none().then_some(*window);
+            }
         }
         let mut evaluation = apply_rules(&steered, state, Some(learnt), observation, now);
-        let ceiling = learnt.ceiling.pods().and_then(|most| {
-            let reached = most..=most.max(observation.spec_replicas);
-            let proposals = evaluation.facts.proposals.iter();
-            proposals
-                .filter(|proposed| ceiling::covers(spec, goal, proposed.trigger))
-                .map(|proposed| proposed.replicas)
-                .find(|replicas| reached.contains(replicas))
-        });
+        let status = obstacle.unwrap_or_else(|| learnt.status(totals.err()));
+        let outcome = learnt.outcome(status);
+        let ban = Duration::from_secs(learnt.steering.ban_seconds as u64);
         evaluation.explanation.latency = Some(Box::new(LatencyExplanation {
             max_latency: goal.max_latency,
             percentile: goal.percentile,
-            status: obstacle.unwrap_or_else(|| learnt.status(totals.err())),
-            outcome: None,
+            status,
+            outcome: Some(outcome),
             detail: estimate.and_then(|estimate| estimate.detail.clone()),
             source: estimate.and_then(|estimate| estimate.source.clone()),
-            late_share: learnt.late_share(),
-            factor: factor.unwrap_or(1.0),
-            ceiling,
-            floor: None,
-            stream_share: 0.0,
+            late_share: outcome.late_share,
+            factor,
+            ceiling: None,
+            floor: learnt.floor(),
+            saves_again_in: (!ban.is_zero()).then_some(ban),
+            stream_share: learnt.stream_share,
             targets: in_use,
             down_window,
             pod_hours_saved: learnt.savings.pod_seconds / 3600.0,
@@ -91,9 +88,10 @@ pub(crate) fn evaluate(
         &targets,
         observation,
         &evaluation.facts,
-        learnt.savings.count(),
+        learnt.savings.count().into(),
     );
     learnt.observe_revision(estimate.and_then(|estimate| estimate.workers.revision));
+    learnt.stream_share = estimate.map_or(0.0, |estimate| estimate.stream_share);
     learnt.end_period(goal, totals.ok(), pods, now);
     decide(&learnt)
 }

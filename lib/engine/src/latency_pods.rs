@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::explanation::MetricValue;
+use crate::explanation::{Direction, MetricValue};
 use crate::facts::{Facts, Proposed};
 use crate::latency::Pods;
 use crate::latency_targets::{Targets, highest_factor, number};
-use crate::metrics::ceiling::may_count_waiting;
 use crate::metrics::tolerances;
 use crate::observation::Observation;
+use crate::pause::is_disabled;
 use crate::spec::ScalingSpec;
 
 /// Returns `None` if the decision did not follow from a measured load. `written_count` is the count without the goal.
@@ -48,10 +48,14 @@ pub(crate) fn pods_of(
         load: load.max(0.0),
         written_recommendation: recommend(spec, written_count, counted_load, floor),
         written_window: written_window(spec).unwrap_or(spec.settings.downscale_stabilization),
-        highest_factor: highest_factor(written),
+        // Saved pods have to be able to come back.
+        highest_factor: if is_disabled(spec, Direction::Up) {
+            1.0
+        } else {
+            highest_factor(written)
+        },
         utilization: matches!(written, MetricValue::Utilization(_))
             .then(|| number(written) / 100.0),
-        may_count_waiting: may_count_waiting(spec, proposed.trigger),
         floor: floor.into(),
         is_limited: facts.current >= spec.max_replicas || facts.is_scale_up_held,
     })
@@ -66,6 +70,8 @@ pub(crate) fn written_window(spec: &ScalingSpec) -> Option<Duration> {
 fn recommend(spec: &ScalingSpec, count: f64, load: f64, floor: i32) -> i32 {
     let is_tolerated = tolerances(spec).contain(load / count);
     let mut wanted = if is_tolerated { count } else { load.ceil() };
+    // By default, a sync at most doubles the replicas, or adds four.
+    wanted = wanted.min(count + count.max(4.0));
     if spec.pause.scale_in {
         wanted = wanted.max(count);
     }

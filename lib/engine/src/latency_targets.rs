@@ -6,7 +6,7 @@ use crate::explanation::MetricValue;
 use crate::latency::{LatencyGoal, MAX_FACTOR};
 use crate::latency_explanation::SteeredTarget;
 use crate::metric_targets::MetricTargets;
-use crate::metrics::ceiling::is_steered;
+use crate::metrics::steered::is_steered;
 use crate::spec::{MetricSpec, ResourceTarget, ScalingSpec, ValueTarget};
 
 /// No utilization is raised beyond this percentage. Pods whose limit is their request could not show an overload.

@@ -1,11 +1,11 @@
 //! Computes the proposal of every metric and combines them, as the HPA does.
 
-pub(crate) mod ceiling;
 mod composite;
 mod demand;
 mod extra_pods;
 mod outcome;
 mod per_pod;
+pub(crate) mod steered;
 mod trigger;
 mod value;
 

@@ -41,6 +41,10 @@ impl Account<'_> {
                 count(pods, "pod")
             )
         });
+        let ban = goal.saves_again_in.map(|time| {
+            let minutes = time.as_secs().div_ceil(60);
+            format!("in {minutes} min, because many requests were late before saved pods came back")
+        });
         let streams = (goal.stream_share >= 0.01).then(|| {
             format!(
                 "{:.0}% of the load, which gets the manifest's target",
@@ -65,6 +69,7 @@ impl Account<'_> {
             ("Spare pods stay", window),
             ("Ceiling", ceiling),
             ("At least", floor),
+            ("Saves again", ban),
             ("Streams", streams),
             ("Pod-hours", Some(hours)),
         ])

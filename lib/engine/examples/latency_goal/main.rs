@@ -138,28 +138,33 @@ fn compare<'a>(cases: impl Iterator<Item = Case<'a>>, is_tuned: bool) {
     }
 }
 
-/// Makes a dependency ten times slower for two minutes. The pods are back when they are at most one more than before.
+/// Makes a dependency ten times slower for two minutes, with the goal and without it. The pods are back when the goal has
+/// at most a tenth more than the manifest alone, which is the tolerance.
 fn slow_dependency(seed: u64) {
     let (mut peaks, mut times) = (Vec::new(), Vec::new());
     for trigger in [cpu(50), external("rate", 10), external("concurrency", 3)] {
         for start_seconds in [5, 30] {
             let mut service = Service::new(trigger.clone(), 0.7, seed);
             (service.traffic.dependency, service.start_seconds) = (0.2, start_seconds);
-            service.run_minutes(60);
-            let before = service.run_minutes(5).pods;
-            service.traffic.dependency = 2.0;
-            let mut most = service.run_minutes(2).most_pods;
-            service.traffic.dependency = 0.2;
-            let mut seconds = 0;
-            while f64::from(service.replicas()) > before.round() + 1.0 && seconds < HOUR {
-                most = most.max(service.run(&[service.traffic.rate]).most_pods);
-                seconds += 1;
-            }
+            let [plain, goal] = [service.without_goal(), service].map(|mut service| {
+                service.run_minutes(65);
+                service.traffic.dependency = 2.0;
+                service.run_minutes(2);
+                service.traffic.dependency = 0.2;
+                [(); 60].map(|()| service.run_minutes(1).pods)
+            });
+            let [usual, most] = [plain, goal].map(|pods| pods.into_iter().fold(0.0, f64::max));
+            let minutes = goal.iter().zip(plain).enumerate();
+            let above = minutes.filter(|(_, (goal, plain))| **goal > 1.1 * plain);
+            let seconds = above
+                .map(|(minute, _)| 60 * (minute + 1))
+                .max()
+                .unwrap_or(0);
             let name = trigger.name.as_deref().unwrap_or("cpu");
             println!(
-                "slow dependency, {name}, {start_seconds}s: from {before:.1} to {most} pods, back {seconds} s after its end"
+                "slow dependency, {name}, {start_seconds}s: {most:.0} pods, without the goal {usual:.0}, back {seconds} s after its end"
             );
-            peaks.push(f64::from(most) / before);
+            peaks.push(most / usual);
             times.push(seconds as f64);
         }
     }

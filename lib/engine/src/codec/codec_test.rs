@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::positional::StoredState;
 use super::samples_test::{NAMES, at, current, released};
 use super::*;
+use crate::latency::Record;
 use crate::pacing::{Counts, Pacing, Response};
 use crate::queue;
 use crate::state::Rate;
@@ -34,12 +35,17 @@ fn from_rates(stored: &StoredState) -> DecisionState {
 }
 
 #[test]
-fn released_states_keep_their_values_their_bytes_and_their_json() {
+fn released_states_keep_their_values_and_their_json() {
     for name in NAMES {
         let path = format!("../../tests/releases/golden/8ae0e87b/states/{name}");
         let (state, bytes) = (released(name), read(&format!("{path}.bin")));
         assert_eq!(DecisionState::decode(&bytes).unwrap(), state);
-        assert_eq!(state.encode(), bytes);
+        // The rule for the latency has lost fields. All else is written as it was.
+        let mut both = [as_rates(&state), postcard::from_bytes(&bytes[1..]).unwrap()];
+        for stored in &mut both {
+            stored.rates.remove("#latency").unwrap();
+        }
+        assert_eq!(json!(both[0]), json!(both[1]));
 
         let json: Value = serde_json::from_slice(&read(&format!("{path}.json"))).unwrap();
         assert_eq!(json!(current(name)), json);
@@ -60,12 +66,40 @@ fn the_golden_files_of_both_versions_are_read_and_written_alike() {
     for name in NAMES {
         let state = current(name);
         for (version, written) in [(2, state.encode()), (3, state.encode_tagged())] {
-            let bytes = read(&format!("tests/golden/{name}.v{version}"));
+            let bytes = read(&format!("tests/golden/{name}-2.v{version}"));
             assert_eq!(bytes[0], version);
             assert_eq!(DecisionState::decode(&bytes).unwrap(), state);
             assert_eq!(written, bytes);
         }
     }
+}
+
+#[test]
+fn golden_files_with_fields_that_are_gone_stay_readable() {
+    for name in NAMES {
+        let decode =
+            |version| DecisionState::decode(&read(&format!("tests/golden/{name}.v{version}")));
+        let mut state = DecisionState {
+            latency: released(name).latency,
+            ..current(name)
+        };
+        assert_eq!(decode(2).unwrap(), state);
+        // No release has stored the sums of requests in version 3.
+        state.latency.as_mut().unwrap().record = Record::default();
+        assert_eq!(decode(3).unwrap(), state);
+    }
+}
+
+#[test]
+fn the_part_of_the_latency_that_0_2_0_reads_has_the_level_and_all_requests() {
+    let state = current("on");
+    let mut stored = as_rates(&state);
+    let slots = stored.rates.get_mut("#latency").unwrap();
+    // The appended part is longer than these slots.
+    slots.truncate(slots.len() - 16);
+    let mut expected = released("on").latency.unwrap();
+    expected.record = Record::from_sums(8_900.5, 69.5);
+    assert_eq!(from_rates(&stored).latency, Some(expected));
 }
 
 #[test]
@@ -99,8 +133,11 @@ fn unknown_made_up_rates_are_dropped() {
 }
 
 #[test]
-fn the_responses_are_all_that_0_2_0_does_not_know() {
-    let mut stored = as_rates(&current("off"));
+fn the_responses_are_the_only_entry_that_0_2_0_does_not_know() {
+    let mut stored = as_rates(&DecisionState {
+        latency: released("off").latency,
+        ..current("off")
+    });
     stored.rates.remove("#responses").unwrap();
     assert_eq!(json!(stored), json!(as_rates(&released("off"))));
 }

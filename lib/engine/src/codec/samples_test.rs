@@ -6,7 +6,7 @@ use neap_units::{MilliValue, Timestamp};
 use serde_json::Value;
 
 use crate::latency::{
-    self, Brake, LatencyStatus, RequestCounts, Savings, Search, Steering, Totals, Trial, Window,
+    self, Brake, LatencyStatus, Pace, Part, Record, RequestCounts, Savings, Steering, Totals, Trial,
 };
 use crate::leads::Leads;
 use crate::pacing::{CooldownWatch, Counts, HeadStart, Pacing, RatioBase, Response};
@@ -57,6 +57,22 @@ pub(super) fn current(name: &str) -> DecisionState {
         response(2, 6, 7_500, 7_250, 400),
         response(0, 5, -1, 0, 1_000),
     ];
+    let latency = state.latency.as_mut().unwrap();
+    latency.record.add(Part {
+        seconds: 45.0,
+        finished: 400.0,
+        late: 3.0,
+    });
+    latency.stream_share = 0.125;
+    (latency.steering.late_seconds, latency.steering.ban_seconds) = (30.0, 7_000.0);
+    if name == "trial" {
+        latency.brake = Brake::Trial(Trial {
+            level: 0.35,
+            pods: 1.4,
+            worst_lateness: 3.5,
+            seconds: 75.0,
+        });
+    }
     state
 }
 
@@ -114,22 +130,10 @@ fn queue(basis: Basis) -> queue::Learnt {
 }
 
 fn latency(name: &str) -> latency::Learnt {
-    let trial = Trial {
-        level: 0.35,
-        factor: 1.4,
-        ready: 4.0,
-        lateness: 2.5,
-        worst_lateness: 3.5,
-        weight: 1.25,
-    };
-    let (lateness, seconds) = (9.5, 105.0);
     let (brake, status) = match name {
         "off" => (Brake::Off, LatencyStatus::Met),
-        "trial" => (Brake::Trial(trial), LatencyStatus::Adjusting),
-        _ => (
-            Brake::On { lateness, seconds },
-            LatencyStatus::PodsDoNotHelp,
-        ),
+        "trial" => (Brake::Off, LatencyStatus::Adjusting),
+        _ => (Brake::On { seconds: 105.0 }, LatencyStatus::PodsDoNotHelp),
     };
     latency::Learnt {
         fingerprint: 0xf1c9_a0b7_d2e6_3584,
@@ -145,32 +149,16 @@ fn latency(name: &str) -> latency::Learnt {
         }),
         missing_seconds: 15.0,
         evidence: 7.5,
-        finished: 8_500.5,
-        late: 66.5,
+        record: Record::from_sums(8_500.5, 66.5),
+        stream_share: 0.0,
         status: Some(status),
         steering: Steering {
             level: 0.3,
-            relief: 0.05,
+            pace: Pace::Holding,
             lateness: 0.7,
-            aftermath: 0.2,
-            search: Search { certainty: 0.9 },
-            window: Window {
-                shortening: -0.4,
-                most_ready: 8.0,
-                age: 45.0,
-            },
-            last_ready: 6.0,
-            last_burst: 0.6,
-            incident_seconds: 30.0,
-            peak_load: 9.25,
-            traffic: 1.5,
+            ..Steering::default()
         },
         brake,
-        ceiling: latency::Ceiling {
-            pods: Some(10),
-            usual: Some((6.25, 1.75)),
-            seconds: 75.0,
-        },
         savings: Savings {
             pod_seconds: 360.0,
             highest: [9, 8, 7, 6, 5],

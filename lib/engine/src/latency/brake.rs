@@ -1,46 +1,37 @@
-//! Checks that a lower target makes fewer requests late, and takes it back otherwise.
+//! Takes back the pods that the goal has added, if as many requests are late with them.
+//!
+//! It compares single periods with the worst one, and not means. Errors that come in bursts then show that they are as bad
+//! as before, however long their pauses are.
 
 use super::goal::MIN_FACTOR;
 use super::period::{Period, Pods};
-use super::steering::{AIM, INCIDENT, Steering};
+use super::steering::DRAIN_SECONDS;
+use crate::added_pods::{Measurement, STEP, Verdict, verdict};
 
-/// A target that has fallen to this part has to show an effect.
-const TRIAL_DEPTH: f64 = 0.75;
-/// The pods for a target have arrived when their load is at most this multiple of it.
-const ARRIVED: f64 = 1.1;
-/// Lateness has changed when it falls to this part, or rises by the inverse of its square.
-const CHANGE: f64 = 0.55;
-/// Lateness above this part of the worst shows no effect at all.
-const UNCHANGED: f64 = 0.9;
-/// The weight of the periods that a verdict needs. That takes at least 90 s, in which queues drain.
-const VERDICT_WEIGHT: f64 = 3.0;
-/// The relief that stays on a raised level. Without it, a lack of pods could hide that the fault has ended.
-const KEPT_RELIEF: f64 = 0.04;
 /// After this many seconds, more pods get another trial.
 const RETRY_SECONDS: f64 = 7200.0;
 
-/// Whether more pods help.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum Brake {
     /// Few requests are late.
     #[default]
     Off,
-    /// The target is falling.
+    /// The goal is adding pods.
     Trial(Trial),
-    /// They have not helped against this lateness, so the target stays.
-    On { lateness: f64, seconds: f64 },
+    /// They have not helped, so the level stays.
+    On { seconds: f64 },
 }
 
-/// Where the target began to fall, and what has happened since.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Trial {
+    /// The level at the start.
     pub(crate) level: f64,
-    pub(crate) factor: f64,
-    pub(crate) ready: f64,
-    pub(crate) lateness: f64,
+    /// The pods at the start, as a multiple of those that the written target asks for.
+    pub(crate) pods: f64,
+    /// The highest lateness of a period before there were clearly more.
     pub(crate) worst_lateness: f64,
-    /// Of the periods with clearly more pods.
-    pub(crate) weight: f64,
+    /// For how long there have been.
+    pub(crate) seconds: f64,
 }
 
 impl Brake {
@@ -48,80 +39,57 @@ impl Brake {
         matches!(self, Self::On { .. })
     }
 
-    /// Judges a period. `is_capped` tells that the ceiling allows no further pods.
-    pub(crate) fn check(
-        &mut self,
-        steering: &mut Steering,
-        period: &Period,
-        pods: &Pods,
-        is_capped: bool,
-    ) {
-        let (recent, factor) = (steering.lateness, steering.factor());
-        // A trial can stay open for hours near the aim. It then says nothing about the time before an incident.
-        if let Self::Trial(trial) = self
-            && (steering.level > trial.level || (trial.lateness < INCIDENT && recent >= INCIDENT))
-        {
-            *self = Self::Off;
-        }
+    /// Follows a period while too many requests are late. Returns the level to go back to, once pods have not helped.
+    pub(crate) fn follow(&mut self, level: f64, period: &Period, pods: &Pods) -> Option<f64> {
         match self {
-            _ if recent < AIM * CHANGE => *self = Self::Off,
-            Self::Off if recent > AIM => {
-                *self = Self::Trial(Trial {
-                    level: steering.level,
-                    factor,
-                    ready: pods.ready,
-                    lateness: recent,
-                    worst_lateness: recent,
-                    weight: 0.0,
-                });
-            }
-            Self::Off => {}
+            Self::Off => *self = Self::Trial(Trial::new(level, period, pods)),
             Self::Trial(trial) => {
-                trial.lateness = recent;
-                trial.worst_lateness = trial.worst_lateness.max(recent);
-                let is_lower = factor <= trial.factor * TRIAL_DEPTH && pods.ready > trial.ready;
-                // A target near its lower bound cannot fall far enough to show whether pods help.
-                let is_exhausted = trial.factor * TRIAL_DEPTH > MIN_FACTOR
-                    && (steering.is_at_lowest() || (pods.are_ample() && period.lateness() > AIM));
-                let has_arrived = pods.load_per_pod() <= factor * ARRIVED;
-                if (is_capped && pods.ready >= pods.replicas)
-                    || (has_arrived && (is_lower || is_exhausted))
-                {
-                    // A rate does not show that requests have become more work. Only the written target rules that out.
-                    let may_be_overload =
-                        pods.may_count_waiting && !is_capped && recent >= INCIDENT && factor > 1.0;
-                    if !may_be_overload {
-                        trial.weight += steering.weight(period);
-                    }
-                    // Many incidents end before the verdict. Until then, the relief keeps the pods.
-                    if !steering.is_lasting()
-                        && period.lateness() > INCIDENT.max(trial.worst_lateness * UNCHANGED)
-                    {
-                        (steering.level, trial.factor) = (trial.level, trial.level.exp());
-                    }
-                }
-                if trial.weight < VERDICT_WEIGHT {
-                    return;
-                }
-                if recent < trial.worst_lateness * CHANGE {
-                    *self = Self::Off;
-                } else {
-                    steering.level = trial.level;
-                    steering.relief = trial.level.clamp(0.0, KEPT_RELIEF);
-                    steering.window = steering.window.without_recent_pods();
-                    *self = Self::On {
-                        lateness: recent,
-                        seconds: 0.0,
-                    };
+                if trial.judge(period, pods) == Verdict::DoNotHelp {
+                    let level = trial.level;
+                    *self = Self::On { seconds: 0.0 };
+                    return Some(level);
                 }
             }
-            Self::On { lateness, seconds } => {
-                *seconds += period.seconds;
-                let unchanged = *lateness * CHANGE * CHANGE..*lateness / (CHANGE * CHANGE);
-                if *seconds > RETRY_SECONDS || !unchanged.contains(&recent) {
-                    *self = Self::Off;
-                }
-            }
+            Self::On { seconds } if *seconds < RETRY_SECONDS => *seconds += period.seconds,
+            Self::On { .. } => *self = Self::Off,
+        }
+        None
+    }
+}
+
+impl Trial {
+    fn new(level: f64, period: &Period, pods: &Pods) -> Self {
+        // Pods that are nearly idle are a trial in themselves: even the lowest target would add none.
+        let running = pods.load_per_pod().max(MIN_FACTOR * (1.0 + STEP)).recip();
+        Self {
+            level,
+            pods: running.max((-level).exp()).max(1.0),
+            worst_lateness: period.lateness(),
+            seconds: 0.0,
+        }
+    }
+
+    fn judge(&mut self, period: &Period, pods: &Pods) -> Verdict {
+        let measured = |pods, lateness: f64| Measurement {
+            pods,
+            result: -lateness,
+            noise: 0.0,
+        };
+        let before = measured(self.pods, self.worst_lateness);
+        // Relative to the load, so that a surge is not taken for a fault.
+        let after = measured(pods.load_per_pod().recip(), period.lateness());
+        let found = verdict(before, after, self.worst_lateness);
+        if found == Verdict::Open {
+            self.worst_lateness = self.worst_lateness.max(period.lateness());
+            self.seconds = 0.0;
+        } else {
+            self.seconds += period.seconds;
+        }
+        // In an overload, all requests may stay late until the pods of a second step have come.
+        if self.seconds > 2.0 * DRAIN_SECONDS {
+            found
+        } else {
+            Verdict::Open
         }
     }
 }

@@ -5,14 +5,15 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 use super::brake::Brake;
-use super::ceiling::Ceiling;
 use super::fading;
-use super::goal::LatencyGoal;
+use super::goal::{LatencyGoal, MAX_FACTOR, MIN_FACTOR};
 use super::meter::{LatencyGap, Totals};
 use super::period::{Period, Pods};
+use super::record::{Part, Record};
 use super::savings::Savings;
 use super::status::LatencyStatus;
-use super::steering::Steering;
+use super::steering::{AIM, Steering};
+use crate::goal_outcome::{GoalOutcome, GoalVerdict};
 
 /// A period ends at the first sync after this time.
 const MIN_PERIOD: Duration = Duration::from_secs(14);
@@ -24,8 +25,6 @@ const MAX_AGE: Duration = Duration::from_secs(300);
 const BRIDGED_SECONDS: f64 = 60.0;
 /// A lowered target stays for longer. Overloaded pods may be why the counts are missing.
 const LOWERED_SECONDS: f64 = 300.0;
-/// Time constant of the late share that is reported, in seconds.
-const SHARE_MEMORY: f64 = 900.0;
 /// Time constant of the evidence, in seconds.
 const EVIDENCE_MEMORY: f64 = 300.0;
 /// The same while no request ends at all. The pods may hang.
@@ -36,6 +35,17 @@ const ENOUGH_EVIDENCE: f64 = 3.0;
 const MAX_EVIDENCE: f64 = 8.0;
 /// A goal that was missed is met again at this part of the allowed share, so that the condition does not flap.
 const MET_AGAIN: f64 = 0.9;
+
+/// How far the level applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// Not at all: requests are not counted, or there are too few.
+    Manifest,
+    /// It may only add pods to those of the manifest: requests are late, or the goal is missed.
+    Guarding,
+    /// It may add and save pods.
+    Steering,
+}
 
 /// What survives a failover. It changes once per period.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -50,14 +60,13 @@ pub(crate) struct Learnt {
     pub(crate) missing_seconds: f64,
     /// Fading sum of the requests that were allowed to be late.
     pub(crate) evidence: f64,
-    /// Fading sums of requests.
-    pub(crate) finished: f64,
-    pub(crate) late: f64,
+    pub(crate) record: Record,
+    /// The share of the load that is not counted.
+    pub(crate) stream_share: f64,
     /// `None` while there are too few requests.
     pub(crate) status: Option<LatencyStatus>,
     pub(crate) steering: Steering,
     pub(crate) brake: Brake,
-    pub(crate) ceiling: Ceiling,
     pub(crate) savings: Savings,
 }
 
@@ -83,37 +92,77 @@ impl Learnt {
     /// Stops steering until there is new evidence. Repeating it changes nothing.
     pub(crate) fn rest(&mut self) {
         (self.ended_at, self.totals, self.status) = (None, None, None);
-        (self.evidence, self.finished, self.late) = (0.0, 0.0, 0.0);
-        self.missing_seconds = 0.0;
+        (self.evidence, self.missing_seconds, self.record) = Default::default();
         self.forget_incident();
     }
 
     fn forget_incident(&mut self) {
-        (self.brake, self.ceiling) = Default::default();
-        self.steering.calm_down();
+        self.brake = Brake::Off;
+        (self.steering.lateness, self.steering.late_seconds) = (0.0, 0.0);
     }
 
     pub(crate) fn is_outdated(&self, now: Timestamp) -> bool {
         self.ended_at.is_some_and(|at| now > at + MAX_AGE)
     }
 
-    /// Returns the factor on the written targets. `None` if they apply as they are.
-    pub(crate) fn factor(&self) -> Option<f64> {
-        let factor = self.steering.factor();
-        let patience = if factor < 1.0 {
+    fn mode(&self) -> Mode {
+        let patience = if self.steering.level < 0.0 {
             LOWERED_SECONDS
         } else {
             BRIDGED_SECONDS
         };
-        (self.status.is_some() && self.missing_seconds <= patience).then_some(factor)
+        match self.status.filter(|_| self.missing_seconds <= patience) {
+            None => Mode::Manifest,
+            Some(LatencyStatus::Met) if !self.steering.is_late() => Mode::Steering,
+            Some(_) => Mode::Guarding,
+        }
+    }
+
+    /// Returns the factor on the written targets.
+    pub(crate) fn factor(&self) -> f64 {
+        let factor = self.steering.level.exp().clamp(MIN_FACTOR, MAX_FACTOR);
+        match self.mode() {
+            Mode::Manifest => 1.0,
+            // Streams keep the pods of the written target: pods = streams + the rest / factor.
+            Mode::Steering if factor > 1.0 => factor / (1.0 + self.stream_share * (factor - 1.0)),
+            Mode::Steering | Mode::Guarding => factor.min(1.0),
+        }
+    }
+
+    /// Returns the fewest replicas that steered triggers may propose. The written targets alone would not restore those
+    /// that the manifest keeps through its window and its tolerance.
+    pub(crate) fn floor(&self) -> Option<i32> {
+        (self.mode() == Mode::Guarding).then(|| self.savings.count())
     }
 
     fn is_counting(&self) -> bool {
         self.missing_seconds <= BRIDGED_SECONDS
     }
 
-    pub(crate) fn late_share(&self) -> Option<f64> {
-        (self.is_counting() && self.finished >= 1.0).then(|| self.late / self.finished)
+    /// Returns what a `status` means for the goal, with the requests behind it.
+    pub(crate) fn outcome(&self, status: LatencyStatus) -> GoalOutcome {
+        use LatencyStatus as Status;
+        let total =
+            Some(self.record.total()).filter(|total| self.is_counting() && total.finished >= 1.0);
+        let seconds = total.map_or(0.0, |total| total.seconds);
+        GoalOutcome {
+            verdict: match status {
+                Status::Met => GoalVerdict::Met,
+                Status::Adjusting | Status::Limited | Status::PodsDoNotHelp => GoalVerdict::Missed,
+                Status::TooFewRequests | Status::NotSteering | Status::Other => {
+                    GoalVerdict::Pending
+                }
+                // The first readings take a while.
+                Status::NoReadings if self.is_counting() => GoalVerdict::Pending,
+                Status::NoHistogram
+                | Status::CoarseBuckets
+                | Status::NoReadings
+                | Status::NoLoadTrigger => GoalVerdict::NotInEffect,
+            },
+            late_share: total.map(|total| total.late / total.finished),
+            period: Duration::from_secs(seconds as u64),
+            is_estimated: false,
+        }
     }
 
     pub(crate) fn status(&self, gap: Option<LatencyGap>) -> LatencyStatus {
@@ -137,7 +186,7 @@ impl Learnt {
             .is_some_and(|(old, new)| old != new)
         {
             self.steering.doubt();
-            (self.brake, self.ceiling) = Default::default();
+            self.brake = Brake::Off;
         }
         self.revision = revision.or(self.revision);
     }
@@ -157,26 +206,22 @@ impl Learnt {
         };
         let seconds = length.as_secs_f64();
         if let Some(pods) = &pods {
-            self.savings.follow(pods, seconds, self.factor().is_some());
+            self.savings
+                .follow(pods, seconds, self.mode() != Mode::Manifest);
         }
         let Some((counts, counted)) = totals.and_then(|totals| totals.after(before, length)) else {
             self.missing_seconds += seconds;
-            if !self.is_counting() {
-                self.ceiling = Ceiling::default();
-            }
             return;
         };
-        let period = Period {
+        let part = Part {
             seconds: counted.as_secs_f64(),
-            allowed: counts.finished as f64 * goal.allowed_share(),
+            finished: counts.finished as f64,
             late: counts.late as f64,
         };
-        let kept = fading(
-            seconds + std::mem::take(&mut self.missing_seconds),
-            SHARE_MEMORY,
-        );
-        self.finished = self.finished * kept + counts.finished as f64;
-        self.late = self.late * kept + period.late;
+        self.missing_seconds = 0.0;
+        self.record.add(part);
+        let [period, record] =
+            [part, self.record.total()].map(|part| part.against(goal.allowed_share()));
         let memory = if counts.finished == 0 {
             SILENT_MEMORY
         } else {
@@ -189,40 +234,32 @@ impl Learnt {
             self.forget_incident();
             return;
         }
-        self.steering
-            .observe(&period, pods.map_or(0.0, |pods| pods.load));
-        match &pods {
-            Some(pods) => self.steer(goal, &period, pods),
-            None => self.ceiling = Ceiling::default(),
-        }
-        self.status = Some(self.judge(goal, pods.is_none_or(|pods| pods.is_limited)));
+        self.steering.observe(&period);
+        self.steer(&period, &record, pods.as_ref());
+        self.status = Some(self.judge(&record, pods.is_none_or(|pods| pods.is_limited)));
     }
 
-    fn steer(&mut self, goal: &LatencyGoal, period: &Period, pods: &Pods) {
-        let is_capped = self.ceiling.holds_back(pods, self.steering.factor());
-        let allowed = self.finished * goal.allowed_share();
-        if self.steering.recover(period) && self.late > allowed * self.steering.lateness.max(1.0) {
-            // An incident would need most of an hour to fade from the late share.
-            self.late = allowed * self.steering.lateness;
+    fn steer(&mut self, period: &Period, record: &Period, pods: Option<&Pods>) {
+        if record.lateness().max(self.steering.lateness) <= AIM {
+            self.brake = Brake::Off;
+        } else if let Some(pods) = pods
+            && let Some(level) = self.brake.follow(self.steering.level, period, pods)
+        {
+            self.steering.return_to(level);
         }
-        self.brake
-            .check(&mut self.steering, period, pods, is_capped);
         if !self.brake.is_on() {
             self.steering
-                .steer(period, pods, is_capped, self.late / allowed);
+                .steer(period, record, pods, self.savings.count().into());
         }
-        self.ceiling
-            .follow(period, pods, &self.steering, self.brake.is_on());
     }
 
-    fn judge(&self, goal: &LatencyGoal, is_limited: bool) -> LatencyStatus {
+    fn judge(&self, record: &Period, is_limited: bool) -> LatencyStatus {
         let was_met = matches!(self.status, None | Some(LatencyStatus::Met));
-        let allowed = self.finished * goal.allowed_share();
-        if self.late <= allowed * if was_met { 1.0 } else { MET_AGAIN } {
+        if record.lateness() <= if was_met { 1.0 } else { MET_AGAIN } {
             LatencyStatus::Met
         } else if self.brake.is_on() {
             LatencyStatus::PodsDoNotHelp
-        } else if is_limited || self.steering.is_at_lowest() {
+        } else if is_limited || self.steering.level <= MIN_FACTOR.ln() {
             LatencyStatus::Limited
         } else {
             LatencyStatus::Adjusting

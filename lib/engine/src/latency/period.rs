@@ -2,10 +2,6 @@
 
 use std::time::Duration;
 
-use super::goal::MIN_FACTOR;
-
-/// With many requests, lateness beyond this is a burst.
-const BURST: f64 = 1.3;
 /// The part of one pod that a utilization leaves spare.
 const SPARE: f64 = 0.85;
 /// A utilization may rise this far in any case.
@@ -25,11 +21,6 @@ impl Period {
     pub(crate) fn lateness(&self) -> f64 {
         self.late / self.allowed.max(f64::MIN_POSITIVE)
     }
-
-    /// Returns the late requests as a multiple of the threshold for a burst. That has a margin, because they come in clusters.
-    pub(crate) fn burst(&self) -> f64 {
-        self.late / (BURST * self.allowed + 2.0 * self.allowed.sqrt() + 2.0)
-    }
 }
 
 /// The pods at the end of a period.
@@ -45,8 +36,6 @@ pub(crate) struct Pods {
     pub(crate) highest_factor: f64,
     /// That target as a share of what a pod requests, if it is a utilization.
     pub(crate) utilization: Option<f64>,
-    /// Whether that trigger may rise with requests that only wait.
-    pub(crate) may_count_waiting: bool,
     /// What the minimum and the other triggers ask for.
     pub(crate) floor: f64,
     /// Whether a lower target would add no pods now.
@@ -65,11 +54,6 @@ impl Pods {
             let highest = (busy / (busy + SPARE)).max(SAFE_UTILIZATION);
             (highest / written).clamp(1.0, self.highest_factor)
         })
-    }
-
-    /// Whether even the lowest target would ask for no more than the ready pods.
-    pub(crate) fn are_ample(&self) -> bool {
-        self.load_per_pod() < MIN_FACTOR
     }
 
     /// Returns the load of a ready pod, as a multiple of the written target.

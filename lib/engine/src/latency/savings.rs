@@ -1,9 +1,7 @@
 //! Estimates the pods that the written targets would have had, with their tolerance and window but without policies.
 
 use super::period::Pods;
-
-/// The window for scaling down is kept in this many parts.
-const PARTS: usize = 5;
+use super::record::PARTS;
 
 /// The count of the written targets, and its difference to the replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -17,8 +15,8 @@ pub(crate) struct Savings {
 
 impl Savings {
     /// Returns the count of the written targets.
-    pub(crate) fn count(&self) -> f64 {
-        f64::from(self.highest.into_iter().fold(1, i32::max))
+    pub(crate) fn count(&self) -> i32 {
+        self.highest.into_iter().fold(1, i32::max)
     }
 
     pub(crate) fn follow(&mut self, pods: &Pods, seconds: f64, is_steering: bool) {
@@ -27,7 +25,7 @@ impl Savings {
             return;
         }
         // Head starts are left out, because they happen with and without the goal.
-        self.pod_seconds += (self.count() - f64::from(pods.hpa_count)) * seconds;
+        self.pod_seconds += (f64::from(self.count()) - f64::from(pods.hpa_count)) * seconds;
 
         let part = (pods.written_window.as_secs_f64() / PARTS as f64).max(1.0);
         self.seconds += seconds;

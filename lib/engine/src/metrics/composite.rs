@@ -1,6 +1,6 @@
 //! Computes the proposal of the formula.
 
-use super::ceiling::apply_ceiling;
+use super::steered::apply_floor;
 use super::{Demand, TriggerInputs, value};
 use crate::evaluation::{EventKind, MetricStatus};
 use crate::evaluation_builder::EvaluationBuilder;
@@ -40,8 +40,9 @@ pub(super) fn compute_composite(
     if let (Ok((calculation, load)), Some(reading)) = (&mut computed, &measurement) {
         // With a failed input, the result may be that of the fallback.
         let is_nil = |input: &TriggerInput<'_>| matches!(input, TriggerInput::Nil { .. });
-        let timing = (!inputs.triggers.iter().any(is_nil)).then_some(reading.timing);
-        apply_ceiling(builder, None, timing, &mut calculation.replicas, load);
+        if !inputs.triggers.iter().any(is_nil) {
+            apply_floor(builder, None, &mut calculation.replicas);
+        }
         value::add_unread_pods(builder, reading, &mut calculation.replicas, load);
     }
     let calculation = computed.as_ref().ok().map(|(calculation, _)| calculation);

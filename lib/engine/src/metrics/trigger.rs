@@ -2,8 +2,8 @@
 
 use neap_units::MilliValue;
 
-use super::ceiling::apply_ceiling;
 use super::per_pod::compute_pods;
+use super::steered::apply_floor;
 use super::value::{self, Average};
 use super::{Demand, Load};
 use crate::capacity;
@@ -68,13 +68,6 @@ pub(super) fn compute(
             }
         }
     }
-    apply_ceiling(
-        builder,
-        Some(index),
-        timing,
-        &mut calculation.replicas,
-        &mut computed.load,
-    );
     if let Some(reading) = &measurement {
         value::add_unread_pods(
             builder,
@@ -84,6 +77,7 @@ pub(super) fn compute(
         );
     }
     if input.failure().is_none() {
+        apply_floor(builder, Some(index), &mut calculation.replicas);
         builder.note_proposal(Proposed {
             trigger: Some(index),
             replicas: calculation.replicas,

@@ -1,4 +1,4 @@
-//! The entry `#latency`: [`StoredLatency`] in postcard format, with eight bytes in each slot.
+//! The entry `#latency`: [`StoredLatency`] and then [`Appended`] in postcard format, with eight bytes in each slot.
 //!
 //! The stored fields and their order are released. If the rule loses a field, write its initial value in its place.
 
@@ -7,14 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::numbering::LATENCY_STATUSES;
 use crate::latency::{
-    Brake, Ceiling, LatencyStatus, Learnt, RequestCounts, Savings, Search, Steering, Totals, Trial,
-    Window,
+    Brake, LatencyStatus, Learnt, PARTS, Pace, Part, Record, RequestCounts, Savings, Steering,
+    Totals, Trial,
 };
 use crate::state::Rate;
 
 pub(super) fn to_slots(learnt: &Learnt) -> Vec<Rate> {
+    let stored = (StoredLatency::new(learnt), Some(Appended::new(learnt)));
     // Serializing plain data into memory cannot fail.
-    let bytes = postcard::to_extend(&StoredLatency::new(learnt), Vec::new()).unwrap_or_default();
+    let bytes = postcard::to_extend(&stored, Vec::new()).unwrap_or_default();
     let slot = |chunk: &[u8]| {
         let mut number = [0; 8];
         number[..chunk.len()].copy_from_slice(chunk);
@@ -32,11 +33,65 @@ pub(super) fn from_slots(slots: &[Rate]) -> Option<Learnt> {
         .iter()
         .flat_map(|slot| slot.per_pod.get().to_le_bytes())
         .collect();
-    let stored: StoredLatency = postcard::from_bytes(&bytes).ok()?;
-    stored.load().validated()
+    let (stored, rest) = postcard::take_from_bytes::<StoredLatency>(&bytes).ok()?;
+    let mut learnt = stored.load();
+    // After what 0.2.0 has written, there are only zeros, which are read as `None`.
+    if let Ok(Some(appended)) = postcard::from_bytes::<Option<Appended>>(rest) {
+        appended.load_into(&mut learnt);
+    }
+    learnt.validated()
 }
 
+/// What 0.2.0 ignores.
 #[derive(Serialize, Deserialize)]
+struct Appended {
+    /// The seconds, finished and late requests of each part.
+    record: [[f64; 3]; PARTS],
+    stream_share: f64,
+    late_seconds: f64,
+    ban_seconds: f64,
+    /// Its level, pods, worst lateness and seconds.
+    trial: Option<[f64; 4]>,
+}
+
+impl Appended {
+    fn new(learnt: &Learnt) -> Self {
+        let Record(parts) = learnt.record;
+        Self {
+            record: parts.map(|part| [part.seconds, part.finished, part.late]),
+            stream_share: learnt.stream_share,
+            late_seconds: learnt.steering.late_seconds,
+            ban_seconds: learnt.steering.ban_seconds,
+            trial: match learnt.brake {
+                Brake::Trial(trial) => {
+                    Some([trial.level, trial.pods, trial.worst_lateness, trial.seconds])
+                }
+                Brake::Off | Brake::On { .. } => None,
+            },
+        }
+    }
+
+    fn load_into(self, learnt: &mut Learnt) {
+        learnt.record = Record(self.record.map(|[seconds, finished, late]| Part {
+            seconds,
+            finished,
+            late,
+        }));
+        learnt.stream_share = self.stream_share;
+        learnt.steering.late_seconds = self.late_seconds;
+        learnt.steering.ban_seconds = self.ban_seconds;
+        if let Some([level, pods, worst_lateness, seconds]) = self.trial {
+            learnt.brake = Brake::Trial(Trial {
+                level,
+                pods,
+                worst_lateness,
+                seconds,
+            });
+        }
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
 struct StoredLatency {
     fingerprint: u64,
     revision: Option<u32>,
@@ -48,22 +103,13 @@ struct StoredLatency {
     late: f64,
     status: Option<u32>,
     level: f64,
-    relief: f64,
+    unused_relief: f64,
     lateness: f64,
-    aftermath: f64,
+    unused_aftermath: f64,
     search_certainty: f64,
-    window_shortening: f64,
-    window_most_ready: f64,
-    window_age: f64,
-    last_ready: f64,
-    last_burst: f64,
-    incident_seconds: f64,
-    peak_load: f64,
-    traffic: f64,
+    unused_steering: [f64; 8],
     brake: StoredBrake,
-    ceiling_pods: Option<i32>,
-    ceiling_usual: Option<(f64, f64)>,
-    ceiling_seconds: f64,
+    unused_ceiling: (Option<i32>, Option<(f64, f64)>, f64),
     savings_pod_seconds: f64,
     savings_highest: [i32; 5],
     savings_seconds: f64,
@@ -77,26 +123,21 @@ struct StoredTotals {
     late: u64,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 enum StoredBrake {
+    #[default]
     Off,
-    Trial(StoredTrial),
-    On { lateness: f64, seconds: f64 },
-}
-
-#[derive(Serialize, Deserialize)]
-struct StoredTrial {
-    level: f64,
-    factor: f64,
-    ready: f64,
-    lateness: f64,
-    worst_lateness: f64,
-    weight: f64,
+    /// The trials of 0.2.0 measure other things, so a change of the version begins a new one.
+    UnusedTrial([f64; 6]),
+    On {
+        lateness: f64,
+        seconds: f64,
+    },
 }
 
 impl StoredLatency {
     fn new(learnt: &Learnt) -> Self {
-        let steering = &learnt.steering;
+        let (steering, total) = (&learnt.steering, learnt.record.total());
         Self {
             fingerprint: learnt.fingerprint,
             revision: learnt.revision,
@@ -109,42 +150,25 @@ impl StoredLatency {
             }),
             missing_seconds: learnt.missing_seconds,
             evidence: learnt.evidence,
-            finished: learnt.finished,
-            late: learnt.late,
+            finished: total.finished,
+            late: total.late,
             status: learnt
                 .status
                 .and_then(|status| LATENCY_STATUSES.number(status)),
             level: steering.level,
-            relief: steering.relief,
             lateness: steering.lateness,
-            aftermath: steering.aftermath,
-            search_certainty: steering.search.certainty,
-            window_shortening: steering.window.shortening,
-            window_most_ready: steering.window.most_ready,
-            window_age: steering.window.age,
-            last_ready: steering.last_ready,
-            last_burst: steering.last_burst,
-            incident_seconds: steering.incident_seconds,
-            peak_load: steering.peak_load,
-            traffic: steering.traffic,
+            search_certainty: (steering.pace == Pace::Holding).into(),
             brake: match learnt.brake {
-                Brake::Off => StoredBrake::Off,
-                Brake::Trial(trial) => StoredBrake::Trial(StoredTrial {
-                    level: trial.level,
-                    factor: trial.factor,
-                    ready: trial.ready,
-                    lateness: trial.lateness,
-                    worst_lateness: trial.worst_lateness,
-                    weight: trial.weight,
-                }),
-                Brake::On { lateness, seconds } => StoredBrake::On { lateness, seconds },
+                Brake::Off | Brake::Trial(_) => StoredBrake::Off,
+                Brake::On { seconds } => StoredBrake::On {
+                    lateness: steering.lateness,
+                    seconds,
+                },
             },
-            ceiling_pods: learnt.ceiling.pods,
-            ceiling_usual: learnt.ceiling.usual,
-            ceiling_seconds: learnt.ceiling.seconds,
             savings_pod_seconds: learnt.savings.pod_seconds,
             savings_highest: learnt.savings.highest,
             savings_seconds: learnt.savings.seconds,
+            ..Self::default()
         }
     }
 
@@ -163,8 +187,8 @@ impl StoredLatency {
             }),
             missing_seconds: self.missing_seconds,
             evidence: self.evidence,
-            finished: self.finished,
-            late: self.late,
+            record: Record::from_sums(self.finished, self.late),
+            stream_share: 0.0,
             status: self.status.map(|number| {
                 LATENCY_STATUSES
                     .value(number)
@@ -172,39 +196,17 @@ impl StoredLatency {
             }),
             steering: Steering {
                 level: self.level,
-                relief: self.relief,
+                pace: if self.search_certainty < 0.5 {
+                    Pace::Searching
+                } else {
+                    Pace::Holding
+                },
                 lateness: self.lateness,
-                aftermath: self.aftermath,
-                search: Search {
-                    certainty: self.search_certainty,
-                },
-                window: Window {
-                    shortening: self.window_shortening,
-                    most_ready: self.window_most_ready,
-                    age: self.window_age,
-                },
-                last_ready: self.last_ready,
-                last_burst: self.last_burst,
-                incident_seconds: self.incident_seconds,
-                peak_load: self.peak_load,
-                traffic: self.traffic,
+                ..Steering::default()
             },
             brake: match self.brake {
-                StoredBrake::Off => Brake::Off,
-                StoredBrake::Trial(trial) => Brake::Trial(Trial {
-                    level: trial.level,
-                    factor: trial.factor,
-                    ready: trial.ready,
-                    lateness: trial.lateness,
-                    worst_lateness: trial.worst_lateness,
-                    weight: trial.weight,
-                }),
-                StoredBrake::On { lateness, seconds } => Brake::On { lateness, seconds },
-            },
-            ceiling: Ceiling {
-                pods: self.ceiling_pods,
-                usual: self.ceiling_usual,
-                seconds: self.ceiling_seconds,
+                StoredBrake::Off | StoredBrake::UnusedTrial(_) => Brake::Off,
+                StoredBrake::On { seconds, .. } => Brake::On { seconds },
             },
             savings: Savings {
                 pod_seconds: self.savings_pod_seconds,

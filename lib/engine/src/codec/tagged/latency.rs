@@ -5,10 +5,11 @@ use neap_units::Timestamp;
 use super::optional_time;
 use crate::codec::numbering::LATENCY_STATUSES;
 use crate::latency::{
-    Brake, Ceiling, LatencyStatus, Learnt, RequestCounts, Savings, Search, Steering, Totals, Trial,
-    Window,
+    Brake, LatencyStatus, Learnt, Pace, Part, Record, RequestCounts, Savings, Steering, Totals,
+    Trial,
 };
 
+/// The tags 7, 8 and 12 have been used.
 #[derive(prost::Message)]
 pub(super) struct StoredLatency {
     #[prost(fixed64, tag = "1")]
@@ -23,24 +24,24 @@ pub(super) struct StoredLatency {
     missing_seconds: f64,
     #[prost(double, tag = "6")]
     evidence: f64,
-    #[prost(double, tag = "7")]
-    finished: f64,
-    #[prost(double, tag = "8")]
-    late: f64,
     #[prost(uint32, optional, tag = "9")]
     status: Option<u32>,
     #[prost(message, required, tag = "10")]
     steering: StoredSteering,
     #[prost(message, required, tag = "11")]
     brake: StoredBrake,
-    #[prost(message, required, tag = "12")]
-    ceiling: StoredCeiling,
     #[prost(message, required, tag = "13")]
     savings: StoredSavings,
+    /// The seconds, finished and late requests of each part.
+    #[prost(double, repeated, tag = "14")]
+    record: Vec<f64>,
+    #[prost(double, tag = "15")]
+    stream_share: f64,
 }
 
 impl StoredLatency {
     pub(super) fn new(learnt: &Learnt) -> Self {
+        let numbers = |part: Part| [part.seconds, part.finished, part.late];
         Self {
             fingerprint: learnt.fingerprint,
             revision: learnt.revision,
@@ -48,19 +49,22 @@ impl StoredLatency {
             totals: learnt.totals.map(StoredTotals::new),
             missing_seconds: learnt.missing_seconds,
             evidence: learnt.evidence,
-            finished: learnt.finished,
-            late: learnt.late,
+            record: learnt.record.0.map(numbers).concat(),
+            stream_share: learnt.stream_share,
             status: learnt
                 .status
                 .and_then(|status| LATENCY_STATUSES.number(status)),
             steering: StoredSteering::new(learnt.steering),
             brake: StoredBrake::new(learnt.brake),
-            ceiling: StoredCeiling::new(learnt.ceiling),
             savings: StoredSavings::new(learnt.savings),
         }
     }
 
     pub(super) fn load(self) -> Option<Learnt> {
+        let mut record = Record::default();
+        for (part, numbers) in record.0.iter_mut().zip(self.record.as_chunks::<3>().0) {
+            [part.seconds, part.finished, part.late] = *numbers;
+        }
         Learnt {
             fingerprint: self.fingerprint,
             revision: self.revision,
@@ -68,8 +72,8 @@ impl StoredLatency {
             totals: self.totals.map(StoredTotals::load),
             missing_seconds: self.missing_seconds,
             evidence: self.evidence,
-            finished: self.finished,
-            late: self.late,
+            record,
+            stream_share: self.stream_share,
             status: self.status.map(|number| {
                 LATENCY_STATUSES
                     .value(number)
@@ -77,7 +81,6 @@ impl StoredLatency {
             }),
             steering: self.steering.load(),
             brake: self.brake.load(),
-            ceiling: self.ceiling.load(),
             savings: self.savings.load(),
         }
         .validated()
@@ -118,91 +121,59 @@ impl StoredTotals {
     }
 }
 
+/// All tags up to 15 have been used.
 #[derive(prost::Message)]
 struct StoredSteering {
     #[prost(double, tag = "1")]
     level: f64,
-    #[prost(double, tag = "2")]
-    relief: f64,
     #[prost(double, tag = "3")]
     lateness: f64,
-    #[prost(double, tag = "4")]
-    aftermath: f64,
     #[prost(double, tag = "5")]
     search_certainty: f64,
-    #[prost(double, tag = "6")]
-    window_shortening: f64,
-    #[prost(double, tag = "7")]
-    window_most_ready: f64,
-    #[prost(double, tag = "8")]
-    window_age: f64,
-    #[prost(double, tag = "9")]
-    last_ready: f64,
-    #[prost(double, tag = "10")]
-    last_burst: f64,
-    #[prost(double, tag = "11")]
-    incident_seconds: f64,
-    #[prost(double, tag = "12")]
-    peak_load: f64,
-    #[prost(double, tag = "13")]
-    traffic: f64,
+    #[prost(double, tag = "14")]
+    late_seconds: f64,
+    #[prost(double, tag = "15")]
+    ban_seconds: f64,
 }
 
 impl StoredSteering {
     fn new(steering: Steering) -> Self {
         Self {
             level: steering.level,
-            relief: steering.relief,
             lateness: steering.lateness,
-            aftermath: steering.aftermath,
-            search_certainty: steering.search.certainty,
-            window_shortening: steering.window.shortening,
-            window_most_ready: steering.window.most_ready,
-            window_age: steering.window.age,
-            last_ready: steering.last_ready,
-            last_burst: steering.last_burst,
-            incident_seconds: steering.incident_seconds,
-            peak_load: steering.peak_load,
-            traffic: steering.traffic,
+            search_certainty: (steering.pace == Pace::Holding).into(),
+            late_seconds: steering.late_seconds,
+            ban_seconds: steering.ban_seconds,
         }
     }
 
     fn load(self) -> Steering {
         Steering {
             level: self.level,
-            relief: self.relief,
+            pace: if self.search_certainty < 0.5 {
+                Pace::Searching
+            } else {
+                Pace::Holding
+            },
             lateness: self.lateness,
-            aftermath: self.aftermath,
-            search: Search {
-                certainty: self.search_certainty,
-            },
-            window: Window {
-                shortening: self.window_shortening,
-                most_ready: self.window_most_ready,
-                age: self.window_age,
-            },
-            last_ready: self.last_ready,
-            last_burst: self.last_burst,
-            incident_seconds: self.incident_seconds,
-            peak_load: self.peak_load,
-            traffic: self.traffic,
+            late_seconds: self.late_seconds,
+            ban_seconds: self.ban_seconds,
         }
     }
 }
 
-/// At most one field is set. Without any, the brake is off.
+/// At most one field is set. Without any, the brake is off. The tag 1 has been used.
 #[derive(prost::Message)]
 struct StoredBrake {
-    #[prost(message, optional, tag = "1")]
+    #[prost(message, optional, tag = "3")]
     trial: Option<StoredTrial>,
     #[prost(message, optional, tag = "2")]
     on: Option<StoredBrakeOn>,
 }
 
+/// The tag 1 has been used.
 #[derive(prost::Message)]
 struct StoredBrakeOn {
-    #[prost(double, tag = "1")]
-    lateness: f64,
     #[prost(double, tag = "2")]
     seconds: f64,
 }
@@ -212,7 +183,7 @@ impl StoredBrake {
         let (trial, on) = match brake {
             Brake::Off => (None, None),
             Brake::Trial(trial) => (Some(StoredTrial::new(trial)), None),
-            Brake::On { lateness, seconds } => (None, Some(StoredBrakeOn { lateness, seconds })),
+            Brake::On { seconds } => (None, Some(StoredBrakeOn { seconds })),
         };
         Self { trial, on }
     }
@@ -221,7 +192,7 @@ impl StoredBrake {
         match (self.trial, self.on) {
             (None, None) => Brake::Off,
             (Some(trial), None) => Brake::Trial(trial.load()),
-            (_, Some(StoredBrakeOn { lateness, seconds })) => Brake::On { lateness, seconds },
+            (_, Some(StoredBrakeOn { seconds })) => Brake::On { seconds },
         }
     }
 }
@@ -231,68 +202,28 @@ struct StoredTrial {
     #[prost(double, tag = "1")]
     level: f64,
     #[prost(double, tag = "2")]
-    factor: f64,
+    pods: f64,
     #[prost(double, tag = "3")]
-    ready: f64,
-    #[prost(double, tag = "4")]
-    lateness: f64,
-    #[prost(double, tag = "5")]
     worst_lateness: f64,
-    #[prost(double, tag = "6")]
-    weight: f64,
+    #[prost(double, tag = "4")]
+    seconds: f64,
 }
 
 impl StoredTrial {
     fn new(trial: Trial) -> Self {
         Self {
             level: trial.level,
-            factor: trial.factor,
-            ready: trial.ready,
-            lateness: trial.lateness,
+            pods: trial.pods,
             worst_lateness: trial.worst_lateness,
-            weight: trial.weight,
+            seconds: trial.seconds,
         }
     }
 
     fn load(self) -> Trial {
         Trial {
             level: self.level,
-            factor: self.factor,
-            ready: self.ready,
-            lateness: self.lateness,
-            worst_lateness: self.worst_lateness,
-            weight: self.weight,
-        }
-    }
-}
-
-#[derive(prost::Message)]
-struct StoredCeiling {
-    #[prost(sint32, optional, tag = "1")]
-    pods: Option<i32>,
-    #[prost(double, optional, tag = "2")]
-    usual_replicas: Option<f64>,
-    #[prost(double, optional, tag = "3")]
-    usual_traffic: Option<f64>,
-    #[prost(double, tag = "4")]
-    seconds: f64,
-}
-
-impl StoredCeiling {
-    fn new(ceiling: Ceiling) -> Self {
-        let (usual_replicas, usual_traffic) = ceiling.usual.unzip();
-        Self {
-            pods: ceiling.pods,
-            usual_replicas,
-            usual_traffic,
-            seconds: ceiling.seconds,
-        }
-    }
-
-    fn load(self) -> Ceiling {
-        Ceiling {
             pods: self.pods,
-            usual: self.usual_replicas.zip(self.usual_traffic),
+            worst_lateness: self.worst_lateness,
             seconds: self.seconds,
         }
     }

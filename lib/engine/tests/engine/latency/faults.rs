@@ -1,6 +1,6 @@
 //! Missing counts, and lateness that pods do not cure.
 
-use neap_engine::{LatencyGap, LatencyStatus};
+use neap_engine::{GoalVerdict, LatencyGap, LatencyStatus};
 use neap_models::service::Work;
 
 use super::{assert_within, services, services_on, settled};
@@ -17,11 +17,14 @@ fn without_counts_the_goal_changes_nothing() {
     for (gap, status) in GAPS {
         for mut service in services() {
             service.gap = Some(gap);
-            let mut plain = service.clone();
-            plain.spec.latency_goal = None;
+            let mut plain = service.without_goal();
             for rate in [200.0, 600.0, 100.0] {
                 assert_eq!(service.run(&[rate; 400]), plain.run(&[rate; 400]));
                 assert_eq!(service.latency().status, status);
+                assert_eq!(
+                    service.latency().outcome.unwrap().verdict,
+                    GoalVerdict::NotInEffect
+                );
             }
         }
     }
@@ -81,7 +84,7 @@ fn the_written_target_applies_to_few_requests() {
 fn a_goal_below_the_time_of_one_request_keeps_no_pods() {
     for mut service in services() {
         service.set_goal(0.04);
-        assert_within(service.run_minutes(12).most_pods, 24.0, 42.0);
+        assert_within(service.run_minutes(20).most_pods, 24.0, 42.0);
         assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
         assert_within(service.replicas(), 19.0, 23.0);
         assert_within(service.run_minutes(180).pods, 19.0, 24.0);
@@ -95,12 +98,13 @@ fn pods_that_do_not_help_are_taken_back() {
             let before = service.run_minutes(5).pods;
             (service.traffic.dependency, service.traffic.failing_share) =
                 (dependency, failing_share);
-            assert_within(service.run_minutes(20).most_pods, before, 2.0 * before);
+            assert_within(service.run_minutes(25).most_pods, 25.0, 2.0 * 22.0);
             assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
-            assert_within(service.run_minutes(5).pods / before, 0.85, 1.15);
+            assert_within(service.run_minutes(5).pods, 19.0, 23.0);
             (service.traffic.dependency, service.traffic.failing_share) = (0.0, 0.0);
-            assert_within(service.run_minutes(10).pods / before, 0.85, 1.15);
-            assert_ne!(service.latency().status, LatencyStatus::PodsDoNotHelp);
+            service.run_minutes(31);
+            assert_within(service.run_minutes(5).pods / before, 0.85, 1.15);
+            assert_eq!(service.latency().status, LatencyStatus::Met);
         }
     }
 }
@@ -128,87 +132,12 @@ fn a_few_steady_failures_do_not_pile_up_pods() {
 }
 
 #[test]
-fn two_minutes_of_a_slow_dependency_at_most_double_the_pods() {
-    for mut service in services().chain(services_on(external("concurrency", 3))) {
-        service.traffic.dependency = 0.2;
-        service.set_goal(0.7);
-        service.run_minutes(25);
-        let before = service.run_minutes(20).pods;
-        service.traffic.dependency = 2.0;
-        let during = service.run_minutes(2);
-        service.traffic.dependency = 0.2;
-        let after = [(); 5].map(|()| service.run_minutes(2));
-        let most = after.iter().map(|part| part.most_pods);
-        assert_within(most.fold(during.most_pods, i32::max), before, 2.0 * before);
-        assert!(after.iter().any(|part| part.pods <= 1.15 * before));
-        // Two minutes can be a few pods above the mean at any time.
-        assert_within(service.run_minutes(20).pods / before, 0.75, 1.15);
-    }
-}
-
-#[test]
-fn the_goal_is_met_again_soon_after_an_incident() {
-    for mut service in services_on(cpu(50)) {
-        service.set_goal(1.5);
-        service.run_minutes(20);
-        service.traffic.failing_share = 1.0;
-        service.run_minutes(2);
-        service.traffic.failing_share = 0.0;
-        service.run_minutes(4);
-        assert_eq!(service.latency().status, LatencyStatus::Adjusting);
-        service.run_minutes(4);
-        assert_eq!(service.latency().status, LatencyStatus::Met);
-        assert_within(service.latency().late_share.unwrap(), 0.0, 0.01);
-    }
-}
-
-#[test]
-fn requests_in_flight_are_held_back_for_ten_minutes_only() {
-    for mut service in services_on(external("concurrency", 3)) {
-        service.traffic.dependency = 0.2;
-        service.set_goal(0.7);
-        service.run_minutes(40);
-        let before = service.run_minutes(5).pods;
-        service.traffic.dependency = 2.0;
-        service.run_minutes(9);
-        assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
-        assert_within(
-            service.latency().ceiling.unwrap(),
-            0.9 * before,
-            1.5 * before,
-        );
-        service.run_minutes(3);
-        assert_eq!(service.latency().ceiling, None);
-    }
-}
-
-#[test]
-fn the_ceiling_alone_removes_no_pods() {
-    for mut service in services_on(external("concurrency", 3)) {
-        service.traffic.dependency = 0.2;
-        service.set_goal(5.0);
-        service.run_minutes(10);
-        (service.traffic.dependency, service.spec.min_replicas) = (2.0, 60);
-        service.run_minutes(1);
-        service.spec.min_replicas = 1;
-        service.run_minutes(7);
-        assert_eq!(
-            (service.replicas(), service.latency().ceiling),
-            (60, Some(60))
-        );
-    }
-}
-
-#[test]
-fn silence_ends_the_steering_and_the_relief() {
+fn silence_ends_the_steering() {
     for mut service in settled() {
         let before = service.latency().factor;
-        service.traffic.dependency = 1.0;
-        service.run_minutes(1);
-        service.traffic.dependency = 0.0;
         service.run(&[0.0; 135]);
         assert_eq!(service.latency().status, LatencyStatus::TooFewRequests);
         service.run(&[5.0; 90]);
-        assert_within(service.latency().factor / before, 0.88, 1.1);
+        assert_within(service.latency().factor / before, 0.95, 1.05);
     }
 }

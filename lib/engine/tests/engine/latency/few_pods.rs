@@ -23,12 +23,6 @@ fn the_goal_is_met_on_a_wave_although_full_pods_use_less_than_they_request() {
             let outcome = service.run(&wave);
             assert_within(outcome.late_share, 0.0, most_late);
             assert_within(outcome.pods, 4.0, 6.0);
-
-            let before = f64::from(service.replicas());
-            (service.traffic.rate, service.traffic.dependency) = (wave[0], 3.0);
-            assert_within(service.run_minutes(2).most_pods, before, 2.0 * before);
-            service.traffic.dependency = 0.3;
-            assert!((0..10).any(|_| service.run_minutes(1).pods.round() <= before + 1.0));
         }
     }
 }

@@ -3,6 +3,7 @@
 mod faults;
 mod few_pods;
 mod limits;
+mod no_harm;
 mod steering;
 
 use neap_engine::TriggerSpec;

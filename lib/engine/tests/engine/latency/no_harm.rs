@@ -1,0 +1,175 @@
+//! A goal beside the manifest alone, on the same requests.
+
+use std::time::Duration;
+
+use neap_engine::{Behavior, GoalVerdict, LatencyStatus, SelectPolicy};
+use neap_models::service::Balancing;
+
+use super::{assert_within, services, services_on, settled};
+use crate::service::Service;
+use crate::support::{cpu, external};
+
+/// Returns the results of a `script` with the goal and without it.
+fn with_and_without<T>(service: &mut Service, script: impl Fn(&mut Service) -> T) -> [T; 2] {
+    let mut plain = service.without_goal();
+    [script(service), script(&mut plain)]
+}
+
+#[test]
+fn heavier_requests_get_their_pods_although_pods_shed_load() {
+    for mut service in services_on(external("concurrency", 3)) {
+        // Four workers and eight waiting places.
+        let serving = &mut service.model.serving;
+        (serving.concurrency, serving.max_wait) = (4, 6.4);
+        serving.balancing = Balancing::LeastBusy;
+        (service.traffic.rate, service.traffic.work) = (10.0, 0.8);
+        service.set_goal(10.0);
+        service.scale_to(3);
+        let [goal, plain] = with_and_without(&mut service, |service| {
+            service.run_minutes(30);
+            service.traffic.work = 3.2;
+            [1, 10].map(|minutes| service.run_minutes(minutes).refused_share)
+        });
+        // The saved pods are lacking for one start.
+        assert_within(goal[0] - plain[0], -0.1, 0.25);
+        assert_eq!((goal[1], plain[1]), (0.0, 0.0));
+    }
+}
+
+#[test]
+fn streams_get_the_pods_of_the_manifest() {
+    for mut service in services_on(external("concurrency", 10)) {
+        (service.traffic.rate, service.traffic.streams) = (10.0, 17.0);
+        service.run_minutes(30);
+        service.traffic.streams = 85.0;
+        for minutes in [2, 60] {
+            service.run_minutes(minutes);
+            assert_eq!(service.replicas(), 9);
+        }
+    }
+}
+
+#[test]
+fn a_tenfold_rate_is_not_held_back() {
+    for mut service in services_on(external("rate", 10)) {
+        (service.traffic.rate, service.start_seconds) = (50.0, 120);
+        service.run_minutes(30);
+        service.run(&[500.0; 90]);
+        assert_within(service.replicas(), 46.0, 54.0);
+    }
+}
+
+#[test]
+fn recurring_errors_add_no_pods_for_long() {
+    for (burst, pause) in [(10, 50), (20, 580), (120, 480)] {
+        for mut service in services_on(external("rate", 10)) {
+            (service.traffic.rate, service.traffic.work) = (48.0, 0.01);
+            service.scale_to(5);
+            let (rounds, mut pods) = (4 * 3600 / (burst + pause), 0.0);
+            for _ in 0..rounds {
+                service.traffic.failing_share = 0.6;
+                service.run_seconds(burst);
+                service.traffic.failing_share = 0.0;
+                pods += service.run_seconds(pause).pods / rounds as f64;
+                assert_ne!(service.latency().status, LatencyStatus::Limited);
+            }
+            assert_within(pods, 5.0, 6.0);
+        }
+    }
+}
+
+#[test]
+fn with_slow_starts_only_the_first_surge_finds_too_few_pods() {
+    for mut service in services_on(cpu(50)) {
+        (service.traffic.rate, service.start_seconds) = (100.0, 180);
+        service.set_goal(1.5);
+        let [goal, plain] = with_and_without(&mut service, |service| {
+            let hour = [[100.0; 3000].as_slice(), &[160.0; 600]].concat();
+            [1, 4].map(|hours| service.run(&hour.repeat(hours)).late_share)
+        });
+        assert_within(goal[0] - plain[0], 0.01, 0.12);
+        assert_within(goal[1] - plain[1], -0.002, 0.002);
+        assert!(service.latency().saves_again_in > Some(Duration::from_secs(3600)));
+        service.run_minutes(180);
+        assert_within(service.latency().factor, 1.1, 1.8);
+    }
+}
+
+#[test]
+fn a_slow_dependency_gets_the_pods_of_the_manifest_and_at_most_twice_as_many() {
+    for mut service in services().chain(services_on(external("concurrency", 3))) {
+        service.set_goal(0.7);
+        let [goal, plain] = with_and_without(&mut service, |service| {
+            service.traffic.dependency = 0.2;
+            service.run_minutes(20);
+            service.traffic.dependency = 2.0;
+            service.run_minutes(2);
+            [(); 25].map(|()| service.run_minutes(1).pods)
+        });
+        // Within the tolerance, two closed loops can settle at different replicas.
+        for (goal, plain) in goal.into_iter().zip(plain) {
+            assert_within(goal / plain, 0.9, 2.2);
+        }
+        assert_eq!(service.latency().status, LatencyStatus::PodsDoNotHelp);
+    }
+}
+
+#[test]
+fn late_requests_bring_back_the_pods_in_the_window_of_the_manifest() {
+    for mut service in services_on(external("rate", 10)) {
+        service.traffic.work = 0.01;
+        let [goal, plain] = with_and_without(&mut service, |service| {
+            service.run_minutes(40);
+            service.run(&[400.0; 60]);
+            service.run_minutes(1);
+            let before = service.replicas();
+            service.traffic.failing_share = 0.15;
+            service.run_seconds(50);
+            (before, service.replicas())
+        });
+        assert_within(goal.0, 19.0, 23.0);
+        assert_eq!((goal.1, service.latency().floor), (plain.1, Some(plain.1)));
+        // The goal has not waited until it is missed.
+        assert_eq!(service.latency().status, LatencyStatus::Met);
+    }
+}
+
+#[test]
+fn a_missed_goal_saves_nothing_until_the_incident_has_left_its_period() {
+    for mut service in services_on(external("rate", 10)) {
+        service.traffic.work = 0.01;
+        service.run_minutes(40);
+        service.traffic.failing_share = 1.0;
+        service.run_seconds(30);
+        service.traffic.failing_share = 0.0;
+        assert_within(service.run_minutes(19).pods, 20.0, 22.0);
+        let outcome = service.latency().outcome.unwrap();
+        let seconds = outcome.period.as_secs_f64();
+        assert_eq!(outcome.verdict, GoalVerdict::Missed);
+        assert_within(seconds, 1200.0, 1500.0);
+        assert_within(outcome.late_share.unwrap() * seconds, 29.0, 31.0);
+        service.run_minutes(12);
+        assert_eq!(service.latency().outcome.unwrap().verdict, GoalVerdict::Met);
+        assert_within(service.replicas(), 10.0, 15.0);
+    }
+}
+
+#[test]
+fn an_overload_ends_the_saving_although_the_trigger_fails() {
+    for mut service in settled() {
+        service.triggers_fail = true;
+        service.run(&[380.0; 120]);
+        assert!(service.latency().saves_again_in.is_some());
+    }
+}
+
+#[test]
+fn pods_that_could_not_come_back_are_not_saved() {
+    for mut service in services() {
+        let mut behavior = Behavior::default();
+        behavior.scale_up.select_policy = SelectPolicy::Disabled;
+        service.spec.behavior = Some(behavior);
+        let [goal, plain] = with_and_without(&mut service, |service| service.run_minutes(30));
+        assert_eq!(goal, plain);
+    }
+}
