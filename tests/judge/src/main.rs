@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod controller;
+mod goal;
 mod head_start;
 mod inputs;
 mod leeway;
@@ -48,6 +49,9 @@ struct Args {
     /// Judges the simulator's own HPA instead of Neap.
     #[arg(long)]
     simulator: bool,
+    /// Compares a goal for the latency with the manifest alone. The controller takes no part.
+    #[arg(long)]
+    goal: bool,
 }
 
 fn main() -> Result<ExitCode> {
@@ -60,9 +64,13 @@ fn main() -> Result<ExitCode> {
     let (first, worlds) = args
         .seed
         .map_or((args.first, args.worlds), |seed| (seed, 1));
+    let seeds = (0..worlds).map(|offset| first.wrapping_add(offset * args.step));
+    if args.goal {
+        return goal::run(seeds, args.seed.is_some());
+    }
     let mut controller = Controller::start(&args.controller)?;
     let (mut records, mut outcomes) = (Vec::new(), Vec::new());
-    for seed in (0..worlds).map(|offset| first.wrapping_add(offset * args.step)) {
+    for seed in seeds {
         let world = World::generate(seed);
         let mut record = Record {
             is_free: args.free,

@@ -50,7 +50,7 @@ impl Pod {
         !self.is_foreign() && !self.deleting && self.phase != PodPhase::Failed
     }
 
-    pub(super) fn serving_from(&self, world: &World) -> Option<Seconds> {
+    pub(crate) fn serving_from(&self, world: &World) -> Option<Seconds> {
         let takes_load = self.ready && !self.deleting && !matches!(self.owner, Owner::Job { .. });
         takes_load.then_some(self.since + world.lifecycle.serving_after)
     }
@@ -168,6 +168,11 @@ impl<'a> Cluster<'a> {
             past: other.past.clone(),
             ..self
         }
+    }
+
+    /// Returns the number of the latest rollout.
+    pub(crate) fn revision(&self) -> u32 {
+        self.revision as u32
     }
 
     pub(super) fn count(&self, matches: impl Fn(&Pod) -> bool) -> usize {

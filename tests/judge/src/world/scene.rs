@@ -63,12 +63,15 @@ impl Scene {
 impl Cluster<'_> {
     pub(crate) fn scene(&self) -> Scene {
         let metrics = self.world.manifest(self.now).metrics.iter().enumerate();
+        let readings = metrics.map(|(signal, metric)| self.read(signal, metric));
+        self.scene_with(readings.collect())
+    }
+
+    pub(crate) fn scene_with(&self, readings: Vec<Option<Reading>>) -> Scene {
         Scene {
             status_replicas: self.count(Pod::is_replica) as i32,
             pods: self.pods.clone(),
-            readings: metrics
-                .map(|(signal, metric)| self.read(signal, metric))
-                .collect(),
+            readings,
         }
     }
 
