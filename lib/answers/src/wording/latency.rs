@@ -132,7 +132,7 @@ fn remedy(goal: &LatencyExplanation, verdict: GoalVerdict) -> Option<&'static st
             "Wait for more requests. If there are always few, lower neap.dev/latency-percentile."
         }
         LatencyStatus::NoHistogram => {
-            "Expose a histogram of request durations, or name the right one in neap.dev/latency-metric."
+            "Follow the details, or name a histogram of request durations in neap.dev/latency-metric."
         }
         LatencyStatus::CoarseBuckets => {
             "Set neap.dev/max-latency to the end of a bucket, or add such a bucket."

@@ -156,7 +156,11 @@ fn without_advice(message: &str) -> &str {
 /// Returns a text such as `about 25% in the last 10 minutes`.
 pub(super) fn late_share(outcome: GoalOutcome) -> Option<String> {
     let about = if outcome.is_estimated { "about " } else { "" };
-    let share = percent(outcome.late_share? * 100.0);
+    let share = percent(match outcome.late_share? * 100.0 {
+        // Decimals of an estimate matter only near the allowed share.
+        share if outcome.is_estimated && share >= 2.0 => share.round(),
+        share => share,
+    });
     Some(format!(
         "{about}{share} in the last {}",
         span(outcome.period)

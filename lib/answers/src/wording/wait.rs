@@ -54,7 +54,7 @@ impl Account<'_> {
                 }
                 _ if prefetches => state.prefetch_advice(),
                 _ => {
-                    "if that recurs, raise the minimum of replicas, let pods start faster, or allow a longer wait"
+                    "if that recurs, raise the minimum or the maximum of replicas, let pods start faster, or allow a longer wait"
                 }
             },
             GoalStatus::NoCounters => {
@@ -121,6 +121,8 @@ pub(super) fn deciding_numbers(queue: &QueueExplanation, own: &RateCalculation) 
 fn deciding_term(queue: &QueueExplanation, own: &RateCalculation) -> Term {
     let needed = own.steady.max(own.catch_up);
     match own.decided_by {
+        // The threshold only adds pods. Something else has cut the need.
+        Term::Threshold if own.replicas < needed => Term::Ceiling,
         Term::Other if queue.status == GoalStatus::TooFewPartitions => Term::Partitions,
         Term::Other if own.replicas < needed => Term::Ceiling,
         Term::Other if own.replicas > needed => Term::Kept,

@@ -85,7 +85,7 @@ fn prefetch_names_the_setting_of_the_framework() {
     ] {
         let why = decision(
             json!({"status": "MessagesHeld", "framework": framework, "waiting": 41,
-            "prefetched": 40, "outcome": outcome("Missed", 0.25)}),
+            "prefetched": 40, "outcome": outcome("Missed", 0.2513)}),
         );
         let account = Account::of(&why);
         let facts = Vec::from_iter(account.wait_facts().into_iter().map(|fact| fact.value));
