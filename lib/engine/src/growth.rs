@@ -6,10 +6,10 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 /// The largest growth is kept for each period of this length.
-const PERIOD: Duration = Duration::from_secs(300);
+const PERIOD: Duration = Duration::from_secs(150);
 /// Number of periods that are remembered: four hours.
-const PERIODS: usize = 48;
-/// Growth counts once so many periods have seen it. A single surge can reach into two.
+const PERIODS: usize = 96;
+/// Growth counts once so many periods have seen it. One short surge can reach into two.
 const RECURRENCES: usize = 3;
 
 #[derive(Clone, Debug, Default)]

@@ -4,7 +4,7 @@
 //! busy     = arrival rate / rate of a pod
 //!
 //! arrivals = busy + a reserve for chance
-//! growth   = (busy + its recurring growth within a start) * start / (start + goal)
+//! growth   = (busy + its recurring growth within a start + a reserve) * start / (start + goal)
 //! backlog  = busy lately + work that will wait when a new pod is ready / time left
 //!
 //! replicas = max(arrivals, growth, backlog), but no more than can help

@@ -79,7 +79,7 @@ pub(crate) fn need(queue: &QueueEstimate, pod_rate: f64, goal: &WaitGoal, curren
     );
     let risen = (queue.arrival_rate + queue.growth).min(MAX_GROWTH * queue.arrival_rate);
     // What arrives during a start may be finished a goal later.
-    let growth = risen / pod_rate * start / (start + CLEARING_SHARE * max_wait);
+    let growth = steady_at(risen) * start / (start + CLEARING_SHARE * max_wait);
     let is_step_up =
         queue.partitions.is_some() && pods(arrivals.max(growth).max(backlog)) > current;
     let step = if is_step_up { PARTITION_STEP } else { 1.0 };

@@ -28,8 +28,13 @@ fn a_backlog_behind_stalled_pods_stops_adding_pods() {
         let failover = stall + case.random.i64(400..500);
         case.fail(Fault::Outage, failover..failover + 1);
         let twins = case.run();
-        // A depth cannot tell a stall from an overload until more pods are ready.
-        let limit = busy * if queue == Depth { 10 } else { 3 };
+        // The brake needs added pods to compare. A depth shows their effect late, and partitions get large steps.
+        let limit = busy
+            * if matches!(queue, Depth | Partitions) {
+                10
+            } else {
+                5
+            };
         let too_many = first_second(&twins.neap, stall, |replicas| replicas > limit);
         assert_eq!(too_many, None, "{twins}");
     }
