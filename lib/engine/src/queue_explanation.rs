@@ -252,7 +252,12 @@ pub(crate) fn note_limits(queues: &mut [QueueExplanation], steps: &[Step], desir
     };
     for queue in queues {
         let is_short = |own: RateCalculation| {
-            own.replicas > desired && is_late(own.expected_wait, queue.max_wait)
+            // The threshold may ask for far more than the goal needs.
+            let needed = match own.decided_by {
+                Term::Threshold => own.steady.max(own.catch_up),
+                _ => own.replicas,
+            };
+            needed > desired && is_late(own.expected_wait, queue.max_wait)
         };
         if queue.calculation.is_some_and(is_short) {
             let limits = steps.iter().filter_map(limit);

@@ -1,6 +1,6 @@
 //! The goal reports whether it was met, and saves no pods after a miss.
 
-use neap_engine::{GoalOutcome, GoalVerdict, QueueMode, Term};
+use neap_engine::{GoalOutcome, GoalStatus, GoalVerdict, QueueMode, Term};
 
 use super::model::{Kind, Model};
 use crate::support::external;
@@ -51,6 +51,7 @@ fn after_a_miss_the_threshold_is_a_floor() {
         (QueueMode::Cautious, Term::Threshold)
     );
     assert_eq!(own.replicas, (queue.waiting / 5.0).ceil() as i32);
+    assert_eq!(queue.status, GoalStatus::ScalingByRates);
 }
 
 #[test]
