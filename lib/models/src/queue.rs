@@ -170,6 +170,7 @@ impl Queue {
         let oldest = self.shared.backlog.oldest_tick().filter(|_| !is_celery);
         Jobs {
             framework,
+            processes: None,
             queued: self.shared.backlog.waiting(),
             oldest_wait: oldest.map(|tick| self.ticks.duration(self.tick - tick)),
             held: self.prefetched() + if is_celery { 0 } else { self.running() },

@@ -31,6 +31,8 @@ pub use leader::{LeaderId, NodeId};
 pub use milli::MilliValue;
 pub use object_key::{AutoscalerKind, ObjectKey};
 pub use quantity::{Format, Quantity, QuantityError};
-pub use queue::{Framework, Jobs, PartitionOffsets, PodQueue, QueueCounters, SourceTraits};
+pub use queue::{
+    Framework, Jobs, PartitionOffsets, PodQueue, QueueCounters, SourceTraits, WorkerProcesses,
+};
 pub use target::TargetRef;
 pub use timestamp::Timestamp;

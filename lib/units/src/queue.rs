@@ -43,6 +43,17 @@ pub struct Jobs {
     pub arrived: Option<u64>,
     /// A job that has not started has waited at least this long.
     pub oldest_wait: Option<Duration>,
+    /// Only Dramatiq records which process holds a job.
+    pub processes: Option<WorkerProcesses>,
+}
+
+/// How the held jobs are spread. One process may prefetch many, while others are idle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WorkerProcesses {
+    /// Living processes that have been seen with jobs.
+    pub count: u32,
+    /// The most jobs that one of them holds.
+    pub most_held: u64,
 }
 
 /// A framework for background jobs.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use neap_units::{Framework, Jobs};
+use neap_units::{Framework, Jobs, WorkerProcesses};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Level {
@@ -15,6 +15,7 @@ pub(crate) struct Level {
     /// A message that has not started has waited at least this long.
     pub(crate) oldest_wait: Option<Duration>,
     pub(crate) framework: Option<Framework>,
+    pub(crate) processes: Option<WorkerProcesses>,
     pub(crate) partitions: Option<u32>,
     /// Whether the queue or one of its partitions makes no progress.
     pub(crate) is_stuck: bool,
@@ -47,6 +48,7 @@ impl Level {
             prefetched: held.waiting,
             oldest_wait: jobs.oldest_wait.filter(|_| !may_be_running),
             framework: Some(jobs.framework),
+            processes: jobs.processes,
             ..held
         }
     }

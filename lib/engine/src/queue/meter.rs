@@ -74,6 +74,8 @@ pub struct QueueMeter {
     may_hide_backlog: bool,
     /// When prefetched jobs alone last exceeded the goal.
     overfetched_at: Option<Timestamp>,
+    /// When a rollout was last seen.
+    rolled_at: Option<Timestamp>,
 }
 
 impl QueueMeter {
@@ -109,6 +111,9 @@ impl QueueMeter {
         self.learnt.start_time = start_time.or(self.learnt.start_time);
         let is_unknown = self.learnt.start_time.is_none();
         self.learnt.first_start = self.starts.oldest_request().filter(|_| is_unknown);
+        if self.learnt.revision.is_some() && self.learnt.revision != workers.revision {
+            self.rolled_at = Some(now);
+        }
         let Some(revision) = workers.revision else {
             return;
         };
@@ -121,7 +126,7 @@ impl QueueMeter {
                 (rate.basis, rate.trial_limit) = (Basis::FormerRevision, None);
             }
             (self.learnt.ceiling, self.learnt.slowdown) = (None, None);
-            self.learner = PodRateLearner::default();
+            (self.learner, self.overfetched_at) = Default::default();
         }
     }
 
@@ -233,6 +238,7 @@ impl QueueMeter {
         let is_late = level.oldest_wait > Some(max_wait);
         // Celery only records for how long workers have held a job.
         let is_overfetched = (is_late && level.framework == Some(Framework::Celery))
+            || self.wait_in_fullest_process(known, at) > Some(max_wait.as_secs_f64())
             || known
                 .pod_rate
                 .is_some_and(|rate| level.prefetched > rate * pod_seconds);
@@ -246,6 +252,19 @@ impl QueueMeter {
             max_wait,
             at,
         );
+    }
+
+    /// Returns the seconds until the process with the most jobs starts the last of them.
+    fn wait_in_fullest_process(&self, known: &Known<'_>, at: Timestamp) -> Option<f64> {
+        // The processes of terminating pods would count for the others.
+        let since = at - SETTLING_TIME;
+        let processes = self
+            .level
+            .processes
+            .filter(|_| self.rolled_at < Some(since))?;
+        let pods = known.starts.ready_since(since).most + known.starts.starting();
+        let per_pod = f64::from(processes.count.div_ceil(pods.max(1)));
+        Some((processes.most_held as f64 * per_pod - known.slots(1)) / known.pod_rate?)
     }
 
     /// More pods do not help a queue that is stuck, so its backlog does not count.

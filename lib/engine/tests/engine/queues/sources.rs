@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use neap_engine::{GoalStatus, GoalVerdict, QueueMode};
+use neap_engine::{GoalStatus, GoalVerdict, QueueMeter, QueueMode, Workers};
 use neap_units::Framework::{self, BullMq, Celery, Dramatiq, Sidekiq};
+use neap_units::{Jobs, QueueCounters, WorkerProcesses};
 
 use super::model::{Kind, Model};
-use crate::support::external;
+use crate::support::{at, external};
 
 /// Returns two workers that each finish one job a second, with a threshold of 5.
 fn workers(framework: Framework, seed: u64) -> Model {
@@ -62,6 +63,37 @@ fn prefetch_that_exceeds_the_goal_is_reported_within_two_minutes() {
         assert_eq!(model.status(), Some(GoalStatus::MessagesHeld));
         assert_eq!(verdict(&model), Some(GoalVerdict::Missed));
         assert_eq!(model.explanation().framework, Some(framework));
+    }
+}
+
+#[test]
+fn one_process_that_hoards_jobs_misses_the_goal_while_others_are_idle() {
+    // Three pods have two processes of eight threads each. After a rollout, the old processes linger.
+    for (count, most_held, revision, expected) in [
+        (6, 16, 1, QueueMode::Cautious),
+        (6, 12, 1, QueueMode::Rates),
+        (12, 8, 2, QueueMode::Rates),
+    ] {
+        let mut model = workers(Dramatiq, 1);
+        model.run(1, 0.0);
+        let mut meter = QueueMeter::new(*model.goal(), &model.state, "s0-queue");
+        let jobs = Jobs {
+            held: 30,
+            processes: Some(WorkerProcesses { count, most_held }),
+            ..model.queue.jobs(Dramatiq)
+        };
+        for second in 1..30 {
+            meter.observe_workers(
+                &Workers {
+                    replicas: 3,
+                    ready: 3,
+                    revision: Some(revision),
+                },
+                at(second),
+            );
+            meter.observe_queue(&QueueCounters::Jobs(jobs), at(second));
+        }
+        assert_eq!(meter.estimate(0, at(30)).mode, expected, "{jobs:?}");
     }
 }
 

@@ -78,6 +78,7 @@ impl BullMq {
         let held = redis.count(&["LLEN", &self.key("active")]).await?;
         let running = Jobs {
             framework: Framework::BullMq,
+            processes: None,
             queued: 0,
             held,
             arrived: None,

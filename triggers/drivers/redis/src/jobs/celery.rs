@@ -103,6 +103,7 @@ impl Celery {
         }
         Ok(Jobs {
             framework: Framework::Celery,
+            processes: None,
             queued,
             held: f64::round(held) as u64,
             arrived: None,

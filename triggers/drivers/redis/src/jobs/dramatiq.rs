@@ -4,16 +4,18 @@
 use std::time::Duration;
 
 use neap_triggers::PollError;
-use neap_units::{Framework, Jobs};
+use neap_units::{Framework, Jobs, WorkerProcesses};
 
 use super::reader::{List, Pause, Reader};
-use super::sightings::{MAX_TIMED, Sightings};
+use super::sightings::{MAX_TIMED, Sightings, digest};
 
 /// Dramatiq's default. It requeues the jobs of a dead worker only by chance, often many minutes later.
 const HEARTBEAT_TIMEOUT_MILLIS: f64 = 60_000.0;
-/// Maximum number of dead processes whose jobs are counted. Idle producers are among them.
-const MAX_DEAD: usize = 32;
-const RECOUNT_INTERVAL: Duration = Duration::from_secs(15);
+/// A living worker polls at least every second.
+const LIVING_MILLIS: f64 = 10_000.0;
+/// Maximum number of dead processes whose jobs are counted, and of living ones. Producers are among them.
+const MAX_PROCESSES: usize = 32;
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct Dramatiq {
@@ -22,6 +24,8 @@ pub(super) struct Dramatiq {
     queued: Sightings,
     /// Jobs that dead workers hold.
     abandoned: u64,
+    /// The living processes that have held jobs, with the number at the last count.
+    workers: Vec<(u128, u64)>,
     recount: Pause,
 }
 
@@ -57,7 +61,7 @@ impl Dramatiq {
             .await?
             .saturating_sub(list.length);
         if taken > 0 && self.recount.is_over() {
-            self.abandoned = self.count_abandoned(redis).await?;
+            self.count_by_process(redis).await?;
             self.recount.start(RECOUNT_INTERVAL);
         }
         let last = (MAX_TIMED - 1).to_string();
@@ -70,35 +74,60 @@ impl Dramatiq {
             }
         };
         self.queued.update(&ids);
+        let most_held = self.workers.iter().map(|(_, held)| taken.min(*held)).max();
         Ok(Jobs {
             framework: Framework::Dramatiq,
             queued: list.length,
             held: taken.saturating_sub(self.abandoned),
             arrived: None,
             oldest_wait: self.queued.oldest(),
+            processes: most_held.map(|most_held| WorkerProcesses {
+                count: self.workers.len() as u32,
+                most_held,
+            }),
         })
     }
 
     /// Heartbeats are compared with the latest one, so Neap's clock plays no part.
-    async fn count_abandoned(&self, redis: &mut Reader<'_>) -> Result<u64, PollError> {
+    async fn count_by_process(&mut self, redis: &mut Reader<'_>) -> Result<(), PollError> {
         let key = self.heartbeats();
         let latest = redis
             .texts(&["ZREVRANGE", &key, "0", "0", "WITHSCORES"], 2)
             .await?;
-        let Some(latest) = latest.get(1).and_then(|score| score.parse::<f64>().ok()) else {
-            return Ok(0);
-        };
-        let (before, limit) = (
-            (latest - HEARTBEAT_TIMEOUT_MILLIS).to_string(),
-            MAX_DEAD.to_string(),
-        );
-        let words = ["ZREVRANGEBYSCORE", &key, &before, "0", "LIMIT", "0", &limit];
-        let mut count = 0;
-        for worker in redis.texts(&words, MAX_DEAD).await? {
-            let held = format!("{}:__acks__.{worker}.{}", self.namespace, self.queue);
-            count += redis.count(&["SCARD", &held]).await?;
+        let latest = latest
+            .get(1)
+            .and_then(|score| score.parse::<f64>().ok())
+            .unwrap_or(0.0);
+        let dead = self
+            .held_by(redis, 0.0, latest - HEARTBEAT_TIMEOUT_MILLIS)
+            .await?;
+        self.abandoned = dead.iter().map(|(_, held)| held).sum();
+        let mut living = self
+            .held_by(redis, latest - LIVING_MILLIS, latest + LIVING_MILLIS)
+            .await?;
+        // Producers have heartbeats too.
+        living.retain(|(id, held)| *held > 0 || self.workers.iter().any(|(known, _)| known == id));
+        self.workers = living;
+        Ok(())
+    }
+
+    /// Returns the jobs of each process whose last heartbeat is between these times, by a digest of its id.
+    async fn held_by(
+        &self,
+        redis: &mut Reader<'_>,
+        from: f64,
+        to: f64,
+    ) -> Result<Vec<(u128, u64)>, PollError> {
+        let (key, limit) = (self.heartbeats(), MAX_PROCESSES.to_string());
+        let (from, to) = (from.to_string(), to.to_string());
+        let words = ["ZREVRANGEBYSCORE", &key, &to, &from, "LIMIT", "0", &limit];
+        let mut counts = Vec::new();
+        for id in redis.texts(&words, MAX_PROCESSES).await? {
+            let key = format!("{}:__acks__.{id}.{}", self.namespace, self.queue);
+            let held = redis.count(&["SCARD", &key]).await?;
+            counts.push((digest(&id), held));
         }
-        Ok(count)
+        Ok(counts)
     }
 
     fn heartbeats(&self) -> String {

@@ -67,6 +67,7 @@ impl Sidekiq {
         };
         Ok(Jobs {
             framework: Framework::Sidekiq,
+            processes: None,
             queued: list.length,
             held: self.running,
             arrived: None,

@@ -45,6 +45,6 @@ impl<T: Default> Sightings<T> {
     }
 }
 
-fn digest(id: &str) -> u128 {
+pub(super) fn digest(id: &str) -> u128 {
     Digest::of([id]).0
 }

@@ -142,11 +142,13 @@ async fn dramatiq_holds_the_unfinished_jobs_of_living_workers() {
         .run("SADD shop:__acks__.a.default 1 2; SADD shop:__acks__.b.default 3 4 5")
         .await;
     server
-        .run("ZADD shop:__heartbeats__ 1000 producer 100000 a 101000 b")
+        .run("ZADD shop:__heartbeats__ 1000 producer 100500 web 100000 a 101000 b")
         .await;
     let trigger = with_goal(&server, "shop:default");
     assert_eq!(jobs(&trigger).await.framework, Framework::Dramatiq);
     assert_eq!(queued_and_held(&trigger).await, (2, 5));
+    let processes = jobs(&trigger).await.processes.unwrap();
+    assert_eq!((processes.count, processes.most_held), (2, 3));
 
     server.run("ZADD shop:__heartbeats__ 170000 b").await;
     let passed = pass(3_600).await;
