@@ -26,7 +26,8 @@ def start(command: list[str | Path], log: Path, cleanup: ExitStack, pipe: bool =
 def stop(process: subprocess.Popen[str]) -> None:
     process.terminate()
     try:
-        process.wait(20)
+        # "neap up" first waits for its pods, by default for 30 s.
+        process.wait(60)
     except subprocess.TimeoutExpired:
         process.kill()
         process.wait()
