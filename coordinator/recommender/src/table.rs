@@ -194,7 +194,7 @@ impl Table {
     /// Removes records of the namespaces that exceed their share of `budget`: first the longest unused, then the newest.
     ///
     /// All namespaces without a record in use have one share together. Most are deleted, and with a share each, they
-    /// would leave ever less to the others.
+    /// would leave ever less to the others. The largest of them lose their records first.
     fn evict(&mut self, budget: usize, may_go: fn(&Record) -> bool) {
         if self.counts.bytes <= budget {
             return;
@@ -207,8 +207,13 @@ impl Table {
         }
         let share = fair::limit(demands.values().copied().collect(), budget as u64);
         let candidates = self.iter().filter(|(_, record)| may_go(record));
+        let order = |key: &WorkloadKey, record: &Record| {
+            let of_namespace = self.namespace_bytes.get(&key.namespace).copied();
+            let unused = record.unused_for().map(|time| (of_namespace, time));
+            (unused, record.first_sample())
+        };
         let mut candidates: Vec<_> = candidates
-            .map(|(key, record)| ((record.unused_for(), record.first_sample()), key.clone()))
+            .map(|(key, record)| (order(key, record), key.clone()))
             .collect();
         candidates.sort_unstable_by_key(|(order, _)| Reverse(*order));
         for (_, key) in candidates {
@@ -318,6 +323,17 @@ mod tests {
         assert!((0..8).all(|number| table.get(&key("app", number)).is_some()));
         assert!(table.get(&key("100", 0)).is_none());
         assert!(table.get(&key("195", 0)).is_some());
+    }
+
+    #[test]
+    fn a_large_idle_namespace_does_not_displace_a_small_one() {
+        let mut table = Table::new(20 * bytes_of(&key("a", 0), &record(0..1)));
+        add(&mut table, "a", 0);
+        table.sweep(Duration::from_hours(8));
+        assert!(!(0..100).all(|number| add(&mut table, "b", number)));
+        table.sweep(Duration::from_hours(1));
+        assert!(table.counts().evictions > 0);
+        assert!(table.get(&key("a", 0)).is_some());
     }
 
     #[test]
