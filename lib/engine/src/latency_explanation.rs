@@ -84,7 +84,7 @@ impl LatencyStatus {
             Self::TooFewRequests => (
                 Unknown,
                 "TooFewRequests",
-                "there are too few requests to judge the goal, so the trigger's own target applies",
+                "there are too few requests to steer by, so the trigger's own target applies",
             ),
             Self::NoHistogram => (
                 Unknown,

@@ -54,7 +54,7 @@ pub(crate) fn evaluate(
         }
         let mut evaluation = apply_rules(&steered, state, Some(learnt), observation, now);
         let status = obstacle.unwrap_or_else(|| learnt.status(totals.err()));
-        let outcome = learnt.outcome(status);
+        let outcome = learnt.outcome(goal, status);
         let ban = Duration::from_secs(learnt.steering.ban_seconds as u64);
         evaluation.explanation.latency = Some(Box::new(LatencyExplanation {
             max_latency: goal.max_latency,

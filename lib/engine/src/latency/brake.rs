@@ -10,6 +10,8 @@ use crate::added_pods::{Measurement, STEP, Verdict, verdict};
 
 /// After this many seconds, more pods get another trial.
 const RETRY_SECONDS: f64 = 7200.0;
+/// The load of a pod that the lowest target is sure to reach. The HPA stops within a tenth of it.
+const LOWEST_LOAD: f64 = MIN_FACTOR * 1.1;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum Brake {
@@ -60,7 +62,7 @@ impl Brake {
 impl Trial {
     fn new(level: f64, period: &Period, pods: &Pods) -> Self {
         // Pods that are nearly idle are a trial in themselves: even the lowest target would add none.
-        let running = pods.load_per_pod().max(MIN_FACTOR * (1.0 + STEP)).recip();
+        let running = pods.load_per_pod().max(LOWEST_LOAD * (1.0 + STEP)).recip();
         Self {
             level,
             pods: running.max((-level).exp()).max(1.0),

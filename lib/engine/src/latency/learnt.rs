@@ -12,7 +12,7 @@ use super::period::{Period, Pods};
 use super::record::{Part, Record};
 use super::savings::Savings;
 use super::status::LatencyStatus;
-use super::steering::{AIM, Steering};
+use super::steering::{AIM, LATE, Steering, doubted};
 use crate::goal_outcome::{GoalOutcome, GoalVerdict};
 
 /// A period ends at the first sync after this time.
@@ -97,7 +97,10 @@ impl Learnt {
     }
 
     fn forget_incident(&mut self) {
-        self.brake = Brake::Off;
+        // Pods that were on trial would otherwise return, and never be judged.
+        if let Brake::Trial(trial) = std::mem::take(&mut self.brake) {
+            self.steering.level = self.steering.level.max(trial.level.min(0.0));
+        }
         (self.steering.lateness, self.steering.late_seconds) = (0.0, 0.0);
     }
 
@@ -139,8 +142,14 @@ impl Learnt {
         self.missing_seconds <= BRIDGED_SECONDS
     }
 
+    /// Requests that are too few to steer by can still show that the goal is missed.
+    fn is_clearly_missed(&self, goal: &LatencyGoal) -> bool {
+        let record = self.record.total().against(goal.allowed_share());
+        self.record.is_full() && record.late > LATE * record.allowed.max(ENOUGH_EVIDENCE)
+    }
+
     /// Returns what a `status` means for the goal, with the requests behind it.
-    pub(crate) fn outcome(&self, status: LatencyStatus) -> GoalOutcome {
+    pub(crate) fn outcome(&self, goal: &LatencyGoal, status: LatencyStatus) -> GoalOutcome {
         use LatencyStatus as Status;
         let total =
             Some(self.record.total()).filter(|total| self.is_counting() && total.finished >= 1.0);
@@ -149,6 +158,7 @@ impl Learnt {
             verdict: match status {
                 Status::Met => GoalVerdict::Met,
                 Status::Adjusting | Status::Limited | Status::PodsDoNotHelp => GoalVerdict::Missed,
+                Status::TooFewRequests if self.is_clearly_missed(goal) => GoalVerdict::Missed,
                 Status::TooFewRequests | Status::NotSteering | Status::Other => {
                     GoalVerdict::Pending
                 }
@@ -186,7 +196,11 @@ impl Learnt {
             .is_some_and(|(old, new)| old != new)
         {
             self.steering.doubt();
-            self.brake = Brake::Off;
+            match &mut self.brake {
+                // A new trial would take the added pods for granted.
+                Brake::Trial(trial) => trial.level = doubted(trial.level),
+                Brake::Off | Brake::On { .. } => self.brake = Brake::Off,
+            }
         }
         self.revision = revision.or(self.revision);
     }
@@ -201,9 +215,14 @@ impl Learnt {
     ) {
         let before = std::mem::replace(&mut self.totals, totals);
         let length = self.ended_at.replace(now).map(|start| now.since(start));
-        let Some(length) = length.filter(|length| *length <= MAX_PERIOD) else {
+        let Some(length) = length else {
             return;
         };
+        if length > MAX_PERIOD {
+            // One gap is bridged. A leader that is always this late cannot measure.
+            self.missing_seconds += MAX_PERIOD.as_secs_f64();
+            return;
+        }
         let seconds = length.as_secs_f64();
         if let Some(pods) = &pods {
             self.savings

@@ -57,6 +57,10 @@ impl Record {
         self.0[0] = self.0[0].plus(new);
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        self.0[PARTS - 1].seconds > 0.0
+    }
+
     pub(crate) fn total(&self) -> Part {
         self.0.into_iter().fold(Part::default(), Part::plus)
     }

@@ -8,7 +8,7 @@ use crate::added_pods::STEP;
 /// The lateness at which the level rests. The remainder is a reserve for surprises.
 pub(super) const AIM: f64 = 0.6;
 /// Beyond this lateness, requests *are late*: the goal does not wait until it is missed.
-const LATE: f64 = 3.0;
+pub(super) const LATE: f64 = 3.0;
 /// The most lateness that counts with all of the manifest's pods. An outage must not cost pods for hours.
 const INCIDENT: f64 = 8.0;
 /// Time constant of the recent lateness, in seconds.
@@ -46,14 +46,19 @@ pub(crate) struct Steering {
     pub(crate) ban_seconds: f64,
 }
 
+/// Gives up half of a raised level.
+pub(super) fn doubted(level: f64) -> f64 {
+    level.min(level / 2.0)
+}
+
 impl Steering {
     pub(crate) fn is_late(&self) -> bool {
         self.lateness > LATE
     }
 
-    /// Gives up half of a raised level, and searches again.
+    /// Searches again, from a [`doubted`] level.
     pub(crate) fn doubt(&mut self) {
-        (self.level, self.pace) = (self.level.min(self.level / 2.0), Pace::Searching);
+        (self.level, self.pace) = (doubted(self.level), Pace::Searching);
     }
 
     /// Undoes what was learnt from late requests that pods have not cured.

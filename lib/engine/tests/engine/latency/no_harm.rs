@@ -173,3 +173,48 @@ fn pods_that_could_not_come_back_are_not_saved() {
         assert_eq!(goal, plain);
     }
 }
+
+#[test]
+fn a_rollout_or_a_pause_in_an_incident_keeps_no_useless_pods() {
+    let interruptions: [fn(&mut Service); 2] = [
+        |service| service.revision += 1,
+        |service| service.is_in_control = false,
+    ];
+    for interrupt in interruptions {
+        let mut service = Service::new(external("rate", 10), 0.5, 1);
+        (service.traffic.work, service.traffic.failing_share) = (0.01, 0.3);
+        let has_taken_two_steps = (0..120).any(|_| {
+            service.run_seconds(15);
+            service.latency().factor < 0.6
+        });
+        assert!(has_taken_two_steps);
+        interrupt(&mut service);
+        service.run_minutes(1);
+        service.is_in_control = true;
+        service.run_minutes(40);
+        assert_within(service.replicas(), 19.0, 24.0);
+    }
+}
+
+#[test]
+fn a_leader_that_is_always_late_saves_no_pods() {
+    for mut service in services_on(external("rate", 10)) {
+        service.traffic.work = 0.01;
+        service.run_minutes(20);
+        assert!(service.latency().factor > 1.1);
+        service.interval = 60;
+        service.run_minutes(5);
+        assert_within(service.latency().factor, 1.0, 1.0);
+    }
+}
+
+#[test]
+fn few_requests_that_mostly_fail_miss_the_goal() {
+    for (failing_share, verdict) in [(0.0, GoalVerdict::Pending), (0.6, GoalVerdict::Missed)] {
+        let mut service = Service::new(external("rate", 10), 5.0, 1);
+        (service.traffic.rate, service.traffic.failing_share) = (0.3, failing_share);
+        service.run_minutes(30);
+        assert_eq!(service.latency().status, LatencyStatus::TooFewRequests);
+        assert_eq!(service.latency().outcome.unwrap().verdict, verdict);
+    }
+}
