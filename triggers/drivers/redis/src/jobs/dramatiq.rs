@@ -1,6 +1,7 @@
 //! Dramatiq lists the ids of queued jobs in `NAMESPACE:QUEUE`. All unfinished ones are in the hash `NAMESPACE:QUEUE.msgs`.
 //! Delayed and failed jobs have other keys.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use neap_triggers::PollError;
@@ -13,8 +14,10 @@ use super::sightings::{MAX_TIMED, Sightings, digest};
 const HEARTBEAT_TIMEOUT_MILLIS: f64 = 60_000.0;
 /// A living worker polls at least every second.
 const LIVING_MILLIS: f64 = 10_000.0;
-/// Maximum number of dead processes whose jobs are counted, and of living ones. Producers are among them.
+/// Maximum number of processes of each kind that are read: living, recently dead, and known to have died with jobs.
 const MAX_PROCESSES: usize = 32;
+/// A longer id is not remembered. Dramatiq uses UUIDs.
+const MAX_ID_BYTES: usize = 128;
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -24,6 +27,8 @@ pub(super) struct Dramatiq {
     queued: Sightings,
     /// Jobs that dead workers hold.
     abandoned: u64,
+    /// The ids of those workers. Later exits, also of producers, push them out of the recently dead.
+    dead_holders: Vec<String>,
     /// The living processes that have held jobs, with the number at the last count.
     workers: Vec<(u128, u64)>,
     recount: Pause,
@@ -98,36 +103,68 @@ impl Dramatiq {
             .get(1)
             .and_then(|score| score.parse::<f64>().ok())
             .unwrap_or(0.0);
-        let dead = self
-            .held_by(redis, 0.0, latest - HEARTBEAT_TIMEOUT_MILLIS)
+        self.count_abandoned(redis, latest - HEARTBEAT_TIMEOUT_MILLIS)
             .await?;
-        self.abandoned = dead.iter().map(|(_, held)| held).sum();
-        let mut living = self
-            .held_by(redis, latest - LIVING_MILLIS, latest + LIVING_MILLIS)
+        let ids = self
+            .last_seen_between(redis, latest - LIVING_MILLIS, latest + LIVING_MILLIS)
             .await?;
+        let mut living = Vec::new();
+        for id in ids {
+            let held = self.held_by(redis, &id).await?;
+            living.push((digest(&id), held));
+        }
         // Producers have heartbeats too.
         living.retain(|(id, held)| *held > 0 || self.workers.iter().any(|(known, _)| known == id));
         self.workers = living;
         Ok(())
     }
 
-    /// Returns the jobs of each process whose last heartbeat is between these times, by a digest of its id.
-    async fn held_by(
+    /// Counts the jobs of the processes that have had no heartbeat after `cutoff`.
+    async fn count_abandoned(
+        &mut self,
+        redis: &mut Reader<'_>,
+        cutoff: f64,
+    ) -> Result<(), PollError> {
+        let mut dead = self.last_seen_between(redis, 0.0, cutoff).await?;
+        for id in &self.dead_holders {
+            if dead.contains(id) {
+                continue;
+            }
+            // A worker that was only stalled comes back.
+            let heartbeat = redis.text(&["ZSCORE", &self.heartbeats(), id]).await?;
+            if heartbeat.parse::<f64>().is_ok_and(|time| time <= cutoff) {
+                dead.push(id.clone());
+            }
+        }
+        let mut holders = Vec::new();
+        for id in dead {
+            let held = self.held_by(redis, &id).await?;
+            holders.push((id, held));
+        }
+        self.abandoned = holders.iter().map(|(_, held)| held).sum();
+        holders.retain(|(id, held)| *held > 0 && id.len() <= MAX_ID_BYTES);
+        holders.sort_by_key(|(_, held)| Reverse(*held));
+        holders.truncate(MAX_PROCESSES);
+        self.dead_holders = holders.into_iter().map(|(id, _)| id).collect();
+        Ok(())
+    }
+
+    /// Returns the ids of the latest processes whose last heartbeat is between these times.
+    async fn last_seen_between(
         &self,
         redis: &mut Reader<'_>,
         from: f64,
         to: f64,
-    ) -> Result<Vec<(u128, u64)>, PollError> {
+    ) -> Result<Vec<String>, PollError> {
         let (key, limit) = (self.heartbeats(), MAX_PROCESSES.to_string());
         let (from, to) = (from.to_string(), to.to_string());
         let words = ["ZREVRANGEBYSCORE", &key, &to, &from, "LIMIT", "0", &limit];
-        let mut counts = Vec::new();
-        for id in redis.texts(&words, MAX_PROCESSES).await? {
-            let key = format!("{}:__acks__.{id}.{}", self.namespace, self.queue);
-            let held = redis.count(&["SCARD", &key]).await?;
-            counts.push((digest(&id), held));
-        }
-        Ok(counts)
+        redis.texts(&words, MAX_PROCESSES).await
+    }
+
+    async fn held_by(&self, redis: &mut Reader<'_>, id: &str) -> Result<u64, PollError> {
+        let key = format!("{}:__acks__.{id}.{}", self.namespace, self.queue);
+        redis.count(&["SCARD", &key]).await
     }
 
     fn heartbeats(&self) -> String {

@@ -154,6 +154,16 @@ async fn dramatiq_holds_the_unfinished_jobs_of_living_workers() {
     let passed = pass(3_600).await;
     assert_eq!(queued_and_held(&trigger).await, (2, 3));
     assert!(jobs(&trigger).await.oldest_wait >= passed);
+
+    server
+        .repeat(1..=40, "ZADD shop:__heartbeats__ 105000 #")
+        .await;
+    pass(5).await;
+    assert_eq!(queued_and_held(&trigger).await, (2, 3), "a is still dead");
+    server.run("ZADD shop:__heartbeats__ 170000 a").await;
+    pass(5).await;
+    assert_eq!(queued_and_held(&trigger).await, (2, 5), "a is back");
+
     server.run("DEL shop:default; RPUSH shop:default 9").await;
     assert!(jobs(&trigger).await.oldest_wait < passed);
 }
