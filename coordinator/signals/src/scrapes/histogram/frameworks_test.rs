@@ -135,6 +135,13 @@ fn probes_are_subtracted_unless_agents_or_the_server_leave_them_out() {
         ("status_code='200'", "/ready", 4191, 0, 10),
         ("code='200',handler='/'", "/", 80, 0, 9),
         ("code='200',handler='/'", "/healthz", 80, 0, 10),
+        (
+            "code='200',handler='/'",
+            "/app-health/a/readyz",
+            15020,
+            0,
+            9,
+        ),
         ("job='render'", "/healthz", 80, 0, 10),
     ] {
         let mut test = Test::new(300, None);

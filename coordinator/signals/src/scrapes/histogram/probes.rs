@@ -39,7 +39,8 @@ impl Probes {
         let periods = pod.spec.recurring_probes.iter().filter_map(|probe| {
             let is_usual = match probe.port {
                 // Istio forwards the application's probes, which hides their paths.
-                Some(ISTIO_AGENT_PORT) => true,
+                // Subtracting too many is the safer error: it hides no late request.
+                Some(ISTIO_AGENT_PORT) => false,
                 Some(port) if SIDECAR_PORTS.contains(&port) => return None,
                 _ => is_usual_path(&probe.path),
             };
