@@ -15,7 +15,8 @@ const CLOUD_MONITORING_DELAY: Duration = Duration::from_secs(180);
 #[must_use]
 pub fn source_traits<'a>(trigger_type: &str, text: impl Fn(&key::Text) -> &'a str) -> SourceTraits {
     let counts_in_flight = match trigger_type {
-        "activemq" | "artemis-queue" | "azure-servicebus" | "solace-event-queue" => true,
+        "activemq" | "artemis-queue" | "azure-servicebus" | "gcp-cloudtasks"
+        | "solace-event-queue" => true,
         "azure-queue" => text(QUEUE_LENGTH_STRATEGY) != "visibleonly",
         "gcp-pubsub" => matches!(
             text(MODE),

@@ -410,6 +410,7 @@ fn a_goal_is_checked_against_what_its_source_counts_and_how_late() {
             vec![],
         ),
         ("gcp-pubsub", json!({}), vec![unstated, late]),
+        ("gcp-cloudtasks", json!({}), vec![unstated, late]),
         ("aws-sqs-queue", json!({}), vec![]),
         (
             "redis",
