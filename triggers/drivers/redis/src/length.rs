@@ -95,7 +95,7 @@ impl Length {
         let started = Instant::now();
         let length = link.run_within(call.timeout, self).await;
         let length = length.map(|length| length.max(0));
-        let jobs = match (&self.jobs, &length) {
+        let found = match (&self.jobs, &length) {
             (Some(finder), Ok(length)) => {
                 // The length must arrive in time even if the jobs do not.
                 let timeout = call.timeout.saturating_sub(started.elapsed()) / 2;
@@ -104,11 +104,12 @@ impl Length {
                     .find(link, &self.name, length.unsigned_abs(), call)
                     .await
             }
-            _ => None,
+            _ => Ok(None),
         };
+        let (jobs, incomplete) = (found.unwrap_or(None), found.err());
         let (queued, held) = jobs.map_or((0, 0), |jobs| (jobs.queued, jobs.held));
         if let Some(idle) = &self.idle {
-            let is_idle = length == Ok(0) && queued == 0 && held == 0;
+            let is_idle = length == Ok(0) && queued == 0 && held == 0 && incomplete.is_none();
             idle.set(is_idle.then(|| self.name.clone()));
         }
         let length = length?;
@@ -119,7 +120,7 @@ impl Length {
             // Jobs with a priority are in other keys, and would otherwise wait at zero for ever.
             active: length.max(queued as i64) > self.activation,
             no_data: false,
-            incomplete: None,
+            incomplete,
             counters: self.jobs.is_some().then(|| Arc::new(counters)),
         })
     }

@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
 
     pub(super) async fn call(&mut self, words: &[&str]) -> Result<Reply, PollError> {
         if self.received >= MAX_BYTES {
-            return Err(response_error("the jobs are too large to read".to_owned()));
+            return Err(too_large());
         }
         self.client.reconnect_if_needed().await?;
         let reply = Box::pin(self.client.call(words)).await;
@@ -93,6 +93,11 @@ impl<'a> Reader<'a> {
         };
         reply
     }
+}
+
+/// Returns the error of a poll that has reached its limit of bytes.
+pub(super) fn too_large() -> PollError {
+    response_error("the jobs are too large to read".to_owned())
 }
 
 fn into_text(reply: Reply) -> Result<String, PollError> {

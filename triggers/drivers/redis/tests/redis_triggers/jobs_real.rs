@@ -342,6 +342,29 @@ async fn only_the_length_is_read_without_a_goal_or_permission() {
 
 #[tokio::test]
 #[ignore = "needs redis-server: tests/run unit"]
+async fn jobs_that_become_unreadable_prevent_a_scale_down_for_ten_minutes() {
+    let server = Server::start().await;
+    deliver(&server, "", 1, &celery_job("celery", None, 100)).await;
+    let trigger = server.trigger("redis", "listName=celery username=neap", true);
+    // The second failure gets its own ten minutes.
+    for _ in 0..2 {
+        server.run("ACL SETUSER neap on >s3cret ~* +@read").await;
+        pass(10).await;
+        assert_eq!(jobs(&trigger).await.framework, Framework::Celery);
+        server.run("ACL SETUSER neap resetkeys ~celery").await;
+        for seconds in [0, 1, 300] {
+            pass(seconds).await;
+            let cause = poll(&trigger).await.unwrap().incomplete;
+            assert!(cause.unwrap().contains("ACL"));
+            assert!(polled(&trigger).quick_check().is_none(), "it is not idle");
+        }
+        pass(300).await;
+        assert_eq!(poll(&trigger).await.unwrap().incomplete, None);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs redis-server: tests/run unit"]
 async fn a_cluster_gives_the_jobs_or_with_a_missing_slot_the_length() {
     let server = Server::start_with(&[
         "--cluster-enabled",
