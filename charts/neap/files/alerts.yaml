@@ -85,19 +85,26 @@ groups:
           description: 'Another client keeps changing the replicas of {{ $value }} targets. Neap writes them at most once in 15 s.'
           runbook: docs/runbook.md#neaptargetcontested
       - alert: NeapGoalMissed
-        # Unlike "for", the count survives a failover, and the idle times between bursts.
+        # Unlike "for", the counts survive a failover and idle times. Those of 6 hours cover workloads that are mostly idle.
         expr: >-
           max by (namespace, kind, name, goal) (neap_goal_state{state="missed"} and on (job, instance) neap_leader == 1)
-          and count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="missed"}))[1h:1m]) > 30
+          and (count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="missed"}))[1h:1m]) > 30
+          or (count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="missed"}))[6h:1m]) > 30
+          unless count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="missed"}))[6h:1m])
+          <= count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="met"}))[6h:1m])))
         labels:
           severity: warning
         annotations:
           summary: A workload misses its goal
-          description: 'The goal for the {{ $labels.goal }} was missed for most of the last hour. "neap explain {{ $labels.kind }}/{{ $labels.name }} -n {{ $labels.namespace }}" says why.'
+          description: 'The goal for the {{ $labels.goal }} has been missed for more than 30 minutes in total. "neap explain {{ $labels.kind }}/{{ $labels.name }} -n {{ $labels.namespace }}" says why.'
           runbook: docs/runbook.md#neapgoalmissed
       - alert: NeapGoalNotInEffect
-        expr: max by (namespace, kind, name, goal) (neap_goal_state{state="not_in_effect"} and on (job, instance) neap_leader == 1)
-        for: 30m
+        expr: >-
+          max by (namespace, kind, name, goal) (neap_goal_state{state="not_in_effect"} and on (job, instance) neap_leader == 1)
+          and (count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="not_in_effect"}))[1h:1m]) > 30
+          or (count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="not_in_effect"}))[6h:1m]) > 30
+          unless count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state="not_in_effect"}))[6h:1m])
+          <= count_over_time((max by (namespace, kind, name, goal) (neap_goal_state{state=~"met|missed|pending"}))[6h:1m])))
         labels:
           severity: warning
         annotations:

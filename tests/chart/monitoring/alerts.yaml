@@ -278,12 +278,36 @@
     40:
       - alert: NeapGoalMissed
         labels: {severity: warning, namespace: shop, kind: scaledobject, name: bursts, goal: wait}
-        says: The goal for the wait was missed for most of the last hour. "neap explain scaledobject/bursts -n shop" says why.
+        says: The goal for the wait has been missed for more than 30 minutes in total. "neap explain scaledobject/bursts -n shop" says why.
       - &goal_ignored
         alert: NeapGoalNotInEffect
         labels: {severity: warning, namespace: shop, kind: hpa, name: web, goal: latency}
         says: The goal for the latency has no effect. "neap explain hpa/web -n shop" says why.
     50: [*goal_ignored]
+
+- name: the goal of a worker that runs 20 minutes an hour fires in its second run
+  exported:
+    neap-coordinator-0:
+      neap_leader: 1x90
+      neap_goal_state{namespace="shop", kind="scaledobject", name="late", goal="wait", state="missed"}: 1x19 stale _x39 1x19 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="late", goal="wait", state="idle"}: _x20 1x39 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="unmeasured", goal="wait", state="not_in_effect"}: 1x19 stale _x39 1x19 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="unmeasured", goal="wait", state="idle"}: _x20 1x39 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="mostly-met", goal="wait", state="missed"}: 1x19 stale _x39 1x19 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="mostly-met", goal="wait", state="met"}: _x20 1x39 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="mostly-measured", goal="wait", state="not_in_effect"}: 1x19 stale _x39 1x19 stale
+      neap_goal_state{namespace="shop", kind="scaledobject", name="mostly-measured", goal="wait", state="met"}: _x20 1x39 stale
+  firing:
+    19: []
+    65: []
+    75:
+      - alert: NeapGoalMissed
+        labels: {severity: warning, namespace: shop, kind: scaledobject, name: late, goal: wait}
+        says: The goal for the wait has been missed for more than 30 minutes in total. "neap explain scaledobject/late -n shop" says why.
+      - alert: NeapGoalNotInEffect
+        labels: {severity: warning, namespace: shop, kind: scaledobject, name: unmeasured, goal: wait}
+        says: The goal for the wait has no effect. "neap explain scaledobject/unmeasured -n shop" says why.
+    85: []
 
 - name: adopted HPAs that are refused or fail are named
   exported:
