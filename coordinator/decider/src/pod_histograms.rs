@@ -20,6 +20,10 @@ pub(super) struct Counted {
 }
 
 impl PodHistograms {
+    pub(super) fn has_streams(&self) -> bool {
+        self.0.as_ref().is_some_and(HistogramReader::has_streams)
+    }
+
     /// To be called every [`HistogramReader::INTERVAL`].
     pub(super) fn read(
         &mut self,

@@ -60,6 +60,8 @@ pub(super) struct Totals {
     pub(super) uses_finer: bool,
     /// Whether the agent has added up series. Sums cannot be compared with single series.
     pub(super) is_summed: bool,
+    /// Whether a stream has begun that the counts leave out.
+    pub(super) has_streams: bool,
     /// Whether the histogram itself shows failures.
     has_outcomes: bool,
     is_http_server: bool,
@@ -103,6 +105,10 @@ impl Totals {
         let Some(part) = histogram.part_of(series) else {
             return;
         };
+        if part == Part::Streams {
+            self.has_streams |= value > 0;
+            return;
+        }
         let (labels, mut digest) = (histogram.outcome_labels(series), DefaultHasher::new());
         labels.hash(&mut digest);
         self.is_summed |= series.other_labels == Series::SUMMED;

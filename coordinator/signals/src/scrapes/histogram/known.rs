@@ -1,6 +1,6 @@
 //! The histograms of requests that Neap knows, and what their labels mean.
 
-use neap_exposition::MatchOp::{self, Equal, NotEqual, NotMatches};
+use neap_exposition::MatchOp::{self, Equal, Matches, NotEqual, NotMatches};
 
 /// The labels of one family of histograms.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +62,7 @@ const FLASK: Convention = Convention {
 const GRPC: Convention = Convention {
     outcomes: &["code", "grpc_code"],
     counted: &[
-        ("grpc_type", NotMatches, ".*(?:stream|STREAMING)"),
+        ("grpc_type", NotMatches, GRPC_STREAM_TYPES),
         ("grpc_service", NotEqual, GRPC_HEALTH),
     ],
     ..UNLABELLED
@@ -86,6 +86,19 @@ const LINKERD: Convention = Convention {
     is_sidecar: true,
 };
 const GRPC_HEALTH: &str = "grpc.health.v1.Health";
+const GRPC_STREAM_TYPES: &str = ".*(?:stream|STREAMING)";
+/// gRPC's histogram, and the counter that shows a stream before it has ended.
+pub(super) const GRPC_STARTS: (&str, &str) =
+    ("grpc_server_handling_seconds", "grpc_server_started_total");
+/// The streams of that counter that are load.
+pub(super) const GRPC_STREAMS: [(&str, MatchOp, &str); 2] = [
+    ("grpc_type", Matches, GRPC_STREAM_TYPES),
+    (
+        "grpc_service",
+        NotMatches,
+        "grpc[.](?:health|reflection)[.].*",
+    ),
+];
 
 /// The first that a pod has is used. For vLLM, the others would measure whole streams. Sidecars come last, because they
 /// know neither paths nor streams.

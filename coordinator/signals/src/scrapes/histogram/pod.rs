@@ -89,6 +89,12 @@ impl PodHistogram {
             .map(|(histogram, _)| (histogram, bound, is_finer))
     }
 
+    pub(super) fn has_streams(&self) -> bool {
+        self.counted
+            .as_ref()
+            .is_some_and(|(totals, _)| totals.has_streams)
+    }
+
     /// Keeps the search going while the `best` histogram of all pods is better than its own.
     pub(super) fn compare_with(&mut self, best: usize) {
         self.is_behind = self.found.is_some_and(|(own, _)| best < own);

@@ -8,7 +8,7 @@ use neap_exposition::MatchOp::{self, Equal, Matches, NotMatches};
 use neap_exposition::{Matcher, NAME_LABEL, Selection, Series};
 use neap_promql::{Query, QueryError};
 
-use super::known::{COUNTERS, Convention, FINER, USUAL};
+use super::known::{COUNTERS, Convention, FINER, GRPC_STARTS, GRPC_STREAMS, USUAL};
 use super::probes::USUAL_PATHS;
 
 /// The selector of [`Purpose::Inventory`] for what Spring Boot exposes even without buckets.
@@ -50,6 +50,8 @@ pub(super) enum Part {
     Counter,
     /// See [`FINER`].
     Finer,
+    /// See [`GRPC_STREAMS`].
+    Streams,
 }
 
 #[derive(Debug)]
@@ -104,6 +106,11 @@ impl Histogram {
         if let Some(finer) = &finer {
             parts.push((Part::Finer, vec![named(&format!("{finer}_bucket"))]));
         }
+        if name == GRPC_STARTS.0 && is_open("grpc_type") {
+            let mut streams = vec![named(GRPC_STARTS.1)];
+            streams.extend(GRPC_STREAMS.map(|(label, op, value)| matcher(label, op, value)));
+            parts.push((Part::Streams, streams));
+        }
         let mut labels = Vec::from_iter(convention.outcomes.iter().copied().chain(["le"]));
         labels.sort_unstable();
         Self {
@@ -152,7 +159,7 @@ impl Histogram {
             match part {
                 Part::Buckets | Part::Finer => matchers.push(matcher("le", Matches, bounds)),
                 Part::WithoutPath => matchers.push(last_bucket()),
-                Part::Counter => {}
+                Part::Counter | Part::Streams => {}
             }
             matchers
         });

@@ -90,6 +90,11 @@ impl HistogramReader {
         self.source.as_ref()
     }
 
+    /// Returns whether one of the pods has served a gRPC stream, which the counts leave out.
+    pub fn has_streams(&self) -> bool {
+        self.pods.values().any(|(state, _)| state.has_streams())
+    }
+
     /// Returns the requests that `pods` have finished since the last call. Those of a short gap come with the second
     /// reading after it.
     ///
