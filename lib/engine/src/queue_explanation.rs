@@ -196,6 +196,10 @@ pub(crate) fn apply_rule(
         None if queue.has_counters => GoalStatus::Learning,
         None => GoalStatus::NoCounters,
         _ if queue.level.is_stuck => GoalStatus::NoProgress,
+        // More pods cannot take over what others have prefetched.
+        _ if queue.pods_hold_messages && queue.level.prefetched >= queue.waiting.max(1.0) => {
+            GoalStatus::MessagesHeld
+        }
         _ if late.is_some() && queue.ceiling.is_some() => GoalStatus::NoThroughputGain,
         _ if late.is_some_and(|own| own.decided_by == Term::Partitions) => {
             GoalStatus::TooFewPartitions
@@ -259,7 +263,7 @@ pub(crate) fn note_limits(queues: &mut [QueueExplanation], steps: &[Step], desir
             };
             needed > desired && is_late(own.expected_wait, queue.max_wait)
         };
-        if queue.calculation.is_some_and(is_short) {
+        if queue.calculation.is_some_and(is_short) && queue.prefetched < queue.waiting.max(1.0) {
             let limits = steps.iter().filter_map(limit);
             queue.status = limits.fold(queue.status, GoalStatus::max);
         }

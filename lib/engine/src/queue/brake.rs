@@ -92,6 +92,11 @@ impl Brake {
         }
     }
 
+    /// Whether a depth is falling. Its pods are at work then, whatever they have shown before.
+    pub(super) fn is_draining(&self) -> bool {
+        self.result.per_second() > self.result.error()
+    }
+
     /// Returns the former number of pods, while those that were added since have shown no effect.
     pub(super) fn doubted_above(&self) -> Option<f64> {
         Some(self.baseline.filter(|_| self.doubt_seconds > 0.0)?.pods)

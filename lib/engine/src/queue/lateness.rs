@@ -11,8 +11,8 @@ use neap_units::Timestamp;
 
 /// The goal is judged over this time.
 pub(super) const PERIOD: Duration = Duration::from_secs(600);
-/// It is missed if a larger share of the messages is late.
-pub(super) const ALLOWED_SHARE: f64 = 0.01;
+/// It is missed if a larger share of the messages is late, and then until the share is half of this.
+const ALLOWED_SHARE: f64 = 0.01;
 /// A total is recorded so many times within the span for which it is kept.
 const RECORDS: u32 = 20;
 
@@ -57,6 +57,7 @@ pub(super) struct Lateness {
     taken_late: Total,
     /// Of the messages that were taken within the period, or are overdue. `None` if there are none.
     pub(super) share: Option<f64>,
+    pub(super) is_missed: bool,
 }
 
 impl Lateness {
@@ -83,5 +84,6 @@ impl Lateness {
         let all = self.taken.add(taken, PERIOD, now) + overdue;
         self.overdue = overdue;
         self.share = (all >= 1.0).then(|| (late / all).clamp(0.0, 1.0));
+        self.is_missed = self.share > Some(ALLOWED_SHARE / if self.is_missed { 2.0 } else { 1.0 });
     }
 }

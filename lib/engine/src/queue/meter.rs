@@ -10,7 +10,7 @@ use super::estimate::{QueueEstimate, QueueMode};
 use super::flow::Flow;
 use super::goal::WaitGoal;
 use super::interval::{FEW_MESSAGES, Interval, Known, MEASURING_SECONDS};
-use super::lateness::{ALLOWED_SHARE, Lateness, PERIOD};
+use super::lateness::{Lateness, PERIOD};
 use super::learnt::{Basis, Learnt};
 use super::level::Level;
 use super::pod_rate::PodRateLearner;
@@ -222,6 +222,7 @@ impl QueueMeter {
             arrival_rate: self.arrivals.as_ref().map(Arrivals::raw_mean),
             useful_pods: at_ceiling
                 .or(self.brake.doubted_above())
+                .filter(|_| !(self.is_depth && self.brake.is_draining()))
                 .unwrap_or(f64::INFINITY),
             keeps_jumping: self.dropped.0 >= MAX_JUMPS,
             calm_seconds: self.calm_seconds,
@@ -387,7 +388,7 @@ impl QueueMeter {
     }
 
     fn is_missed(&self) -> bool {
-        self.lateness.share > Some(ALLOWED_SHARE) || self.level.is_stuck
+        self.lateness.is_missed || self.level.is_stuck
     }
 
     /// Whether readings arrive, but cannot be compared with each other.
@@ -420,7 +421,11 @@ impl QueueMeter {
         };
         let is_held = self.level.in_flight > Some(0.0) || self.level.prefetched > 0.0;
         let is_counted = !self.is_depth || self.level.framework.is_some();
-        let is_at_work = is_held && is_counted && self.pod_rate().is_some_and(is_recent);
+        let is_at_work = is_held
+            && is_counted
+            && self
+                .pod_rate()
+                .map_or(self.level.framework.is_some(), is_recent);
         let has_arrivals = !self.is_depth && !self.is_blind() && self.interval?.arrived > 0.0;
         (has_arrivals || !is_at_work).then_some(has_arrivals)
     }

@@ -178,3 +178,14 @@ fn pods_that_stay_slow_still_meet_the_goal() {
     model.run(1_200, 20.0);
     assert!(model.wait_p99() <= 10.0, "{}", model.wait_p99());
 }
+
+#[test]
+fn the_pods_of_a_depth_stay_when_a_stall_is_over() {
+    let mut model = Model::steady(Kind::Depth, 1, 10.0);
+    (model.spec.max_replicas, model.paused_until) = (16, model.now() + 120.0);
+    model.run(120, 10.0);
+    assert_eq!(model.status(), Some(GoalStatus::NoThroughputGain));
+    model.forget_results();
+    model.run(300, 30.0);
+    assert!(model.range().0 >= 6, "{:?}", model.range());
+}

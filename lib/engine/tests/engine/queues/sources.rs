@@ -205,3 +205,19 @@ fn pods_are_not_judged_before_a_delayed_source_can_show_them() {
     println!("{braked} s braked, {pods:.1} pods, {late:.3} late");
     assert!(braked == 0 && late <= 0.01 && pods <= 30.0);
 }
+
+#[test]
+fn jobs_that_wait_inside_a_worker_keep_it_and_blame_its_prefetch() {
+    for (time, status) in [
+        (Some(Duration::from_secs(4)), GoalStatus::MessagesHeld),
+        (None, GoalStatus::NoCounters),
+    ] {
+        let mut model = workers(Celery, 1);
+        (model.spec.min_replicas, model.spec.max_replicas) = (0, 2);
+        (model.spec.cooldown, model.seconds_per_message) = (Duration::from_secs(10), 100.0);
+        model.goal().time_per_message = time;
+        model.add(30);
+        model.run(60, 0.0);
+        assert_eq!((model.range(), model.status()), ((2, 2), Some(status)));
+    }
+}
