@@ -89,7 +89,7 @@ pub(crate) fn keep_workers_active(
     // Another trigger, or the behavior, may never let the replicas fall to one.
     let can_fall = needs.len() == spec.triggers.len() && !is_disabled(spec, Direction::Down);
     for need in needs {
-        if need.replicas.is_some_and(|own| can_fall || own > last)
+        if (can_fall || need.replicas > Some(last))
             && let Some(TriggerInput::Value(_)) = inputs.get(need.trigger)
         {
             active[need.trigger] = Some(true);

@@ -4,6 +4,7 @@ use neap_units::Timestamp;
 
 use crate::evaluation::Evaluation;
 use crate::evaluation_builder::EvaluationBuilder;
+use crate::goal_outcome::GoalVerdict;
 use crate::metrics::TriggerInputs;
 use crate::observation::{Observation, Reading};
 use crate::scaling_modifiers::composite_metric;
@@ -119,6 +120,16 @@ fn apply_wait_goal(builder: &mut EvaluationBuilder<'_>) {
                 queue_explanation::apply_rule(estimate, goal, builder.counts().hpa);
             builder.queue_needs.push(need);
             builder.queues.push(explanation);
+        }
+    }
+    // The goal is for all queues, so those that could be read do not show that it is met.
+    if builder.queues.len() < observation.queues.len() {
+        for outcome in builder
+            .queues
+            .iter_mut()
+            .filter_map(|queue| queue.outcome.as_mut())
+        {
+            outcome.verdict = outcome.verdict.max(GoalVerdict::NotInEffect);
         }
     }
 }

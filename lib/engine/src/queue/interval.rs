@@ -6,6 +6,8 @@ use neap_units::{SourceTraits, Timestamp};
 
 use super::starts::{PodRange, Starts};
 
+/// Readings that follow the last one sooner are left out. Their difference would be mostly noise.
+pub(super) const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// Shortest time over which a rate is averaged.
 pub(super) const MEASURING_SECONDS: f64 = 15.0;
 /// So few messages are neither a rate nor a batch.

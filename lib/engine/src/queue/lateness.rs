@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use neap_units::Timestamp;
 
+use super::interval::MIN_INTERVAL;
+
 /// The goal is judged over this time.
 pub(super) const PERIOD: Duration = Duration::from_secs(600);
 /// It is missed if a larger share of the messages is late, and then until the share is half of this.
@@ -53,6 +55,10 @@ pub(super) struct Lateness {
     arrived: Total,
     waiting: f64,
     overdue: f64,
+    /// While the source shows a late job: since when it has waited, and the fewest jobs that have waited with it.
+    oldest: Option<(Timestamp, f64)>,
+    /// Whether such a job has been taken since the last reading.
+    has_taken_oldest: bool,
     taken: Total,
     taken_late: Total,
     /// Of the messages that were taken within the period, or are overdue. `None` if there are none.
@@ -61,7 +67,22 @@ pub(super) struct Lateness {
 }
 
 impl Lateness {
-    /// Takes a reading. `taken` is `None` after a break. `is_late` says that the source itself shows a late message.
+    /// Takes the wait of the oldest job, if it is late. Others may overtake it, as when its worker has died.
+    pub(super) fn observe_oldest(&mut self, wait: Option<Duration>, waiting: f64, now: Timestamp) {
+        let former = self.oldest;
+        self.oldest = wait.map(|wait| {
+            (
+                now - wait,
+                former.map_or(waiting, |(_, fewest)| fewest.min(waiting)),
+            )
+        });
+        self.has_taken_oldest = former.is_some_and(|(before, _)| {
+            self.oldest
+                .is_none_or(|(since, _)| since.since(before) >= MIN_INTERVAL)
+        });
+    }
+
+    /// Takes a reading. `taken` is `None` after a break. `is_late` says that the messages that pods start now are late.
     pub(super) fn add(
         &mut self,
         (taken, waiting): (Option<f64>, f64),
@@ -80,8 +101,12 @@ impl Lateness {
             (true, true) => taken,
             _ => taken.clamp(0.0, self.overdue),
         };
-        let late = self.taken_late.add(late, PERIOD, now) + overdue;
-        let all = self.taken.add(taken, PERIOD, now) + overdue;
+        let late = late.max(f64::from(self.has_taken_oldest));
+        let still_waiting = self
+            .oldest
+            .map_or(overdue, |(_, fewest)| overdue.max(fewest));
+        let late = self.taken_late.add(late, PERIOD, now) + still_waiting;
+        let all = self.taken.add(taken, PERIOD, now) + still_waiting;
         self.overdue = overdue;
         self.share = (all >= 1.0).then(|| (late / all).clamp(0.0, 1.0));
         self.is_missed = self.share > Some(ALLOWED_SHARE / if self.is_missed { 2.0 } else { 1.0 });

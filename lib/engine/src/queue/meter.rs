@@ -9,7 +9,7 @@ use super::brake::Brake;
 use super::estimate::{QueueEstimate, QueueMode};
 use super::flow::Flow;
 use super::goal::WaitGoal;
-use super::interval::{FEW_MESSAGES, Interval, Known, MEASURING_SECONDS};
+use super::interval::{FEW_MESSAGES, Interval, Known, MEASURING_SECONDS, MIN_INTERVAL};
 use super::lateness::{Lateness, PERIOD};
 use super::learnt::{Basis, Learnt};
 use super::level::Level;
@@ -21,8 +21,6 @@ use crate::growth::Growth;
 
 /// Assumed until a start has been timed, or has taken longer.
 const DEFAULT_START_TIME: Duration = Duration::from_secs(15);
-/// Readings that follow the last one sooner are left out. Their difference would be mostly noise.
-const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// A new meter removes no pod for this time. Arrivals that cannot be measured for as long are forgotten.
 const SETTLING_TIME: Duration = Duration::from_secs(60);
 /// A counter that falls and returns jumps twice. After that, it is believed.
@@ -58,6 +56,8 @@ pub struct QueueMeter {
     level: Level,
     interval: Option<Interval>,
     is_depth: bool,
+    /// Whether it continues from a stored state.
+    is_successor: bool,
     /// The times of the first reading, and of the last one that was measured.
     read: Option<(Timestamp, Timestamp)>,
     /// Whether a poll has failed since the last reading.
@@ -93,6 +93,8 @@ impl QueueMeter {
             goal,
             learnt,
             starts: Starts::new(&learnt),
+            is_successor: learnt.pod_rate.is_some()
+                || (goal.time_per_message.is_some() && learnt != Learnt::default()),
             ..Self::default()
         }
     }
@@ -186,6 +188,10 @@ impl QueueMeter {
             self.idle_for + at.since(since)
         };
         self.level = level;
+        if self.is_depth && known.pod_rate.is_none() {
+            // Without a rate, no interval would ever end these.
+            (self.learnt.is_stalled, self.learnt.ceiling) = (false, None);
+        }
         self.follow_waits(&known, at);
         self.follow_standstill(&known, at);
         if let Some(interval) = self.interval {
@@ -237,22 +243,19 @@ impl QueueMeter {
         let (level, max_wait) = (&self.level, self.goal.max_wait);
         let pod_seconds = f64::from(known.starts.ready().max(1)) * max_wait.as_secs_f64();
         let is_late = level.oldest_wait > Some(max_wait);
-        // Celery only records for how long workers have held a job.
-        let is_overfetched = (is_late && level.framework == Some(Framework::Celery))
-            || self.wait_in_fullest_process(known, at) > Some(max_wait.as_secs_f64())
+        let is_overfetched = self.wait_in_fullest_process(known, at) > Some(max_wait.as_secs_f64())
             || known
                 .pod_rate
                 .is_some_and(|rate| level.prefetched > rate * pod_seconds);
-        if is_overfetched {
+        // Celery only records for how long workers have held a job.
+        if is_overfetched || (is_late && level.framework == Some(Framework::Celery)) {
             self.overfetched_at = Some(at);
         }
+        self.lateness
+            .observe_oldest(level.oldest_wait.filter(|_| is_late), level.waiting, at);
         let taken = self.interval.map(|interval| interval.taken);
-        self.lateness.add(
-            (taken, level.waiting),
-            is_late || is_overfetched,
-            max_wait,
-            at,
-        );
+        self.lateness
+            .add((taken, level.waiting), is_overfetched, max_wait, at);
     }
 
     /// Returns the seconds until the process with the most jobs starts the last of them.
@@ -376,6 +379,16 @@ impl QueueMeter {
         GoalOutcome {
             verdict: match mode {
                 _ if self.is_missed() => GoalVerdict::Missed,
+                // Without counters, nothing shows that other jobs overtake a late one.
+                QueueMode::Rates
+                    if self.is_depth && self.level.oldest_wait > Some(self.goal.max_wait) =>
+                {
+                    GoalVerdict::Pending
+                }
+                // The former meter may have counted late messages.
+                QueueMode::Rates if self.is_successor && self.age() < SETTLING_TIME => {
+                    GoalVerdict::Pending
+                }
                 QueueMode::Rates if self.lateness.share.is_some() => GoalVerdict::Met,
                 QueueMode::Rates => GoalVerdict::Pending,
                 QueueMode::Threshold if !self.is_depth => GoalVerdict::Pending,

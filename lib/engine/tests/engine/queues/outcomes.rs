@@ -1,9 +1,12 @@
 //! The goal reports whether it was met, and saves no pods after a miss.
 
-use neap_engine::{GoalOutcome, GoalStatus, GoalVerdict, QueueMode, Term};
+use neap_engine::{
+    Failure, GoalOutcome, GoalStatus, GoalVerdict, Observation, QueueEstimate, QueueMode, Reading,
+    Term, evaluate,
+};
 
 use super::model::{Kind, Model};
-use crate::support::external;
+use crate::support::{at, external, units, value};
 
 fn outcome(model: &Model) -> GoalOutcome {
     model.explanation().outcome.unwrap()
@@ -77,4 +80,53 @@ fn a_goal_that_cannot_measure_is_not_in_effect() {
     for model in [without_rate, with_gaps] {
         assert_eq!(outcome(&model).verdict, GoalVerdict::NotInEffect);
     }
+}
+
+#[test]
+fn a_new_leader_waits_a_minute_before_it_reports_success() {
+    let mut model = Model::steady(Kind::Shared, 15, 20.0);
+    model.fail_over();
+    for expected in [GoalVerdict::Pending, GoalVerdict::Met] {
+        model.run(50, 20.0);
+        assert_eq!(outcome(&model).verdict, expected);
+    }
+}
+
+#[test]
+fn a_depth_that_loses_its_rate_forgets_a_stall_and_still_steps_through_one_replica() {
+    let mut model = Model::steady(Kind::Depth, 15, 20.0);
+    model.paused_until = model.now() + 300.0;
+    model.add(1_000);
+    model.run(300, 0.0);
+    assert_eq!(model.status(), Some(GoalStatus::NoProgress));
+    model.goal().time_per_message = None;
+    (model.spec.min_replicas, model.spec.cooldown) = (0, std::time::Duration::from_secs(30));
+    model.fail_over();
+    model.run(600, 0.0);
+    assert_eq!(outcome(&model).verdict, GoalVerdict::NotInEffect);
+    model.replicas.dedup();
+    assert!(model.replicas.ends_with(&[1, 0]), "{:?}", model.replicas);
+}
+
+#[test]
+fn a_goal_is_not_in_effect_while_one_of_its_queues_cannot_be_read() {
+    let mut model = Model::new(Kind::Shared, 1);
+    model.spec.triggers.push(external("other", 5));
+    let (mut queues, values) = ([QueueEstimate::default(); 2], [units(1)]);
+    queues[1].trigger = 1;
+    let observation = Observation {
+        spec_replicas: 1,
+        status_replicas: 1,
+        ready_replicas: None,
+        pods: &[],
+        selector_error: None,
+        readings: &[
+            value(&values, at(0)),
+            Reading::Failed(Failure::source("refused", at(0))),
+        ],
+        queues: &queues,
+        latency: None,
+    };
+    model.last = Some(evaluate(&model.spec, &model.state, &observation, at(0)));
+    assert_eq!(outcome(&model).verdict, GoalVerdict::NotInEffect);
 }

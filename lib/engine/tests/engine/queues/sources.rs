@@ -221,3 +221,29 @@ fn jobs_that_wait_inside_a_worker_keep_it_and_blame_its_prefetch() {
         assert_eq!((model.range(), model.status()), ((2, 2), Some(status)));
     }
 }
+
+#[test]
+fn jobs_that_linger_count_once() {
+    for (held, seconds, expected) in [(1, 200, QueueMode::Rates), (3, 30, QueueMode::Cautious)] {
+        let mut model = workers(Celery, 1);
+        model.goal().time_per_message = Some(Duration::from_millis(250));
+        let mut meter = QueueMeter::new(*model.goal(), &model.state, "s0-queue");
+        meter.observe_workers(
+            &Workers {
+                replicas: 2,
+                ready: 2,
+                revision: None,
+            },
+            at(0),
+        );
+        for second in 0..seconds {
+            let jobs = Jobs {
+                held,
+                oldest_wait: Some(at(second).since(at(0))),
+                ..model.queue.jobs(Celery)
+            };
+            meter.observe_queue(&QueueCounters::Jobs(jobs), at(second));
+        }
+        assert_eq!(meter.estimate(0, at(seconds)).mode, expected);
+    }
+}
