@@ -16,7 +16,7 @@ def interface(tree: Path) -> Iterator[Item]:
     for folder in ("lib", "triggers"):
         for code in rust(tree / folder):
             yield from names_in_code("coordinator", code)
-    for code in rust(tree / "cli"):
+    for code in (*rust(tree / "cli"), *rust(tree / "lib/models")):
         yield from (("JSON keys in the code of neap", key) for key in json_keys(code))
     yield from chart_values(tree / "charts/neap/values.yaml")
     yield from trigger_fields(tree / "docs")
