@@ -114,7 +114,8 @@ async fn the_rate_is_learnt_from_the_counters_and_the_ready_pods() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_an_incomplete_reading_lacked_does_not_count_as_arrivals() {
     let mut queue = Queue::start().await;
-    queue.run(5);
+    // The rate of the first seconds is discounted.
+    queue.run(15);
     queue.unseen = 400;
     queue.run(1);
     queue.unseen = 0;
