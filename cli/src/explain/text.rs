@@ -304,10 +304,8 @@ mod tests {
         assert_eq!(rest, expected);
     }
 
-    #[test]
-    fn a_goal_for_the_latency_has_a_section_without_control_characters() {
-        let goal = r#""latency": {"max_latency": {"secs": 2, "nanos": 0}, "percentile": 99, "status": "Met", "factor": 1,
-            "source": {"Histogram": {"metric": "a\u001bb"}}, "targets": [], "pod_hours_saved": 0}, "next""#;
+    /// Returns the text for [`DETAILS`], with `goal` in place of the key "next".
+    fn text_with(goal: &str) -> String {
         let details: TargetDetails =
             serde_json::from_str(&DETAILS.replacen(r#""next""#, goal, 1)).unwrap();
         let mut out = Vec::new();
@@ -318,7 +316,14 @@ mod tests {
             &mut out,
         )
         .unwrap();
-        let text = String::from_utf8(out).unwrap();
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn a_goal_for_the_latency_has_a_section_without_control_characters() {
+        let goal = r#""latency": {"max_latency": {"secs": 2, "nanos": 0}, "percentile": 99, "status": "Met", "factor": 1,
+            "source": {"Histogram": {"metric": "a\u001bb"}}, "targets": [], "pod_hours_saved": 0}, "next""#;
+        let text = text_with(goal);
         let expected = [
             "Latency:",
             "  Goal        99% of the requests within 2 s",
@@ -337,17 +342,7 @@ mod tests {
     #[test]
     fn an_ignored_goal_for_the_wait_has_a_section_and_a_condition() {
         let goal = r#""unused_wait_goal": {"max_wait": {"secs": 20, "nanos": 0}, "has_queue": false}, "next""#;
-        let details: TargetDetails =
-            serde_json::from_str(&DETAILS.replacen(r#""next""#, goal, 1)).unwrap();
-        let mut out = Vec::new();
-        write(
-            &details,
-            0,
-            "2026-11-22T02:31:10Z".parse().unwrap(),
-            &mut out,
-        )
-        .unwrap();
-        let text = String::from_utf8(out).unwrap();
+        let text = text_with(goal);
         for part in [
             "Wait:\n  Goal         99% of the messages wait at most 20 s",
             "  Status       The goal is not in effect. No trigger",
