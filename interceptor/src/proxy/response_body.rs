@@ -97,18 +97,15 @@ impl Body for ResponseBody {
                 insertions,
                 ..
             } => {
-                if let Some(deadline) = deadline
+                let mut frame = if let Some(deadline) = deadline
                     && deadline.as_mut().poll(context).is_ready()
                 {
-                    if let Some(stopwatch) = in_flight.stopwatch() {
-                        stopwatch.fail();
-                    }
-                    *self = Self::Failed(Some(BodyError::Timeout));
-                    return yield_turn(context);
-                }
-                let mut frame = Pin::new(&mut *body)
-                    .poll_frame(context)
-                    .map_err(BodyError::Endpoint);
+                    Poll::Ready(Some(Err(BodyError::Timeout)))
+                } else {
+                    Pin::new(&mut *body)
+                        .poll_frame(context)
+                        .map_err(BodyError::Endpoint)
+                };
                 // hyper takes a reset with the code NO_ERROR for the end of the body.
                 if matches!(frame, Poll::Ready(None))
                     && *version == Version::HTTP_2
