@@ -17,7 +17,7 @@ use bytes::{Buf, Bytes};
 use http::{Method, Request, Version, header};
 use hyper::body::Body;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 
 /// Larger reads and writes are not delayed. They are mostly parts of bodies, which need little handling.
 const MAX_BYTES: usize = 4 << 10;
@@ -31,15 +31,12 @@ thread_local! {
     static WAS_BUSY: Cell<bool> = const { Cell::new(true) };
 }
 
-/// Returns the runtime on which the interceptor needs the least CPU time.
-///
-/// # Errors
-/// Fails if the system refuses the resources for it.
-pub fn runtime() -> io::Result<Runtime> {
-    Builder::new_multi_thread()
-        .enable_all()
-        .on_thread_park(on_out_of_work)
-        .build()
+/// Returns the builder of a runtime on which the interceptor batches only under load.
+#[must_use]
+pub fn runtime_builder() -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.enable_all().on_thread_park(on_out_of_work);
+    builder
 }
 
 fn on_out_of_work() {

@@ -33,7 +33,7 @@ mod static_response;
 mod tls;
 mod upstream;
 
-pub use batched::runtime;
+pub use batched::runtime_builder;
 pub use config::Config;
 #[cfg(feature = "fuzzing")]
 pub use proxy::fuzzing;

@@ -11,7 +11,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> anyhow::Result<()> {
     neap_units::build_info::init(option_env!("NEAP_VERSION"), option_env!("NEAP_COMMIT"));
     let config = Config::parse();
-    neap_interceptor::runtime()?.block_on(async {
+    let runtime = neap_interceptor::runtime_builder().build()?;
+    runtime.block_on(async {
         let shutdown = neap_process::init(config.log_format)?;
         neap_interceptor::run(config, shutdown).await?;
         Ok(())

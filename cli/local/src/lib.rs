@@ -51,6 +51,7 @@ pub use coordinator::LocalCoordinator;
 pub use error::UpError;
 pub use folder::{FolderError, check_folder};
 pub use neap_history::{DecisionLog, LatestDecision};
+pub use neap_interceptor::runtime_builder;
 pub use neap_service::resident_memory;
 pub use programs::Programs;
 pub use report::{Fault, Location, ReplicaChange, Report, Reports};

@@ -37,9 +37,8 @@ pub(crate) fn run(
     let folder = Folder::open(args.folder.as_deref())?;
     let state_dir = (args.state.clone()).unwrap_or_else(|| folder.path.join(".neap"));
     log_to_file(&state_dir)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let runtime = neap_local::runtime_builder()
         .worker_threads(2)
-        .enable_all()
         .build()
         .map_err(|error| CliError::client(format!("cannot start threads: {error}")))?;
     runtime.block_on(Box::pin(up(args, folder, state_dir, clock, out)))

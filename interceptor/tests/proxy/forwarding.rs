@@ -247,7 +247,8 @@ async fn the_client_receives_the_beginning_of_a_response_that_breaks_off() {
 
 #[test]
 fn each_client_gets_its_own_answer_on_quiet_and_busy_threads() {
-    neap_interceptor::runtime().unwrap().block_on(async {
+    let runtime = neap_interceptor::runtime_builder().build().unwrap();
+    runtime.block_on(async {
         let fixture = with_pod(|_| {}).await;
         let proxy = fixture.interceptor.proxy;
         for clients in [1, 50, 50, 1] {
