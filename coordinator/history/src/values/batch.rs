@@ -45,12 +45,13 @@ impl Batch {
             rows: Vec::new(),
         };
         let mut bytes = 0;
-        for ((key, kind), series) in all {
-            if bytes >= max_bytes && batch.rows.last().is_some_and(|last| last.key != *key) {
+        for (id, series) in all {
+            let key = id.key();
+            if bytes >= max_bytes && batch.rows.last().is_some_and(|last| last.key != key) {
                 batch.has_more = true;
                 break;
             }
-            let (kind, key) = (kind.as_str().to_owned(), key.clone());
+            let kind = id.kind.as_str().to_owned();
             bytes += kind.len() + key.namespace.len() + key.name.len() + series.bytes();
             batch.rows.push(Row { kind, key, series });
         }
@@ -91,6 +92,6 @@ impl Batch {
     /// Returns the series of the kinds that this version knows.
     pub(super) fn into_series(self) -> impl Iterator<Item = (Id, Series)> {
         let rows = self.rows.into_iter();
-        rows.filter_map(|row| Some(((row.key, row.kind.parse().ok()?), row.series)))
+        rows.filter_map(|row| Some((Id::new(row.kind.parse().ok()?, &row.key), row.series)))
     }
 }

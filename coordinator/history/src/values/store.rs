@@ -67,8 +67,8 @@ impl ValueHistory {
         let leads = state.source == Source::ThisReplica;
         // Another thread may have read the clock later, and taken the lock first.
         let at = if leads { state.lead(at) } else { at };
-        state.table.update(&(key.clone(), kind), at, |entry| {
-            entry.set_recorded(Some(Step { at, reading }));
+        state.table.update(&Id::new(kind, key), at, |entry| {
+            entry.recorded = Some(Step { at, reading });
             if leads {
                 entry.record(at, reading);
             }
@@ -77,7 +77,7 @@ impl ValueHistory {
 
     /// Drops the values of a deleted object. The followers do so with the next report.
     pub fn forget(&self, kind: Kind, key: &ObjectKey) {
-        self.state.lock().table.remove(&(key.clone(), kind));
+        self.state.lock().table.remove(&Id::new(kind, key));
     }
 
     /// Returns the values of the last `seconds`.
@@ -94,7 +94,7 @@ impl ValueHistory {
 
     fn series(&self, kind: Kind, key: &ObjectKey, now: Timestamp, seconds: u32) -> Series {
         let (state, now) = (self.state.lock(), second_of(now));
-        let Some(entry) = state.table.entries().get(&(key.clone(), kind)) else {
+        let Some(entry) = state.table.entries().get(&Id::new(kind, key)) else {
             return Series::default();
         };
         let mut series = entry.series.since(now.saturating_sub(seconds));
@@ -178,12 +178,12 @@ impl ValueHistory {
         now: Timestamp,
     ) -> Batch {
         let first = ObjectKey::new(namespace.unwrap_or_default(), "");
-        let start = (after.unwrap_or(first), Kind::Other);
+        let start = Id::new(Kind::Other, &after.unwrap_or(first));
         let state = self.state.lock();
         let entries = state.table.entries().range(start..);
         let entries = entries
-            .take_while(|((key, _), _)| namespace.is_none_or(|only| *key.namespace == *only))
-            .filter(|((_, kind), _)| is_shown(*kind));
+            .take_while(|(id, _)| namespace.is_none_or(|only| *id.namespace == *only))
+            .filter(|(id, _)| is_shown(id.kind));
         let series = entries.map(|(id, entry)| {
             let mut series = entry.series.clone();
             if entry.is_open {
@@ -210,7 +210,7 @@ impl ValueHistory {
     pub(super) fn namespaces(&self) -> BTreeSet<Arc<str>> {
         let state = self.state.lock();
         let ids = state.table.entries().keys();
-        ids.map(|(key, _)| key.namespace.clone()).collect()
+        ids.map(|id| id.namespace.clone()).collect()
     }
 
     pub(crate) fn set_max_bytes(&self, max_bytes: usize) {
@@ -267,11 +267,11 @@ impl State {
         self.switch_to(Source::ThisReplica, now);
         let followed_at = std::mem::take(&mut self.followed_at);
         self.table.retain(now, |_, entry| {
-            match entry.recorded() {
+            match entry.recorded {
                 Some(step) if step.at + MAX_OVERLAP >= followed_at => {
                     entry.record(now, step.reading);
                 }
-                _ => entry.set_recorded(None),
+                _ => entry.recorded = None,
             }
             true
         });
@@ -306,7 +306,7 @@ impl State {
         let is_shown = |step: &Step| step.at + DAY > now;
         self.table.retain(now, |_, entry| {
             let last = entry.series.steps().last();
-            entry.is_open || last.into_iter().chain(&entry.recorded()).any(is_shown)
+            entry.is_open || last.into_iter().chain(&entry.recorded).any(is_shown)
         });
     }
 }

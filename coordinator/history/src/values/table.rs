@@ -1,7 +1,7 @@
 //! The series of all objects, within a budget of memory that namespaces share fairly.
 
 use std::collections::{BTreeMap, BinaryHeap};
-use std::num::NonZeroU32;
+use std::sync::Arc;
 
 use neap_answers::overview::Kind;
 use neap_cluster::HistoryBudgets;
@@ -17,7 +17,28 @@ const ENTRY_BYTES: usize = 2 * size_of::<(Id, Entry)>() + 112;
 const MIN_STEPS: usize = 16;
 
 /// An object. Those of a namespace are neighbours.
-pub(super) type Id = (ObjectKey, Kind);
+///
+/// It holds no [`ObjectKey`], whose own kind would take room: 10,000 full entries only just fit into the budget.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Id {
+    pub(super) namespace: Arc<str>,
+    name: Arc<str>,
+    pub(super) kind: Kind,
+}
+
+impl Id {
+    pub(super) fn new(kind: Kind, key: &ObjectKey) -> Self {
+        Self {
+            namespace: key.namespace.clone(),
+            name: key.name.clone(),
+            kind,
+        }
+    }
+
+    pub(super) fn key(&self) -> ObjectKey {
+        ObjectKey::new(self.namespace.clone(), self.name.clone())
+    }
+}
 
 /// What is kept about one object.
 #[derive(Debug, Default)]
@@ -26,21 +47,10 @@ pub(super) struct Entry {
     /// Whether the current leader continues the series. Otherwise it ends in a gap.
     pub(super) is_open: bool,
     /// What this process has recorded last. A new leader may decide before the history learns that it leads.
-    /// The second is stored plus one, so that `None` needs no room: 10,000 full entries only just fit into the budget.
-    recorded: Option<(NonZeroU32, Reading)>,
+    pub(super) recorded: Option<Step>,
 }
 
 impl Entry {
-    pub(super) fn recorded(&self) -> Option<Step> {
-        let (next, reading) = self.recorded?;
-        let at = next.get() - 1;
-        Some(Step { at, reading })
-    }
-
-    pub(super) fn set_recorded(&mut self, step: Option<Step>) {
-        self.recorded = step.map(|step| (NonZeroU32::MIN.saturating_add(step.at), step.reading));
-    }
-
     /// Continues the series with a reading of this process.
     pub(super) fn record(&mut self, now: Second, reading: Reading) {
         self.series.record(now, reading);
@@ -61,8 +71,8 @@ impl Entry {
         self.series.tidy(now);
     }
 
-    fn bytes(&self, (key, _): &Id) -> usize {
-        ENTRY_BYTES + key.namespace.len() + key.name.len() + self.series.bytes()
+    fn bytes(&self, id: &Id) -> usize {
+        ENTRY_BYTES + id.namespace.len() + id.name.len() + self.series.bytes()
     }
 }
 
@@ -163,7 +173,7 @@ impl Table {
             .iter()
             .map(|(id, entry)| (entry.bytes(id), id.clone()));
         let mut sizes: Vec<(usize, Id)> = sizes.collect();
-        let namespaces = sizes.chunk_by_mut(|(_, (a, _)), (_, (b, _))| a.namespace == b.namespace);
+        let namespaces = sizes.chunk_by_mut(|(_, a), (_, b)| a.namespace == b.namespace);
         let namespaces = namespaces.map(|objects| {
             objects.sort_by_key(|(bytes, _)| *bytes);
             (

@@ -3,10 +3,8 @@ use super::super::series::tests::{START, full_series, sample};
 use super::*;
 
 fn id(namespace: &str, number: usize) -> Id {
-    (
-        ObjectKey::new(namespace, format!("{number:063}").as_str()),
-        Kind::ScaledObject,
-    )
+    let key = ObjectKey::new(namespace, format!("{number:063}").as_str());
+    Id::new(Kind::ScaledObject, &key)
 }
 
 fn counted(table: &Table) -> usize {
