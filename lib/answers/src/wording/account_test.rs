@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use neap_engine::{
-    DecisionState, Evaluation, Failure, HoldCause, MetricSpec, Observation, Reading, ScalingSpec,
-    TriggerSpec, ValueReading, ValueTarget, evaluate,
+    DecisionState, Evaluation, Failure, HoldCause, MetricSpec, NextCause, NextChange, Observation,
+    Reading, ScalingSpec, TriggerSpec, ValueReading, ValueTarget, evaluate,
 };
 use neap_units::{Diagnosis, FailureKind, MilliValue, Timestamp};
 
@@ -295,6 +295,21 @@ fn people_read_the_name_of_a_trigger_and_tools_the_released_text() {
     ] {
         let steady = Worker::new(replicas).after(0, messages);
         assert_eq!(released_reason(&steady.events, &steady.explanation), text);
+    }
+}
+
+#[test]
+fn the_released_text_gives_the_outlook_in_place_of_the_pace() {
+    let mut why = Worker::new(3).after(0, 30).explanation;
+    for (millis, wait) in [(1_500, "1.5 s"), (300_000, "300 s")] {
+        why.next = Some(NextChange {
+            at: why.at + Duration::from_millis(millis),
+            cause: NextCause::Cooldown,
+        });
+        assert_eq!(
+            released_reason(&[], &why),
+            format!("next possible change in {wait}: the cooldown ends")
+        );
     }
 }
 

@@ -1,9 +1,10 @@
 //! Each step of a decision as a sentence, with what it holds back and for how long.
 
-use neap_engine::{Bound, Direction, HoldCause, NextCause, Restraint, Step};
+use neap_engine::{Bound, Direction, HoldCause, NextCause, Step};
 use neap_units::Timestamp;
 
 use super::Account;
+use super::released::{outlook, pace};
 use super::words::{capitalized, seconds};
 
 /// What one step did, or another reason why the replicas go no further.
@@ -66,60 +67,12 @@ impl Account<'_> {
         let notes = [
             ("Unread pods", unread),
             ("Surplus pods", self.why.with_surplus_pods.map(surplus_pods)),
-            ("Pace of the HPA", self.pace()),
-            ("Outlook", self.outlook()),
+            ("Pace of the HPA", pace(self.why)),
+            ("Outlook", outlook(self.why)),
         ];
         notes
             .into_iter()
             .filter_map(|(title, note)| Some(Effect::new(title, capitalized(&note?) + ".")))
-    }
-
-    /// Compares the replicas with the HPA's count.
-    pub(super) fn both_counts(self) -> Option<String> {
-        let count = self.why.hpa_count?;
-        let (own, hpa) = (self.why.desired, count.replicas);
-        let mut counts = if own == hpa {
-            format!("Neap runs {own}, as the HPA would")
-        } else {
-            format!("Neap runs {own} where the HPA would run {hpa}")
-        };
-        if self.why.with_surplus_pods.is_some() {
-            counts += " without the surplus pods";
-        }
-        if self.why.latency.is_some() {
-            counts += " with the target in use";
-        }
-        let restraint = match count.restraint {
-            None => return Some(counts),
-            Some(Restraint::Noise) => "the high reading may be noise",
-            Some(Restraint::Budget) => "false starts have used up their budget",
-            Some(Restraint::NoScaleDown) => "it could not remove them again",
-        };
-        Some(format!(
-            "{counts}, and adds no pods early because {restraint}"
-        ))
-    }
-
-    pub(super) fn pace(self) -> Option<String> {
-        let wait = seconds(self.why.hpa_count?.next_sync.since(self.why.at));
-        Some(format!(
-            "{}; the next sync is in {wait}",
-            self.both_counts()?
-        ))
-    }
-
-    pub(super) fn outlook(self) -> Option<String> {
-        let next = self.why.next?;
-        let cause = match next.cause {
-            NextCause::Stabilization => "a recommendation leaves the stabilization window",
-            NextCause::Policy => "a change leaves the period of a scaling policy",
-            NextCause::Cooldown => "the cooldown ends",
-            NextCause::ReversalHold => "the reversal hold ends",
-            NextCause::PodInitialization => "the initialization period of a pod ends",
-            NextCause::CapacityFloor => "the highest arrival rate leaves its window",
-        };
-        let wait = seconds(next.at.since(self.why.at));
-        Some(format!("next possible change in {wait}: {cause}"))
     }
 
     /// Names the source of a proposal, at the start of a sentence.

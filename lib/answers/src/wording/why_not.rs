@@ -2,6 +2,7 @@
 
 use neap_engine::{Direction, Explanation, GoalStatus, Proposal, Step, TriggerOutcome};
 
+use super::released::both_counts;
 use super::words::{capitalized, metric, seconds};
 use super::{Account, Effect};
 use crate::health;
@@ -43,7 +44,7 @@ fn pace(direction: Direction, why: &Explanation) -> Option<Effect> {
         Direction::Up => why.hpa_count?.restraint.is_some(),
         Direction::Down => why.steps.iter().any(is_lower),
     };
-    let counts = Account::of(why).both_counts().filter(|_| waits)?;
+    let counts = both_counts(why).filter(|_| waits)?;
     Some(Effect::new("Pace of the HPA", format!("{counts}.")))
 }
 
