@@ -5,24 +5,16 @@ use std::sync::Arc;
 use neap_api::{NotAllowed, ScaleTrigger};
 use neap_cluster::PodInfo;
 use neap_engine::{Fallback, FallbackBehavior};
-use neap_triggers::{
-    Activation, BuiltTrigger, ExternalKind, MetricSpec, ResourceTarget, Source, TargetValue,
-};
+use neap_triggers::{Activation, BuiltTrigger, ExternalKind, MetricSpec, Source, TargetValue};
 use neap_units::MilliValue;
 
 use super::invalid_spec::{InvalidSpec, SpecFault};
-use super::trigger_specs::check_pods;
+use super::trigger_specs::{check_pods, metric_spec};
 
 /// Refuses a target value of 0 or less. Many types build with one, as in KEDA, but the engine would refuse the whole object.
 pub(super) fn check_targets(trigger: &BuiltTrigger) -> Result<(), NotAllowed> {
-    let mut values = trigger.metrics.iter().map(|metric| match metric.target {
-        TargetValue::External { value, .. } | TargetValue::Pods { average: value } => value,
-        TargetValue::Resource { target, .. } => match target {
-            ResourceTarget::Utilization(percent) => MilliValue::from_units(percent.into()),
-            ResourceTarget::AverageValue(value) => value,
-        },
-    });
-    match values.find(|value| *value <= MilliValue::ZERO) {
+    let mut metrics = trigger.metrics.iter();
+    match metrics.find_map(|metric| metric_spec(trigger, &metric.target).unusable_target()) {
         Some(value) => Err(NotAllowed {
             field: format!("spec.triggers[{}]", trigger.index),
             value: format!("the target value {value}"),

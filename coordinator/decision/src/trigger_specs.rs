@@ -32,7 +32,7 @@ pub(super) fn trigger_specs(triggers: &[BuiltTrigger]) -> (Vec<TriggerSpec>, Vec
     (specs, inputs)
 }
 
-fn metric_spec(trigger: &BuiltTrigger, target: &TargetValue) -> MetricSpec {
+pub(super) fn metric_spec(trigger: &BuiltTrigger, target: &TargetValue) -> MetricSpec {
     match target {
         TargetValue::External { kind, value } => MetricSpec::External {
             selector: None,

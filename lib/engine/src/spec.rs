@@ -278,11 +278,17 @@ pub enum MetricSpec {
 impl MetricSpec {
     /// Returns whether the metric has a positive target.
     pub(crate) fn has_target(&self) -> bool {
-        match self {
+        self.unusable_target().is_none()
+    }
+
+    /// Returns the target value if the engine cannot scale by it. A utilization is in percent.
+    #[must_use]
+    pub fn unusable_target(&self) -> Option<MilliValue> {
+        let value = match self {
             Self::Resource {
                 target: ResourceTarget::Utilization(percent),
                 ..
-            } => *percent > 0,
+            } => MilliValue::from_units(i64::from(*percent)),
             Self::Resource {
                 target: ResourceTarget::AverageValue(value),
                 ..
@@ -290,12 +296,13 @@ impl MetricSpec {
             | Self::Pods {
                 average_value: value,
                 ..
-            } => *value > MilliValue::ZERO,
+            } => *value,
             Self::Object { target, .. } | Self::External { target, .. } => {
                 let (ValueTarget::Value(value) | ValueTarget::AverageValue(value)) = target;
-                *value > MilliValue::ZERO
+                *value
             }
-        }
+        };
+        (value <= MilliValue::ZERO).then_some(value)
     }
 }
 
