@@ -87,8 +87,8 @@ pub(crate) fn reworded(event: &EventRecord) -> Option<EventRecord> {
         "KEDAScaleTargetActivationFailed" => "Failed to scale",
         "KEDAScaleTargetDeactivationFailed" => "Failed to deactivate",
         reason::SCALED_JOB_READY => "ScaledJob is ready for scaling",
-        "ScaledJobRolloutCleanupFailed" => "Failed to delete job",
-        "KEDAJobCreateFailed" => "Failed to create job",
+        reason::SCALED_JOB_ROLLOUT_CLEANUP_FAILED => "Failed to delete job",
+        reason::KEDA_JOB_CREATE_FAILED => "Failed to create job",
         _ => return None,
     };
     Some(EventRecord {
