@@ -37,11 +37,11 @@ pub(crate) fn refusals(object: &ScaledObject) -> Vec<Refusal> {
 /// Returns the unusable target values that [`refusals`] lets pass. [`crate::missing_fields`] warns of the missing ones.
 pub(crate) fn warnings(object: &ScaledObject) -> Vec<String> {
     let targets = targets(object);
-    if !works_in_part(object, &targets) {
+    let faults: Vec<_> = targets.iter().filter_map(Target::unusable).collect();
+    if faults.is_empty() || !works_in_part(object, &targets) {
         return Vec::new();
     }
-    let faults = targets.iter().filter_map(Target::unusable);
-    faults.map(|fault| fault.to_string()).collect()
+    faults.iter().map(Refusal::to_string).collect()
 }
 
 /// Another trigger can still scale up, and neither a pause nor a schedule needs a trigger.
@@ -195,6 +195,8 @@ fn is_tolerated(trigger_type: &str, value: &str) -> bool {
 
 /// Returns the fields that can hold the target value of `trigger`. One of them is enough. Empty if the value is fixed,
 /// or may come from elsewhere.
+///
+/// The names are repeated here because a build may lack the drivers. The tests in `admitted_objects` compare the two.
 pub(crate) fn target_fields(trigger: &ScaleTrigger) -> &'static [&'static str] {
     match trigger.type_.as_str() {
         "activemq" | "temporal" => &["targetQueueSize"],
