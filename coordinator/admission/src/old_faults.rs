@@ -2,6 +2,30 @@
 
 use neap_api::validate::Refusal;
 
+/// The objects of a request. They are boxed to keep the futures of a review small.
+pub(crate) struct Change<K> {
+    pub(crate) object: Box<K>,
+    /// The object that an update replaces, unless it is too large. Checking that could take too long.
+    pub(crate) stored: Option<Box<K>>,
+}
+
+impl<K> Change<K> {
+    /// Returns the violations of `rules` that the change adds. Those of the stored object become `warnings`.
+    pub(crate) fn new_violations(
+        &self,
+        warnings: &mut Vec<String>,
+        rules: impl Fn(&K) -> Vec<Refusal>,
+    ) -> Vec<Refusal> {
+        let mut refusals = rules(self.object.as_ref());
+        if !refusals.is_empty()
+            && let Some(old) = self.stored.as_deref()
+        {
+            excuse(&mut refusals, rules(old), warnings);
+        }
+        refusals
+    }
+}
+
 /// Moves those of `refusals` to `warnings` that are among `old`. Each old fault excuses only one.
 pub(crate) fn excuse(
     refusals: &mut Vec<Refusal>,

@@ -1,5 +1,6 @@
 //! Answers one AdmissionReview.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,9 @@ use kube_core::{Resource, ResourceExt};
 use neap_api::cloud_event_source::{CloudEventSource, ClusterCloudEventSource};
 use neap_api::http::RouteKind;
 use neap_api::permissions::{self, Need};
-use neap_api::validate::{self, Reason, Refusal, Surroundings, WorkloadResources, is_object_name};
+use neap_api::validate::{
+    self, NamespaceDefaults, Reason, Refusal, WorkloadResources, is_object_name,
+};
 use neap_api::{
     ClusterTriggerAuthentication, ScaleTrigger, ScaledJob, ScaledObject, TriggerAuthentication,
     TriggerAuthenticationSpec,
@@ -34,7 +37,7 @@ use crate::job_triggers::{job_refusals, job_warnings};
 use crate::missing_fields::missing_fields;
 use crate::object_budget::{Limit, ObjectBudget};
 use crate::object_memory;
-use crate::old_faults::excuse;
+use crate::old_faults::{Change, excuse};
 use crate::routes;
 use crate::target_values;
 use crate::warnings::{
@@ -46,6 +49,9 @@ const MAX_SHOWN: usize = 10;
 
 /// How long an admission waits for something that only a warning needs.
 const WARNING_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What one review has read of workloads, by path. So both versions of an object are judged by the same answer.
+type Workloads = HashMap<String, (WorkloadResources, NamespaceDefaults)>;
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Review {
@@ -79,9 +85,9 @@ impl Request {
         ObjectKey::new(self.namespace.as_str(), self.name.as_str())
     }
 
-    /// Returns the object if the rules of its kind have to be applied. One that Neap cannot decode is admitted, and gets the
-    /// error in its status.
-    fn object_to_check<K>(&self, findings: &mut Findings) -> Option<K>
+    /// Returns the change if the rules of its kind have to be applied. An object that Neap cannot decode is admitted, and
+    /// gets the error in its status.
+    fn change_to_check<K>(&self, findings: &mut Findings) -> Option<Change<K>>
     where
         K: Resource + HasSpec<Spec: PartialEq> + Serialize + DeserializeOwned,
     {
@@ -90,21 +96,21 @@ impl Request {
         }
         let object: K = decode(&self.object)?;
         let too_large = validate::size(&object);
+        let mut stored = None;
         if let Some(old) = self.old_object.as_deref().and_then(decode::<K>) {
-            let stays_too_large = too_large.is_some()
-                && old.spec() == object.spec()
-                && validate::size(&old).is_some();
+            let was_too_large = validate::size(&old).is_some();
+            let stays_too_large =
+                too_large.is_some() && was_too_large && old.spec() == object.spec();
             if stays_too_large || validate::only_removes_finalizers(&old, &object) {
                 return None;
             }
+            stored = (!was_too_large).then(|| Box::new(old));
         }
         findings.refuse(too_large.as_slice());
-        too_large.is_none().then_some(object)
-    }
-
-    /// Returns the object that an update replaces, unless it is too large. Checking it could take too long.
-    fn stored_to_check<K: Resource + Serialize + DeserializeOwned>(&self) -> Option<K> {
-        decode::<K>(self.old_object.as_deref()?).filter(|old| validate::size(old).is_none())
+        too_large.is_none().then(|| Change {
+            object: Box::new(object),
+            stored,
+        })
     }
 
     /// Reviews an object of a kind that has only `rules`.
@@ -113,27 +119,11 @@ impl Request {
         K: Resource + HasSpec<Spec: PartialEq> + Serialize + DeserializeOwned,
     {
         let mut findings = Findings::default();
-        if let Some(object) = self.object_to_check::<K>(&mut findings) {
-            let refusals = self.new_violations(&object, &mut findings.warnings, rules);
+        if let Some(change) = self.change_to_check::<K>(&mut findings) {
+            let refusals = change.new_violations(&mut findings.warnings, rules);
             findings.refuse(&refusals);
         }
         findings
-    }
-
-    /// Returns the violations of `rules` that the request adds. Those of the stored object become `warnings`.
-    fn new_violations<K: Resource + Serialize + DeserializeOwned>(
-        &self,
-        object: &K,
-        warnings: &mut Vec<String>,
-        rules: impl Fn(&K) -> Vec<Refusal>,
-    ) -> Vec<Refusal> {
-        let mut refusals = rules(object);
-        if !refusals.is_empty()
-            && let Some(old) = self.stored_to_check::<K>()
-        {
-            excuse(&mut refusals, rules(&old), warnings);
-        }
-        refusals
     }
 }
 
@@ -243,14 +233,16 @@ impl Reviewer {
         all.extend(self.cache.decode_errors().into_iter().map(|(key, _)| key));
         let mut findings = limit.review(&request.key(), request.old_object.is_some(), all.iter());
         drop(all);
-        if let Some(object) = request.object_to_check::<ScaledObject>(&mut findings) {
+        if let Some(change) = request.change_to_check::<ScaledObject>(&mut findings) {
             let (denied, found, refusals) = tokio::join!(
-                Box::pin(self.warn_of_target(&object, request)),
-                self.warn_of_scaled_object(&object),
-                self.check_scaled_object(&object, request, &mut findings.warnings)
+                Box::pin(self.warn_of_target(&change)),
+                self.warn_of_scaled_object(&change.object),
+                self.check_scaled_object(&change, request, &mut findings.warnings)
             );
             findings.warnings.extend(denied);
-            findings.warnings.extend(target_values::warnings(&object));
+            findings
+                .warnings
+                .extend(target_values::warnings(&change.object));
             findings.warnings.extend(found);
             findings.refuse(&refusals.unwrap_or_default());
         }
@@ -266,27 +258,31 @@ impl Reviewer {
         let is_update = request.old_object.is_some();
         let mut findings =
             limit.review(&request.key(), is_update, self.scaled_jobs.borrow().keys());
-        if let Some(job) = request.object_to_check::<ScaledJob>(&mut findings) {
-            findings.warnings.extend(job_warnings(&job));
-            findings.warnings.extend(self.warn_of_scaled_job(&job));
+        if let Some(change) = request.change_to_check::<ScaledJob>(&mut findings) {
+            findings.warnings.extend(job_warnings(&change.object));
+            findings
+                .warnings
+                .extend(self.warn_of_scaled_job(&change.object));
             let rules = |job: &ScaledJob| [validate::scaled_job(job), job_refusals(job)].concat();
-            let refusals = request.new_violations(&job, &mut findings.warnings, rules);
+            let refusals = change.new_violations(&mut findings.warnings, rules);
             findings.refuse(&refusals);
         }
         findings
     }
 
     async fn review_authentication(&self, request: &Request) -> Findings {
-        let mut findings =
-            request.review(|one: &TriggerAuthentication| self.check_authentication(one, &one.spec));
-        if let Some(object) = request
-            .object_to_check::<TriggerAuthentication>(&mut findings)
-            .map(Box::new)
-        {
+        let mut findings = Findings::default();
+        let Some(change) = request.change_to_check::<TriggerAuthentication>(&mut findings) else {
+            return findings;
+        };
+        let rules = |one: &TriggerAuthentication| self.check_authentication(one, &one.spec);
+        let refusals = change.new_violations(&mut findings.warnings, rules);
+        findings.refuse(&refusals);
+        if refusals.is_empty() {
             let denied = Box::pin(access::of_authentication(
                 &self.api,
                 &request.namespace,
-                &object.spec,
+                &change.object.spec,
             ));
             let denied = tokio::time::timeout(WARNING_TIMEOUT, denied).await;
             findings.warnings.extend(denied.unwrap_or_default());
@@ -295,10 +291,12 @@ impl Reviewer {
     }
 
     /// Checks only a new target, so that other updates cause no request.
-    async fn warn_of_target(&self, object: &ScaledObject, request: &Request) -> Option<String> {
+    async fn warn_of_target(&self, change: &Change<ScaledObject>) -> Option<String> {
+        let object = change.object.as_ref();
         let target = &object.spec.scale_target_ref;
-        if request
-            .stored_to_check::<ScaledObject>()
+        if change
+            .stored
+            .as_ref()
             .is_some_and(|old| old.spec.scale_target_ref == *target)
         {
             return None;
@@ -374,20 +372,26 @@ impl Reviewer {
     /// Returns `None` for a review that cannot come from an API server.
     async fn check_scaled_object(
         &self,
-        object: &ScaledObject,
+        change: &Change<ScaledObject>,
         request: &Request,
         warnings: &mut Vec<String>,
     ) -> Option<Vec<Refusal>> {
+        let (object, dry_run) = (change.object.as_ref(), request.dry_run);
         let namespace = object.namespace().filter(|name| is_object_name(name))?;
-        let mut refusals = self.violations(&namespace, object, request.dry_run).await;
+        let mut workloads = Workloads::new();
+        let mut refusals = self
+            .violations(&namespace, object, dry_run, &mut workloads)
+            .await;
         if !refusals.is_empty()
-            && let Some(old) = request.stored_to_check::<ScaledObject>().map(Box::new)
+            && let Some(old) = &change.stored
         {
-            let known = self.violations(&namespace, &old, request.dry_run).await;
+            let known = self
+                .violations(&namespace, old, dry_run, &mut workloads)
+                .await;
             excuse(&mut refusals, known, warnings);
         }
         if refusals.is_empty() {
-            refusals = request.new_violations(object, warnings, engine_refusals);
+            refusals = change.new_violations(warnings, engine_refusals);
         }
         self.metrics
             .record(&namespace, request.old_object.is_some(), refusals.first());
@@ -400,6 +404,7 @@ impl Reviewer {
         namespace: &str,
         object: &ScaledObject,
         dry_run: bool,
+        workloads: &mut Workloads,
     ) -> Vec<Refusal> {
         let mut surroundings = self.cache.surroundings(object);
         if !dry_run
@@ -408,9 +413,14 @@ impl Reviewer {
                 .triggers
                 .iter()
                 .any(|trigger| trigger.is_cpu_or_memory())
+            && let Some(path) = workload_path(namespace, object)
         {
-            self.read_workload(namespace, object, &mut surroundings)
-                .await;
+            let read = match workloads.remove(&path) {
+                Some(read) => read,
+                None => self.read_workload(namespace, &path).await,
+            };
+            workloads.insert(path, read.clone());
+            (surroundings.workload, surroundings.defaults) = read;
         }
         let mut refusals =
             validate::scaled_object(object, &surroundings, validate::Request { dry_run });
@@ -453,28 +463,24 @@ impl Reviewer {
         ))
     }
 
-    /// Adds the containers of the target. They are not checked if a request fails.
+    /// Returns the containers of the workload at `path`, and their defaults. They are not checked if a request fails.
     async fn read_workload(
         &self,
         namespace: &str,
-        object: &ScaledObject,
-        surroundings: &mut Surroundings,
-    ) {
-        let Some(path) = workload_path(namespace, object) else {
-            return;
-        };
+        path: &str,
+    ) -> (WorkloadResources, NamespaceDefaults) {
         let (Ok(workload), Ok(defaults)) = tokio::join!(
-            self.api.get(&path),
+            self.api.get(path),
             self.config.container_defaults(namespace)
         ) else {
-            return;
+            return (WorkloadResources::Unchecked, NamespaceDefaults::default());
         };
-        surroundings.defaults = defaults;
-        surroundings.workload = match workload.as_ref().map(pod_of) {
+        let resources = match workload.as_ref().map(pod_of) {
             Some(Some(pod)) => WorkloadResources::from(&pod),
             Some(None) => WorkloadResources::Unchecked,
             None => WorkloadResources::Missing,
         };
+        (resources, defaults)
     }
 }
 

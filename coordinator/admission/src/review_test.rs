@@ -464,6 +464,22 @@ async fn an_update_is_refused_only_for_the_faults_that_it_adds() {
 }
 
 #[tokio::test]
+async fn an_update_that_keeps_a_fault_reads_its_workload_once() {
+    let path = "/apis/apps/v1/namespaces/shop/deployments/web";
+    let (server, client) = ApiServer::new();
+    let pod = json!({"containers": [{"name": "app"}]});
+    server.get(path, json!({"spec": {"template": {"spec": pod}}}));
+    let api = ApiClient::new(client, Arc::new(SystemClock), "neap-0");
+    let object = scaled_object("first", "cpu");
+    let answer = review_after(|reviewer| reviewer.api = api, &object, Some(&object));
+    let response = Box::pin(answer).await;
+    assert_eq!(response["allowed"], true, "{response}");
+    let warnings = response["warnings"].to_string();
+    assert!(warnings.contains("container app"), "{warnings}");
+    assert_eq!(server.count(path), 1);
+}
+
+#[tokio::test]
 async fn an_object_that_was_too_large_can_be_relabelled() {
     let small = scaled_object("first", "cron");
     let mut large = small.clone();
