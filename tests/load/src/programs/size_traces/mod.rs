@@ -5,6 +5,7 @@
 mod case;
 mod vpa_model;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use neap_size::rule::Policy;
 use neap_units::MilliValue;
 
 use case::{Case, MEAN_PODS, READY_AFTER, REQUEST, Target};
-use vpa_model::{DEFAULT_MARGIN, HPA_SYNC, METRICS_WINDOW, Mode, hpa_settings};
+use vpa_model::{DEFAULT_MARGIN, HPA_SYNC, METRICS_WINDOW, Mode, Setup, hpa_settings};
 
 /// The highest margin that is tried for the VPA, in percent.
 const MAX_MARGIN: u64 = 255;
@@ -91,7 +92,7 @@ pub(crate) fn main() -> Result<()> {
 /// Returns the scores, and the matched margin: the lowest with which the tuned VPA is under-provisioned no longer than
 /// Neap with resizing, or else [`MAX_MARGIN`].
 fn compare(case: &Case) -> Result<([(&'static str, Score); 7], u64)> {
-    let model = |mode| vpa_model::simulate(case, mode);
+    let model = |mode| vpa_model::simulate(case, Setup::with_defaults(mode));
     let [hpa, _] = simulate(case, hpa_settings(), Pace::Every(HPA_SYNC))?;
     let control = model(Mode::Off);
     ensure!(
@@ -103,7 +104,12 @@ fn compare(case: &Case) -> Result<([(&'static str, Score); 7], u64)> {
         Target::Rate => Delivery::polled(ADAPTER_INTERVAL),
     }]);
     let [neap, resizing] = simulate(case, Settings::default(), pace)?;
-    let tuned = |margin| model(Mode::Tuned { margin });
+    let mut by_margin: BTreeMap<u64, Score> = BTreeMap::new();
+    let mut tuned = |margin: u64| {
+        *by_margin
+            .entry(margin)
+            .or_insert_with(|| vpa_model::simulate(case, Setup::tuned(margin)))
+    };
     let margins: Vec<u64> = (0..MAX_MARGIN).collect();
     let matched = margins.partition_point(|margin| {
         tuned(*margin).cpu.under_provisioned_seconds > resizing.cpu.under_provisioned_seconds

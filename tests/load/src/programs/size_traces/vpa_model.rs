@@ -20,8 +20,6 @@ pub(crate) const HPA_SYNC: Duration = Duration::from_secs(15);
 /// That of metrics-server's manifest, and Neap's default. Each scrape comes just before a sync.
 pub(crate) const METRICS_WINDOW: Duration = HPA_SYNC;
 const VPA_INTERVAL: Duration = Duration::from_mins(1);
-/// An older pod follows a target that is 10 % off.
-const LONG_LIVED: Duration = Duration::from_hours(12);
 /// `--recommendation-margin-fraction`, in percent.
 pub(crate) const DEFAULT_MARGIN: u64 = 15;
 
@@ -31,11 +29,38 @@ pub(crate) enum Mode {
     Recreate,
     /// Nodes have room, so it never falls back to an eviction.
     InPlaceOrRecreate,
-    /// Also in place, with this margin in percent, and `--in-recommendation-bounds-eviction-lifetime-threshold=0`.
-    /// The HPA's CPU target is an `AverageValue`, so that a resize does not change the replicas.
-    Tuned {
-        margin: u64,
-    },
+}
+
+/// How the VPA, and the HPA beside it, are set up.
+#[derive(Clone, Copy)]
+pub(crate) struct Setup {
+    mode: Mode,
+    /// In percent.
+    margin: u64,
+    /// `--in-recommendation-bounds-eviction-lifetime-threshold`. An older pod follows a target that is 10 % off.
+    long_lived: Duration,
+    /// Whether the HPA's CPU target is an `AverageValue`, so that a resize does not change the replicas.
+    has_absolute_target: bool,
+}
+
+impl Setup {
+    pub(crate) fn with_defaults(mode: Mode) -> Self {
+        Self {
+            mode,
+            margin: DEFAULT_MARGIN,
+            long_lived: Duration::from_hours(12),
+            has_absolute_target: false,
+        }
+    }
+
+    pub(crate) fn tuned(margin: u64) -> Self {
+        Self {
+            mode: Mode::InPlaceOrRecreate,
+            margin,
+            long_lived: Duration::ZERO,
+            has_absolute_target: true,
+        }
+    }
 }
 
 /// Returns the settings with which each evaluation is one sync of the HPA controller.
@@ -47,10 +72,10 @@ pub(crate) fn hpa_settings() -> Settings {
     }
 }
 
-pub(crate) fn simulate(case: &Case, mode: Mode) -> Score {
+pub(crate) fn simulate(case: &Case, setup: Setup) -> Score {
     let (mut spec, load) = (case.spec(hpa_settings()), &case.cpu);
-    if let (Mode::Tuned { .. }, MetricSpec::Resource { target, .. }) =
-        (mode, &mut spec.triggers[0].metric)
+    if setup.has_absolute_target
+        && let MetricSpec::Resource { target, .. } = &mut spec.triggers[0].metric
     {
         *target = ResourceTarget::AverageValue(MilliValue::new(case.target.per_pod().into()));
     }
@@ -67,9 +92,9 @@ pub(crate) fn simulate(case: &Case, mode: Mode) -> Score {
         if let Some((total, rate)) = load.mean(index, now, METRICS_WINDOW).zip(rate.value) {
             let each = total.get() / ready_in_window.max(1) as i64;
             cluster.sync_hpa(&spec, case.target, each, rate, now);
-            if mode != Mode::Off && now >= next_update {
-                cluster.recommend(mode, each, now);
-                cluster.update(mode, now);
+            if setup.mode != Mode::Off && now >= next_update {
+                cluster.recommend(setup, each, now);
+                cluster.update(setup, now);
                 next_update = now + VPA_INTERVAL;
             }
         }
@@ -186,21 +211,21 @@ impl Cluster {
         }
     }
 
-    fn recommend(&mut self, mode: Mode, usage: i64, now: Timestamp) {
+    fn recommend(&mut self, setup: Setup, usage: i64, now: Timestamp) {
         for _ in 0..self.ready() {
             self.history.add_cpu(now, usage as u64, VPA_INTERVAL);
         }
         self.recommendation = self.history.recommend(DEFAULT_POD_FLOOR).cpu;
-        if let (Mode::Tuned { margin }, Some(one)) = (mode, &mut self.recommendation) {
+        if let Some(one) = &mut self.recommendation {
             for amount in [&mut one.lower_bound, &mut one.target, &mut one.upper_bound] {
-                *amount =
-                    (*amount * (100 + margin) / (100 + DEFAULT_MARGIN)).max(DEFAULT_POD_FLOOR.cpu);
+                *amount = (*amount * (100 + setup.margin) / (100 + DEFAULT_MARGIN))
+                    .max(DEFAULT_POD_FLOOR.cpu);
             }
         }
     }
 
     /// The updater. Half of the replicas stay untouched and ready.
-    fn update(&mut self, mode: Mode, now: Timestamp) {
+    fn update(&mut self, setup: Setup, now: Timestamp) {
         let Some(Recommendation {
             lower_bound,
             target,
@@ -214,8 +239,7 @@ impl Cluster {
         for (index, pod) in self.pods[..self.ready()].iter().enumerate() {
             let request = request(pod) as u64;
             let percent_off = request.abs_diff(target) * 100 / request;
-            let is_old =
-                matches!(mode, Mode::Tuned { .. }) || pod.started <= Some(now - LONG_LIVED);
+            let is_old = pod.started <= Some(now - setup.long_lived);
             if !(lower_bound..=upper_bound).contains(&request) || (is_old && percent_off >= 10) {
                 due.push((target > request, percent_off, index));
             }
@@ -224,7 +248,7 @@ impl Cluster {
         let budget = self.ready().saturating_sub(replicas - replicas / 2);
         for (.., index) in due.into_iter().rev().take(budget) {
             let pod = &mut self.pods[index];
-            if mode == Mode::Recreate {
+            if setup.mode == Mode::Recreate {
                 pod.phase = PodPhase::Failed;
                 self.score.restarts += 1;
             } else {
