@@ -152,8 +152,9 @@ async fn an_install_that_stopped_halfway_fails() {
         Failed,
         &["helm history neap -n neap", "--version"],
     );
-    report.assert("coordinator-pods", Failed, &["no StatefulSet"]);
-    report.assert("agent-pods", Failed, &["no DaemonSet"]);
+    let upgrade = "helm upgrade neap CHART --version INSTALLED_VERSION -n neap ";
+    report.assert("coordinator-pods", Failed, &["no StatefulSet", upgrade]);
+    report.assert("agent-pods", Failed, &["no DaemonSet", upgrade]);
     report.assert("leader", Failed, &["there is no pod"]);
     for id in [
         "members",

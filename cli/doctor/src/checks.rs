@@ -51,7 +51,8 @@ pub(crate) async fn run(api: &Api, request: &Request) -> Result<Report, CliError
     }
     let keda = keda::find(api, request.now).await;
     let values = if report.installed {
-        Box::pin(after(api, request, &nodes, &mut report)).await
+        let helm_upgrade = installation.helm_upgrade();
+        Box::pin(after(api, request, &nodes, &helm_upgrade, &mut report)).await
     } else {
         // What is proposed for KEDA's users needs a port and rights too.
         let proposed = keda::proposed_values(&keda).unwrap_or_else(|| json!({}));
@@ -125,7 +126,13 @@ async fn before(api: &Api, given: &Values, nodes: &Nodes, report: &mut Report) {
 }
 
 /// Returns the values of the release, as far as its pods show them.
-async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report) -> Values {
+async fn after(
+    api: &Api,
+    request: &Request,
+    nodes: &Nodes,
+    helm_upgrade: &str,
+    report: &mut Report,
+) -> Values {
     let namespace = &report.namespace.clone();
     report.add("definitions", definitions::check(api, None).await);
 
@@ -137,10 +144,16 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
             return request.values.clone();
         }
     };
-    report.add("coordinator-pods", Ok(workloads.check_coordinators()));
+    report.add(
+        "coordinator-pods",
+        Ok(workloads.check_coordinators(helm_upgrade)),
+    );
     let sizing = Sizing::of_installed(api, nodes, &workloads);
     add_resources(Box::pin(sizing).await, report);
-    report.add("agent-pods", workloads.check_agents(api, nodes).await);
+    report.add(
+        "agent-pods",
+        workloads.check_agents(api, nodes, helm_upgrade).await,
+    );
     let proposed = workloads.values().with(&report.values());
     report.add("selinux", selinux::check(nodes, &proposed));
     report.add("interceptors", workloads.check_interceptors(api).await);
@@ -151,7 +164,10 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("ports", Box::pin(ports).await);
     let policies = network_policies::check(api, namespace, None).await;
     report.add("network-policies", policies);
-    report.add("webhook", webhook::check(api, namespace, &values).await);
+    report.add(
+        "webhook",
+        webhook::check(api, namespace, &values, helm_upgrade).await,
+    );
     let metrics = nodes.check_metrics_api(api, &values, Some(namespace)).await;
     report.add("metrics-api", metrics);
     add_served_metrics(api, &values, Some(namespace), report).await;
@@ -168,7 +184,7 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
         "agents",
         Box::pin(leader.check_agents(&workloads, nodes)).await,
     );
-    let rights = rights::of_coordinator(api, namespace, &workloads);
+    let rights = rights::of_coordinator(api, namespace, &workloads, helm_upgrade);
     report.add("coordinator-rights", Box::pin(rights).await);
 
     report.section("Scaling");
@@ -182,7 +198,7 @@ async fn after(api: &Api, request: &Request, nodes: &Nodes, report: &mut Report)
     report.add("adopted-hpas", Box::pin(adopted).await);
     let answer = leader.sizes().await;
     report.add("sizes", sizes::check(answer.clone()));
-    let vpas = sizes::check_vpas(api, namespace, &workloads, answer);
+    let vpas = sizes::check_vpas(api, namespace, &workloads, answer, helm_upgrade);
     report.add("vpa", Box::pin(vpas).await);
     values
 }

@@ -97,6 +97,17 @@ impl Installation {
         })
     }
 
+    /// Returns the command that applies the chart again. Without a version, Helm would also upgrade Neap, but not its CRDs.
+    pub(crate) fn helm_upgrade(&self) -> String {
+        // The name comes from a label, which the Service may lack.
+        let release = self.release.as_deref().filter(|name| !name.is_empty());
+        format!(
+            "helm upgrade {} CHART --version INSTALLED_VERSION -n {} --reset-then-reuse-values",
+            release.unwrap_or("RELEASE"),
+            self.namespace
+        )
+    }
+
     pub(crate) async fn check(&self, api: &Api) -> Checked {
         let namespace = &self.namespace;
         let Some(release) = &self.release else {

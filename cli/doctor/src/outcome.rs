@@ -39,10 +39,6 @@ pub(crate) struct Unchecked {
 
 pub(crate) type Checked<T = Outcome> = Result<T, Unchecked>;
 
-/// The command of remedies that apply the chart again. Without a version, Helm would also upgrade Neap, but not its CRDs.
-pub(crate) const HELM_UPGRADE: &str =
-    "helm upgrade RELEASE CHART --version INSTALLED_VERSION -n NAMESPACE --reset-then-reuse-values";
-
 impl Outcome {
     pub(crate) fn ok(message: impl Into<String>) -> Self {
         Self::new(Status::Ok, &message.into(), None)

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::api::{Api, all, condition, is_deleted, is_ready, items, label, name, text};
 use crate::definitions;
 use crate::nodes::Nodes;
-use crate::outcome::{Checked, HELM_UPGRADE, Outcome, Unchecked, some_of};
+use crate::outcome::{Checked, Outcome, Unchecked, some_of};
 use crate::refusal::Cause;
 use crate::values::Values;
 
@@ -171,10 +171,10 @@ impl Workloads {
         self.agent.as_ref().map(|_| nodes.collect())
     }
 
-    pub(crate) fn check_coordinators(&self) -> Outcome {
+    pub(crate) fn check_coordinators(&self, helm_upgrade: &str) -> Outcome {
         let (namespace, wanted) = (&self.namespace, self.replicas());
         if self.coordinator.is_none() {
-            let remedy = format!("The install did not complete. To see the cause: {HELM_UPGRADE}");
+            let remedy = format!("The install did not complete. To see the cause: {helm_upgrade}");
             return Outcome::failed("there is no StatefulSet neap-coordinator", remedy);
         }
         if wanted == 0 {
@@ -201,7 +201,12 @@ impl Workloads {
             .map(name)
     }
 
-    pub(crate) async fn check_agents(&self, api: &Api, nodes: &Nodes) -> Checked {
+    pub(crate) async fn check_agents(
+        &self,
+        api: &Api,
+        nodes: &Nodes,
+        helm_upgrade: &str,
+    ) -> Checked {
         if self.agent.is_some() {
             return Ok(self.check_daemon_set(nodes));
         }
@@ -214,7 +219,7 @@ impl Workloads {
             Outcome::failed(
                 "the release has agents, but there is no DaemonSet neap-agent; a policy may have refused it",
                 format!(
-                    "Where host access is forbidden, set agent.enabled=false. To see the cause: {HELM_UPGRADE}"
+                    "Where host access is forbidden, set agent.enabled=false. To see the cause: {helm_upgrade}"
                 ),
             )
         })

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::api::{Api, items, namespace_of, text};
 use crate::installation::COORDINATOR;
-use crate::outcome::{Checked, HELM_UPGRADE, Outcome, Unchecked, some_of};
+use crate::outcome::{Checked, Outcome, Unchecked, some_of};
 use crate::pods::Workloads;
 use crate::values::{COMPANIONS, Values};
 
@@ -119,7 +119,12 @@ pub(crate) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
     Ok(Outcome::ok("you may create the chart's objects"))
 }
 
-pub(crate) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workloads) -> Checked {
+pub(crate) async fn of_coordinator(
+    api: &Api,
+    namespace: &str,
+    workloads: &Workloads,
+    helm_upgrade: &str,
+) -> Checked {
     let account = workloads.service_account()?;
     let who = Some((namespace, account));
     let watched = workloads.watched_namespaces();
@@ -155,7 +160,7 @@ pub(crate) async fn of_coordinator(api: &Api, namespace: &str, workloads: &Workl
                 some_of(lacking, ", ")
             ),
             format!(
-                "Grant the permissions in docs/reference/rbac.md, or run: {HELM_UPGRADE} --set rbac.create=true"
+                "Grant the permissions in docs/reference/rbac.md, or run: {helm_upgrade} --set rbac.create=true"
             ),
         ));
     }

@@ -4,7 +4,7 @@ use neap_client::Right;
 use neap_size::answers::Sizes;
 
 use crate::api::Api;
-use crate::outcome::{Checked, HELM_UPGRADE, Outcome, some_of};
+use crate::outcome::{Checked, Outcome, some_of};
 use crate::pods::Workloads;
 use crate::rights::{denied, right};
 
@@ -60,6 +60,7 @@ pub(crate) async fn check_vpas(
     namespace: &str,
     workloads: &Workloads,
     sizes: Checked<Option<Sizes>>,
+    helm_upgrade: &str,
 ) -> Checked {
     let Some(Sizes { status, .. }) = sizes?.filter(|sizes| sizes.status.serves_vpas) else {
         return Ok(Outcome::ok(
@@ -70,7 +71,7 @@ pub(crate) async fn check_vpas(
     if api.get(&definition).await?.is_none() {
         return Ok(Outcome::failed(
             format!("size.vpa is set, but the CRD {VPAS} is missing"),
-            format!("Apply the CRD yourself, or run: {HELM_UPGRADE} --set crds.install=true"),
+            format!("Apply the CRD yourself, or run: {helm_upgrade} --set crds.install=true"),
         ));
     }
     let account = workloads.service_account()?;
@@ -83,7 +84,7 @@ pub(crate) async fn check_vpas(
                 some_of(lacking, ", ")
             ),
             format!(
-                "Grant the permissions in docs/reference/rbac.md, or run: {HELM_UPGRADE} --set rbac.create=true"
+                "Grant the permissions in docs/reference/rbac.md, or run: {helm_upgrade} --set rbac.create=true"
             ),
         )
     } else if let Some(sign) = status.real_vpa {

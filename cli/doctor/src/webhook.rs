@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::api::{Api, text};
-use crate::outcome::{Checked, HELM_UPGRADE, Outcome};
+use crate::outcome::{Checked, Outcome};
 use crate::values::Values;
 
 const CONFIGURATION: &str =
@@ -11,10 +11,15 @@ const CONFIGURATION: &str =
 /// How the API server names the webhook in a refusal.
 const REFUSAL: &str = "\"validate.neap.dev\" denied the request";
 
-pub(crate) async fn check(api: &Api, namespace: &str, values: &Values) -> Checked {
+pub(crate) async fn check(
+    api: &Api,
+    namespace: &str,
+    values: &Values,
+    helm_upgrade: &str,
+) -> Checked {
     let Some(configuration) = api.get(CONFIGURATION).await? else {
         return Ok(if values.flag("webhook.enabled") {
-            let remedy = format!("Create it again: {HELM_UPGRADE}");
+            let remedy = format!("Create it again: {helm_upgrade}");
             Outcome::failed(
                 "there is no ValidatingWebhookConfiguration neap-admission",
                 remedy,
