@@ -13,8 +13,8 @@ use neap_answers::{Lead, TargetDetails, TargetList, TargetSummary};
 use neap_client::inventory::{list_if_served, metadata_api, resource};
 use neap_client::trigger_values::{NOT_REPORTED, TriggerValues};
 use neap_client::{
-    Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags, as_of,
-    block_on, hpa, kind, namespace, scaled_jobs,
+    Cluster, ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, as_of, block_on,
+    hpa, kind, namespace, scaled_jobs,
 };
 use neap_triggers::LabelSelector;
 use neap_units::AutoscalerKind;
@@ -23,28 +23,19 @@ use serde_json::json;
 
 use crate::error::CliError;
 use crate::output::{self, Structured};
+use crate::selection::SelectionArgs;
 use crate::table::{Table, or_unknown};
 
 /// `neap diff`.
 #[derive(Debug, Args)]
 #[command(
+    mut_arg("hpas", |arg| arg.help("Compare HPAs instead")),
+    mut_arg("jobs", |arg| arg.help("Compare only ScaledJobs")),
     after_help = "Exit codes are those of kubectl diff: 0 if there are no differences, 1 if there are some, 2 if an error occurred."
 )]
 pub(crate) struct DiffArgs {
-    /// Names of ScaledObjects, or scaledjob/NAME or hpa/NAME; all if absent
-    #[arg(value_name = "NAME")]
-    names: Vec<String>,
-
-    /// Compare HPAs instead
-    #[arg(long)]
-    hpas: bool,
-
-    /// Compare only ScaledJobs
-    #[arg(long)]
-    jobs: bool,
-
     #[command(flatten)]
-    scope: ScopeFlags,
+    selection: SelectionArgs,
 
     /// Output format
     #[arg(short = 'o', long, value_enum)]
@@ -124,7 +115,7 @@ pub(crate) fn run(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CliError
         }
         None if differs => table(&comparison, args, out)?,
         None => {
-            let has_jobs = args.jobs || comparison.jobs != JobTotals::default();
+            let has_jobs = args.selection.jobs || comparison.jobs != JobTotals::default();
             if !has_jobs || comparison.observed + comparison.scaled > 0 {
                 writeln!(out, "{}", no_difference_message(&comparison))?;
             }
@@ -155,13 +146,7 @@ pub(crate) fn run(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CliError
 
 async fn compare(args: &DiffArgs) -> Result<Comparison, CliError> {
     let namespace = namespace(&args.cluster, &args.coordinator).await?;
-    let scope = Scope::with_jobs(
-        &args.names,
-        args.hpas,
-        args.jobs,
-        Some(namespace),
-        &args.scope,
-    )?;
+    let scope = args.selection.scope(namespace)?;
     let labels = scope.labels()?;
     let coordinator =
         Coordinator::find(ReplicaChoice::Any, &args.coordinator, &args.cluster).await?;
@@ -495,6 +480,7 @@ fn message_on_jobs(jobs: &JobTotals) -> String {
 
 #[cfg(test)]
 mod tests {
+    use neap_client::ScopeFlags;
     use neap_fakes::ApiServer;
 
     use super::*;

@@ -8,8 +8,8 @@ use clap::{Args, ValueEnum};
 use neap_answers::overview::Kind;
 use neap_answers::{AsOf, TargetList, TargetSummary};
 use neap_client::{
-    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, ScopeFlags, as_of, block_on,
-    decode, kind, namespace, no_resources, scaled_jobs,
+    ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, Scope, as_of, block_on, decode,
+    kind, namespace, no_resources, scaled_jobs,
 };
 use neap_triggers::LabelSelector;
 use neap_units::AutoscalerKind;
@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use crate::clock::CommandClock;
 use crate::error::CliError;
 use crate::output::{self, Structured};
+use crate::selection::SelectionArgs;
 use crate::table::{Table, or_unknown};
 use crate::{age, duration, measured};
 
@@ -26,21 +27,13 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `neap get`.
 #[derive(Debug, Args)]
+#[command(
+    mut_arg("hpas", |arg| arg.help("List HPAs instead, with how much sooner Neap would have made the last change")),
+    mut_arg("jobs", |arg| arg.help("List only ScaledJobs. Without it, -o json, yaml and name leave them out")),
+)]
 pub(crate) struct GetArgs {
-    /// Names of ScaledObjects, or scaledjob/NAME or hpa/NAME; all if absent
-    #[arg(value_name = "NAME")]
-    names: Vec<String>,
-
-    /// List HPAs instead, with how much sooner Neap would have made the last change
-    #[arg(long)]
-    hpas: bool,
-
-    /// List only ScaledJobs. Without it, -o json, yaml and name leave them out
-    #[arg(long)]
-    jobs: bool,
-
     #[command(flatten)]
-    scope: ScopeFlags,
+    selection: SelectionArgs,
 
     /// Output format
     #[arg(short = 'o', long, value_enum)]
@@ -85,13 +78,7 @@ pub(crate) fn run(
 
 async fn get(args: &GetArgs, clock: &CommandClock, out: &mut dyn Write) -> Result<(), CliError> {
     let namespace = namespace(&args.cluster, &args.coordinator).await?;
-    let scope = Scope::with_jobs(
-        &args.names,
-        args.hpas,
-        args.jobs,
-        Some(namespace),
-        &args.scope,
-    )?;
+    let scope = args.selection.scope(namespace)?;
     let labels = scope.labels()?;
     let coordinator =
         Coordinator::find(ReplicaChoice::Any, &args.coordinator, &args.cluster).await?;

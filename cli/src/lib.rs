@@ -20,6 +20,7 @@ mod metrics;
 mod pause;
 mod pressure;
 mod run;
+mod selection;
 mod size;
 mod status;
 mod top;
