@@ -18,7 +18,7 @@ use neap_engine::{
 };
 use neap_lint::offline::{self, Purpose};
 use neap_lint::{Coverage, Finding, Neighbours, Severity};
-use neap_manifest::Document;
+use neap_manifest::{Document, ManifestError};
 use neap_triggers::lint::goal_triggers;
 use neap_triggers::shared_keys::{
     IGNORE_NULL_VALUES, NAMESPACE, QUERY, QUERY_PARAMETERS, SERVER_ADDRESS,
@@ -115,25 +115,43 @@ pub(super) fn object_in(
     args: &ScenarioArgs,
 ) -> Result<SimulatedObject, CliError> {
     let wanted = args.name.as_deref();
-    let mut objects: Vec<_> = selected(documents, args).collect();
-    if objects.is_empty() {
-        let routes = (0..documents.len()).filter(|&index| {
-            let document = &documents[index];
-            is_http_scaled_object(document)
-                && wanted.is_none_or(|name| has_name(document, name))
-                && !document
-                    .parse::<HttpScaledObject>()
-                    .is_ok_and(|route| route.skips_scaled_object())
-        });
-        objects.extend(routes.map(|index| (index, AutoscalerKind::ScaledObject)));
+    let autoscalers = Vec::from_iter(selected(documents, args));
+    let mut object = if autoscalers.is_empty() {
+        let (document, route) = only_one(routes(documents, wanted), documents, path, wanted)?;
+        let parsed = route.map(|route| route.scaled_object());
+        scaled_object(parsed, document, documents, args)?
+    } else {
+        let (document, kind) = only_one(autoscalers, documents, path, wanted)?;
+        match kind {
+            AutoscalerKind::ScaledObject => {
+                scaled_object(document.parse(), document, documents, args)?
+            }
+            AutoscalerKind::Hpa => hpa(document, documents, args)?,
+        }
+    };
+    if args.requests.is_some() {
+        object.measure_requests(&args.reads);
     }
+    Ok(object)
+}
+
+/// Returns the only one of the `candidates`, with its document in place of its position.
+fn only_one<'a, T>(
+    mut candidates: Vec<(usize, T)>,
+    documents: &'a [Document],
+    path: &Path,
+    wanted: Option<&str>,
+) -> Result<(&'a Document, T), CliError> {
     let file = path.display();
     let named = wanted
         .map(|name| format!(" named {name:?}"))
         .unwrap_or_default();
-    let (index, kind) = match objects.as_slice() {
-        [one] => *one,
-        [] => {
+    match candidates.len() {
+        1 => {
+            let (index, one) = candidates.remove(0);
+            Ok((&documents[index], one))
+        }
+        0 => {
             let has_other_version = |document: &&Document| {
                 document.head.kind == "ScaledObject" && document.head.group() != "keda.sh"
             };
@@ -141,28 +159,20 @@ pub(super) fn object_in(
                 let line = document.line();
                 format!("; the one on line {line} needs apiVersion: keda.sh/v1alpha1")
             });
-            return Err(CliError::client(format!(
+            Err(CliError::client(format!(
                 "{file}: has no ScaledObject or HorizontalPodAutoscaler{named}{}",
                 hint.unwrap_or_default()
-            )));
+            )))
         }
-        several => {
-            let several = Vec::from_iter(several.iter().map(|(index, _)| &documents[*index]));
-            return Err(CliError::client(format!(
+        _ => {
+            let several = Vec::from_iter(candidates.iter().map(|(index, _)| &documents[*index]));
+            Err(CliError::client(format!(
                 "{file}: has {} ScaledObjects or HorizontalPodAutoscalers{named}; choose one with --name: {}",
                 several.len(),
                 list_names(&several)
-            )));
+            )))
         }
-    };
-    let mut object = match kind {
-        AutoscalerKind::ScaledObject => scaled_object(&documents[index], documents, args),
-        AutoscalerKind::Hpa => hpa(&documents[index], documents, args),
-    }?;
-    if args.requests.is_some() {
-        object.measure_requests(&args.reads);
     }
-    Ok(object)
 }
 
 fn name_with_namespace(document: &Document) -> String {
@@ -228,9 +238,23 @@ pub(crate) fn selected(
     })
 }
 
-/// Such a route stands for the ScaledObject that Neap creates from it.
-fn is_http_scaled_object(document: &Document) -> bool {
-    document.is("http.keda.sh", "HTTPScaledObject")
+/// Returns the HTTPScaledObjects from which Neap creates a ScaledObject, and the invalid ones, with their positions.
+fn routes(
+    documents: &[Document],
+    wanted: Option<&str>,
+) -> Vec<(usize, Result<HttpScaledObject, ManifestError>)> {
+    let mut routes = Vec::new();
+    for (index, document) in documents.iter().enumerate() {
+        if document.is("http.keda.sh", "HTTPScaledObject")
+            && wanted.is_none_or(|name| has_name(document, name))
+        {
+            match document.parse::<HttpScaledObject>() {
+                Ok(route) if route.skips_scaled_object() => {}
+                route => routes.push((index, route)),
+            }
+        }
+    }
+    routes
 }
 
 fn settings(pace: PaceArg, args: &ScenarioArgs) -> Settings {
@@ -250,18 +274,12 @@ fn settings(pace: PaceArg, args: &ScenarioArgs) -> Settings {
 }
 
 fn scaled_object(
+    parsed: Result<ScaledObject, ManifestError>,
     document: &Document,
     documents: &[Document],
     args: &ScenarioArgs,
 ) -> Result<SimulatedObject, CliError> {
-    let object = if is_http_scaled_object(document) {
-        document
-            .parse::<HttpScaledObject>()
-            .map(|route| route.scaled_object())
-    } else {
-        document.parse::<ScaledObject>()
-    };
-    let mut object = object.map_err(|error| CliError::client(error.to_string()))?;
+    let mut object = parsed.map_err(|error| CliError::client(error.to_string()))?;
     let pace = args.pace.unwrap_or(PaceArg::Events);
     let several = |faults: Vec<String>| all_in(document, &faults);
     let neighbours = Neighbours::new(documents, Coverage::Excerpt);
