@@ -12,8 +12,8 @@ use crate::clock::CommandClock;
 use crate::duration;
 use crate::error::CliError;
 use crate::load::{
-    Column, EXTERNAL_REPLICAS_COLUMN, Load, LoadSource, RangeQuery, Series, apply_to_columns,
-    fetch_prometheus, generate, merge, read_file,
+    Column, EXTERNAL_REPLICAS_COLUMN, Load, LoadSource, RangeQuery, Series, UsedFactors,
+    apply_to_columns, fetch_prometheus, generate, merge, read_file,
 };
 
 /// Length of a simulation without a load. Most schedules repeat within it.
@@ -117,9 +117,14 @@ fn load(
             .iter()
             .any(|object| object.triggers_with_load().count() == 1);
     let mut loads = Vec::new();
+    let mut used_factors = UsedFactors::new();
     for source in &args.load {
         loads.push(match source {
-            LoadSource::File(path) => read_file(path, &options).map_err(CliError::Client)?,
+            LoadSource::File(path) => {
+                let (load, used) = read_file(path, &options).map_err(CliError::Client)?;
+                used_factors.extend(used);
+                load
+            }
             LoadSource::Generated(shape) => {
                 generate(shape).map_err(|error| CliError::client(error.to_string()))?
             }
@@ -127,7 +132,7 @@ fn load(
         });
     }
     let mut load = merge(loads)?;
-    apply_to_columns(&options, &mut load).map_err(CliError::Client)?;
+    apply_to_columns(&options, &used_factors, &mut load).map_err(CliError::Client)?;
     usage::convert_percentages(&mut load, objects).map_err(CliError::Client)?;
     Ok(load)
 }

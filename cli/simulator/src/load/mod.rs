@@ -9,7 +9,7 @@ mod source;
 mod sum;
 
 pub use csv::{CsvError, CsvOptions, parse_csv, read_csv};
-pub(crate) use csv::{apply_to_columns, is_slow_rate};
+pub(crate) use csv::{UsedFactors, apply_to_columns, is_slow_rate};
 pub use generate::{GenerateError, generate};
 pub use prometheus::{
     MAX_POINTS_PER_QUERY, PrometheusError, RangeQuery, chunks, fetch as fetch_prometheus,

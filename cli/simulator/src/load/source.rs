@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use super::csv::{CsvOptions, read_csv};
+use super::csv::{CsvOptions, UsedFactors, read_csv};
 use super::generate::generate;
 use super::series::{Column, Load};
 use crate::error::CliError;
@@ -46,7 +46,7 @@ impl std::str::FromStr for LoadSource {
 }
 
 /// Reads a CSV or JSON file. Its notes go to standard error, so that JSON and CSV output stay valid.
-pub(crate) fn read_file(path: &Path, options: &CsvOptions) -> Result<Load, String> {
+pub(crate) fn read_file(path: &Path, options: &CsvOptions) -> Result<(Load, UsedFactors), String> {
     let (name, reader): (String, Box<dyn BufRead>) = if path.as_os_str() == "-" {
         ("standard input".into(), Box::new(std::io::stdin().lock()))
     } else {
@@ -58,11 +58,12 @@ pub(crate) fn read_file(path: &Path, options: &CsvOptions) -> Result<Load, Strin
         }
         (name, Box::new(BufReader::new(file)))
     };
-    let (load, notes) = read_csv(&name, reader, options).map_err(|error| error.to_string())?;
+    let (load, notes, used) =
+        read_csv(&name, reader, options).map_err(|error| error.to_string())?;
     for note in notes {
         eprintln!("Note: {name}: {note}");
     }
-    Ok(load)
+    Ok((load, used))
 }
 
 /// Merges loads. If some have dates, loads that start at time 0 are moved to the start of the first load with dates.

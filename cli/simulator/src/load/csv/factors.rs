@@ -1,14 +1,23 @@
 //! The factors of `--load-unit` that name a column, and not a unit.
 
+use std::collections::BTreeSet;
+
 use neap_units::MilliValue;
 
 use super::options::CsvOptions;
 use super::unit::is_slow_rate;
 use crate::load::series::{Column, Load};
 
+/// The positions of those `--load-unit` flags whose unit occurs in a file.
+pub(crate) type UsedFactors = BTreeSet<usize>;
+
 /// Applies the factors for which no file had a unit. Fails if one names no column either, because the load would be
 /// wrong by that factor.
-pub(crate) fn apply_to_columns(options: &CsvOptions, load: &mut Load) -> Result<(), String> {
+pub(crate) fn apply_to_columns(
+    options: &CsvOptions,
+    used: &UsedFactors,
+    load: &mut Load,
+) -> Result<(), String> {
     for (at, given) in options.load_unit.iter().enumerate() {
         let (name, factor) = (&given.name, given.factor);
         if options.load_unit[..at]
@@ -20,7 +29,7 @@ pub(crate) fn apply_to_columns(options: &CsvOptions, load: &mut Load) -> Result<
             );
             continue;
         }
-        if given.is_used() {
+        if used.contains(&at) {
             continue;
         }
         let is_named = |column: &Column| column.name == *name || column.heading == *name;

@@ -4,6 +4,7 @@
 
 use neap_engine::Resource;
 
+use super::factors::UsedFactors;
 use super::options::CsvOptions;
 use super::unit::{RATIO, Unit, is_slow_rate};
 use crate::load::series::PERCENT;
@@ -15,6 +16,7 @@ pub(super) fn split<'a>(
     heading: &'a str,
     column: &str,
     options: &CsvOptions,
+    used: &mut UsedFactors,
 ) -> Option<(&'a str, &'a str)> {
     // For other triggers, `memory_mb` is the name of a metric, and its threshold has the same unit.
     let resource = resource_in(heading).filter(|_| options.may_be_usage(column));
@@ -37,7 +39,7 @@ pub(super) fn split<'a>(
         .flatten()
         .map(|(name, unit)| (name.trim(), unit.trim()))
         .filter(|(_, unit)| is_usage || *unit != RATIO)
-        .find(|(name, unit)| !name.is_empty() && Unit::is_known(unit, options))?;
+        .find(|(name, unit)| !name.is_empty() && Unit::is_known(unit, options, used))?;
     Some(match (resource, unit) {
         (Some(Resource::Cpu), "m") => (name, "millicores"),
         _ => (name, unit),

@@ -31,7 +31,7 @@ use std::io::BufRead;
 use std::path::Path;
 
 pub use error::CsvError;
-pub(crate) use factors::apply_to_columns;
+pub(crate) use factors::{UsedFactors, apply_to_columns};
 pub use options::CsvOptions;
 pub(crate) use unit::is_slow_rate;
 
@@ -48,11 +48,11 @@ use super::{json, sum};
 /// # Errors
 /// See [`read_csv`].
 pub fn parse_csv(file: &str, reader: impl BufRead) -> Result<Load, CsvError> {
-    read_csv(file, reader, &CsvOptions::default()).map(|(load, _)| load)
+    read_csv(file, reader, &CsvOptions::default()).map(|(load, ..)| load)
 }
 
-/// Reads a load. Also returns notes for the user on what was assumed or ignored. `file` is the file name in error
-/// texts.
+/// Reads a load. Also returns notes for the user on what was assumed or ignored, and which factors of
+/// `--load-unit` matched a unit. `file` is the file name in error texts.
 ///
 /// # Errors
 /// Returns the first error.
@@ -60,9 +60,11 @@ pub fn read_csv(
     file: &str,
     reader: impl BufRead,
     options: &CsvOptions,
-) -> Result<(Load, Vec<String>), CsvError> {
+) -> Result<(Load, Vec<String>, UsedFactors), CsvError> {
     let mut notes = Vec::new();
-    let mut load = read(reader, options, &mut notes).map_err(|fault| fault.in_file(file))?;
+    let mut used = UsedFactors::new();
+    let mut load =
+        read(reader, options, &mut used, &mut notes).map_err(|fault| fault.in_file(file))?;
     if options.load_sum {
         let name = Path::new(file)
             .file_stem()
@@ -75,12 +77,13 @@ pub fn read_csv(
     // The series of one column have the same notes.
     let mut seen = std::collections::HashSet::new();
     notes.retain(|note| seen.insert(note.clone()));
-    Ok((load, notes))
+    Ok((load, notes, used))
 }
 
 fn read(
     reader: impl BufRead,
     options: &CsvOptions,
+    used: &mut UsedFactors,
     notes: &mut Vec<String>,
 ) -> Result<Load, Fault> {
     let text = decode::text(reader, notes)?;
@@ -108,6 +111,7 @@ fn read(
             &layout.rows,
             &value_columns,
             options,
+            used,
             notes,
         )?;
         return Ok(load);
@@ -128,7 +132,7 @@ fn read(
             ..value_columns[0].clone()
         };
         let rows = &rows_by_series[names[at]];
-        add_columns(&mut load, &layout, rows, &[column], options, notes)?;
+        add_columns(&mut load, &layout, rows, &[column], options, used, notes)?;
     }
     Ok(load)
 }
@@ -154,6 +158,7 @@ fn add_columns(
     rows: &[Row<'_>],
     columns: &[ValueColumn],
     options: &CsvOptions,
+    used: &mut UsedFactors,
     notes: &mut Vec<String>,
 ) -> Result<(), Fault> {
     let times = times::read(layout, rows, options, notes)?;
@@ -162,15 +167,15 @@ fn add_columns(
         let title = layout
             .series
             .map_or(column.heading.as_str(), |series| rows[0].cell(series));
-        let in_title = heading::split(title, &column.name, options);
+        let in_title = heading::split(title, &column.name, options, used);
         let below = layout
             .units
             .map(|row| row.cell(column.index).trim_matches(['(', ')', '[', ']']));
         let unit = below
-            .filter(|unit| Unit::is_known(unit, options))
+            .filter(|unit| Unit::is_known(unit, options, used))
             .or_else(|| {
-                let (_, unit) =
-                    in_title.or_else(|| heading::split(&column.heading, &column.name, options))?;
+                let (_, unit) = in_title
+                    .or_else(|| heading::split(&column.heading, &column.name, options, used))?;
                 Some(unit)
             });
         let name = match in_title {
@@ -183,11 +188,18 @@ fn add_columns(
             has_usage: is_usage,
             ..options.clone()
         };
-        let applies =
-            |unit: &&str| is_usage || matches!(Unit::of_word(unit, options), Unit::Given(_));
-        let (applied, kept) = (unit.filter(applies), unit.filter(|unit| !applies(unit)));
-        let (values, mut unit) =
-            values::read(column, applied.unwrap_or_default(), rows, options, notes)?;
+        let applied = unit.filter(|unit| {
+            is_usage || matches!(Unit::of_word(unit, options, used), Unit::Given(_))
+        });
+        let kept = unit.filter(|_| applied.is_none());
+        let (values, mut unit) = values::read(
+            column,
+            applied.unwrap_or_default(),
+            rows,
+            options,
+            used,
+            notes,
+        )?;
         if let Some(kept) = kept {
             notes.push(format!("the numbers of column {title:?} are read as they are; if its trigger does not count in {kept}, set --load-unit '{kept}=FACTOR'"));
             if is_slow_rate(kept) {

@@ -1,8 +1,5 @@
 //! The flags that settle what a CSV file leaves open.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
 
@@ -65,18 +62,6 @@ pub struct CsvOptions {
 pub(super) struct GivenFactor {
     pub(super) name: String,
     pub(super) factor: f64,
-    /// Shared by the copies of the options, of which each file and column has its own.
-    is_used: Arc<AtomicBool>,
-}
-
-impl GivenFactor {
-    pub(super) fn mark_used(&self) {
-        self.is_used.store(true, Ordering::Relaxed);
-    }
-
-    pub(super) fn is_used(&self) -> bool {
-        self.is_used.load(Ordering::Relaxed)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -199,7 +184,6 @@ fn parse_unit(text: &str) -> Result<GivenFactor, String> {
         (!unit.is_empty() && factor.is_finite() && factor > 0.0).then(|| GivenFactor {
             name: unit.to_owned(),
             factor,
-            is_used: Arc::default(),
         })
     });
     parsed.ok_or_else(|| "it must be UNIT=FACTOR with a factor above 0".to_owned())

@@ -14,7 +14,7 @@ struct Flags {
 
 fn try_read(bytes: impl AsRef<[u8]>, flags: &str) -> Result<(Load, Vec<String>), CsvError> {
     let flags = Flags::parse_from(["neap"].into_iter().chain(flags.split_whitespace()));
-    read_csv("load.csv", bytes.as_ref(), &flags.options)
+    read_csv("load.csv", bytes.as_ref(), &flags.options).map(|(load, notes, _)| (load, notes))
 }
 
 #[track_caller]
@@ -578,4 +578,17 @@ fn an_answer_of_prometheus_is_read_with_its_gaps() {
         "",
         "is JSON, but not an answer of Prometheus",
     );
+}
+
+#[test]
+fn each_file_reports_the_factors_that_it_has_used() {
+    let flags = Flags::parse_from(["neap", "--load-unit=ms=0.001", "--load-unit=kB=1e3"]);
+    let used = |text: &str| {
+        read_csv("load.csv", text.as_bytes(), &flags.options)
+            .unwrap()
+            .2
+    };
+    assert_eq!(used("time,wait (ms)\n0,200\n"), UsedFactors::from([0]));
+    assert_eq!(used("time,sent\n0,2 kB\n"), UsedFactors::from([1]));
+    assert!(used("time,jobs\n0,2\n").is_empty());
 }

@@ -1,5 +1,6 @@
 //! What the text after a number, or the unit in a heading, means.
 
+use super::factors::UsedFactors;
 use super::is_one_of;
 use super::options::CsvOptions;
 use crate::load::series::{BYTES, CORES, PERCENT};
@@ -80,8 +81,8 @@ pub(super) enum Unit<'a> {
 
 impl<'a> Unit<'a> {
     /// `suffix` includes the space after the number, which a quantity does not have.
-    pub(super) fn parse(suffix: &'a str, options: &CsvOptions) -> Self {
-        match Self::of_word(suffix.trim_start(), options) {
+    pub(super) fn parse(suffix: &'a str, options: &CsvOptions, used: &mut UsedFactors) -> Self {
+        match Self::of_word(suffix.trim_start(), options, used) {
             given @ Self::Given(_) => given,
             _ if QUANTITIES.contains(&suffix) => Self::Quantity,
             // Without a space, B may be bytes or billions.
@@ -95,8 +96,8 @@ impl<'a> Unit<'a> {
     }
 
     /// Returns whether `text` is a unit even where no number precedes it.
-    pub(super) fn is_known(text: &'a str, options: &CsvOptions) -> bool {
-        match Self::of_word(text, options) {
+    pub(super) fn is_known(text: &'a str, options: &CsvOptions, used: &mut UsedFactors) -> bool {
+        match Self::of_word(text, options, used) {
             Self::Multiple { factor, base } => {
                 (base.is_empty() && factor != 1.0)
                     || [CORES, BYTES, PERCENT].contains(&base)
@@ -109,17 +110,17 @@ impl<'a> Unit<'a> {
     }
 
     /// Parses a unit that stands apart from its number.
-    pub(super) fn of_word(text: &'a str, options: &CsvOptions) -> Self {
+    pub(super) fn of_word(text: &'a str, options: &CsvOptions, used: &mut UsedFactors) -> Self {
         let is_percent = is_one_of(text, &[PERCENT, "percent", "pct"]);
-        let mut given = options.load_unit.iter();
-        if let Some(given) =
-            given.find(|one| one.name == text || (is_percent && one.name == PERCENT))
+        let mut given = options.load_unit.iter().enumerate();
+        if let Some((at, given)) =
+            given.find(|(_, one)| one.name == text || (is_percent && one.name == PERCENT))
         {
-            given.mark_used();
+            used.insert(at);
             return Self::Given(given.factor);
         }
         if text == RATIO && options.has_usage {
-            return match Self::of_word(PERCENT, options) {
+            return match Self::of_word(PERCENT, options, used) {
                 Self::Given(factor) => Self::Given(factor * 100.0),
                 _ => Self::Multiple {
                     factor: 100.0,

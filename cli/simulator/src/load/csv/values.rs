@@ -4,6 +4,7 @@ use neap_units::{MilliValue, Quantity};
 
 use super::columns::ValueColumn;
 use super::error::Fault;
+use super::factors::UsedFactors;
 use super::number::{self, Number};
 use super::options::CsvOptions;
 use super::table::Row;
@@ -19,9 +20,10 @@ pub(super) fn read(
     heading_unit: &str,
     rows: &[Row<'_>],
     options: &CsvOptions,
+    used: &mut UsedFactors,
     notes: &mut Vec<String>,
 ) -> Result<(Vec<Option<MilliValue>>, String), Fault> {
-    let heading_unit = (heading_unit, Unit::of_word(heading_unit, options));
+    let heading_unit = (heading_unit, Unit::of_word(heading_unit, options, used));
     let mut reader = Reader {
         column,
         options,
@@ -38,7 +40,7 @@ pub(super) fn read(
         let cell = row.cell(column.index);
         if !number::is_missing(cell) {
             let value = reader
-                .value(*row)
+                .value(*row, used)
                 .map_err(|fault| column.fault(*row, &fault))?;
             values.push(Some(value));
             continue;
@@ -94,7 +96,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn value(&mut self, row: Row<'a>) -> Result<MilliValue, String> {
+    fn value(&mut self, row: Row<'a>, used: &mut UsedFactors) -> Result<MilliValue, String> {
         let number = Number::parse(row.cell(self.column.index));
         let number = number
             .filter(|number| !number.is_negative)
@@ -108,7 +110,7 @@ impl<'a> Reader<'a> {
         }
         let plain = number.plain(mark);
         if self.last_unit.0 != number.suffix {
-            self.last_unit = (number.suffix, self.unit(number.suffix)?);
+            self.last_unit = (number.suffix, self.unit(number.suffix, used)?);
             self.has_binary_prefix |= is_binary(number.suffix);
         }
         let factor = match self.last_unit.1 {
@@ -151,12 +153,12 @@ impl<'a> Reader<'a> {
         Ok(MilliValue::from_metric_f64(value))
     }
 
-    fn unit(&self, suffix: &'a str) -> Result<Unit<'a>, String> {
+    fn unit(&self, suffix: &'a str, used: &mut UsedFactors) -> Result<Unit<'a>, String> {
         let (heading, of_heading) = self.heading_unit;
         if suffix.is_empty() {
             return Ok(of_heading);
         }
-        let (unit, own) = (Unit::parse(suffix, self.options), suffix.trim_start());
+        let (unit, own) = (Unit::parse(suffix, self.options, used), suffix.trim_start());
         // Below "millicores", 500m repeats the unit, but 2k may be cores or millicores.
         let is_bare_prefix = matches!(unit, Unit::Quantity | Unit::Multiple { base: "", .. })
             && own != "m"
