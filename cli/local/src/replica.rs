@@ -7,6 +7,7 @@ use neap_cluster::Labels;
 use tokio_util::sync::CancellationToken;
 
 use crate::pod::{PodEvent, PodSpec};
+use crate::ports::PortClaim;
 use crate::service_proxy::Endpoint;
 use crate::workload::WorkloadId;
 
@@ -29,6 +30,8 @@ pub(crate) struct ContainerProcess {
 /// State of a replica.
 pub(crate) struct Replica {
     pub(crate) spec: Arc<PodSpec>,
+    /// Keep the ports of `spec` from other replicas.
+    pub(crate) _port_claims: Vec<PortClaim>,
     pub(crate) workload: WorkloadId,
     /// Ordinal, for a StatefulSet.
     pub(crate) ordinal: Option<u32>,

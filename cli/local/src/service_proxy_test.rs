@@ -88,7 +88,8 @@ async fn connections_go_to_ready_replicas_in_turn_once_the_port_is_free() {
 
 #[tokio::test]
 async fn a_port_stays_open_when_its_destination_changes() {
-    let port = crate::ports::free_port(|_| false).unwrap();
+    let claim = crate::ports::free_port().unwrap();
+    let port = claim.port;
     let mut interceptor = InterceptorHandle::default();
     interceptor.port = start_server(b"interceptor").await;
     let endpoints = vec![endpoint("web", start_server(b"replica").await)];

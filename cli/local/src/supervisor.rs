@@ -18,7 +18,7 @@ use crate::interceptor::InterceptorHandle;
 use crate::logs;
 use crate::pod::{PodContext, PodEvent, PodEventSender, PodPort, PodSpec};
 use crate::pod_runner::run_pod;
-use crate::ports::free_port;
+use crate::ports::{PortClaim, free_port};
 use crate::replica::{ContainerState, Replica};
 use crate::report::{ReplicaChange, Report};
 use crate::rollout::{ReplicaChanges, deployment_changes, stateful_set_changes};
@@ -195,7 +195,7 @@ impl Supervisor {
             Some(ordinal) => format!("{}-{ordinal}", workload.id.key.name),
             None => format!("{}-{}", workload.id.key.name, random_hex(3)),
         };
-        let Some(ports) = self.assign_ports(workload) else {
+        let Some((ports, port_claims)) = Self::assign_ports(workload) else {
             self.context.reports.note(format!(
                 "cannot start pod {name}: this machine has no free port"
             ));
@@ -215,6 +215,7 @@ impl Supervisor {
         self.created += 1;
         let replica = Replica {
             spec: spec.clone(),
+            _port_claims: port_claims,
             workload: workload.id.clone(),
             ordinal,
             creation_order: self.created,
@@ -236,7 +237,7 @@ impl Supervisor {
     }
 
     /// Assigns a free port of this machine to each declared TCP port. Returns `None` if there are not enough.
-    fn assign_ports(&self, workload: &Workload) -> Option<Vec<PodPort>> {
+    fn assign_ports(workload: &Workload) -> Option<(Vec<PodPort>, Vec<PortClaim>)> {
         let declared = workload
             .containers()
             .iter()
@@ -246,18 +247,16 @@ impl Supervisor {
                 protocol.is_none_or(|protocol| protocol == "TCP")
             })
             .filter_map(|port| u16::try_from(port.container_port).ok());
-        let mut ports: Vec<PodPort> = Vec::new();
+        let (mut ports, mut claims) = (Vec::new(), Vec::new());
         for declared in declared {
-            let actual = free_port(|port| {
-                let assigned = self
-                    .replicas
-                    .values()
-                    .flat_map(|replica| &replica.spec.ports);
-                assigned.chain(&ports).any(|known| known.actual == port)
-            })?;
-            ports.push(PodPort { declared, actual });
+            let claim = free_port()?;
+            ports.push(PodPort {
+                declared,
+                actual: claim.port,
+            });
+            claims.push(claim);
         }
-        Some(ports)
+        Some((ports, claims))
     }
 
     /// Begins to stop a replica. It is removed once all of its processes have ended.
