@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use clap::Args;
-use neap_answers::Status;
+use neap_answers::{Role, Status};
 use neap_client::{ClusterFlags, Coordinator, CoordinatorFlags, ReplicaChoice, as_of, block_on};
 
 use crate::duration;
@@ -48,9 +48,10 @@ pub(crate) fn run(args: &StatusArgs, out: &mut dyn Write) -> Result<(), CliError
 fn answered_by(status: &Status) -> String {
     let name = status.name.as_deref().filter(|name| !name.is_empty());
     // In Raft, a leader that loses its majority keeps its role until it hears of a later term.
-    let role = match status.role.as_str() {
-        "leader" if status.leader.is_none() => "waiting for a majority",
-        role => role,
+    let role = match &status.role {
+        Role::Leader if status.leader.is_none() => "waiting for a majority",
+        Role::Leader => "leader",
+        Role::Other(role) => role.as_str(),
     };
     match name {
         Some(name) => format!("{name} ({role})"),

@@ -10,7 +10,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
-use neap_answers::{AsOf, DroppedPoints, NodeCounts, Status, WatchState};
+use neap_answers::{AsOf, DroppedPoints, NodeCounts, Role, Status, WatchState};
 use neap_cluster::ClusterCache;
 use neap_consensus::{Consensus, LeaderId, LeaderView};
 use neap_history::{DecisionLog, ReportReplica};
@@ -208,7 +208,10 @@ impl HttpState {
             leads: leadership.is_self,
             leader: leader(&leadership),
             as_of: self.as_of(),
-            role: consensus.role.as_str().to_owned(),
+            role: match consensus.role {
+                neap_consensus::Role::Leader => Role::Leader,
+                other => Role::Other(other.as_str().to_owned()),
+            },
             term: consensus.term,
             elections_last_hour: consensus
                 .elections

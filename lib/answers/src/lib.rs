@@ -9,6 +9,7 @@ pub mod health;
 pub mod jobs;
 mod lead;
 pub mod overview;
+mod role;
 mod throttling;
 mod values;
 pub mod wording;
@@ -25,6 +26,7 @@ pub use demand::targets_in_use;
 pub use group::{Group, GroupMember, SlowestMember};
 pub use lead::Lead;
 use overview::{Health, Kind};
+pub use role::Role;
 pub use throttling::Throttling;
 pub use values::*;
 
@@ -62,7 +64,7 @@ pub struct Status {
     /// Id of the Raft cluster.
     pub cluster: String,
     /// Raft role of the replica that answers.
-    pub role: String,
+    pub role: Role,
     /// Raft term.
     pub term: u64,
     /// Changes of leader that the replica has seen in the last hour, by their likely cause: `hand_over`, `stopped`, `cpu`,
