@@ -65,6 +65,17 @@ async fn an_old_version_and_missing_rights_fail() {
 }
 
 #[tokio::test]
+async fn an_install_without_admission_policies_needs_no_right_to_create_them() {
+    let cluster = FakeCluster::new();
+    cluster.review(|right| right["resource"] != "validatingadmissionpolicies");
+    let report = cluster.doctor().await;
+    report.assert("install-rights", Failed, &["validatingadmissionpolicies"]);
+    let values = json!({"coordinator": {"guardUpdates": false}, "scaledJobs": {"enabled": false}});
+    let report = cluster.doctor_with(&values).await;
+    report.assert("install-rights", Status::Ok, &[]);
+}
+
+#[tokio::test]
 async fn a_check_that_cannot_look_is_not_ok() {
     let cluster = FakeCluster::new();
     cluster.fail("/api/v1/nodes", 403);

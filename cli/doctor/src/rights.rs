@@ -90,9 +90,8 @@ pub(crate) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
     let mut rights: Vec<Right> = created
         .map(|(resource, has_namespace, _)| right("create", resource, in_place(*has_namespace)))
         .collect();
-    let has_guards = values.flag("rbac.create")
-        && (values.flag("coordinator.guardUpdates") || values.flag("webhook.enabled"));
-    if has_guards || values.flag("scaledJobs.enabled") || values.flag(COMPANIONS) {
+    let guards_updates = values.flag("coordinator.guardUpdates") && values.flag("rbac.create");
+    if guards_updates || values.flag("scaledJobs.enabled") || values.flag(COMPANIONS) {
         rights.extend(ADMISSION_POLICIES.map(|resource| right("create", resource, "")));
     }
     if matches!(
