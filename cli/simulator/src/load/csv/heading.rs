@@ -40,8 +40,10 @@ pub(super) fn split<'a>(
         .map(|(name, unit)| (name.trim(), unit.trim()))
         .filter(|(_, unit)| is_usage || *unit != RATIO)
         .find(|(name, unit)| !name.is_empty() && Unit::is_known(unit, options, used))?;
+    // A factor of `--load-unit` is found by the name of its unit.
+    let has_factor = matches!(Unit::of_word(unit, options, used), Unit::Given(_));
     Some(match (resource, unit) {
-        (Some(Resource::Cpu), "m") => (name, "millicores"),
+        (Some(Resource::Cpu), "m") if !has_factor => (name, "millicores"),
         _ => (name, unit),
     })
 }

@@ -592,3 +592,14 @@ fn each_file_reports_the_factors_that_it_has_used() {
     assert_eq!(used("time,sent\n0,2 kB\n"), UsedFactors::from([1]));
     assert!(used("time,jobs\n0,2\n").is_empty());
 }
+
+#[test]
+fn a_factor_for_m_replaces_millicores_in_a_cpu_heading() {
+    for (flag, cores) in [("--load-unit=m=2", 1000.0), ("--load-unit=kB=2", 0.5)] {
+        let mut options = Flags::parse_from(["neap", flag]).options;
+        options.has_usage = true;
+        let text = "time,cpu (m)\n0,500\n60,500m\n";
+        let (load, ..) = read_csv("load.csv", text.as_bytes(), &options).unwrap();
+        assert_eq!(values(&load, 0), [Some(cores); 2], "{flag}");
+    }
+}
