@@ -73,6 +73,12 @@ async fn an_install_without_admission_policies_needs_no_right_to_create_them() {
     let values = json!({"coordinator": {"guardUpdates": false}, "scaledJobs": {"enabled": false}});
     let report = cluster.doctor_with(&values).await;
     report.assert("install-rights", Status::Ok, &[]);
+    let mut values = json!({"coordinator": {"replicas": 1}, "scaledJobs": {"enabled": false}});
+    let report = cluster.doctor_with(&values).await;
+    report.assert("install-rights", Status::Ok, &[]);
+    values["interceptor"] = json!({"enabled": true});
+    let report = cluster.doctor_with(&values).await;
+    report.assert("install-rights", Failed, &["validatingadmissionpolicies"]);
 }
 
 #[tokio::test]

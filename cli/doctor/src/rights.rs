@@ -90,8 +90,18 @@ pub(crate) async fn of_user(api: &Api, namespace: &str, values: &Values) -> Chec
     let mut rights: Vec<Right> = created
         .map(|(resource, has_namespace, _)| right("create", resource, in_place(*has_namespace)))
         .collect();
-    let guards_updates = values.flag("coordinator.guardUpdates") && values.flag("rbac.create");
-    if guards_updates || values.flag("scaledJobs.enabled") || values.flag(COMPANIONS) {
+    let guards_updates = values.flag("coordinator.guardUpdates")
+        && values.flag("rbac.create")
+        && *values.get("coordinator.replicas") != 1;
+    let with_policy = [
+        "scaledJobs.enabled",
+        "interceptor.enabled",
+        "interceptor.bypass",
+        "capacity.deletionCost",
+        "capacity.protectNodes",
+        COMPANIONS,
+    ];
+    if guards_updates || with_policy.iter().any(|path| values.flag(path)) {
         rights.extend(ADMISSION_POLICIES.map(|resource| right("create", resource, "")));
     }
     if matches!(
