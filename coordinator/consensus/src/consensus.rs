@@ -298,6 +298,7 @@ impl Consensus {
             tracing::warn!(after = ?SHUTDOWN_TIMEOUT, "log file is still open at shutdown; a commit has not ended");
         }
         // The next process may be an earlier release, which abstains only for the shortest lease.
+        // A process that is killed cannot wait, and relies on the time that Kubernetes needs to replace its pod.
         let contact = *self.node.leader_contact.borrow();
         if let Some(last) = contact {
             let excess = self.node.lease_length() - Timings::SHORTEST_LEASE;
