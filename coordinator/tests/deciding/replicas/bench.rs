@@ -282,6 +282,16 @@ impl Bench {
         found.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}"))
     }
 
+    /// Waits for the `n`th scale write. The clock must not stand still meanwhile, because a change that closely follows
+    /// an evaluation waits for the next one.
+    pub(crate) async fn written_replicas(&self, n: usize) -> i32 {
+        self.until("a write", async |bench| {
+            bench.advance(Duration::from_millis(1));
+            bench.scaler.writes().get(n).map(|write| write.replicas)
+        })
+        .await
+    }
+
     /// Stops a replica without a hand-over.
     pub(crate) async fn kill(&mut self, index: usize) {
         let replica = self.replicas[index].take().expect("the replica is running");

@@ -38,7 +38,7 @@ async fn scale_to_five(bench: &Bench) {
     (0..5).for_each(|n| bench.pod("producer", n));
     bench.scaled_object("web", spec());
     bench.advance(Duration::from_millis(50));
-    assert_eq!(bench.scaler.write(0).await.replicas, 5);
+    assert_eq!(bench.written_replicas(0).await, 5);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -83,7 +83,7 @@ async fn the_next_leader_knows_how_many_replicas_are_a_head_start() {
     bench.evaluate_again("web").await;
     bench.advance(Duration::from_secs(2));
     bench.pod("producer", 5);
-    assert_eq!(bench.scaler.write(1).await.replicas, 6);
+    assert_eq!(bench.written_replicas(1).await, 6);
     // The load is gone before the next sync.
     bench.remove_pod("producer", 5);
     bench.kill(bench.leader().await).await;
