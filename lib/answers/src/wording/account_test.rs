@@ -264,6 +264,19 @@ fn a_head_start_names_both_counts_and_a_low_reading_waits_for_the_sync() {
 }
 
 #[test]
+fn a_value_that_does_not_show_the_rise_yet_is_not_given_as_the_reason_for_a_head_start() {
+    let mut worker = Worker::new(3);
+    let steady = worker.after(0, 30).explanation;
+    let mut rise = worker.after(6, 60);
+    // As with CPU, if only the last seconds of its window had more load.
+    (rise.explanation.triggers, rise.explanation.steps) = (steady.triggers, steady.steps);
+    assert_eq!(
+        row(&rise),
+        "Healthy Scales up from 3 to 6 replicas: the load has just risen, and the HPA would run only 3."
+    );
+}
+
+#[test]
 fn people_read_the_name_of_a_trigger_and_tools_the_released_text() {
     let mut worker = Worker::new(2);
     worker.spec.triggers[0].name = Some("backlog".into());

@@ -232,8 +232,17 @@ impl Account<'_> {
 
     fn head_start(self) -> Option<Cause> {
         let hpa = self.why.hpa_count?.replicas;
-        (hpa < self.why.desired)
-            .then(|| format!("{}, and the HPA would run only {hpa}", self.reading()).into())
+        (hpa < self.why.desired).then(|| {
+            // A head start may follow a shorter window than the trigger's value, which is then no reason to scale up.
+            let is_value_behind = self.why.desired > self.why.current
+                && demand(self.why).is_some_and(|(needed, _)| needed <= self.why.current);
+            let reason = if is_value_behind {
+                "the load has just risen".to_owned()
+            } else {
+                self.reading()
+            };
+            format!("{reason}, and the HPA would run only {hpa}").into()
+        })
     }
 
     fn next_sync(self) -> Option<Cause> {
