@@ -87,8 +87,7 @@ impl App {
         let mut app = Self::empty(namespace, metric).await?;
         let fake_llm = ["llm", "--port", "8080"];
         match metric {
-            // With larger requests, one more of them in Neap's short window is the load of a whole replica.
-            Metric::Cpu => app.deploy(NAME, &["serve", "--cpu-ms", "9"]).await?,
+            Metric::Cpu => app.deploy(NAME, &["serve", "--cpu-ms", "18"]).await?,
             Metric::Pods => app.deploy(NAME, &fake_llm).await?,
             Metric::Object => {
                 app.deploy(NAME, &["wait"]).await?;
@@ -171,8 +170,8 @@ impl App {
                 let to = *self.addresses(NAME).await?.first().context("no pod")?;
                 self.requests.abort_all();
                 if total > 0 {
-                    // A request takes a little more CPU than its 9 ms.
-                    let (rate, time) = (f64::from(total) / 9.5, 10 * TIMEOUT);
+                    // A request takes a little more CPU than its 18 ms.
+                    let (rate, time) = (f64::from(total) / 18.5, 10 * TIMEOUT);
                     self.requests.spawn(drive(Load { to, rate, time }));
                 }
                 Ok(())
