@@ -87,7 +87,9 @@ check_errors() {
     "charts/release --registry $locked/locked --out other"
   check "after that login, it accepts the release" as_user "echo secret >FILE-WITH-PASSWORD
     { charts/release --registry $locked/locked --out other 2>&1 || true; } | sed -n 's/ USER / ann /; s/^ *To log in: //p' | sh
-    charts/release --registry $locked/locked --out other"
+    charts/release --registry $locked/locked --out other 2>&1 | tee release.log"
+  check "it ends with the flags that the README gives to Helm" \
+    prints "helm install .* $(install_commands | sed -n 's/^helm install .* --namespace/--namespace/p')\$" tail -1 "$BED/user/release.log"
 }
 
 check_programs() {
