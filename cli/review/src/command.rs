@@ -92,6 +92,12 @@ async fn review(
             not_checked.insert(0, cause);
             None
         }
+        Err(Unusable::NoSeries(cause)) => {
+            let advice =
+                "it must scrape cAdvisor and kube-state-metrics; if it is new, try --since 1h";
+            not_checked.insert(0, format!("{cause}; {advice}"));
+            None
+        }
     };
     let (source, workloads) = (source.as_ref(), &workloads);
     let reviews = stream::iter(selected).map(|workload| async move {

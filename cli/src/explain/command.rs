@@ -103,6 +103,11 @@ pub(crate) fn run(
                         {
                             eprintln!("A ScaledJob has this name: neap explain scaledjob/{name}");
                         }
+                        let hpas = kind::route(AutoscalerKind::Hpa);
+                        let path = format!("{hpas}/{namespace}/{name}");
+                        if let Ok(Some::<Value>(_)) = coordinator.get(&path).await {
+                            eprintln!("An HPA has this name: neap explain hpa/{name}");
+                        }
                     }
                     AutoscalerKind::Hpa => {
                         // An older coordinator finds no HPA. Only the list shows that this is the reason.
@@ -135,6 +140,9 @@ pub(crate) fn run(
             }
             let now = clock.started_at + (clock.elapsed)();
             as_of::warn(details.as_of.as_ref());
+            if let Some(workload) = &workload {
+                workload::write_membership(workload, &details, out)?;
+            }
             text::write(&details, args.changes, now, out)?;
             Box::pin(size::write(&details, &coordinator, out)).await?;
         }

@@ -137,7 +137,7 @@ fn group(group: &Group, out: &mut dyn Write) -> Result<(), CliError> {
         out,
         "\nGroup of {}: {}",
         group.route,
-        group.state.to_lowercase()
+        group.summary().to_lowercase()
     )?;
     if let Some(problem) = &group.problem {
         writeln!(out, "  {}", printable(problem))?;
@@ -404,7 +404,7 @@ mod tests {
         let mut out = Vec::new();
         group(&serde_json::from_str(json).unwrap(), &mut out).unwrap();
         let expected = "
-Group of HTTPScaledObject/web: asleep
+Group of HTTPScaledObject/web: route at zero, 1 of 3 members running
   MEMBER            STATE        READY   NOTE
   Deployment/api    Asleep       0/0     returns to 2 replicas
   Deployment/mail   Asleep       0/0     scaled by the ScaledObject mail; at least 1 while the group is awake

@@ -1,7 +1,9 @@
 //! Output of the commands for given answers of a coordinator: observed targets, followers and errors. The coordinator
 //! is a fake; `asking.rs` uses a real one.
 
+mod groups;
 mod hpas;
+mod review;
 mod scaled_jobs;
 mod sizes;
 
@@ -66,7 +68,7 @@ fn serve(
     let target = first.split(' ').nth(1).unwrap_or_default();
     requests.lock().unwrap().push(target.to_owned());
     let path = target.split('?').next().unwrap_or_default();
-    let unknown = (404, json!({"error": "unknown"}));
+    let unknown = (404, json!({"error": "unknown", "reason": "NotFound"}));
     let (code, body) = answers.get(path).unwrap_or(&unknown);
     let body = body.to_string();
     let mut stream = stream;
@@ -347,6 +349,18 @@ fn explain_finds_the_autoscaler_of_a_workload() {
     }
     let error = stderr(&explain("sts/web"));
     assert!(error.contains("scales StatefulSet \"web\""), "{error}");
+}
+
+#[test]
+fn explain_suggests_the_hpa_of_that_name() {
+    let coordinator = FakeCoordinator::start(&[("/api/v1/hpas/shop/web", 200, json!("HPA"))]);
+    let explain = |name| coordinator.neap(&["explain", name, "-n", "shop"]);
+    let output = explain("web");
+    assert!(!output.status.success());
+    let error = stderr(&output);
+    assert!(error.contains("neap explain hpa/web"), "{error}");
+    let error = stderr(&explain("api"));
+    assert!(!error.contains("hpa/"), "{error}");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Group {
     /// The route, as `KIND/NAME`.
     pub route: String,
-    /// `Asleep`, `Waking`, `Awake` or `Not in effect`.
+    /// `Asleep`, `Waking`, `Awake` or `Not in effect`. `Asleep` means that the route's workload is at zero.
     pub state: String,
     /// Why it is not in effect.
     pub problem: Option<String>,
@@ -18,6 +18,18 @@ pub struct Group {
     pub members: Vec<GroupMember>,
     /// The slowest member of the last wake that the answering replica has observed.
     pub last_wake: Option<SlowestMember>,
+}
+
+impl Group {
+    /// Returns the state for people. Members may run on while the route's workload is at zero.
+    pub fn summary(&self) -> String {
+        let running = self.members.iter().filter(|one| one.replicas > 0).count();
+        if self.state != "Asleep" || running == 0 {
+            return self.state.clone();
+        }
+        let all = self.members.len();
+        format!("Route at zero, {running} of {all} members running")
+    }
 }
 
 /// A workload that a [`Group`] selects.

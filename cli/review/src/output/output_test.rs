@@ -149,7 +149,7 @@ fn what_was_not_checked_is_neither_zero_nor_clean() {
         &table(&report),
         "would free unknown 2 workloads not checked",
     );
-    assert_says(&table(&report), "Next: add --prometheus URL");
+    assert_says(&table(&report), "Next: see above why there is no history");
     let text = details(&report, &workloads[0]);
     assert_says(&text, "Not checked: oversized requests no Prometheus");
     assert!(!text.contains("No findings"), "{text}");

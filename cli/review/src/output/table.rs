@@ -102,7 +102,7 @@ fn next_step(report: &Report) -> Vec<String> {
     let step = if report.workloads.is_empty() {
         "Next: select other workloads with --namespace or --context."
     } else if report.period.is_none() {
-        "Next: add --prometheus URL for the history, or NAMESPACE/NAME for a workload's evidence and edits."
+        "Next: see above why there is no history, or add NAMESPACE/NAME for a workload's evidence and edits."
     } else {
         "Next: add NAMESPACE/NAME for a workload's evidence and edits, or --html FILE for all, with charts."
     };

@@ -29,6 +29,8 @@ const DEFAULT_SCRAPE_INTERVAL: i64 = 60;
 #[derive(Debug)]
 pub(crate) enum Unusable {
     Unavailable(String),
+    /// A Prometheus has answered, so its address is not what is lacking.
+    NoSeries(String),
     MixedClusters(String),
 }
 
@@ -67,7 +69,7 @@ impl Source {
             Address::Service(service) => vec![service],
             Address::Search => Box::pin(address::search(api_server)).await?,
         };
-        let mut causes = Vec::new();
+        let (mut causes, mut has_answered) = (Vec::new(), false);
         for service in services {
             match Self::probe(
                 Client::of_service(api_server, &service)?,
@@ -78,8 +80,15 @@ impl Source {
             .await
             {
                 Err(Unusable::Unavailable(cause)) => causes.push(format!("{service}: {cause}")),
+                Err(Unusable::NoSeries(cause)) => {
+                    has_answered = true;
+                    causes.push(format!("{service}: {cause}"));
+                }
                 result => return result,
             }
+        }
+        if has_answered {
+            return Err(Unusable::NoSeries(causes.join("; ")));
         }
         Err(format!("{}; --prometheus also takes a URL", causes.join("; ")).into())
     }
@@ -118,10 +127,9 @@ impl Source {
         }
         if !has_series {
             let scope = scope.trim_end_matches(',');
-            return Err(format!(
+            return Err(Unusable::NoSeries(format!(
                 "Prometheus has neither {CPU}{{{scope}}} nor {DEPLOYMENT_REPLICAS} for this time"
-            )
-            .into());
+            )));
         }
         // The last increase of a counter, divided by its rate, is the time between its last two samples.
         let samples = format!("{CPU}{{{scope}}}[5m]");

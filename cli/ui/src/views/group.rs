@@ -13,7 +13,7 @@ pub(super) fn card(index: usize, group: &Group) -> Markup {
         @for member in &group.members {
             tr data-key=(member.workload) {
                 th scope="row" { (member.workload) small { (member.note()) } }
-                td { (state(&member.state)) }
+                td { (parts::state(health(&member.state), &member.state)) }
                 td.number { (member.ready) "/" (member.replicas) }
             }
         }
@@ -25,17 +25,17 @@ pub(super) fn card(index: usize, group: &Group) -> Markup {
         @if !group.members.is_empty() { (parts::table(&title, head, rows)) }
         @if let Some(slowest) = &group.last_wake { p.note { "The last wake " (slowest) "." } }
     };
-    parts::card(&format!("group-{index}"), &title, state(&group.state), body)
+    let state = parts::state(health(&group.state), &group.summary());
+    parts::card(&format!("group-{index}"), &title, state, body)
 }
 
-fn state(name: &str) -> Markup {
-    let health = match name {
+fn health(state: &str) -> Health {
+    match state {
         "Awake" | "Ready" => Health::Healthy,
         "Asleep" => Health::Idle,
         "Waking" | "Starting" => Health::Warning,
         "Late" | "Refused" | "Not in effect" => Health::Failing,
         "Left alone" => Health::Paused,
         _ => Health::Unknown,
-    };
-    parts::state(health, name)
+    }
 }
