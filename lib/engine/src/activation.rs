@@ -1,4 +1,6 @@
 //! KEDA's part of a decision: scaling to and from zero or the idle count.
+//!
+//! Tools match the messages, so their first words are quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -499,7 +501,12 @@ fn deactivate(
     if let Some(step) = gradual_step(builder, to) {
         return Some(step);
     }
-    builder.steps.push(Step::Deactivated { from: current, to });
+    let had_cooldown = builder.state.last_active.is_some() || !spec.initial_cooldown.is_zero();
+    builder.steps.push(if had_cooldown {
+        Step::Deactivated { from: current, to }
+    } else {
+        Step::Inactive
+    });
     let event = Event {
         kind: EventKind::Normal,
         reason: "KEDAScaleTargetDeactivated".into(),
