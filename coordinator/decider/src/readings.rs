@@ -411,7 +411,8 @@ pub(super) fn collect_readings(
                     now,
                 );
                 let is_active = http_requests::is_active(&reading, last_request, since);
-                collected.last_request = collected.last_request.max(last_request);
+                let idle_since = reading.idle_since.map(|at| sources.decision_clock.at(at));
+                collected.last_request = collected.last_request.max(last_request).max(idle_since);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;

@@ -217,11 +217,13 @@ impl Session {
         let Some(writer) = &self.writer else {
             return Ok(());
         };
+        let ago = |seconds: u32| now - Duration::from_secs(seconds.into());
         let reports = load.routes.iter().filter_map(|route| {
             let report = RouteReport {
                 in_flight: route.in_flight,
                 held: route.held,
                 received: route.received,
+                idle_since: route.idle_seconds.map(ago),
                 latencies: route.latencies.map(|latencies| LatencyReport {
                     max_latency: Duration::from_micros(latencies.max_latency_us),
                     counts: RequestCounts {

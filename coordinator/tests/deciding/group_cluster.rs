@@ -104,6 +104,7 @@ impl GroupCluster {
             in_flight,
             held: 0,
             received: self.received,
+            idle_since: None,
             latencies: None,
         };
         let reports = [(BackendId::Route(route_id(route)), report)];

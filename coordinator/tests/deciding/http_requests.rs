@@ -7,7 +7,7 @@ use neap_proto::http::coordinator_message::Message;
 use neap_signals::requests::{BackendId, InterceptorWriter, RouteReport};
 use neap_triggers::{RouteId, RouteKind};
 use neap_units::PodUid;
-use neap_units::clock::BootClock;
+use neap_units::clock::{BootClock, Clock};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -31,6 +31,12 @@ struct Web {
 impl Web {
     /// Starts with `replicas` and a connected interceptor without requests.
     async fn start(replicas: i32, scaling_metric: Value) -> Self {
+        // Until the first request.
+        Self::start_with(replicas, scaling_metric, Some(7_200)).await
+    }
+
+    /// The same, with this `initialCooldownPeriod`.
+    async fn start_with(replicas: i32, scaling_metric: Value, initial: Option<u32>) -> Self {
         let coordinator = TestCoordinator::start().await;
         coordinator.deployment("web", replicas);
         let route = json!({
@@ -41,15 +47,15 @@ impl Web {
                 "scaleTargetRef": {"name": "web", "service": "web", "port": 80},
                 "replicas": {"min": 0, "max": 10},
                 "scaledownPeriod": COOLDOWN,
-                // Until the first request.
-                "initialCooldownPeriod": 7_200,
+                "initialCooldownPeriod": initial,
                 "scalingMetric": scaling_metric,
             },
         });
         let route: neap_api::http::HttpScaledObject = serde_json::from_value(route).unwrap();
         let created = serde_json::to_value(route.scaled_object().spec).unwrap();
         // The ScaledObject may be known first.
-        coordinator.scaled_object("web", created);
+        let metadata = json!({"creationTimestamp": coordinator.clock.wall().to_string()});
+        coordinator.apply("web", created, metadata);
         coordinator.cache.apply_http_scaled_object(route);
         let store = coordinator.store.requests().clone();
         let pod = PodUid::new("interceptor").unwrap();
@@ -82,10 +88,34 @@ impl Web {
             in_flight,
             held: self.held,
             received: self.received,
+            idle_since: None,
             latencies: None,
         };
         let route = RouteId::new(self.kind, key("web"));
         self.write(false, &[(BackendId::Route(route), report)]);
+    }
+
+    /// Reports to a new leader that the route's only request ended `seconds` ago.
+    fn report_earlier_request(&self, seconds: u32) {
+        let report = RouteReport {
+            in_flight: 0,
+            held: 0,
+            received: 1,
+            idle_since: Some(self.coordinator.clock.boottime() - seconds * SECOND),
+            latencies: None,
+        };
+        let route = RouteId::new(self.kind, key("web"));
+        self.write(true, &[(BackendId::Route(route), report)]);
+    }
+
+    /// Checks that the workload keeps its replicas for `seconds`, and goes to zero soon after.
+    async fn goes_to_zero_after(self, seconds: u64) {
+        self.observe_for(seconds - 3).await;
+        self.coordinator.evaluate("web").await;
+        assert!(self.replicas().is_empty(), "the cooldown has not ended");
+        self.pass(4);
+        assert_eq!(self.coordinator.write(0).await.replicas, 0);
+        self.coordinator.stop().await;
     }
 
     /// Lets time pass while the interceptor sends its heartbeats.
@@ -174,14 +204,38 @@ async fn a_target_goes_to_zero_a_whole_cooldown_after_the_end_of_its_last_reques
     assert!(web.replicas().is_empty(), "a request is in flight");
 
     web.report(0, 0);
-    web.observe_for(COOLDOWN - 3).await;
-    web.coordinator.evaluate("web").await;
-    assert!(
-        web.replicas().is_empty(),
-        "the cooldown has begun with its end"
-    );
-    web.pass(4);
+    web.goes_to_zero_after(COOLDOWN).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_route_keeps_a_running_workload_for_its_cooldown() {
+    let web = Web::start_with(1, json!({"concurrency": {}}), None).await;
+    web.goes_to_zero_after(COOLDOWN - 6).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_route_can_do_without_the_initial_cooldown() {
+    let web = Web::start_with(1, json!({"concurrency": {}}), Some(0)).await;
+    web.observe_for(8).await;
     assert_eq!(web.coordinator.write(0).await.replicas, 0);
+    web.coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_no_leader_has_received_starts_a_cooldown() {
+    let web = Web::start_with(1, json!({"concurrency": {}}), None).await;
+    web.observe_for(16).await;
+    web.report_earlier_request(2);
+    web.goes_to_zero_after(COOLDOWN - 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_before_a_change_of_leader_does_not_wake_a_workload_again() {
+    let web = Web::start(0, json!({"concurrency": {}})).await;
+    web.report_earlier_request(2);
+    web.observe_for(8).await;
+    web.coordinator.evaluate("web").await;
+    assert!(web.replicas().is_empty());
     web.coordinator.stop().await;
 }
 

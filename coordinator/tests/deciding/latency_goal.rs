@@ -118,6 +118,7 @@ impl<'a> Traffic<'a> {
             in_flight: 20,
             held: 0,
             received: self.received,
+            idle_since: None,
             latencies: Some(LatencyReport {
                 max_latency: Duration::from_millis(300),
                 counts: RequestCounts {

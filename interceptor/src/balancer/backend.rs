@@ -59,6 +59,8 @@ struct State {
     /// The load of the route's namesake of the other kind, if that has served before: its part of `received`, and nothing in flight.
     namesake: Option<RouteLoad>,
     received_at_tick: u64,
+    /// Ticks since the last request ended. `None` until one has.
+    idle_ticks: Option<u32>,
     rate: f64,
     retries: RetryBudget,
     cold_start: ColdStart,
@@ -154,6 +156,7 @@ impl Backend {
             received: 0,
             namesake: None,
             received_at_tick: 0,
+            idle_ticks: None,
             rate: 0.0,
             retries: RetryBudget::default(),
             cold_start: ColdStart::None,
@@ -277,6 +280,8 @@ impl Backend {
                 open_streams: state.open_streams,
                 ..ended
             }),
+            // The first tick may have followed the request at once.
+            idle_seconds: state.idle_ticks.map(|ticks| ticks.saturating_sub(1)),
         };
         std::iter::once(load).chain(state.namesake.clone())
     }
@@ -287,6 +292,7 @@ impl Backend {
         let rate = (state.received - state.received_at_tick) as f64 / TICK.as_secs_f64();
         state.rate += (rate - state.rate) / RATE_TICKS;
         state.received_at_tick = state.received;
+        state.idle_ticks = state.idle_ticks.map(|ticks| ticks.saturating_add(1));
         let requests_wait = state.queue.len() > 0;
         state.slots.tick(requests_wait);
         self.serve(&mut state);
@@ -359,6 +365,7 @@ impl Backend {
         }
         if admission != Admission::Uncounted {
             state.in_flight -= 1;
+            state.idle_ticks = Some(0);
             self.report(false);
         }
     }

@@ -38,6 +38,32 @@ async fn the_interceptor_authenticates_and_sends_heartbeats() {
 }
 
 #[tokio::test]
+async fn a_new_leader_learns_when_the_last_request_ended() {
+    let pki = Pki::new();
+    let mut first = Coordinator::start(&pki).await;
+    let mut second = Coordinator::start(&pki).await;
+    let interceptor = Interceptor::start(&pki, &first.address, &[]);
+    let pod = Pod::start().await;
+    let warm = route("warm", vec![endpoint(pod.address, true)]);
+    let mut stream = first.lead(vec![warm.clone()]).await;
+    interceptor.ready().await;
+    assert_eq!(interceptor.get("warm", "/").await.status, StatusCode::OK);
+    stream
+        .wait_for_load(&warm, |load| load.idle_seconds.is_some())
+        .await;
+    // Each heartbeat takes a second.
+    for _ in 0..4 {
+        stream.next_load().await;
+    }
+
+    stream.hint(&second.address, 2, &[]);
+    let mut stream = second.accept().await;
+    stream.hint(&second.address, 2, &[]);
+    let all = stream.next_load().await;
+    assert!(all.routes[0].idle_seconds >= Some(1), "{all:?}");
+}
+
+#[tokio::test]
 async fn a_new_leader_receives_all_loads_and_a_lost_one_does_not_stop_requests() {
     let pki = Pki::new();
     let mut first = Coordinator::start(&pki).await;

@@ -71,6 +71,10 @@ pub struct RouteLoad {
     /// Set if the route has `max_latency_us`. Older interceptors never set it.
     #[prost(message, optional, tag = "6")]
     pub latencies: ::core::option::Option<Latencies>,
+    /// Whole seconds that have passed at least since the last request ended. From it, a new leader learns of
+    /// requests that no leader has received. Not set before the first request, nor by older interceptors.
+    #[prost(uint32, optional, tag = "7")]
+    pub idle_seconds: ::core::option::Option<u32>,
 }
 /// Requests that have ended since the previous report of the route, without streams and those that waited
 /// for a start from zero. These are not totals: only their ratio matters, so a report may be lost.

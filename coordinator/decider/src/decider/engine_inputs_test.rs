@@ -198,6 +198,7 @@ async fn with_a_goal_for_the_latency_no_partial_count_of_requests_scales_down() 
             in_flight: 10,
             held: 0,
             received: 10,
+            idle_since: None,
             latencies: None,
         };
         reporting.write(true, &[(route, report)], now).unwrap();

@@ -48,6 +48,7 @@ pub struct RequestStore {
     pub(super) state: Mutex<State>,
     changed_targets: Arc<ChangedTargets>,
     interceptor_count: watch::Sender<usize>,
+    lacks_interceptors: watch::Sender<bool>,
     /// The latency goals, by the names of their routes.
     pub(super) route_goals: watch::Sender<HashMap<ObjectKey, Duration>>,
     pub(super) activations: broadcast::Sender<Arc<Activation>>,
@@ -97,6 +98,8 @@ pub(super) struct Interceptor {
 pub(super) struct ScaledRoute {
     pub(super) targets: BTreeSet<ObjectKey>,
     pub(super) last_request: Option<BootTime>,
+    /// The latest [`RouteReport::idle_since`] of the routes and fallbacks with the same Service.
+    shared_idle_since: Option<BootTime>,
     /// Since when requests have been waiting without a break.
     pub(super) held_since: Option<BootTime>,
     pub(super) activation: Option<Box<PendingActivation>>,
@@ -114,6 +117,7 @@ impl RequestStore {
             state: Mutex::default(),
             changed_targets,
             interceptor_count: watch::Sender::new(0),
+            lacks_interceptors: watch::Sender::new(false),
             route_goals: watch::Sender::default(),
             activations: broadcast::Sender::new(MAX_ACTIVATIONS),
         }
@@ -172,12 +176,14 @@ impl RequestStore {
         let mut reading = RequestReading {
             in_flight,
             has_held: state.has_held(name),
+            idle_since: state.reports(name).filter_map(|one| one.idle_since).max(),
             incompleteness,
             ..RequestReading::default()
         };
         if let Some(route) = state.routes.get_mut(name) {
             reading.in_flight = reading.in_flight.max(route.at_pods);
             reading.unread_pods = route.unread_pods;
+            reading.idle_since = reading.idle_since.max(route.shared_idle_since);
             reading.last_request = if reading.in_flight > 0 {
                 Some(now)
             } else {
@@ -243,6 +249,11 @@ impl RequestStore {
         let count = pods.map_or(state.interceptors.len(), <[_]>::len);
         self.interceptor_count
             .send_if_modified(|known| std::mem::replace(known, count) != count);
+        if let Some(pods) = pods.filter(|_| !state.are_pods_outdated) {
+            let lacks = !pods.iter().any(|pod| pod.is_ready);
+            self.lacks_interceptors
+                .send_if_modified(|known| std::mem::replace(known, lacks) != lacks);
+        }
         let connected = &state.interceptors;
         let absent = pods.into_iter().flatten();
         let mut absent = absent.filter(|pod| pod.is_ready && !connected.contains_key(&pod.uid));
@@ -255,6 +266,11 @@ impl RequestStore {
     /// Returns the number of interceptors, and its changes.
     pub fn watch_interceptor_count(&self) -> watch::Receiver<usize> {
         self.interceptor_count.subscribe()
+    }
+
+    /// Returns whether it is known that no pod of an interceptor is ready, and its changes. A change of leader does not affect it.
+    pub fn watch_lack_of_interceptors(&self) -> watch::Receiver<bool> {
+        self.lacks_interceptors.subscribe()
     }
 
     /// Records that a route had requests until `now`, and marks its targets as changed.
@@ -286,10 +302,16 @@ impl RequestStore {
         for backends in &state.shared_services {
             let last_requests = backends.iter().map(|id| state.last_request(id, now));
             let last_request = last_requests.max().flatten();
+            let interceptors = state.interceptors.values();
+            let reports =
+                interceptors.flat_map(|one| backends.iter().filter_map(|id| one.routes.get(id)));
+            let idle_since = reports.filter_map(|report| report.idle_since).max();
             for name in backends.iter().filter_map(BackendId::route_name) {
-                if let Some(route) = state.routes.get_mut(name)
-                    && route.last_request < last_request
-                {
+                let Some(route) = state.routes.get_mut(name) else {
+                    continue;
+                };
+                route.shared_idle_since = route.shared_idle_since.max(idle_since);
+                if route.last_request < last_request {
                     route.last_request = last_request;
                     self.mark_targets(route);
                 }

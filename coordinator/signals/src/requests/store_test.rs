@@ -74,6 +74,7 @@ fn report(name: &str, in_flight: u32, received: u64) -> (BackendId, RouteReport)
         in_flight,
         held: in_flight,
         received,
+        idle_since: None,
         latencies: None,
     };
     (BackendId::Route(route(name)), report)
@@ -157,6 +158,40 @@ fn a_silent_interceptor_keeps_its_requests_until_its_pod_is_gone() {
     bench.store.update_interceptors(None, at(21) + FORGET_AFTER);
     let after = incompleteness(at(21) + FORGET_AFTER);
     assert_eq!(after, Some(Incompleteness::NoInterceptor));
+}
+
+#[test]
+fn interceptors_are_lacking_while_none_of_their_pods_is_ready() {
+    let store = Bench::start().store;
+    let lack = store.watch_lack_of_interceptors();
+    assert!(!*lack.borrow(), "the pods are not known yet");
+    for is_ready in [false, true] {
+        let pod = InterceptorPod {
+            uid: PodUid::new("a").unwrap(),
+            name: "a".to_owned(),
+            is_ready,
+        };
+        store.update_interceptors(Some(&[pod]), at(1));
+        assert_eq!(*lack.borrow(), !is_ready);
+    }
+    store.state.lock().are_pods_outdated = true;
+    store.update_interceptors(Some(&[]), at(2));
+    assert!(!*lack.borrow(), "there may be others");
+}
+
+#[test]
+fn a_new_leader_learns_of_an_earlier_request_to_the_same_service() {
+    let bench = Bench::start();
+    let (other, mut earlier) = report("other", 0, 1);
+    earlier.idle_since = Some(at(3));
+    let backends = [BackendId::Route(route("web")), other.clone()];
+    bench.store.state.lock().shared_services = vec![backends.into()];
+    let writer = bench.connect("a", "1", at(5));
+    writer.write(true, &[(other, earlier)], at(5)).unwrap();
+    bench.store.share_activity(at(5));
+    let reading = bench.store.read(&route("web"), at(5));
+    assert_eq!(reading.idle_since, Some(at(3)));
+    assert_eq!(reading.last_request, None);
 }
 
 #[test]

@@ -44,6 +44,8 @@ pub struct RouteReport {
     pub held: u32,
     /// Requests received since the interceptor started.
     pub received: u64,
+    /// When the last request ended, or a little later. `None` if none has, or if the interceptor's version does not report it.
+    pub idle_since: Option<BootTime>,
     /// `None` if the interceptor knows no latency goal of the route.
     pub latencies: Option<LatencyReport>,
 }
