@@ -230,7 +230,9 @@ async fn serve(
     service.serve_http(config.http_listen, access).await?;
     let listener = listen(config.node_listen).await?;
     let routes = has_interceptors.then(|| {
-        let controller = RouteController::new(controllers.api(), cache.clone(), clock.clone());
+        let lack = service.store.requests().watch_lack_of_interceptors();
+        let controller =
+            RouteController::new(controllers.api(), cache.clone(), lack, clock.clone());
         let running = controller.run(
             service.consensus.clone(),
             service.leader_view.clone(),

@@ -162,6 +162,8 @@ pub struct Reviewer {
     pub scaled_jobs: watch::Receiver<ScaledJobs>,
     /// The number of objects that a namespace may have.
     pub budget: ObjectBudget,
+    /// Whether the installation has interceptors. Otherwise Neap may not read routes, or write their status.
+    pub has_interceptors: bool,
     /// Reads LimitRanges.
     pub config: Arc<dyn ConfigReader>,
     /// The counters.
@@ -178,6 +180,7 @@ impl Reviewer {
             warnings,
             is_invalid,
         } = match request.kind.kind.as_str() {
+            "HTTPScaledObject" | "InterceptorRoute" if !self.has_interceptors => routes::unserved(),
             "HTTPScaledObject" => route(RouteKind::HttpScaledObject),
             "InterceptorRoute" => route(RouteKind::InterceptorRoute),
             "HorizontalPodAutoscaler" => {

@@ -46,6 +46,7 @@ async fn review_after(
         cache: Arc::new(ClusterCache::new()),
         scaled_jobs: watch::channel(ScaledJobs::new()).1,
         budget: ObjectBudget::DEFAULT,
+        has_interceptors: true,
         config: Arc::new(KubeReader::new(client)),
         metrics: Arc::default(),
     };
@@ -78,6 +79,22 @@ async fn a_new_adopted_hpa_gets_a_warning_that_names_its_unknown_field() {
         review(&hpa, None).await["warnings"][0],
         "spec.new is not allowed with the annotation neap.dev/adopt: Neap does not know this field; remove one of the two, or upgrade Neap"
     );
+}
+
+#[tokio::test]
+async fn without_interceptors_any_route_is_admitted_with_the_value_that_starts_them() {
+    for kind in ["HTTPScaledObject", "InterceptorRoute"] {
+        let route =
+            json!({"kind": kind, "metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
+        let response =
+            review_after(|reviewer| reviewer.has_interceptors = false, &route, None).await;
+        assert_eq!(response["allowed"], true);
+        let warning = response["warnings"][0].as_str().unwrap();
+        assert!(
+            warning.contains("set interceptor.enabled=true"),
+            "{warning}"
+        );
+    }
 }
 
 #[tokio::test]

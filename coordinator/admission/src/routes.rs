@@ -44,6 +44,15 @@ pub(crate) fn review(
     })
 }
 
+/// Answers for an installation without interceptors. Nothing is refused, because the route may be the add-on's.
+pub(crate) fn unserved() -> Findings {
+    let warning = "Neap ignores this route: set interceptor.enabled=true in its chart, unless KEDA's HTTP add-on serves it";
+    Findings {
+        warnings: vec![warning.to_owned()],
+        ..Findings::default()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use neap_cluster::RouteSize;

@@ -36,12 +36,11 @@ webhooks:
         apiVersions: [v2]
         operations: [CREATE, UPDATE]
         resources: [horizontalpodautoscalers]
-      {{- if .Values.interceptor.enabled }}
+      # Without interceptors, a route only gets a warning.
       - apiGroups: [http.keda.sh]
         apiVersions: [v1alpha1, v1beta1]
         operations: [CREATE, UPDATE]
         resources: [httpscaledobjects, interceptorroutes]
-      {{- end }}
     matchConditions:
       - name: not-by-a-coordinator
         expression: request.userInfo.username != "system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.coordinator.serviceAccount.name }}"

@@ -50,6 +50,8 @@ struct Remaining {
 pub struct RouteController {
     api: ApiClient,
     cache: Arc<ClusterCache>,
+    /// Whether no interceptor is ready.
+    lacks_interceptors: watch::Receiver<bool>,
     clock: Arc<dyn Clock>,
     /// The ScaledObjects that this process has written. Shows which labels and annotations were removed since.
     written: Mutex<HashMap<RouteId, ScaledObject>>,
@@ -60,10 +62,16 @@ pub struct RouteController {
 
 impl RouteController {
     /// Creates a controller for the routes in `cache`.
-    pub fn new(api: ApiClient, cache: Arc<ClusterCache>, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(
+        api: ApiClient,
+        cache: Arc<ClusterCache>,
+        lacks_interceptors: watch::Receiver<bool>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
         Self {
             api,
             cache,
+            lacks_interceptors,
             clock,
             written: Mutex::default(),
             written_status: Mutex::default(),
@@ -89,11 +97,13 @@ impl RouteController {
         self.cache.wait_until_synced().await;
         let mut objects = self.cache.watch_route_objects();
         objects.mark_changed();
+        let mut lacks_interceptors = self.lacks_interceptors.clone();
         let mut retry = false;
         loop {
             let retry_at = self.clock.boottime() + RETRY_INTERVAL;
             tokio::select! {
                 changed = objects.changed() => if changed.is_err() { return },
+                Ok(()) = lacks_interceptors.changed() => {}
                 changed = leader_view.changed() => if changed.is_err() { return },
                 () = self.clock.sleep_until(retry_at), if retry => {}
             }
@@ -187,6 +197,7 @@ impl RouteController {
             entry,
             hosts,
             conflict,
+            lacks_interceptors: *self.lacks_interceptors.borrow(),
             cache: &self.cache,
             now: self.now(),
         };

@@ -51,7 +51,8 @@ fn controller_of(cache: ClusterCache) -> (ApiServer, Arc<ClusterCache>, RouteCon
     let service = service_info(&serde_json::from_value(service).unwrap());
     cache.apply_service(&ObjectKey::new("shop", "web"), service);
     let api_client = ApiClient::new(client, Arc::new(SystemClock), "pod");
-    let controller = RouteController::new(api_client, cache.clone(), Arc::new(SystemClock));
+    let lack = watch::channel(false).1;
+    let controller = RouteController::new(api_client, cache.clone(), lack, Arc::new(SystemClock));
     (api, cache, controller)
 }
 
@@ -78,6 +79,23 @@ async fn a_route_whose_bypass_lacks_a_permission_is_ready_and_names_the_value() 
     let (status, message) = ready_condition(&api);
     assert_eq!(status, "True");
     assert!(message.contains("needs agent.profile=full"), "{message}");
+}
+
+#[tokio::test]
+async fn a_route_is_not_ready_while_no_interceptor_is() {
+    let (api, cache, mut controller) = controller();
+    let lack = watch::Sender::new(true);
+    controller.lacks_interceptors = lack.subscribe();
+    cache.apply_http_scaled_object(http_scaled_object(json!({}), json!({})));
+    pass(&controller).await;
+    let (status, message) = ready_condition(&api);
+    assert_eq!(status, "False");
+    assert!(message.starts_with("no interceptor is ready; check "));
+    assert_eq!(api.last(EVENTS).body["note"], message);
+
+    lack.send_replace(false);
+    pass(&controller).await;
+    assert_eq!(ready_condition(&api).0, "True");
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ pub(super) struct StatusSources<'a> {
     pub(super) hosts: &'a RouteHosts,
     /// Why Neap may not write the route's ScaledObject.
     pub(super) conflict: Option<String>,
+    pub(super) lacks_interceptors: bool,
     pub(super) cache: &'a ClusterCache,
     pub(super) now: Time,
 }
@@ -83,7 +84,12 @@ impl StatusSources<'_> {
         let namespace = &self.id.object.namespace;
         let mut services = [&route.service].into_iter().chain(&route.fallback);
         let error = services.find_map(|service| self.cache.endpoints(namespace, service).err());
-        error.map(|error| (reason::INVALID_SERVICE, error))
+        if let Some(error) = error {
+            return Some((reason::INVALID_SERVICE, error));
+        }
+        let message = "no interceptor is ready; check the pods of the Deployment neap-interceptor, or run neap doctor";
+        self.lacks_interceptors
+            .then(|| (reason::NOT_SERVED, message.to_owned()))
     }
 
     fn condition(&self, type_: &str, is_true: bool, reason: &str, message: String) -> Condition {

@@ -119,6 +119,8 @@ pub const INVALID_SERVICE: &str = "InvalidService";
 /// `Recorded=True` of a route: the message stores the version in effect, for Neap's own use.
 pub const VERSION_IN_EFFECT: &str = "VersionInEffect";
 
+/// `Ready=False` of a route: no interceptor is ready.
+///
 /// `Recorded=False` of a route: no version of the route is in effect.
 ///
 /// `CapacityBufferSupported=False` of a CapacityPolicy: the CRD is missing, so Neap uses placeholder pods.
