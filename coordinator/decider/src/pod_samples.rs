@@ -10,7 +10,7 @@ use neap_decision::CompiledSpec;
 use neap_engine::{RECENT_WINDOW, Sample};
 use neap_signals::NodeView;
 use neap_signals::pod_sample::{self, PodSample};
-use neap_triggers::{BuiltTrigger, NodeLocal, Source, TargetValue};
+use neap_triggers::{BuiltTrigger, NodeLocal, ResourceSource, Source, TargetValue};
 use neap_units::clock::BootTime;
 use neap_units::{MilliValue, PodUid};
 
@@ -55,8 +55,12 @@ pub(super) struct PodSamples {
 #[derive(Clone, Copy)]
 enum SampleState {
     Available(PodSample),
-    /// The samples cover the window from this time on.
-    CoveredAt(BootTime),
+    /// The samples do not cover the window yet.
+    Partial {
+        covered_at: BootTime,
+        /// As [`PodSample::recent_milli`].
+        recent_milli: Option<f64>,
+    },
     /// The pod runs, but its node has no agent, or that finds no cgroup with its processes.
     Unmeasured,
     Missing,
@@ -98,8 +102,8 @@ impl PodSamples {
 
     fn push(&mut self, pod: &PodView, state: SampleState, sources: &ReadingSources<'_>) {
         self.current_pods += u32::from(pod.info.is_active());
-        if let SampleState::CoveredAt(at) = state {
-            self.next_covered_at = self.next_covered_at.into_iter().chain([at]).min();
+        if let SampleState::Partial { covered_at, .. } = state {
+            self.next_covered_at = self.next_covered_at.into_iter().chain([covered_at]).min();
         }
         let SampleState::Available(sample) = state else {
             self.per_pod.push(None);
@@ -226,8 +230,9 @@ pub(super) fn collect_pod_samples(
                 state = sample.map_or(state, SampleState::Available);
             }
             let samples = &mut collected.per_trigger[*index];
-            if let SampleState::Available(sample) = &state
-                && let Some(milli) = sample.recent_milli
+            if let SampleState::Available(PodSample { recent_milli, .. })
+            | SampleState::Partial { recent_milli, .. } = state
+                && let Some(milli) = recent_milli
             {
                 samples.recent.resize(pods.len(), None);
                 samples.recent[samples.per_pod.len()] =
@@ -253,11 +258,15 @@ pub(super) fn collect_pod_samples(
 }
 
 fn sample_state(view: &NodeView<'_>, pod: &PodView, source: &Source) -> SampleState {
-    let sample = match source {
-        Source::Resource(resource) if resource.window > RECENT_WINDOW => {
+    let with_recent = match source {
+        Source::Resource(resource) if resource.window > RECENT_WINDOW => Some(resource),
+        _ => None,
+    };
+    let sample = match with_recent {
+        Some(resource) => {
             pod_sample::sample_resource(view, &pod.info, resource, Some(RECENT_WINDOW))
         }
-        _ => pod_sample::sample(view, &pod.info, source),
+        None => pod_sample::sample(view, &pod.info, source),
     };
     if let Some(sample) = sample {
         return SampleState::Available(sample);
@@ -268,6 +277,18 @@ fn sample_state(view: &NodeView<'_>, pod: &PodView, source: &Source) -> SampleSt
     {
         return SampleState::Unmeasured;
     }
-    let covered_at = pod_sample::covered_at(view, &pod.info, source);
-    covered_at.map_or(SampleState::Missing, SampleState::CoveredAt)
+    let Some(covered_at) = pod_sample::covered_at(view, &pod.info, source) else {
+        return SampleState::Missing;
+    };
+    let recent = with_recent.and_then(|resource| {
+        let shorter = ResourceSource {
+            window: RECENT_WINDOW,
+            ..resource.clone()
+        };
+        pod_sample::sample_resource(view, &pod.info, &shorter, None)
+    });
+    SampleState::Partial {
+        covered_at,
+        recent_milli: recent.map(|sample| sample.milli),
+    }
 }

@@ -159,6 +159,7 @@ pub struct PodReadings<'a> {
     /// Arrivals per second over all pods, for [`crate::CapacityFloor`].
     pub arrival_rate: Option<MilliValue>,
     /// The CPU usage of each pod over [`RECENT_WINDOW`], in the order of `samples`. Where it is missing, the sample counts.
+    /// A new pod has it before it has a sample.
     pub recent: &'a [Option<MilliValue>],
 }
 

@@ -67,8 +67,8 @@ impl UsageReader for FakeServer {
 struct Cluster {
     test: TestDecider,
     server: Arc<FakeServer>,
-    /// The agent of the first pod's node, and whether it finds the cgroups of that pod. They use 40m.
-    agent: Option<(StreamWriter, bool)>,
+    /// The agent of the first pod's node, and how many containers it measures. Each uses 20m.
+    agent: Option<(StreamWriter, u32)>,
     /// The replicas of the last scale write that was decided. None is sent.
     decided: Option<i32>,
 }
@@ -135,33 +135,38 @@ impl Cluster {
             BootId::new("boot").unwrap(),
         );
         let store = &self.test.decider.context.parts.store;
-        let mut stream = store
+        let stream = store
             .connect(node, boot, 1, self.test.clock.boottime())
             .unwrap();
-        let pod = PodUid::new("web-0").unwrap();
-        for (id, name) in [(1, "app"), (2, "proxy")]
-            .into_iter()
-            .filter(|_| finds_cgroups)
-        {
+        self.agent = Some((stream, 0));
+        if finds_cgroups {
+            self.measure("web-0");
+        }
+    }
+
+    fn measure(&mut self, pod: &str) {
+        let (stream, containers) = self.agent.as_mut().unwrap();
+        let pod = PodUid::new(pod).unwrap();
+        for name in ["app", "proxy"] {
+            *containers += 1;
             let key = SeriesKey::container(&pod, &ContainerId::new(name), Signal::CpuUsage);
             let mut batch = stream.batch().unwrap();
             batch
-                .define_series(id, key, Duration::from_secs(1), false)
+                .define_series(*containers, key, Duration::from_secs(1), false)
                 .unwrap();
         }
-        self.agent = Some((stream, finds_cgroups));
     }
 
     /// Evaluates the target when it is due, and completes its reads.
     async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
             let now = self.test.clock.boottime();
-            if let Some((stream, finds_cgroups)) = &mut self.agent {
+            if let Some((stream, containers)) = &mut self.agent {
                 let (at, mut batch) = (
                     NodeTime::from_nanos(now.as_nanos()),
                     stream.batch().unwrap(),
                 );
-                for id in [1, 2].into_iter().filter(|_| *finds_cgroups) {
+                for id in 1..=*containers {
                     batch.append_counter(id, at, now.as_nanos() / 50_000, 0);
                 }
                 batch.heartbeat(at, now);
@@ -268,6 +273,25 @@ async fn agents_measure_their_pods_and_the_api_the_others() {
         panic!("{readings:?}")
     };
     assert_eq!(pods.recent, [Some(MilliValue::new(40)), None]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_pod_has_a_recent_value_before_it_has_a_sample() {
+    let mut cluster = Cluster::start(cpu_trigger(), 1, 150).await;
+    cluster.test.parts().usage = None;
+    cluster.connect_agent(true);
+    cluster.run(30).await;
+    let mut new = pod(1);
+    new["spec"]["nodeName"] = json!("node-0");
+    cluster.apply_pod(new);
+    cluster.measure("web-1");
+    cluster.run(5).await;
+    let readings = cluster.test.readings(&key());
+    let Reading::Pods(pods) = readings.for_engine()[0] else {
+        panic!("{readings:?}")
+    };
+    assert!(matches!(pods.samples, [Some(_), None]), "{pods:?}");
+    assert_eq!(pods.recent, [Some(MilliValue::new(40)); 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,7 +8,8 @@
 //! value of the other pods × (1 + share × ready pods of the head start / other ready pods)
 //! ```
 //!
-//! The share is from 0 to 1. It is as much as explains the fall of the metric since those pods became ready.
+//! The share is from 0 to 1. It is as much as explains the fall of the metric since those pods became ready. With CPU from
+//! the agents, it adds no more than those pods use.
 
 use neap_units::{MilliValue, Timestamp};
 

@@ -104,10 +104,14 @@ fn without_head_start(
         calculate(builder, target, &pods, &readings, hpa)
     };
     let others = raised_by(builder, 0.0, 0.0)?;
-    let relief = split.relief(split.observe(&mut builder.responses, metric, others.latest.usage));
+    let response = split.observe(&mut builder.responses, metric, others.latest.usage);
 
     let milli = |usage: MilliValue| usage.get() as f64;
     let (whole, latest) = (milli(others.whole.usage), milli(others.latest.usage));
+    // Noise looks like relief too. But pods that get no work, as behind long-lived connections, have taken none.
+    let most_relief = cpu_of_joined(builder.observation.pods, split, readings)
+        .map_or(f64::INFINITY, |used| milli(used) / (latest * split.others));
+    let relief = split.relief(response).min(most_relief);
     let served = served_share(builder.observation.pods, split, readings);
     let while_serving = if served < 1.0 {
         whole.min(latest)
@@ -120,6 +124,19 @@ fn without_head_start(
         (while_serving * served * relief).max(milli(all.whole.usage) - whole),
         (latest * relief).max(milli(all.latest.usage) - latest),
     )
+}
+
+/// Returns the CPU that the pods that have joined use together, or `None` unless each of them has a recent value.
+fn cpu_of_joined(pods: &[&Pod], split: &Split, readings: &PodReadings<'_>) -> Option<MilliValue> {
+    let at = newest(readings)?.at;
+    let ahead = split.ahead.iter().copied();
+    let mut joined = ahead.filter(|index| was_ready(pods[*index], at));
+    joined.try_fold(MilliValue::ZERO, |sum, index| {
+        let recent = (*readings.recent.get(index)?)?;
+        // The short window may fall between two requests.
+        let whole = readings.samples.get(index).copied().flatten();
+        Some(sum.saturating_add(whole.map_or(recent, |whole| whole.value.max(recent))))
+    })
 }
 
 /// Returns for how much of the whole window the pods that have joined were ready, if their relief is that of a shorter one.

@@ -165,31 +165,58 @@ fn the_recent_cpu_usage_sizes_the_step() {
     assert_eq!(writes, [None, None, None, Some(18)]);
 }
 
-#[test]
-fn a_load_that_stays_on_the_old_pod_is_not_counted_twice() {
+/// Returns the replicas after each reading: its second, the old pod's sample, and the recent CPU of both pods. The new pod is
+/// ready from second 2, and has no sample yet.
+fn with_a_second_pod(readings: &[(i64, i64, &[i64])]) -> Vec<i32> {
     let mut target = Target::new(spec(vec![cpu(50)]), 1);
     let mut pods = pods(2);
     pods[1].ready.as_mut().unwrap().since = Some(at(2));
-    for (second, usage, replicas) in [(0, 500, 1), (1, 900, 2), (15, 900, 2)] {
+    let step = |&(second, usage, recent): &(i64, i64, &[i64])| {
+        let recent: Vec<_> = recent
+            .iter()
+            .copied()
+            .map(MilliValue::new)
+            .map(Some)
+            .collect();
         let readings = PodReadings {
             samples: &samples(1, usage, at(second)),
             unknown: &[],
             arrival_rate: None,
-            recent: &[],
+            recent: &recent,
         };
         let observation = Observation {
             spec_replicas: target.replicas,
             status_replicas: target.replicas,
             ready_replicas: None,
-            pods: &[&pods[0], &pods[1]][..target.replicas as usize],
+            pods: &[&pods[0], &pods[1]][..target.replicas.min(2) as usize],
             selector_error: None,
             readings: &[Reading::Pods(readings)],
             queues: &[],
             latency: None,
         };
         let evaluation = evaluate(&target.spec, &target.state, &observation, at(second));
-        assert_eq!(evaluation.desired, replicas, "second {second}");
-        (target.state, target.replicas) = (evaluation.state, replicas);
+        (target.state, target.replicas) = (evaluation.state, evaluation.desired);
+        target.replicas
+    };
+    readings.iter().map(step).collect()
+}
+
+#[test]
+fn a_load_that_stays_on_the_old_pod_is_not_counted_twice() {
+    let readings: [(_, _, &[_]); 3] = [(0, 500, &[]), (1, 900, &[]), (15, 900, &[])];
+    assert_eq!(with_a_second_pod(&readings), [1, 2, 2]);
+}
+
+#[test]
+fn a_dip_of_the_old_pod_is_relief_only_if_the_new_pod_works() {
+    for (of_new_pod, replicas) in [(0, 2), (450, 3)] {
+        let readings: [(_, _, &[_]); 4] = [
+            (0, 500, &[500]),
+            (1, 900, &[900]),
+            (6, 900, &[600, of_new_pod.min(300)]),
+            (15, 900, &[900, of_new_pod]),
+        ];
+        assert_eq!(with_a_second_pod(&readings), [1, 2, 2, replicas]);
     }
 }
 
