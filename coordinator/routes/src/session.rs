@@ -186,7 +186,8 @@ impl Session {
         } else if self.writer.is_none() {
             let store = self.parts.store.requests().clone();
             let (name, process) = (&hello.pod_name, &hello.process_id);
-            let writer = InterceptorWriter::connect(store, pod.clone(), name, process, now);
+            let writer =
+                InterceptorWriter::connect(store, pod.clone(), name, process, hint.term, now);
             let writer = writer.map_err(|error| status_of(&error))?;
             if hello.drains {
                 writer.send_drains_to(drain_queue.clone());

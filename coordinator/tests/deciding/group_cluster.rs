@@ -36,7 +36,8 @@ impl GroupCluster {
             coordinator.clock.boottime(),
         );
         let uid = PodUid::new("interceptor").unwrap();
-        let interceptor = InterceptorWriter::connect(store, uid, "interceptor", "1", now).unwrap();
+        let interceptor =
+            InterceptorWriter::connect(store, uid, "interceptor", "1", 1, now).unwrap();
         interceptor.write(true, &[], now).unwrap();
         Self {
             coordinator,

@@ -60,7 +60,8 @@ impl Web {
         let store = coordinator.store.requests().clone();
         let pod = PodUid::new("interceptor").unwrap();
         let now = coordinator.clock.boottime();
-        let interceptor = InterceptorWriter::connect(store, pod, "interceptor", "1", now).unwrap();
+        let interceptor =
+            InterceptorWriter::connect(store, pod, "interceptor", "1", 1, now).unwrap();
         let web = Self {
             coordinator,
             interceptor,

@@ -104,7 +104,8 @@ impl<'a> Traffic<'a> {
         let uid = PodUid::new("interceptor").unwrap();
         Self {
             coordinator,
-            interceptor: InterceptorWriter::connect(store, uid, "interceptor", "1", now).unwrap(),
+            interceptor: InterceptorWriter::connect(store, uid, "interceptor", "1", 1, now)
+                .unwrap(),
             received: 0,
             late: 0,
         }

@@ -190,7 +190,7 @@ async fn with_a_goal_for_the_latency_no_partial_count_of_requests_scales_down() 
         );
         let [reporting, _silent] = ["a", "b"].map(|name| {
             let uid = PodUid::new(name).unwrap();
-            InterceptorWriter::connect(store.clone(), uid, name, "1", now).unwrap()
+            InterceptorWriter::connect(store.clone(), uid, name, "1", 1, now).unwrap()
         });
         let route = BackendId::Route(RouteId::new(RouteKind::InterceptorRoute, key()));
         // That is enough for two replicas at the written target.

@@ -80,6 +80,8 @@ pub(super) struct Interceptor {
     pub(super) pod_name: String,
     /// Identifies the process. The totals of another one are not comparable.
     pub(super) process: String,
+    /// The Raft term in which its latest stream began.
+    pub(super) term: u64,
     /// Number of its latest stream.
     pub(super) connection: u64,
     pub(super) last_message: BootTime,

@@ -58,7 +58,7 @@ impl Bench {
 
     fn connect(&self, pod: &str, process: &str, now: BootTime) -> InterceptorWriter {
         let uid = PodUid::new(pod).unwrap();
-        InterceptorWriter::connect(self.store.clone(), uid, pod, process, now).unwrap()
+        InterceptorWriter::connect(self.store.clone(), uid, pod, process, 1, now).unwrap()
     }
 
     fn has_changed(&self) -> bool {
@@ -192,6 +192,20 @@ fn a_new_leader_learns_of_an_earlier_request_to_the_same_service() {
     let reading = bench.store.read(&route("web"), at(5));
     assert_eq!(reading.idle_since, Some(at(3)));
     assert_eq!(reading.last_request, None);
+}
+
+#[test]
+fn a_leader_that_returns_does_not_count_the_requests_of_the_terms_in_between() {
+    let bench = Bench::start();
+    let first = bench.connect("a", "1", at(0));
+    first.write(true, &[report("web", 0, 50)], at(1)).unwrap();
+    bench.store.begin_leadership(at(600));
+    let (store, uid) = (bench.store.clone(), PodUid::new("a").unwrap());
+    let again = InterceptorWriter::connect(store, uid, "a", "1", 3, at(600)).unwrap();
+    let reports = [report("web", 0, 9000)];
+    again.write(true, &reports, at(600)).unwrap();
+    let reading = bench.store.read(&route("web"), at(601));
+    assert_eq!((reading.last_request, reading.rate), (None, Some(0.0)));
 }
 
 #[test]

@@ -60,7 +60,8 @@ pub struct InterceptorWriter {
 }
 
 impl InterceptorWriter {
-    /// Starts a stream, which replaces the previous one of the same pod. `process` identifies the interceptor's process.
+    /// Starts a stream, which replaces the previous one of the same pod. `process` identifies the interceptor's process,
+    /// and `term` is the one in which this replica leads.
     ///
     /// # Errors
     /// [`RequestError::TooManyInterceptors`].
@@ -69,6 +70,7 @@ impl InterceptorWriter {
         pod: PodUid,
         pod_name: &str,
         process: &str,
+        term: u64,
         now: BootTime,
     ) -> Result<Self, RequestError> {
         let mut state = store.state.lock();
@@ -81,6 +83,7 @@ impl InterceptorWriter {
         let interceptor = interceptor.or_insert_with(|| Interceptor {
             pod_name: pod_name.to_owned(),
             process: process.to_owned(),
+            term,
             connection,
             last_message: now,
             complete_since: None,
@@ -92,6 +95,11 @@ impl InterceptorWriter {
         interceptor.connection = connection;
         interceptor.last_message = now;
         interceptor.complete_since = None;
+        if interceptor.term != term {
+            interceptor.term = term;
+            // Another leader may have received the requests since these totals. They would all count again, at once.
+            interceptor.routes.clear();
+        }
         if interceptor.process != process {
             interceptor.process = process.to_owned();
             // The requests in flight ended with the old process. Its totals are not comparable.
