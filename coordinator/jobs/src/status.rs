@@ -1,4 +1,6 @@
 //! The status and the events of one ScaledJob, with KEDA's reasons.
+//!
+//! Tools match the messages, so their first words are quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! KEDA's reasons and messages of Events. Alerts and scripts match them.
+//!
+//! The messages are quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 
 use neap_api::condition::reason;
 use neap_cluster::{EventRecord, EventSeverity};

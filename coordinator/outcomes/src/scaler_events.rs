@@ -1,4 +1,6 @@
 //! KEDA's Events about the triggers of a ScaledObject or ScaledJob.
+//!
+//! The messages are quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 
 use std::collections::BTreeSet;
 

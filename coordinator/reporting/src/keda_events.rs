@@ -1,5 +1,7 @@
 //! The further Events that KEDA creates for a ScaledObject, and its sentences for an invalid one. Alerts and scripts match
 //! them.
+//!
+//! The messages are quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 
 use neap_api::ScaledObjectStatus;
 use neap_api::condition::{self, reason, status as state, types};

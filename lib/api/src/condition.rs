@@ -95,15 +95,13 @@ pub mod status {
     pub const UNKNOWN: &str = "Unknown";
 }
 
-/// Condition messages on which other tools rely.
+/// Condition messages on which other tools rely, quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 pub mod message {
     /// Message for [`reason::SCALED_OBJECT_READY`](super::reason::SCALED_OBJECT_READY).
     pub const SCALED_OBJECT_READY: &str =
         "ScaledObject is defined correctly and is ready for scaling";
     /// Message for [`reason::SCALED_JOB_READY`](super::reason::SCALED_JOB_READY).
     pub const SCALED_JOB_READY: &str = "ScaledJob is defined correctly and is ready for scaling";
-    /// Message for [`reason::TRIGGER_ERROR`](super::reason::TRIGGER_ERROR).
-    pub const TRIGGER_ERROR: &str = "Triggers defined in ScaledObject are not working correctly";
     /// Message for [`reason::PARTIAL_TRIGGER_ERROR`](super::reason::PARTIAL_TRIGGER_ERROR).
     pub const PARTIAL_TRIGGER_ERROR: &str =
         "Some triggers defined in ScaledObject are not working correctly";
@@ -111,8 +109,6 @@ pub mod message {
     pub const SCALER_ACTIVE: &str = "Scaling is performed because triggers are active";
     /// Message for [`reason::SCALER_NOT_ACTIVE`](super::reason::SCALER_NOT_ACTIVE).
     pub const SCALER_NOT_ACTIVE: &str = "Scaling is not performed because triggers are not active";
-    /// Message for [`reason::SCALED_OBJECT_PAUSED`](super::reason::SCALED_OBJECT_PAUSED).
-    pub const SCALED_OBJECT_PAUSED: &str = "ScaledObject is paused";
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
 //! The pause annotations of a ScaledObject.
+//!
+//! Tools match the messages, so their first words are quoted from KEDA (Copyright The KEDA Authors, Apache-2.0).
 
 use std::borrow::Cow;
 
