@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 use super::support::{
-    Coordinator, Interceptor, Pki, Pod, endpoint, free_address, route, wait_until,
+    Coordinator, Interceptor, PATIENCE, Pki, Pod, endpoint, free_address, route, wait_until,
 };
 use super::tls::{serve_tls, write_certificate};
 
@@ -82,6 +82,9 @@ async fn h2spec_passes() {
     // An early answer would race with the invalid frames that h2spec sends after the headers.
     let report = run(tool("h2spec")
         .args(["--tls", "--insecure", "--path=/after-body"])
+        // Case 5.1.2 leaves 1,000 requests to this test's only thread, and the handshake of 5.3.1 waits behind them. On a
+        // busy machine, that can exceed the default of 2 s.
+        .arg(format!("--timeout={}", PATIENCE.as_secs()))
         .arg(format!("--host={}", proxy.ip()))
         .arg(format!("--port={}", proxy.port())))
     .await;
