@@ -501,12 +501,7 @@ fn deactivate(
     if let Some(step) = gradual_step(builder, to) {
         return Some(step);
     }
-    let had_cooldown = builder.state.last_active.is_some() || !spec.initial_cooldown.is_zero();
-    builder.steps.push(if had_cooldown {
-        Step::Deactivated { from: current, to }
-    } else {
-        Step::Inactive
-    });
+    builder.steps.push(Step::Deactivated { from: current, to });
     let event = Event {
         kind: EventKind::Normal,
         reason: "KEDAScaleTargetDeactivated".into(),

@@ -328,7 +328,7 @@ pub enum Step {
         /// Replicas after.
         to: i32,
     },
-    /// No trigger is active. The target is at zero or the idle count, or goes there without a cooldown.
+    /// No trigger is active, and the target is at zero or the idle count.
     // The former name, for data of earlier versions.
     #[serde(rename = "Resting")]
     Inactive,

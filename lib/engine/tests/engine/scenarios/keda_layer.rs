@@ -145,15 +145,6 @@ fn a_target_that_was_never_active_has_only_the_initial_cooldown() {
 }
 
 #[test]
-fn a_target_that_had_no_cooldown_is_not_explained_by_its_end() {
-    let mut target = Target::new(spec(vec![external("queue", 5)]), 7);
-    target.spec.created_at = at(0);
-    let evaluation = target.step_values(&[0], at(1));
-    assert_eq!(evaluation.write, Some(0));
-    assert_eq!(evaluation.explanation.steps, [Step::Inactive]);
-}
-
-#[test]
 fn a_target_scales_to_and_from_its_idle_replicas_in_one_step() {
     let mut target = Target::new(spec(vec![external("queue", 5)]), 0);
     target.spec.min_replicas = 3;
