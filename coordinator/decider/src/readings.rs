@@ -412,6 +412,8 @@ pub(super) fn collect_readings(
                 );
                 let is_active = http_requests::is_active(&reading, last_request, since);
                 let idle_since = reading.idle_since.map(|at| sources.decision_clock.at(at));
+                // An older request would replace the initial cooldown by one that may be over already.
+                let idle_since = idle_since.filter(|at| *at >= compiled.spec.created_at);
                 collected.last_request = collected.last_request.max(last_request).max(idle_since);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));

@@ -231,6 +231,13 @@ async fn a_request_that_no_leader_has_received_starts_a_cooldown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_from_before_a_route_does_not_shorten_its_first_cooldown() {
+    let web = Web::start_with(1, json!({"concurrency": {}}), None).await;
+    web.report_earlier_request(3_600);
+    web.goes_to_zero_after(COOLDOWN - 6).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_before_a_change_of_leader_does_not_wake_a_workload_again() {
     let web = Web::start(0, json!({"concurrency": {}})).await;
     web.report_earlier_request(2);
