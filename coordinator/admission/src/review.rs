@@ -175,12 +175,15 @@ impl Reviewer {
         let old = request.old_object.as_deref();
         let route =
             |kind| routes::review(&self.cache, kind, &request.object, old).unwrap_or_default();
+        let kind = request.kind.kind.as_str();
+        let is_ignored =
+            !self.has_interceptors && matches!(kind, "HTTPScaledObject" | "InterceptorRoute");
         let Findings {
             mut refusals,
             warnings,
             is_invalid,
-        } = match request.kind.kind.as_str() {
-            "HTTPScaledObject" | "InterceptorRoute" if !self.has_interceptors => routes::unserved(),
+        } = match kind {
+            _ if is_ignored => routes::unserved(),
             "HTTPScaledObject" => route(RouteKind::HttpScaledObject),
             "InterceptorRoute" => route(RouteKind::InterceptorRoute),
             "HorizontalPodAutoscaler" => {
@@ -201,7 +204,7 @@ impl Reviewer {
                 .review(|one: &ClusterCloudEventSource| validate::cloud_event_source(&one.spec.0)),
             _ => Findings::default(),
         };
-        if refusals.is_empty() && object_memory::KINDS.contains(&request.kind.kind.as_str()) {
+        if refusals.is_empty() && !is_ignored && object_memory::KINDS.contains(&kind) {
             refusals.extend(object_memory::refusal(
                 self.cache.memory(),
                 &request.namespace,
