@@ -441,11 +441,12 @@ coordinator:
   readinessProbe: {periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 2}
 
 agent:
-  # Whether to run agents. Without them, cpu and memory triggers need another server of metrics.k8s.io, and node-*
-  # triggers have no value.
+  # Whether to run agents. Without them, cpu and memory triggers need another server of metrics.k8s.io. The node-*
+  # and pod-metric triggers, right-sizing and more do not work: see "Without agents" in docs/operate/platforms.md.
   enabled: true
-  # full        accept queues, pressure, CPU and memory; needs hostPID and the capabilities below
-  # restricted  pressure, CPU and memory; no hostPID, no capabilities, not root
+  # full        all features; needs hostPID and the capabilities below
+  # restricted  no hostPID, no capabilities, not root. It lacks accept queues, the bypass, scale-in by connections and
+  #             more: see "Permissions of the agent" in docs/start/install.md
   profile: full
   # Capabilities in the profile full.
   #   SYS_ADMIN     to enter the network namespace of a pod and read its sockets
