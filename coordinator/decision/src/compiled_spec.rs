@@ -210,16 +210,11 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
     let queues = wait_goal::queues(object, &triggers, &inputs, &mut warnings);
 
     let spec = &object.spec;
-    let has_route = triggers.iter().any(measures_requests);
     let spec = ScalingSpec {
         triggers: specs,
         behavior,
         cooldown: spec.cooldown_period(),
-        // A new route has no requests until its traffic has been moved to the interceptors.
-        initial_cooldown: match spec.initial_cooldown_period {
-            None if has_route => spec.cooldown_period(),
-            _ => spec.initial_cooldown_period(),
-        },
+        initial_cooldown: spec.initial_cooldown_period(),
         created_at: input.created_at,
         fallback,
         scaling_modifiers,
@@ -227,7 +222,9 @@ pub fn compile(input: &CompileInput<'_>) -> Result<CompiledSpec, InvalidSpec> {
         pause,
         force_activation: annotations::FORCE_ACTIVATION.is_on(&object.metadata),
         // Requests are waiting, so the first step is as large as they need.
-        first_step: if annotations::FIRST_STEP.is_on(&object.metadata) || has_route {
+        first_step: if annotations::FIRST_STEP.is_on(&object.metadata)
+            || triggers.iter().any(measures_requests)
+        {
             FirstStep::Value
         } else {
             FirstStep::Behavior

@@ -32,11 +32,11 @@ impl Web {
     /// Starts with `replicas` and a connected interceptor without requests.
     async fn start(replicas: i32, scaling_metric: Value) -> Self {
         // Until the first request.
-        Self::start_with(replicas, scaling_metric, Some(7_200)).await
+        Self::start_with(replicas, scaling_metric, 7_200).await
     }
 
     /// The same, with this `initialCooldownPeriod`.
-    async fn start_with(replicas: i32, scaling_metric: Value, initial: Option<u32>) -> Self {
+    async fn start_with(replicas: i32, scaling_metric: Value, initial: u64) -> Self {
         let coordinator = TestCoordinator::start().await;
         coordinator.deployment("web", replicas);
         let route = json!({
@@ -209,22 +209,14 @@ async fn a_target_goes_to_zero_a_whole_cooldown_after_the_end_of_its_last_reques
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_route_keeps_a_running_workload_for_its_cooldown() {
-    let web = Web::start_with(1, json!({"concurrency": {}}), None).await;
+async fn a_new_route_keeps_a_running_workload_for_its_initial_cooldown() {
+    let web = Web::start_with(1, json!({"concurrency": {}}), COOLDOWN).await;
     web.goes_to_zero_after(COOLDOWN - 6).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_route_can_do_without_the_initial_cooldown() {
-    let web = Web::start_with(1, json!({"concurrency": {}}), Some(0)).await;
-    web.observe_for(8).await;
-    assert_eq!(web.coordinator.write(0).await.replicas, 0);
-    web.coordinator.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_no_leader_has_received_starts_a_cooldown() {
-    let web = Web::start_with(1, json!({"concurrency": {}}), None).await;
+    let web = Web::start_with(1, json!({"concurrency": {}}), COOLDOWN).await;
     web.observe_for(16).await;
     web.report_earlier_request(2);
     web.goes_to_zero_after(COOLDOWN - 2).await;
@@ -232,7 +224,7 @@ async fn a_request_that_no_leader_has_received_starts_a_cooldown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_from_before_a_route_does_not_shorten_its_first_cooldown() {
-    let web = Web::start_with(1, json!({"concurrency": {}}), None).await;
+    let web = Web::start_with(1, json!({"concurrency": {}}), COOLDOWN).await;
     web.report_earlier_request(3_600);
     web.goes_to_zero_after(COOLDOWN - 6).await;
 }

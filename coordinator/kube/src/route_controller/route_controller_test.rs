@@ -149,17 +149,6 @@ async fn a_scaled_object_is_created_once_and_follows_its_http_scaled_object() {
 }
 
 #[tokio::test]
-async fn a_new_leader_passes_on_an_initial_cooldown_of_zero() {
-    let (api, cache, controller) = controller();
-    cache.apply_scaled_object(http_scaled_object(json!({}), json!({})).scaled_object());
-    let spec = json!({"initialCooldownPeriod": 0});
-    cache.apply_http_scaled_object(http_scaled_object(spec, json!({})));
-    pass(&controller).await;
-    let sent = api.last(SCALED_OBJECT).body;
-    assert_eq!(sent["spec"]["initialCooldownPeriod"], 0);
-}
-
-#[tokio::test]
 async fn an_object_of_somebody_else_is_not_overwritten() {
     let (api, cache, controller) = controller();
     let mut other = http_scaled_object(json!({}), json!({})).scaled_object();

@@ -133,9 +133,7 @@ fn is_current(existing: &ScaledObject, desired: &ScaledObject) -> bool {
             spec.scale_target_ref.name.clone(),
             spec.scale_target_ref.group_version_kind(),
             [spec.min_replicas(), spec.max_replicas()],
-            spec.cooldown_period(),
-            // For a route, 0 is not the default.
-            spec.initial_cooldown_period,
+            [spec.cooldown_period(), spec.initial_cooldown_period()],
             triggers
                 .map(|trigger| trigger.route(&namespace).map(|route| route.object))
                 .collect::<Vec<_>>(),
