@@ -22,8 +22,8 @@ pub(super) fn split<'a>(
     let resource = resource_in(heading).filter(|_| options.may_be_usage(column));
     let is_usage = resource.is_some();
     let in_brackets = heading
-        .strip_suffix([')', ']'])
-        .and_then(|rest| rest.rsplit_once(['(', '[']))
+        .strip_suffix([')', ']', '）'])
+        .and_then(|rest| rest.rsplit_once(['(', '[', '（']))
         .filter(|(name, _)| is_usage || name.ends_with(' '));
     let last_word = heading
         .rsplit_once([' ', '_', '-'])
@@ -43,7 +43,8 @@ pub(super) fn split<'a>(
     // A factor of `--load-unit` is found by the name of its unit.
     let has_factor = matches!(Unit::of_word(unit, options, used), Unit::Given(_));
     Some(match (resource, unit) {
-        (Some(Resource::Cpu), "m") if !has_factor => (name, "millicores"),
+        // Headings are often in capitals, and nobody counts millions of cores.
+        (Some(Resource::Cpu), "m" | "M") if !has_factor => (name, "millicores"),
         _ => (name, unit),
     })
 }

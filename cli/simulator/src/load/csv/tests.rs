@@ -603,3 +603,14 @@ fn a_factor_for_m_replaces_millicores_in_a_cpu_heading() {
         assert_eq!(values(&load, 0), [Some(cores); 2], "{flag}");
     }
 }
+
+#[test]
+fn millicores_are_found_in_capitals_and_in_full_width_brackets() {
+    for heading in ["CPU (M)", "cpu （m）"] {
+        let mut options = Flags::parse_from(["neap"]).options;
+        options.has_usage = true;
+        let text = format!("time,{heading}\n0,500\n60,500\n");
+        let (load, ..) = read_csv("load.csv", text.as_bytes(), &options).unwrap();
+        assert_eq!(values(&load, 0), [Some(0.5); 2], "{heading}");
+    }
+}
