@@ -340,6 +340,14 @@ fn an_installed_command_runs_the_folder_of_init_and_keeps_its_scale_after_a_kill
         output.contains("neap up quickstart")
     });
     init.wait_for_end();
+    // The example's spool may belong to another user, such as root after a run of CI.
+    let folder = installed.folder.path();
+    for name in ["load.yaml", "worker.yaml"] {
+        let file = folder.join("quickstart").join(name);
+        let text = fs::read_to_string(&file).unwrap();
+        let text = text.replace("/tmp/neap-quickstart", folder.to_str().unwrap());
+        fs::write(file, text).unwrap();
+    }
     let mut up = installed.start("up quickstart --json");
     let Started { pid, state, .. } = wait_for_start(&mut up);
     // Killed during a burst, with more replicas than the manifest declares.
