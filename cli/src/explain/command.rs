@@ -141,7 +141,7 @@ pub(crate) fn run(
             let now = clock.started_at + (clock.elapsed)();
             as_of::warn(details.as_of.as_ref());
             if let Some(workload) = &workload {
-                workload::write_membership(workload, &details, out)?;
+                text::membership(workload, &details, out)?;
             }
             text::write(&details, args.changes, now, out)?;
             Box::pin(size::write(&details, &coordinator, out)).await?;

@@ -12,6 +12,7 @@ use neap_engine::{Condition, ConditionStatus, ConditionType, Explanation, Step};
 
 use crate::age;
 use crate::error::CliError;
+use crate::size::Workload;
 use crate::table::Table;
 
 /// Writes the latest decision on a target and its last `changes` changes.
@@ -130,6 +131,35 @@ pub(super) fn section(title: &str, facts: Vec<Fact>, out: &mut dyn Write) -> Res
         table.row([format!("  {}", fact.label), printable(&fact.value)]);
     }
     Ok(table.write(out)?)
+}
+
+/// Writes the state of a workload if it only wakes with the target of `details`.
+pub(super) fn membership(
+    Workload { kind, name }: &Workload,
+    details: &TargetDetails,
+    out: &mut dyn Write,
+) -> Result<(), CliError> {
+    let asked = format!("{kind}/{name}");
+    // The groups of other routes are listed too, if the target is their member.
+    let is_of_own_route = |group: &&Group| {
+        let mut members = group.members.iter();
+        members.all(|member| member.scaled_object.as_ref() != Some(&details.name))
+    };
+    for group in details.groups.iter().filter(is_of_own_route) {
+        let mut members = group.members.iter();
+        let Some(member) = members.find(|one| one.workload.eq_ignore_ascii_case(&asked)) else {
+            continue;
+        };
+        let (state, note) = (member.state.to_lowercase(), printable(&member.note()));
+        let separator = if note.is_empty() { "" } else { "; " };
+        writeln!(
+            out,
+            "{} is {state}, with {}/{} pods ready{separator}{note}.\n\
+             It is in the group of {}. The rest explains the workload of that route.\n",
+            member.workload, member.ready, member.replicas, group.route
+        )?;
+    }
+    Ok(())
 }
 
 fn group(group: &Group, out: &mut dyn Write) -> Result<(), CliError> {

@@ -1,12 +1,9 @@
 //! Finds the autoscalers of a workload.
 
-use std::io::Write;
-
-use neap_answers::{TargetDetails, TargetList};
+use neap_answers::TargetList;
 use neap_client::{Coordinator, Scope, kind, scaled_jobs};
 use neap_units::AutoscalerKind;
 
-use super::text::printable;
 use crate::error::CliError;
 use crate::size::Workload;
 
@@ -62,32 +59,4 @@ pub(super) async fn select_autoscalers(
     Err(CliError::client(format!(
         "no {noun} in this namespace scales {kind} {name:?}; neap get and neap get --hpas list them"
     )))
-}
-
-/// Writes the state of `workload` if it only wakes with the target of `details`.
-pub(super) fn write_membership(
-    Workload { kind, name }: &Workload,
-    details: &TargetDetails,
-    out: &mut dyn Write,
-) -> Result<(), CliError> {
-    let (asked, explained) = (format!("{kind}/{name}"), Some(&details.name));
-    for group in &details.groups {
-        let mut members = group.members.iter();
-        // The groups of other routes are listed too, if the target is their member.
-        if members
-            .clone()
-            .all(|one| one.scaled_object.as_ref() != explained)
-            && let Some(member) = members.find(|one| one.workload.eq_ignore_ascii_case(&asked))
-        {
-            let (state, note) = (member.state.to_lowercase(), printable(&member.note()));
-            let separator = if note.is_empty() { "" } else { "; " };
-            writeln!(
-                out,
-                "{} is {state}, with {}/{} pods ready{separator}{note}.\n\
-                 It is in the group of {}. The rest explains the workload of that route.\n",
-                member.workload, member.ready, member.replicas, group.route
-            )?;
-        }
-    }
-    Ok(())
 }
