@@ -9,7 +9,7 @@ use clap::Args;
 use crate::error::CliError;
 
 /// Names and contents of the manifests of the quickstart.
-pub(crate) const QUICKSTART: [(&str, &str); 4] = [
+const QUICKSTART: [(&str, &str); 4] = [
     (
         "hello.yaml",
         include_str!("../../examples/quickstart/hello.yaml"),
@@ -28,6 +28,16 @@ pub(crate) const QUICKSTART: [(&str, &str); 4] = [
     ),
 ];
 
+/// The spool in those manifests.
+const EXAMPLE_SPOOL: &str = "/tmp/neap-quickstart/spool";
+
+/// Returns the names and contents of the quickstart's manifests, with the YAML scalar `spool` as the path of the spool.
+///
+/// Each copy needs its own spool. That of the example may belong to another user, or have the files of another run.
+pub(crate) fn quickstart(spool: &str) -> [(&'static str, String); 4] {
+    QUICKSTART.map(|(name, text)| (name, text.replace(EXAMPLE_SPOOL, spool)))
+}
+
 /// `neap init`.
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
@@ -39,7 +49,9 @@ pub(crate) struct InitArgs {
 /// Runs `neap init`. `name` is how the user calls the command.
 pub(crate) fn run(args: &InitArgs, name: &str, out: &mut dyn Write) -> Result<(), CliError> {
     let folder = &args.folder;
-    let files = QUICKSTART.map(|(file, text)| (folder.join(file), text));
+    // The path must be absolute. It is outside the folder, because that may be moved, or copied from Windows to Linux.
+    let spool = format!("/tmp/neap-quickstart-{:08x}/spool", fastrand::u32(..));
+    let files = quickstart(&spool).map(|(file, text)| (folder.join(file), text));
     // Checked before the first write, so that a refusal leaves no half of the example behind.
     if let Some((file, _)) = files
         .iter()
@@ -88,17 +100,35 @@ mod tests {
             .collect()
     }
 
+    fn spool_of(folder: &Path) -> String {
+        let worker = fs::read_to_string(folder.join("worker.yaml")).unwrap();
+        let (_, rest) = worker.split_once("path: ").unwrap();
+        rest.lines().next().unwrap().to_owned()
+    }
+
     #[test]
     fn all_manifests_of_the_example_are_written() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("new/shop");
         let output = init(&folder).unwrap();
-        assert_eq!(
-            manifests(&folder),
-            manifests(Path::new("../examples/quickstart"))
-        );
+        let mut expected = manifests(Path::new("../examples/quickstart"));
+        for text in expected.values_mut() {
+            *text = text.replace(EXAMPLE_SPOOL, &spool_of(&folder));
+        }
+        assert_eq!(manifests(&folder), expected);
         let next = format!("kubectl neap up {}\n", folder.display());
         assert!(output.ends_with(&next), "{output}");
+    }
+
+    #[test]
+    fn each_folder_gets_a_spool_of_its_own() {
+        let [first, second] = [(); 2].map(|()| {
+            let folder = tempfile::tempdir().unwrap();
+            init(folder.path()).unwrap();
+            PathBuf::from(spool_of(folder.path()))
+        });
+        // The worker also creates folders beside its spool.
+        assert_ne!(first.parent(), second.parent());
     }
 
     #[test]

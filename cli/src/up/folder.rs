@@ -8,10 +8,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use crate::error::CliError;
-use crate::init::QUICKSTART;
-
-/// The spool in the manifests of the quickstart.
-const SHARED_SPOOL: &str = "/tmp/neap-quickstart/spool";
+use crate::init;
 
 /// A folder of manifests. That of the built-in quickstart is deleted when dropped.
 #[derive(Debug)]
@@ -58,10 +55,10 @@ impl Folder {
             .permissions(Permissions::from_mode(0o700))
             .tempdir()?;
         let path = fs::canonicalize(temporary.path())?;
-        // The shared spool may belong to another user, or have the files of an earlier run. A JSON string is valid YAML.
+        // A JSON string is valid YAML.
         let spool = serde_json::to_string(&path.join("spool"))?;
-        for (name, text) in QUICKSTART {
-            fs::write(path.join(name), text.replace(SHARED_SPOOL, &spool))?;
+        for (name, text) in init::quickstart(&spool) {
+            fs::write(path.join(name), text)?;
         }
         Ok(Self {
             path,

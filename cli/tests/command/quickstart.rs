@@ -340,14 +340,6 @@ fn an_installed_command_runs_the_folder_of_init_and_keeps_its_scale_after_a_kill
         output.contains("neap up quickstart")
     });
     init.wait_for_end();
-    // The example's spool may belong to another user, such as root after a run of CI.
-    let folder = installed.folder.path();
-    for name in ["load.yaml", "worker.yaml"] {
-        let file = folder.join("quickstart").join(name);
-        let text = fs::read_to_string(&file).unwrap();
-        let text = text.replace("/tmp/neap-quickstart", folder.to_str().unwrap());
-        fs::write(file, text).unwrap();
-    }
     let mut up = installed.start("up quickstart --json");
     let Started { pid, state, .. } = wait_for_start(&mut up);
     // Killed during a burst, with more replicas than the manifest declares.
@@ -379,6 +371,12 @@ fn an_installed_command_runs_the_folder_of_init_and_keeps_its_scale_after_a_kill
     again.press(b"\x03");
     again.wait_for_end();
     wait_until_no_replica_runs(&state);
+
+    let worker = installed.folder.path().join("quickstart/worker.yaml");
+    let worker = fs::read_to_string(worker).unwrap();
+    let (_, rest) = worker.split_once("path: /tmp/neap-quickstart-").unwrap();
+    let (suffix, _) = rest.split_once('/').unwrap();
+    fs::remove_dir_all(format!("/tmp/neap-quickstart-{suffix}")).expect("the load made its spool");
 }
 
 #[test]
