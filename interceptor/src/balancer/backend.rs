@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::changes::Changes;
 use super::cold_start::ColdStart;
+use super::idle_time::IdleTime;
 use super::limits::{Hold, Limits, RouteLimits};
 use super::probe;
 use super::queue::{Queue, Ticket};
@@ -59,8 +60,7 @@ struct State {
     /// The load of the route's namesake of the other kind, if that has served before: its part of `received`, and nothing in flight.
     namesake: Option<RouteLoad>,
     received_at_tick: u64,
-    /// Ticks since the last request ended. `None` until one has.
-    idle_ticks: Option<u32>,
+    idle_time: IdleTime,
     rate: f64,
     retries: RetryBudget,
     cold_start: ColdStart,
@@ -156,7 +156,7 @@ impl Backend {
             received: 0,
             namesake: None,
             received_at_tick: 0,
-            idle_ticks: None,
+            idle_time: IdleTime::Unused,
             rate: 0.0,
             retries: RetryBudget::default(),
             cold_start: ColdStart::None,
@@ -280,8 +280,7 @@ impl Backend {
                 open_streams: state.open_streams,
                 ..ended
             }),
-            // The first tick may have followed the request at once.
-            idle_seconds: state.idle_ticks.map(|ticks| ticks.saturating_sub(1)),
+            idle_seconds: state.idle_time.seconds(),
         };
         std::iter::once(load).chain(state.namesake.clone())
     }
@@ -292,7 +291,7 @@ impl Backend {
         let rate = (state.received - state.received_at_tick) as f64 / TICK.as_secs_f64();
         state.rate += (rate - state.rate) / RATE_TICKS;
         state.received_at_tick = state.received;
-        state.idle_ticks = state.idle_ticks.map(|ticks| ticks.saturating_add(1));
+        state.idle_time.tick(now);
         let requests_wait = state.queue.len() > 0;
         state.slots.tick(requests_wait);
         self.serve(&mut state);
@@ -365,7 +364,7 @@ impl Backend {
         }
         if admission != Admission::Uncounted {
             state.in_flight -= 1;
-            state.idle_ticks = Some(0);
+            state.idle_time = IdleTime::Beginning;
             self.report(false);
         }
     }

@@ -8,6 +8,7 @@
 mod backend;
 mod changes;
 mod cold_start;
+mod idle_time;
 mod limits;
 mod probe;
 mod queue;
