@@ -405,16 +405,15 @@ pub(super) fn collect_readings(
             Source::Requests(source) => {
                 let reading = sources.store.requests().read(&source.route, sources.now);
                 let last_request = reading.last_request.map(|at| sources.decision_clock.at(at));
-                let since = http_requests::counts_since(
-                    target.state.last_active(),
-                    compiled.spec.cooldown,
-                    now,
-                );
-                let is_active = http_requests::is_active(&reading, last_request, since);
+                let (last_active, cooldown) = (target.state.last_active(), compiled.spec.cooldown);
+                let since = http_requests::counts_since(last_active, cooldown, now);
                 let idle_since = reading.idle_since.map(|at| sources.decision_clock.at(at));
-                // An older request would replace the initial cooldown by one that may be over already.
-                let idle_since = idle_since.filter(|at| *at >= compiled.spec.created_at);
-                collected.last_request = collected.last_request.max(last_request).max(idle_since);
+                let missed = idle_since.filter(|at| {
+                    http_requests::is_missed(*at, last_active, compiled.spec.created_at)
+                });
+                let is_active = http_requests::is_active(&reading, last_request, since)
+                    || missed.is_some_and(|at| now < at + cooldown);
+                collected.last_request = collected.last_request.max(last_request).max(missed);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;

@@ -97,12 +97,12 @@ impl Web {
     }
 
     /// Reports to a new leader that the route's only request ended `seconds` ago.
-    fn report_earlier_request(&self, seconds: u32) {
+    fn report_earlier_request(&self, seconds: u64) {
         let report = RouteReport {
             in_flight: 0,
             held: 0,
             received: 1,
-            idle_since: Some(self.coordinator.clock.boottime() - seconds * SECOND),
+            idle_since: Some(self.coordinator.clock.boottime() - Duration::from_secs(seconds)),
             latencies: None,
         };
         let route = RouteId::new(self.kind, key("web"));
@@ -219,7 +219,7 @@ async fn a_request_that_no_leader_has_received_starts_a_cooldown() {
     let web = Web::start_with(1, json!({"concurrency": {}}), COOLDOWN).await;
     web.observe_for(16).await;
     web.report_earlier_request(2);
-    web.goes_to_zero_after(COOLDOWN - 2).await;
+    web.goes_to_zero_after(COOLDOWN).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -230,9 +230,29 @@ async fn a_request_from_before_a_route_does_not_shorten_its_first_cooldown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_before_a_change_of_leader_does_not_wake_a_workload_again() {
+async fn a_request_that_no_leader_has_received_wakes_a_workload() {
     let web = Web::start(0, json!({"concurrency": {}})).await;
+    web.coordinator.advance(SECOND);
     web.report_earlier_request(2);
+    assert_eq!(web.coordinator.write(0).await.replicas, 1);
+    web.coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_a_leader_has_recorded_does_not_count_again() {
+    let mut web = Web::start(1, json!({"concurrency": {}})).await;
+    web.report(1, 0);
+    web.observe_for(16).await;
+    // Its age is rounded down.
+    web.report_earlier_request(13);
+    web.goes_to_zero_after(COOLDOWN - 16).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missed_request_whose_cooldown_has_ended_wakes_nothing() {
+    let web = Web::start(0, json!({"concurrency": {}})).await;
+    web.observe_for(2 * COOLDOWN).await;
+    web.report_earlier_request(COOLDOWN + 1);
     web.observe_for(8).await;
     web.coordinator.evaluate("web").await;
     assert!(web.replicas().is_empty());

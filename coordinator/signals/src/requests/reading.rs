@@ -17,8 +17,7 @@ pub struct RequestReading {
     pub rate: Option<f64>,
     /// When the latest request to the route's Service was in flight. `None` if there was none since this replica first led.
     pub last_request: Option<BootTime>,
-    /// When it ended according to the interceptors, also if that was before this replica led. It may be seconds too late, and
-    /// a former leader may have acted on the request. So it starts a cooldown, but activates nothing.
+    /// When the interceptors' last request ended, even if that was before this replica led. The time may be a few seconds late.
     pub idle_since: Option<BootTime>,
     /// Why there may be more requests. An interceptor that is silent counts with its last numbers.
     pub incompleteness: Option<Incompleteness>,

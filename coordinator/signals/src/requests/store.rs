@@ -270,7 +270,7 @@ impl RequestStore {
         self.interceptor_count.subscribe()
     }
 
-    /// Returns whether it is known that no pod of an interceptor is ready, and its changes. A change of leader does not affect it.
+    /// Watches whether no interceptor is ready. The value is false until the pods are listed, and outlasts a change of leader.
     pub fn watch_lack_of_interceptors(&self) -> watch::Receiver<bool> {
         self.lacks_interceptors.subscribe()
     }
@@ -312,9 +312,9 @@ impl RequestStore {
                 let Some(route) = state.routes.get_mut(name) else {
                     continue;
                 };
-                route.shared_idle_since = route.shared_idle_since.max(idle_since);
-                if route.last_request < last_request {
-                    route.last_request = last_request;
+                if route.last_request < last_request || route.shared_idle_since < idle_since {
+                    route.last_request = route.last_request.max(last_request);
+                    route.shared_idle_since = route.shared_idle_since.max(idle_since);
                     self.mark_targets(route);
                 }
             }
@@ -336,7 +336,7 @@ impl RequestStore {
         }
     }
 
-    fn mark_targets(&self, route: &ScaledRoute) {
+    pub(super) fn mark_targets(&self, route: &ScaledRoute) {
         for target in &route.targets {
             self.changed_targets.insert(target, SignalSet::ALL);
         }

@@ -189,9 +189,22 @@ fn a_new_leader_learns_of_an_earlier_request_to_the_same_service() {
     let writer = bench.connect("a", "1", at(5));
     writer.write(true, &[(other, earlier)], at(5)).unwrap();
     bench.store.share_activity(at(5));
+    assert!(bench.has_changed());
     let reading = bench.store.read(&route("web"), at(5));
     assert_eq!(reading.idle_since, Some(at(3)));
     assert_eq!(reading.last_request, None);
+}
+
+#[test]
+fn the_first_report_of_an_earlier_request_causes_an_evaluation() {
+    let bench = Bench::start();
+    let mut reports = [report("web", 0, 1)];
+    reports[0].1.idle_since = Some(at(3));
+    let writer = bench.connect("a", "1", at(5));
+    for is_first in [true, false] {
+        writer.write(true, &reports, at(5)).unwrap();
+        assert_eq!(bench.has_changed(), is_first);
+    }
 }
 
 #[test]

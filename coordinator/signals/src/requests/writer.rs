@@ -167,6 +167,8 @@ impl InterceptorWriter {
         let complete_since = interceptor.complete_since.unwrap_or(now);
         let is_starting = now.since(complete_since) < START_TIME;
         let mut latencies = Vec::new();
+        // Routes whose last request may have ended while nobody led.
+        let mut used_earlier = Vec::new();
         for (route, report) in reports {
             let known = interceptor.routes.get(route).copied();
             let received = match known {
@@ -182,6 +184,8 @@ impl InterceptorWriter {
             let was_busy = known.is_some_and(|known| known.in_flight > 0);
             if report.in_flight > 0 || received > 0 || was_busy {
                 changed.push((route.clone(), received));
+            } else if known.is_none() && report.idle_since.is_some() {
+                used_earlier.extend(route.route_name());
             }
             if received > 0 || report.latencies.is_some() {
                 latencies.extend(route.route_name().map(|name| (name, report.latencies)));
@@ -200,6 +204,12 @@ impl InterceptorWriter {
         }
         for (route, report) in latencies {
             state.count_latencies(route, report, &self.pod_name, now);
+        }
+        for route in used_earlier
+            .into_iter()
+            .filter_map(|name| state.routes.get(name))
+        {
+            self.store.mark_targets(route);
         }
         for (id, received) in changed {
             if let Some(route) = id.route_name() {
