@@ -50,8 +50,8 @@ struct Remaining {
 pub struct RouteController {
     api: ApiClient,
     cache: Arc<ClusterCache>,
-    /// Whether no interceptor is ready.
-    lacks_interceptors: watch::Receiver<bool>,
+    /// Whether no interceptor is ready, if that is known.
+    lacks_interceptors: watch::Receiver<Option<bool>>,
     clock: Arc<dyn Clock>,
     /// The ScaledObjects that this process has written. Shows which labels and annotations were removed since.
     written: Mutex<HashMap<RouteId, ScaledObject>>,
@@ -65,7 +65,7 @@ impl RouteController {
     pub fn new(
         api: ApiClient,
         cache: Arc<ClusterCache>,
-        lacks_interceptors: watch::Receiver<bool>,
+        lacks_interceptors: watch::Receiver<Option<bool>>,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self {

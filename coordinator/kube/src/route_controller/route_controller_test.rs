@@ -51,7 +51,7 @@ fn controller_of(cache: ClusterCache) -> (ApiServer, Arc<ClusterCache>, RouteCon
     let service = service_info(&serde_json::from_value(service).unwrap());
     cache.apply_service(&ObjectKey::new("shop", "web"), service);
     let api_client = ApiClient::new(client, Arc::new(SystemClock), "pod");
-    let lack = watch::channel(false).1;
+    let lack = watch::channel(Some(false)).1;
     let controller = RouteController::new(api_client, cache.clone(), lack, Arc::new(SystemClock));
     (api, cache, controller)
 }
@@ -84,7 +84,7 @@ async fn a_route_whose_bypass_lacks_a_permission_is_ready_and_names_the_value() 
 #[tokio::test]
 async fn a_route_is_not_ready_while_no_interceptor_is() {
     let (api, cache, mut controller) = controller();
-    let lack = watch::Sender::new(true);
+    let lack = watch::Sender::new(Some(true));
     controller.lacks_interceptors = lack.subscribe();
     cache.apply_http_scaled_object(http_scaled_object(json!({}), json!({})));
     pass(&controller).await;
@@ -93,7 +93,14 @@ async fn a_route_is_not_ready_while_no_interceptor_is() {
     assert!(message.starts_with("no interceptor is ready; check "));
     assert_eq!(api.last(EVENTS).body["note"], message);
 
-    lack.send_replace(false);
+    let mut route = http_scaled_object(json!({}), json!({"resourceVersion": "2"}));
+    route.status = serde_json::from_value(api.last(STATUS).body["status"].clone()).unwrap();
+    cache.apply_http_scaled_object(route);
+    lack.send_replace(None);
+    pass(&controller).await;
+    assert_eq!(ready_condition(&api).0, "False", "the pods are unknown");
+
+    lack.send_replace(Some(false));
     pass(&controller).await;
     assert_eq!(ready_condition(&api).0, "True");
 }

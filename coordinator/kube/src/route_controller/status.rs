@@ -22,7 +22,8 @@ pub(super) struct StatusSources<'a> {
     pub(super) hosts: &'a RouteHosts,
     /// Why Neap may not write the route's ScaledObject.
     pub(super) conflict: Option<String>,
-    pub(super) lacks_interceptors: bool,
+    /// `None` while the pods of the interceptors are unknown.
+    pub(super) lacks_interceptors: Option<bool>,
     pub(super) cache: &'a ClusterCache,
     pub(super) now: Time,
 }
@@ -88,7 +89,11 @@ impl StatusSources<'_> {
             return Some((reason::INVALID_SERVICE, error));
         }
         let message = "no interceptor is ready; check the pods of the Deployment neap-interceptor, or run neap doctor";
+        // Only a ready pod ends this problem, and not a new leader that knows no pods yet.
+        let ready = self.entry.object.condition(RouteEntry::READY);
+        let was_lacking = ready.is_some_and(|ready| ready.reason == reason::NOT_SERVED);
         self.lacks_interceptors
+            .unwrap_or(was_lacking)
             .then(|| (reason::NOT_SERVED, message.to_owned()))
     }
 

@@ -48,7 +48,7 @@ pub struct RequestStore {
     pub(super) state: Mutex<State>,
     changed_targets: Arc<ChangedTargets>,
     interceptor_count: watch::Sender<usize>,
-    lacks_interceptors: watch::Sender<bool>,
+    lacks_interceptors: watch::Sender<Option<bool>>,
     /// The latency goals, by the names of their routes.
     pub(super) route_goals: watch::Sender<HashMap<ObjectKey, Duration>>,
     pub(super) activations: broadcast::Sender<Arc<Activation>>,
@@ -119,7 +119,7 @@ impl RequestStore {
             state: Mutex::default(),
             changed_targets,
             interceptor_count: watch::Sender::new(0),
-            lacks_interceptors: watch::Sender::new(false),
+            lacks_interceptors: watch::Sender::new(None),
             route_goals: watch::Sender::default(),
             activations: broadcast::Sender::new(MAX_ACTIVATIONS),
         }
@@ -251,11 +251,10 @@ impl RequestStore {
         let count = pods.map_or(state.interceptors.len(), <[_]>::len);
         self.interceptor_count
             .send_if_modified(|known| std::mem::replace(known, count) != count);
-        if let Some(pods) = pods.filter(|_| !state.are_pods_outdated) {
-            let lacks = !pods.iter().any(|pod| pod.is_ready);
-            self.lacks_interceptors
-                .send_if_modified(|known| std::mem::replace(known, lacks) != lacks);
-        }
+        let current_pods = pods.filter(|_| !state.are_pods_outdated);
+        let lacks = current_pods.map(|pods| !pods.iter().any(|pod| pod.is_ready));
+        self.lacks_interceptors
+            .send_if_modified(|known| std::mem::replace(known, lacks) != lacks);
         let connected = &state.interceptors;
         let absent = pods.into_iter().flatten();
         let mut absent = absent.filter(|pod| pod.is_ready && !connected.contains_key(&pod.uid));
@@ -270,8 +269,8 @@ impl RequestStore {
         self.interceptor_count.subscribe()
     }
 
-    /// Watches whether no interceptor is ready. The value is false until the pods are listed, and outlasts a change of leader.
-    pub fn watch_lack_of_interceptors(&self) -> watch::Receiver<bool> {
+    /// Watches whether no interceptor is ready. The value is `None` until the pods are listed, and while their watch is outdated.
+    pub fn watch_lack_of_interceptors(&self) -> watch::Receiver<Option<bool>> {
         self.lacks_interceptors.subscribe()
     }
 

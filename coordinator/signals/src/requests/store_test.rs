@@ -164,7 +164,7 @@ fn a_silent_interceptor_keeps_its_requests_until_its_pod_is_gone() {
 fn interceptors_are_lacking_while_none_of_their_pods_is_ready() {
     let store = Bench::start().store;
     let lack = store.watch_lack_of_interceptors();
-    assert!(!*lack.borrow(), "the pods are not known yet");
+    assert_eq!(*lack.borrow(), None, "the pods are not known yet");
     for is_ready in [false, true] {
         let pod = InterceptorPod {
             uid: PodUid::new("a").unwrap(),
@@ -172,11 +172,11 @@ fn interceptors_are_lacking_while_none_of_their_pods_is_ready() {
             is_ready,
         };
         store.update_interceptors(Some(&[pod]), at(1));
-        assert_eq!(*lack.borrow(), !is_ready);
+        assert_eq!(*lack.borrow(), Some(!is_ready));
     }
     store.state.lock().are_pods_outdated = true;
     store.update_interceptors(Some(&[]), at(2));
-    assert!(!*lack.borrow(), "there may be others");
+    assert_eq!(*lack.borrow(), None, "there may be others");
 }
 
 #[test]
