@@ -335,6 +335,11 @@ impl Config {
         self.own_accounts(&self.interceptor_service_accounts)
     }
 
+    /// Returns whether interceptors are part of this installation.
+    pub fn has_interceptors(&self) -> bool {
+        !self.interceptor_accounts().is_empty()
+    }
+
     fn own_accounts(&self, accounts: &[String]) -> Vec<String> {
         let own = format!("{}/", self.namespace);
         accounts

@@ -289,7 +289,7 @@ impl Controllers<'_> {
             cache: service.cache.clone(),
             scaled_jobs,
             budget: self.config.object_budget(),
-            has_interceptors: !self.config.interceptor_accounts().is_empty(),
+            has_interceptors: self.config.has_interceptors(),
             // A review can neither wait for the budget of a namespace nor use an earlier answer.
             config: Arc::new(KubeReader::new(self.client.clone())),
             metrics,

@@ -205,7 +205,7 @@ async fn serve(
     let scaled_jobs = controllers.start_scaled_jobs(&mut service, capacity.objects());
     controllers.start_lifecycle_events(&mut service, scaled_jobs.clone());
     controllers.start_authentications(&mut service, scaled_jobs.clone());
-    let has_interceptors = !config.interceptor_accounts().is_empty();
+    let has_interceptors = config.has_interceptors();
     let leave_bypass = has_interceptors.then(|| controllers.start_bypass(&mut service));
     if let Some(address) = config.webhook_listen {
         let listener = listen(address).await?;
@@ -419,7 +419,7 @@ fn ports(
             keda_namespace: keda_namespace.map(Into::into),
             takes_over_unwatched: config.take_over_unwatched,
             own_namespace: config.namespace.clone(),
-            has_routes: !config.interceptor_accounts().is_empty(),
+            has_routes: config.has_interceptors(),
             watches_secrets: config.watch_secrets,
             resizes: config.sizes.resizes(),
             discovery: discovery.clone(),
