@@ -27,7 +27,13 @@ with_cargo() {
   # Cargo refuses an option that is given twice.
   [[ " $* " == *" --tests "* ]] || set -- --tests "$@"
   cargo test --locked --no-fail-fast "$@" 2>&1 | tee "$log"
-  count_cargo "$log"
+  local status=${PIPESTATUS[0]}
+  # The variable allows a run without tests, as it does for cargo-nextest.
+  if [[ $status -eq 0 && ${NEXTEST_NO_TESTS:-} == warn ]] && ! grep -qE '^test result: ok\. [1-9]' "$log"; then
+    echo "warning: no tests to run"
+  else
+    count_cargo "$log"
+  fi
 }
 
 # run_rust_tests CARGO OPTION... [-- FILTER...]
