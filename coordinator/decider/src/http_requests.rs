@@ -16,7 +16,7 @@ use super::partial_count::{RECHECK_INTERVAL, start_of_interval};
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for which the first request of a target counts even without a cooldown, because its evaluation may be late.
 const MIN_LOOKBACK: Duration = Duration::from_secs(10);
-/// By how much [`RequestReading::idle_since`] may be late: two ticks of the interceptor, its rounding, and the report's delay.
+/// By how much [`RequestReading::idle_since`] may be late: a tick of the interceptor, its rounding, and the report's delay.
 const IDLE_SINCE_ERROR: Duration = Duration::from_secs(5);
 /// Maximum number of ports of one pod for whose listeners an agent waits.
 const MAX_WATCHED_PORTS: usize = 4;
@@ -76,13 +76,8 @@ pub(super) fn is_active(
 }
 
 /// Returns whether no leader has recorded the request that ended at `idle_since`, as happens during an election.
-pub(super) fn is_missed(
-    idle_since: Timestamp,
-    last_active: Option<Timestamp>,
-    created_at: Timestamp,
-) -> bool {
-    // A request from before the target would replace the initial cooldown by one that may be over already.
-    idle_since >= created_at && last_active.is_none_or(|at| idle_since > at + IDLE_SINCE_ERROR)
+pub(super) fn is_missed(idle_since: Timestamp, last_active: Option<Timestamp>) -> bool {
+    last_active.is_none_or(|at| idle_since > at + IDLE_SINCE_ERROR)
 }
 
 /// Returns when the target has to be evaluated again although no request arrives or ends.

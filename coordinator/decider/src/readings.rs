@@ -408,12 +408,14 @@ pub(super) fn collect_readings(
                 let (last_active, cooldown) = (target.state.last_active(), compiled.spec.cooldown);
                 let since = http_requests::counts_since(last_active, cooldown, now);
                 let idle_since = reading.idle_since.map(|at| sources.decision_clock.at(at));
-                let missed = idle_since.filter(|at| {
-                    http_requests::is_missed(*at, last_active, compiled.spec.created_at)
-                });
-                let is_active = http_requests::is_active(&reading, last_request, since)
-                    || missed.is_some_and(|at| now < at + cooldown);
-                collected.last_request = collected.last_request.max(last_request).max(missed);
+                let idle_since = idle_since
+                    // An older request would replace the initial cooldown by one that may be over already.
+                    .filter(|at| *at >= compiled.spec.created_at)
+                    // A request that counts twice may keep pods a few seconds longer, but must not wake the target.
+                    .filter(|at| replicas > 0 || http_requests::is_missed(*at, last_active));
+                let wakes = replicas == 0 && idle_since.is_some_and(|at| now < at + cooldown);
+                let is_active = wakes || http_requests::is_active(&reading, last_request, since);
+                collected.last_request = collected.last_request.max(last_request).max(idle_since);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;

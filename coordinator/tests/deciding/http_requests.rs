@@ -219,7 +219,7 @@ async fn a_request_that_no_leader_has_received_starts_a_cooldown() {
     let web = Web::start_with(1, json!({"concurrency": {}}), COOLDOWN).await;
     web.observe_for(16).await;
     web.report_earlier_request(2);
-    web.goes_to_zero_after(COOLDOWN).await;
+    web.goes_to_zero_after(COOLDOWN - 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -239,13 +239,22 @@ async fn a_request_that_no_leader_has_received_wakes_a_workload() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_that_a_leader_has_recorded_does_not_count_again() {
+async fn a_request_that_a_leader_has_recorded_does_not_wake_a_workload_again() {
     let mut web = Web::start(1, json!({"concurrency": {}})).await;
     web.report(1, 0);
-    web.observe_for(16).await;
-    // Its age is rounded down.
-    web.report_earlier_request(13);
-    web.goes_to_zero_after(COOLDOWN - 16).await;
+    let ended_at = web.coordinator.clock.boottime();
+    web.observe_for(COOLDOWN - 3).await;
+    web.coordinator.evaluate("web").await;
+    web.pass(4);
+    assert_eq!(web.coordinator.write(0).await.replicas, 0);
+    web.coordinator.evaluate("web").await;
+    // The reported age is too low, so the cooldown seems to last.
+    let age = web.coordinator.clock.boottime().since(ended_at);
+    web.report_earlier_request(age.as_secs() - 3);
+    web.observe_for(8).await;
+    web.coordinator.evaluate("web").await;
+    assert_eq!(web.replicas(), [0]);
+    web.coordinator.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

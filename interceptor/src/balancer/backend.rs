@@ -280,7 +280,7 @@ impl Backend {
                 open_streams: state.open_streams,
                 ..ended
             }),
-            idle_seconds: state.idle_time.seconds(),
+            idle_seconds: state.idle_time.seconds(Instant::now()),
         };
         std::iter::once(load).chain(state.namesake.clone())
     }
