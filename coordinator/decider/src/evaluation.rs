@@ -232,6 +232,7 @@ impl Evaluator {
                 |trigger: usize| matches!(polled.get(trigger), Some(Some(last)) if last.has_data());
             target.activity.update(compiled, has_data, &evaluation);
         }
+        target.waking_request = evaluation.write.and(readings.waking_request);
         target.pods_without_agent = readings.pods_without_agent;
         target.unread_pods = readings.unread_pods.take();
         Some((evaluation, readings))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use neap_cluster::PodInfo;
+use neap_engine::ScalingSpec;
 use neap_signals::requests::{Incompleteness, RequestReading};
 use neap_signals::{PodNetwork, SamplingKind, SamplingRequest};
 use neap_triggers::RequestMetric;
@@ -10,6 +11,8 @@ use neap_units::{Diagnosis, FailureKind, MilliValue, Timestamp};
 
 use super::failed_reading::FailedReading;
 use super::partial_count::{RECHECK_INTERVAL, start_of_interval};
+use super::reading_sources::ReadingSources;
+use super::target::Target;
 
 /// Interval at which a target with requests in flight is evaluated. The log then has the time of its last activity, and a
 /// new leader can continue its cooldown.
@@ -55,28 +58,59 @@ pub(super) fn measure(
     })
 }
 
+/// What the requests of a route mean for the activation of its target.
+pub(super) struct Activity {
+    pub(super) is_active: bool,
+    /// The time from which the cooldown counts.
+    pub(super) last_request: Option<Timestamp>,
+    /// The same, if the target has yet to be woken for that request.
+    pub(super) waking_request: Option<Timestamp>,
+}
+
+pub(super) fn activity(
+    reading: &RequestReading,
+    target: &Target,
+    spec: &ScalingSpec,
+    sources: &ReadingSources<'_>,
+) -> Activity {
+    let decision_time = |at| sources.decision_clock.at(at);
+    let (now, last_active) = (decision_time(sources.now), target.state.last_active());
+    let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
+    let is_up = replicas > spec.idle_replicas.unwrap_or(0);
+
+    let seen = reading.last_request.map(decision_time);
+    let since = counts_since(last_active, spec.cooldown, now);
+    let idle_since = reading.idle_since.map(decision_time);
+    let reported = idle_since
+        // An older request would replace the initial cooldown by one that may be over already.
+        .filter(|at| *at >= spec.created_at)
+        // A request that counts twice may keep pods a few seconds longer, but must not wake the target.
+        .filter(|at| is_up || is_missed(*at, last_active));
+    let pending = reported.max(target.waking_request);
+    let wakes = !is_up && pending.is_some_and(|at| now < at + spec.cooldown);
+
+    let is_active = wakes || is_active(reading, seen, since);
+    Activity {
+        is_active,
+        last_request: seen.max(reported),
+        waking_request: seen.max(pending).filter(|_| is_active && !is_up),
+    }
+}
+
 /// Returns the time after which a request activates the target. A new target also sees earlier requests of its route, which
 /// count only until their cooldown ends.
-pub(super) fn counts_since(
-    last_active: Option<Timestamp>,
-    cooldown: Duration,
-    now: Timestamp,
-) -> Timestamp {
+fn counts_since(last_active: Option<Timestamp>, cooldown: Duration, now: Timestamp) -> Timestamp {
     last_active.unwrap_or_else(|| now - cooldown.max(MIN_LOOKBACK))
 }
 
 /// Returns whether the requests activate the target: one is in flight, or was after `since`. So even a short request
 /// counts, whatever the metric is.
-pub(super) fn is_active(
-    reading: &RequestReading,
-    last_request: Option<Timestamp>,
-    since: Timestamp,
-) -> bool {
+fn is_active(reading: &RequestReading, last_request: Option<Timestamp>, since: Timestamp) -> bool {
     reading.in_flight > 0 || last_request > Some(since)
 }
 
 /// Returns whether no leader has recorded the request that ended at `idle_since`, as happens during an election.
-pub(super) fn is_missed(idle_since: Timestamp, last_active: Option<Timestamp>) -> bool {
+fn is_missed(idle_since: Timestamp, last_active: Option<Timestamp>) -> bool {
     last_active.is_none_or(|at| idle_since > at + IDLE_SINCE_ERROR)
 }
 

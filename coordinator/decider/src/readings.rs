@@ -55,6 +55,8 @@ pub(super) struct CollectedReadings {
     pub(super) unmeasured_pods: Vec<PodUid>,
     /// When the target last had an HTTP request.
     pub(super) last_request: Option<Timestamp>,
+    /// When the request ended that activates the target, if that is at its idle count.
+    pub(super) waking_request: Option<Timestamp>,
     /// Whether HTTP requests wait for a pod.
     pub(super) has_held_requests: bool,
     /// The queues with a goal for the wait.
@@ -404,18 +406,10 @@ pub(super) fn collect_readings(
             }
             Source::Requests(source) => {
                 let reading = sources.store.requests().read(&source.route, sources.now);
-                let last_request = reading.last_request.map(|at| sources.decision_clock.at(at));
-                let (last_active, cooldown) = (target.state.last_active(), compiled.spec.cooldown);
-                let since = http_requests::counts_since(last_active, cooldown, now);
-                let idle_since = reading.idle_since.map(|at| sources.decision_clock.at(at));
-                let idle_since = idle_since
-                    // An older request would replace the initial cooldown by one that may be over already.
-                    .filter(|at| *at >= compiled.spec.created_at)
-                    // A request that counts twice may keep pods a few seconds longer, but must not wake the target.
-                    .filter(|at| replicas > 0 || http_requests::is_missed(*at, last_active));
-                let wakes = replicas == 0 && idle_since.is_some_and(|at| now < at + cooldown);
-                let is_active = wakes || http_requests::is_active(&reading, last_request, since);
-                collected.last_request = collected.last_request.max(last_request).max(idle_since);
+                let activity = http_requests::activity(&reading, target, &compiled.spec, sources);
+                let is_active = activity.is_active;
+                collected.last_request = collected.last_request.max(activity.last_request);
+                collected.waking_request = collected.waking_request.max(activity.waking_request);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;

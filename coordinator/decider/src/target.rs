@@ -15,7 +15,7 @@ use neap_poller::PollSpec;
 use neap_signals::Subscription;
 use neap_triggers::BuiltTrigger;
 use neap_units::clock::BootTime;
-use neap_units::{ObjectKey, PodUid, TargetRef};
+use neap_units::{ObjectKey, PodUid, TargetRef, Timestamp};
 use tokio_util::sync::DropGuard;
 
 use super::adapter_metric::AdapterMetric;
@@ -144,6 +144,9 @@ pub(super) struct Target {
     /// The record in the log, if it is known.
     pub(super) committed: Option<TargetRecord>,
     pub(super) last_evaluated: Option<BootTime>,
+    /// When the request ended for which the workload is being woken. `state` has it as the last activity, so it would not
+    /// count again if the write is delayed or fails.
+    pub(super) waking_request: Option<Timestamp>,
     /// The activity of the triggers that poll metrics servers.
     pub(super) activity: TargetActivity,
     pub(super) throttle: TargetThrottle,
@@ -198,6 +201,7 @@ impl Target {
             state: DecisionState::default(),
             committed: None,
             last_evaluated: None,
+            waking_request: None,
             activity: TargetActivity::default(),
             throttle: TargetThrottle::default(),
             conflicts: ConflictDetector::default(),

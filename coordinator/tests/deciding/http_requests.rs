@@ -239,6 +239,28 @@ async fn a_request_that_no_leader_has_received_wakes_a_workload() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_has_ended_still_wakes_a_workload_after_a_failed_write() {
+    for is_missed in [false, true] {
+        let mut web = Web::start(0, json!({"concurrency": {}})).await;
+        let retry_after = 2 * SECOND;
+        let coordinator = &web.coordinator;
+        coordinator
+            .scaler
+            .fail([ScaleError::Throttled { retry_after }]);
+        web.pass(1);
+        if is_missed {
+            web.report_earlier_request(2);
+        } else {
+            web.report(1, 0);
+        }
+        web.coordinator.refusal(0).await;
+        web.observe_for(8).await;
+        assert_eq!(web.coordinator.write(0).await.replicas, 1);
+        web.coordinator.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_a_leader_has_recorded_does_not_wake_a_workload_again() {
     let mut web = Web::start(1, json!({"concurrency": {}})).await;
     web.report(1, 0);
