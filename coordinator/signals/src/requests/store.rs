@@ -252,7 +252,11 @@ impl RequestStore {
         self.interceptor_count
             .send_if_modified(|known| std::mem::replace(known, count) != count);
         let current_pods = pods.filter(|_| !state.are_pods_outdated);
-        let lacks = current_pods.map(|pods| !pods.iter().any(|pod| pod.is_ready));
+        // Only a ready pod ends a lack, and not an outdated watch.
+        let known_lack = self.lacks_interceptors.borrow().filter(|lacks| *lacks);
+        let lacks = current_pods.map_or(known_lack, |pods| {
+            Some(!pods.iter().any(|pod| pod.is_ready))
+        });
         self.lacks_interceptors
             .send_if_modified(|known| std::mem::replace(known, lacks) != lacks);
         let connected = &state.interceptors;
@@ -269,7 +273,7 @@ impl RequestStore {
         self.interceptor_count.subscribe()
     }
 
-    /// Watches whether no interceptor is ready. The value is `None` until the pods are listed, and while their watch is outdated.
+    /// Watches whether no interceptor is ready. While the pods are unknown, a lack stays, and otherwise the value is `None`.
     pub fn watch_lack_of_interceptors(&self) -> watch::Receiver<Option<bool>> {
         self.lacks_interceptors.subscribe()
     }

@@ -177,6 +177,11 @@ fn interceptors_are_lacking_while_none_of_their_pods_is_ready() {
     store.state.lock().are_pods_outdated = true;
     store.update_interceptors(Some(&[]), at(2));
     assert_eq!(*lack.borrow(), None, "there may be others");
+
+    store.state.lock().are_pods_outdated = false;
+    store.update_interceptors(Some(&[]), at(3));
+    store.update_interceptors(None, at(4));
+    assert_eq!(*lack.borrow(), Some(true), "no pod is known to be ready");
 }
 
 #[test]
