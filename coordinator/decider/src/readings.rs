@@ -55,7 +55,7 @@ pub(super) struct CollectedReadings {
     pub(super) unmeasured_pods: Vec<PodUid>,
     /// When the target last had an HTTP request.
     pub(super) last_request: Option<Timestamp>,
-    /// When the request ended that activates the target, if that is at its idle count.
+    /// The end of a request for which the target has yet to be woken.
     pub(super) waking_request: Option<Timestamp>,
     /// Whether HTTP requests wait for a pod.
     pub(super) has_held_requests: bool,

@@ -144,8 +144,8 @@ pub(super) struct Target {
     /// The record in the log, if it is known.
     pub(super) committed: Option<TargetRecord>,
     pub(super) last_evaluated: Option<BootTime>,
-    /// When the request ended for which the workload is being woken. `state` has it as the last activity, so it would not
-    /// count again if the write is delayed or fails.
+    /// The end of the request that is waking the workload. `state` already records it as activity, so without this field
+    /// a delayed or failed write would not be retried.
     pub(super) waking_request: Option<Timestamp>,
     /// The activity of the triggers that poll metrics servers.
     pub(super) activity: TargetActivity,

@@ -252,7 +252,7 @@ impl RequestStore {
         self.interceptor_count
             .send_if_modified(|known| std::mem::replace(known, count) != count);
         let current_pods = pods.filter(|_| !state.are_pods_outdated);
-        // Only a ready pod ends a lack, and not an outdated watch.
+        // An outdated watch is no evidence that an interceptor has become ready.
         let known_lack = self.lacks_interceptors.borrow().filter(|lacks| *lacks);
         let lacks = current_pods.map_or(known_lack, |pods| {
             Some(!pods.iter().any(|pod| pod.is_ready))
@@ -273,7 +273,7 @@ impl RequestStore {
         self.interceptor_count.subscribe()
     }
 
-    /// Watches whether no interceptor is ready. While the pods are unknown, a lack stays, and otherwise the value is `None`.
+    /// Watches whether no interceptor is ready. While the pods are unknown, the value is `None`, unless it was already true.
     pub fn watch_lack_of_interceptors(&self) -> watch::Receiver<Option<bool>> {
         self.lacks_interceptors.subscribe()
     }
