@@ -334,7 +334,8 @@ impl<'a> Simulator<'a> {
     }
 
     fn is_at_zero(&self) -> bool {
-        self.world.workload.replicas() <= self.scenario.spec.idle_replicas.unwrap_or(0)
+        let replicas = self.world.workload.replicas();
+        self.scenario.spec.is_idle_at(replicas)
     }
 
     /// Returns the maximum time if time alone causes no evaluation.

@@ -211,7 +211,7 @@ impl<'a> Experiment<'a> {
     /// Returns the input for [`crate::simulate`].
     #[must_use]
     pub fn scenario(&self, period: Period) -> Scenario<'_> {
-        let idle = self.spec.idle_replicas.unwrap_or(self.spec.min_replicas);
+        let idle = self.spec.inactive_replicas();
         let serving = self.replicas_for_first_requests(period.start);
         Scenario {
             spec: &self.spec,

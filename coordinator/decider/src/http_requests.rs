@@ -76,7 +76,7 @@ pub(super) fn activity(
     let decision_time = |at| sources.decision_clock.at(at);
     let (now, last_active) = (decision_time(sources.now), target.state.last_active());
     let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
-    let is_up = replicas > spec.idle_replicas.unwrap_or(0);
+    let is_up = !spec.is_idle_at(replicas);
 
     let seen = reading.last_request.map(decision_time);
     let since = counts_since(last_active, spec.cooldown, now);

@@ -91,7 +91,7 @@ pub(super) fn on_polled(
 
 /// Whether the target cannot be scaled down.
 fn is_at_lowest(target: &Target, spec: &ScalingSpec) -> bool {
-    let lowest = spec.idle_replicas.unwrap_or(spec.min_replicas);
+    let lowest = spec.inactive_replicas();
     let scale = target.scale.as_ref();
     // The limits of an HPA that reads the value are unknown.
     let lowest = if target.object.is_metrics_only() {

@@ -14,8 +14,7 @@ pub(super) fn demand(spec: &ScalingSpec, evaluation: &Evaluation) -> GroupDemand
     let is_active = evaluation.conditions.iter().any(|condition| {
         condition.kind == ConditionType::Active && condition.status == ConditionStatus::True
     });
-    let can_reach_zero =
-        spec.idle_replicas.unwrap_or(spec.min_replicas) == 0 && !spec.pause.scale_in;
+    let can_reach_zero = spec.inactive_replicas() == 0 && !spec.pause.scale_in;
     let last_active = evaluation.state.last_active();
     let cools_down = last_active.is_some_and(|at| facts.at <= at + spec.cooldown);
     if evaluation.desired == 0 {

@@ -63,7 +63,7 @@ impl CompiledSpec {
         }
         let mut queues = self.queues.iter();
         let has_goal = queues.any(|queue| self.trigger_indexes[*queue] == trigger.index);
-        let is_at_zero = is_at_zero(self, replicas);
+        let is_at_zero = self.spec.is_idle_at(replicas);
         let interval = if has_goal {
             defaults.fast_with_goal
         } else {
@@ -89,7 +89,7 @@ impl CompiledSpec {
         }
         let default = defaults.for_type(trigger.trigger_type, by_state(defaults, self, replicas));
         let is_cached = self.is_cached(defaults, trigger);
-        let has_hpa = !is_at_zero(self, replicas) && !self.spec.pause.is_full();
+        let has_hpa = !self.spec.is_idle_at(replicas) && !self.spec.pause.is_full();
         match own_interval(self, replicas) {
             // Such an object must not react later than with KEDA.
             Some(interval) if self.keda_ignores_polling_interval => interval.min(default),
@@ -136,7 +136,7 @@ fn has_cheap_type(trigger: &BuiltTrigger) -> bool {
 }
 
 fn by_state(defaults: &PollingDefaults, compiled: &CompiledSpec, replicas: i32) -> Duration {
-    if is_at_zero(compiled, replicas) {
+    if compiled.spec.is_idle_at(replicas) {
         defaults.at_zero
     } else if compiled.spec.min_replicas == 0 || compiled.spec.idle_replicas.is_some() {
         defaults.active
@@ -165,12 +165,8 @@ pub fn failure_interval(compiled: &CompiledSpec, replicas: i32) -> Duration {
 fn own_interval(compiled: &CompiledSpec, replicas: i32) -> Option<Duration> {
     let at_zero = compiled
         .polling_interval_at_zero
-        .filter(|_| is_at_zero(compiled, replicas));
+        .filter(|_| compiled.spec.is_idle_at(replicas));
     at_zero.or(compiled.polling_interval)
-}
-
-fn is_at_zero(compiled: &CompiledSpec, replicas: i32) -> bool {
-    replicas <= compiled.spec.idle_replicas.unwrap_or(0)
 }
 
 #[cfg(test)]

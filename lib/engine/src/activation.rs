@@ -64,7 +64,7 @@ pub(crate) fn keep_flowing_queues_active(
     spec: &ScalingSpec,
 ) {
     // An unknown flow keeps an active target active, even if its pods are unknown too. It does not activate an idle one.
-    let is_up = observation.spec_replicas > spec.idle_replicas.unwrap_or(0);
+    let is_up = !spec.is_idle_at(observation.spec_replicas);
     let flowing = |queue: &&QueueEstimate| {
         queue
             .is_flowing

@@ -108,8 +108,15 @@ impl ScalingSpec {
     }
 
     /// Returns the replicas of a ScaledObject while no trigger is active. Only a full pause allows fewer.
-    pub(crate) fn inactive_replicas(&self) -> i32 {
+    #[must_use]
+    pub fn inactive_replicas(&self) -> i32 {
         self.idle_replicas.unwrap_or(self.min_replicas)
+    }
+
+    /// Returns whether a target with `replicas` waits for its activation: it is at zero, or has at most its idle count.
+    #[must_use]
+    pub fn is_idle_at(&self, replicas: i32) -> bool {
+        replicas <= self.idle_replicas.unwrap_or(0)
     }
 }
 
