@@ -22,7 +22,7 @@ use super::scale_writes::PlannedWrite;
 use super::target::{SpecState, Target};
 use super::target_set::TargetSet;
 use super::usage_reads::UsageReads;
-use super::{busy_pods, cached_counts, cleanup, limits_only, served_values, values};
+use super::{busy_pods, cached_counts, cleanup, http_requests, limits_only, served_values, values};
 
 /// Minimum time until a target is evaluated for a deadline. A time that has passed must not cause a busy loop.
 const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
@@ -232,7 +232,7 @@ impl Evaluator {
                 |trigger: usize| matches!(polled.get(trigger), Some(Some(last)) if last.has_data());
             target.activity.update(compiled, has_data, &evaluation);
         }
-        target.waking_request = evaluation.write.and(readings.waking_request);
+        http_requests::mark_handled(target, &readings, &evaluation);
         target.pods_without_agent = readings.pods_without_agent;
         target.unread_pods = readings.unread_pods.take();
         Some((evaluation, readings))

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use neap_cluster::PodInfo;
-use neap_engine::ScalingSpec;
+use neap_cluster::{Owner, PodInfo};
+use neap_engine::{Evaluation, ScalingSpec};
 use neap_signals::requests::{Incompleteness, RequestReading};
 use neap_signals::{PodNetwork, SamplingKind, SamplingRequest};
 use neap_triggers::RequestMetric;
@@ -12,12 +12,13 @@ use neap_units::{Diagnosis, FailureKind, MilliValue, Timestamp};
 use super::failed_reading::FailedReading;
 use super::partial_count::{RECHECK_INTERVAL, start_of_interval};
 use super::reading_sources::ReadingSources;
+use super::readings::CollectedReadings;
 use super::target::Target;
 
 /// Interval at which a target with requests in flight is evaluated. The log then has the time of its last activity, and a
 /// new leader can continue its cooldown.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Time for which the first request of a target counts even without a cooldown, because its evaluation may be late.
+/// Time for which a request wakes its target even without a cooldown, because the evaluation or the write may be late.
 const MIN_LOOKBACK: Duration = Duration::from_secs(10);
 /// By how much [`RequestReading::idle_since`] may be late: a tick of the interceptor, its rounding, and the report's delay.
 const IDLE_SINCE_ERROR: Duration = Duration::from_secs(5);
@@ -61,10 +62,10 @@ pub(super) fn measure(
 /// What the requests of a route mean for the activation of its target.
 pub(super) struct Activity {
     pub(super) is_active: bool,
+    /// Whether requests activate a target that is still idle.
+    pub(super) is_waking: bool,
     /// The time from which the cooldown counts.
     pub(super) last_request: Option<Timestamp>,
-    /// The same, if the target has yet to be woken for that request.
-    pub(super) waking_request: Option<Timestamp>,
 }
 
 pub(super) fn activity(
@@ -76,25 +77,63 @@ pub(super) fn activity(
     let decision_time = |at| sources.decision_clock.at(at);
     let (now, last_active) = (decision_time(sources.now), target.state.last_active());
     let replicas = target.scale.as_ref().map_or(0, |scale| scale.replicas);
-    let is_up = !spec.is_idle_at(replicas);
 
     let seen = reading.last_request.map(decision_time);
+    // This time is less exact, but also covers requests that ended before this replica led.
+    let reported = reading.idle_since.map(decision_time);
+    let reported = reported.filter(|at| *at >= spec.created_at);
     let since = counts_since(last_active, spec.cooldown, now);
-    let idle_since = reading.idle_since.map(decision_time);
-    let reported = idle_since
-        // An older request would replace the initial cooldown by one that may be over already.
-        .filter(|at| *at >= spec.created_at)
-        // A request that counts twice may keep pods a few seconds longer, but must not wake the target.
-        .filter(|at| is_up || is_missed(*at, last_active));
-    let pending = reported.max(target.waking_request);
-    let wakes = !is_up && pending.is_some_and(|at| now < at + spec.cooldown);
+    let starts_cooldown = |at: &Timestamp| !shortens_initial_cooldown(*at, spec);
 
-    let is_active = wakes || is_active(reading, seen, since);
-    Activity {
-        is_active,
-        last_request: seen.max(reported),
-        waking_request: seen.max(pending).filter(|_| is_active && !is_up),
+    if !spec.is_idle_at(replicas) {
+        let seen = seen.filter(starts_cooldown);
+        return Activity {
+            is_active: is_active(reading, seen, since),
+            is_waking: false,
+            last_request: seen.max(reported),
+        };
     }
+
+    let handled = target.handled_request;
+    // A request counts even if a former leader has recorded it, because the log does not show whether its wake failed.
+    let reported = reported.filter(|at| is_clearly_after(*at, handled));
+    // If its time were later than the recorded one, a cooldown that has just ended would seem to last.
+    let reported = reported.map(|at| match last_active {
+        Some(recorded) if !is_clearly_after(at, last_active) => at.min(recorded),
+        _ => at,
+    });
+    let is_recent = |request: Option<Timestamp>, age| request.is_some_and(|at| now < at + age);
+    let is_waking = is_active(reading, seen, since)
+        || (seen > handled && is_recent(seen, spec.cooldown.max(MIN_LOOKBACK)))
+        || is_recent(reported, spec.cooldown);
+    let seen = seen.filter(|at| is_waking || starts_cooldown(at));
+    Activity {
+        is_active: is_waking,
+        is_waking,
+        last_request: seen.max(reported),
+    }
+}
+
+/// Marks the last request as handled, unless Neap has yet to wake the workload for it.
+pub(super) fn mark_handled(
+    target: &mut Target,
+    readings: &CollectedReadings,
+    evaluation: &Evaluation,
+) {
+    // Neap scales again after a pause, and once it has removed a leftover HPA.
+    let will_scale = matches!(
+        target.owner,
+        Owner::Neap | Owner::Paused { .. } | Owner::LeftoverHpa(_)
+    );
+    let owes_wake = readings.is_waking && evaluation.write.is_some() && will_scale;
+    if !owes_wake {
+        target.handled_request = target.handled_request.max(readings.last_request);
+    }
+}
+
+/// Returns whether a request is older than the target, and would replace its initial cooldown by one that ends sooner.
+fn shortens_initial_cooldown(request: Timestamp, spec: &ScalingSpec) -> bool {
+    request < spec.created_at && request + spec.cooldown < spec.created_at + spec.initial_cooldown
 }
 
 /// Returns the time after which a request activates the target. A new target also sees earlier requests of its route, which
@@ -109,9 +148,9 @@ fn is_active(reading: &RequestReading, last_request: Option<Timestamp>, since: T
     reading.in_flight > 0 || last_request > Some(since)
 }
 
-/// Returns whether no leader has recorded the request that ended at `idle_since`, as happens during an election.
-fn is_missed(idle_since: Timestamp, last_active: Option<Timestamp>) -> bool {
-    last_active.is_none_or(|at| idle_since > at + IDLE_SINCE_ERROR)
+/// Returns whether the request that ended at `idle_since` is later than `known`, even if that report is as late as it can be.
+fn is_clearly_after(idle_since: Timestamp, known: Option<Timestamp>) -> bool {
+    known.is_none_or(|at| idle_since > at + IDLE_SINCE_ERROR)
 }
 
 /// Returns when the target has to be evaluated again although no request arrives or ends.

@@ -55,8 +55,8 @@ pub(super) struct CollectedReadings {
     pub(super) unmeasured_pods: Vec<PodUid>,
     /// When the target last had an HTTP request.
     pub(super) last_request: Option<Timestamp>,
-    /// The end of a request for which the target has yet to be woken.
-    pub(super) waking_request: Option<Timestamp>,
+    /// Whether the target has yet to be woken for an HTTP request.
+    pub(super) is_waking: bool,
     /// Whether HTTP requests wait for a pod.
     pub(super) has_held_requests: bool,
     /// The queues with a goal for the wait.
@@ -408,8 +408,6 @@ pub(super) fn collect_readings(
                 let reading = sources.store.requests().read(&source.route, sources.now);
                 let activity = http_requests::activity(&reading, target, &compiled.spec, sources);
                 let is_active = activity.is_active;
-                collected.last_request = collected.last_request.max(activity.last_request);
-                collected.waking_request = collected.waking_request.max(activity.waking_request);
                 collected.has_held_requests |= reading.has_held;
                 collected.recheck_within(http_requests::next_change(&reading, is_active));
                 let metric_target = &trigger.metrics[metric].target;
@@ -419,6 +417,11 @@ pub(super) fn collect_readings(
                 collected.doubt_next((reading.unread_pods > 0).then_some(UNCOUNTED_REQUESTS));
                 let measured =
                     http_requests::measure(&reading, request_metric, to_keep, interval, now);
+                // A failed reading wakes nothing, so its request is left for a later evaluation.
+                if measured.is_ok() || !activity.is_waking {
+                    collected.last_request = collected.last_request.max(activity.last_request);
+                    collected.is_waking |= activity.is_waking;
+                }
                 // `to_keep` follows from the written target, and a goal for the latency may use a higher one.
                 if let (Ok(_), Some(_), Some(cause)) =
                     (&measured, &compiled.latency, &reading.incompleteness)

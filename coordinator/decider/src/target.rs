@@ -144,9 +144,9 @@ pub(super) struct Target {
     /// The record in the log, if it is known.
     pub(super) committed: Option<TargetRecord>,
     pub(super) last_evaluated: Option<BootTime>,
-    /// The end of the request that is waking the workload. `state` already records it as activity, so without this field
-    /// a delayed or failed write would not be retried.
-    pub(super) waking_request: Option<Timestamp>,
+    /// The end of the latest HTTP request that no longer has to wake the workload. `state` cannot show that, because it
+    /// records the activity even if the write fails.
+    pub(super) handled_request: Option<Timestamp>,
     /// The activity of the triggers that poll metrics servers.
     pub(super) activity: TargetActivity,
     pub(super) throttle: TargetThrottle,
@@ -201,7 +201,7 @@ impl Target {
             state: DecisionState::default(),
             committed: None,
             last_evaluated: None,
-            waking_request: None,
+            handled_request: None,
             activity: TargetActivity::default(),
             throttle: TargetThrottle::default(),
             conflicts: ConflictDetector::default(),

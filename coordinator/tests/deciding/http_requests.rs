@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use neap_cluster::ScaleError;
+use neap_cluster::testing::apply_hpa;
 use neap_proto::http::coordinator_message::Message;
 use neap_signals::requests::{BackendId, InterceptorWriter, RouteReport};
 use neap_triggers::{RouteId, RouteKind};
@@ -11,6 +12,7 @@ use neap_units::clock::{BootClock, Clock};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use crate::objects::wall;
 use crate::test_coordinator::{NS, TestCoordinator, key};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -38,6 +40,24 @@ impl Web {
     /// The same, with this `initialCooldownPeriod`.
     async fn start_with(replicas: i32, scaling_metric: Value, initial: u64) -> Self {
         let coordinator = TestCoordinator::start().await;
+        Self::start_on(coordinator, replicas, scaling_metric, initial).await
+    }
+
+    /// Replaces the coordinator by one that has only its log. That takes about 10 s.
+    async fn restart(self) -> Self {
+        let (replicas, _) = self.coordinator.scaler.get("web");
+        let elapsed = self.coordinator.clock.wall().duration_since(wall(0));
+        let disk = self.coordinator.stop().await;
+        let coordinator = TestCoordinator::start_at(disk, 5_000, elapsed.as_secs() + 4).await;
+        Self::start_on(coordinator, replicas, json!({"concurrency": {}}), 7_200).await
+    }
+
+    async fn start_on(
+        coordinator: TestCoordinator,
+        replicas: i32,
+        scaling_metric: Value,
+        initial: u64,
+    ) -> Self {
         coordinator.deployment("web", replicas);
         let route = json!({
             "apiVersion": "http.keda.sh/v1alpha1", "kind": "HTTPScaledObject",
@@ -54,7 +74,7 @@ impl Web {
         let route: neap_api::http::HttpScaledObject = serde_json::from_value(route).unwrap();
         let created = serde_json::to_value(route.scaled_object().spec).unwrap();
         // The ScaledObject may be known first.
-        let metadata = json!({"creationTimestamp": coordinator.clock.wall().to_string()});
+        let metadata = json!({"creationTimestamp": wall(0).to_string()});
         coordinator.apply("web", created, metadata);
         coordinator.cache.apply_http_scaled_object(route);
         let store = coordinator.store.requests().clone();
@@ -75,6 +95,28 @@ impl Web {
         // The decider now knows the route.
         web.coordinator.evaluate("web").await;
         web
+    }
+
+    /// Replaces the route's ScaledObject by one with the same trigger.
+    async fn replace_scaled_object(&self, mut spec: Value, metadata: Value) {
+        spec["triggers"] =
+            json!([{"type": "external-push", "metadata": {"httpScaledObject": "web"}}]);
+        self.coordinator.apply("web", spec, metadata);
+        self.coordinator.evaluate("web").await;
+    }
+
+    /// Makes the next scale write fail, and delays the one after it.
+    fn refuse_write_for(&self, retry_after: Duration) {
+        let refusal = ScaleError::Throttled { retry_after };
+        self.coordinator.scaler.fail([refusal]);
+    }
+
+    /// Checks that nothing is written but `expected`, although some more time passes.
+    async fn ends_with_writes(self, expected: &[i32]) {
+        self.observe_for(8).await;
+        self.coordinator.evaluate("web").await;
+        assert_eq!(self.replicas(), expected);
+        self.coordinator.stop().await;
     }
 
     fn write(&self, all: bool, reports: &[(BackendId, RouteReport)]) {
@@ -242,11 +284,7 @@ async fn a_request_that_no_leader_has_received_wakes_a_workload() {
 async fn a_request_that_has_ended_still_wakes_a_workload_after_a_failed_write() {
     for is_missed in [false, true] {
         let mut web = Web::start(0, json!({"concurrency": {}})).await;
-        let retry_after = 2 * SECOND;
-        let coordinator = &web.coordinator;
-        coordinator
-            .scaler
-            .fail([ScaleError::Throttled { retry_after }]);
+        web.refuse_write_for(2 * SECOND);
         web.pass(1);
         if is_missed {
             web.report_earlier_request(2);
@@ -258,6 +296,102 @@ async fn a_request_that_has_ended_still_wakes_a_workload_after_a_failed_write() 
         assert_eq!(web.coordinator.write(0).await.replicas, 1);
         web.coordinator.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_wake_is_retried_without_a_cooldown() {
+    let mut web = Web::start(0, json!({"concurrency": {}})).await;
+    web.replace_scaled_object(json!({"cooldownPeriod": 0}), json!({"generation": 2}))
+        .await;
+    web.refuse_write_for(2 * SECOND);
+    web.pass(1);
+    web.report(1, 0);
+    web.coordinator.refusal(0).await;
+    web.observe_for(4).await;
+    assert_eq!(web.coordinator.write(0).await.replicas, 1);
+    web.coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_next_leader_retries_a_failed_wake() {
+    let mut web = Web::start(0, json!({"concurrency": {}})).await;
+    web.refuse_write_for(20 * SECOND);
+    web.pass(1);
+    web.report(1, 0);
+    web.coordinator.refusal(0).await;
+    web.observe_for(4).await;
+    assert!(web.replicas().is_empty());
+
+    let web = web.restart().await;
+    web.pass(1);
+    web.report_earlier_request(15);
+    assert_eq!(web.coordinator.write(0).await.replicas, 1);
+    web.coordinator.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_wakes_a_workload_from_its_idle_count_once_all_interceptors_report() {
+    for is_missed in [false, true] {
+        let mut web = Web::start(1, json!({"concurrency": {}})).await;
+        let spec = json!({"idleReplicaCount": 1, "minReplicaCount": 3});
+        web.replace_scaled_object(spec, json!({"generation": 2}))
+            .await;
+        let store = web.coordinator.store.requests().clone();
+        let (pod, now) = (
+            PodUid::new("silent").unwrap(),
+            web.coordinator.clock.boottime(),
+        );
+        let silent = InterceptorWriter::connect(store, pod, "silent", "1", 1, now).unwrap();
+        web.pass(1);
+        if is_missed {
+            web.report_earlier_request(2);
+        } else {
+            web.report(1, 0);
+        }
+        web.observe_for(4).await;
+        assert!(web.replicas().is_empty());
+        silent
+            .write(true, &[], web.coordinator.clock.boottime())
+            .unwrap();
+        web.coordinator.evaluate("web").await;
+        assert_eq!(web.coordinator.write(0).await.replicas, 3);
+        web.coordinator.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_does_not_keep_a_target_active_that_neap_only_observes() {
+    let mut web = Web::start(0, json!({"concurrency": {}})).await;
+    apply_hpa(&web.coordinator.cache, "web", None, "Max");
+    web.observe_for(4).await;
+    web.report(1, 0);
+    web.observe_for(12).await;
+    let (_, details) = web.coordinator.get("/api/v1/targets/ns/web").await;
+    assert_eq!(details["latest"]["evaluation"]["desired"], 0);
+    web.ends_with_writes(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_workload_that_a_user_scales_to_zero_waits_for_the_next_request() {
+    let mut web = Web::start(1, json!({"concurrency": {}})).await;
+    web.report(1, 0);
+    web.observe_for(4).await;
+    web.report_earlier_request(3);
+    web.coordinator.scale_as_other_client("web", 0);
+    web.ends_with_writes(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_from_before_a_scaled_object_does_not_shorten_its_first_cooldown() {
+    let mut web = Web::start(1, json!({"concurrency": {}})).await;
+    web.report(1, 0);
+    web.observe_for(8).await;
+    let spec = json!({"cooldownPeriod": COOLDOWN, "initialCooldownPeriod": 3 * COOLDOWN});
+    let now = web.coordinator.clock.wall().to_string();
+    web.replace_scaled_object(spec, json!({"uid": "new", "creationTimestamp": now}))
+        .await;
+    web.observe_for(2 * COOLDOWN).await;
+    web.ends_with_writes(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -273,10 +407,7 @@ async fn a_request_that_a_leader_has_recorded_does_not_wake_a_workload_again() {
     // The reported age is too low, so the cooldown seems to last.
     let age = web.coordinator.clock.boottime().since(ended_at);
     web.report_earlier_request(age.as_secs() - 3);
-    web.observe_for(8).await;
-    web.coordinator.evaluate("web").await;
-    assert_eq!(web.replicas(), [0]);
-    web.coordinator.stop().await;
+    web.ends_with_writes(&[0]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -284,10 +415,7 @@ async fn a_missed_request_whose_cooldown_has_ended_wakes_nothing() {
     let web = Web::start(0, json!({"concurrency": {}})).await;
     web.observe_for(2 * COOLDOWN).await;
     web.report_earlier_request(COOLDOWN + 1);
-    web.observe_for(8).await;
-    web.coordinator.evaluate("web").await;
-    assert!(web.replicas().is_empty());
-    web.coordinator.stop().await;
+    web.ends_with_writes(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
