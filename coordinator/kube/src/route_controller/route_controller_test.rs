@@ -106,6 +106,25 @@ async fn a_route_is_not_ready_while_no_interceptor_is() {
 }
 
 #[tokio::test]
+async fn a_route_stays_ready_but_does_not_become_so_while_the_interceptors_are_unknown() {
+    let (api, cache, mut controller) = controller();
+    let lack = watch::Sender::new(None);
+    controller.lacks_interceptors = lack.subscribe();
+    let mut status = None;
+    let steps = [(None, "Unknown"), (Some(false), "True"), (None, "True")];
+    for (version, (lacks, expected)) in (1..).zip(steps) {
+        let metadata = json!({"resourceVersion": version.to_string()});
+        let mut route = http_scaled_object(json!({}), metadata);
+        route.status = status;
+        cache.apply_http_scaled_object(route);
+        lack.send_replace(lacks);
+        pass(&controller).await;
+        assert_eq!(ready_condition(&api).0, expected, "version {version}");
+        status = serde_json::from_value(api.last(STATUS).body["status"].clone()).unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_scaled_object_is_created_once_and_follows_its_http_scaled_object() {
     let (api, cache, controller) = controller();
     cache.apply_http_scaled_object(http_scaled_object(json!({}), json!({})));

@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use neap_api::annotations::SHARE_HOSTS_WITH;
 use neap_api::condition::reason;
+use neap_api::condition::status::{FALSE, TRUE, UNKNOWN};
 use neap_api::http::RouteId;
 use neap_api::permissions::Need;
 use neap_cluster::{ClusterCache, RouteEntry, RouteHosts, RouteRecord};
@@ -12,6 +13,8 @@ pub(super) const ACCEPTED: &str = "Accepted";
 /// `Ready=True`, `Ready=False` of a route: it exceeds a [budget](limits.md#budgets-of-a-namespace). With the status
 /// `True`, that is only a warning.
 const OVER_BUDGET: &str = "OverBudget";
+/// `Ready=Unknown` of a route: Neap has no current list of the interceptors' pods. A route that was ready stays so.
+const INTERCEPTORS_UNKNOWN: &str = "InterceptorsUnknown";
 /// Maximum number of errors in a message.
 const MAX_SHOWN: usize = 10;
 
@@ -31,25 +34,31 @@ pub(super) struct StatusSources<'a> {
 impl StatusSources<'_> {
     /// Returns the condition Ready.
     pub(super) fn ready(&self) -> Condition {
-        let (is_ready, reason, message) = match (self.problem(), self.warning()) {
-            (Some((reason, message)), _) => (false, reason, message),
-            (None, Some((reason, message))) => (true, reason, message),
-            (None, None) => (true, ACCEPTED, "Interceptors forward requests".to_owned()),
+        let former = self.entry.object.condition(RouteEntry::READY);
+        let was_ready = former.is_some_and(|ready| ready.status == TRUE);
+        let (status, reason, message) = match (self.problem(), self.warning()) {
+            (Some((reason, message)), _) => (FALSE, reason, message),
+            (None, _) if self.lacks_interceptors.is_none() && !was_ready => {
+                let message = "Neap has no current list of the interceptors' pods; if this lasts, run neap doctor";
+                (UNKNOWN, INTERCEPTORS_UNKNOWN, message.to_owned())
+            }
+            (None, Some((reason, message))) => (TRUE, reason, message),
+            (None, None) => (TRUE, ACCEPTED, "Interceptors forward requests".to_owned()),
         };
-        self.condition(RouteEntry::READY, is_ready, reason, message)
+        self.condition(RouteEntry::READY, status, reason, message)
     }
 
     /// Returns the condition with the [`RouteRecord`].
     pub(super) fn recorded(&self) -> Condition {
-        let (is_recorded, reason, message) = match self.entry.record(&self.hosts.owned) {
-            Some(record) => (true, reason::VERSION_IN_EFFECT, record.into_message()),
+        let (status, reason, message) = match self.entry.record(&self.hosts.owned) {
+            Some(record) => (TRUE, reason::VERSION_IN_EFFECT, record.into_message()),
             None => (
-                false,
+                FALSE,
                 reason::NOT_SERVED,
                 "No version is in effect".to_owned(),
             ),
         };
-        self.condition(RouteRecord::CONDITION, is_recorded, reason, message)
+        self.condition(RouteRecord::CONDITION, status, reason, message)
     }
 
     /// Returns reason and message of a problem with which requests are still forwarded.
@@ -97,9 +106,8 @@ impl StatusSources<'_> {
             .then(|| (reason::NOT_SERVED, message.to_owned()))
     }
 
-    fn condition(&self, type_: &str, is_true: bool, reason: &str, message: String) -> Condition {
+    fn condition(&self, type_: &str, status: &str, reason: &str, message: String) -> Condition {
         let object = &self.entry.object;
-        let status = if is_true { "True" } else { "False" };
         let same = object
             .condition(type_)
             .filter(|known| known.status == status);
