@@ -474,6 +474,7 @@ fn deactivate(
     let current = builder.observation.spec_replicas;
     let to = spec.inactive_replicas();
     let cooldown_end = cooldown::observe_inactivity(builder);
+    let initial = builder.state.last_active.is_none();
     if spec.pause.scale_in {
         builder.steps.push(Step::paused(Direction::Down, to));
         return None;
@@ -487,7 +488,6 @@ fn deactivate(
         );
         // The cooldown includes its last millisecond.
         let until = cooldown_end + Duration::from_millis(1);
-        let initial = builder.state.last_active.is_none();
         builder.facts.awaits_scale_down = true;
         builder.steps.push(Step::CoolingDown { until, initial });
         builder.add_deadline(until, NextCause::Cooldown);
@@ -501,7 +501,11 @@ fn deactivate(
     if let Some(step) = gradual_step(builder, to) {
         return Some(step);
     }
-    builder.steps.push(Step::Deactivated { from: current, to });
+    builder.steps.push(Step::Deactivated {
+        from: current,
+        to,
+        initial,
+    });
     let event = Event {
         kind: EventKind::Normal,
         reason: "KEDAScaleTargetDeactivated".into(),

@@ -327,6 +327,9 @@ pub enum Step {
         from: i32,
         /// Replicas after.
         to: i32,
+        /// Whether the target was never active, so that only the initial cooldown applied.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        initial: bool,
     },
     /// No trigger is active, and the target is at zero or the idle count.
     // The former name, for data of earlier versions.

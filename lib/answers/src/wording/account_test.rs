@@ -93,6 +93,14 @@ fn row(evaluation: &Evaluation) -> String {
 }
 
 #[test]
+fn a_workload_that_was_never_active_has_had_no_cooldown() {
+    assert_eq!(
+        row(&Worker::new(2).after(15, 0)),
+        "Idle Scales down from 2 to zero: no trigger is active, and only initialCooldownPeriod keeps a workload that was never active."
+    );
+}
+
+#[test]
 fn each_phase_of_a_burst_has_its_sentence() {
     let mut worker = Worker::new(0);
     let phases = [

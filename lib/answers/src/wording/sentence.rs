@@ -200,8 +200,13 @@ impl Account<'_> {
         };
         match step {
             Step::Inactive => Some(idle().into()),
-            Step::Deactivated { to, .. } if *to == self.why.desired => {
-                Some(format!("{}, and the cooldown has ended", idle()).into())
+            Step::Deactivated { to, initial, .. } if *to == self.why.desired => {
+                let cooldown = if *initial {
+                    "only initialCooldownPeriod keeps a workload that was never active"
+                } else {
+                    "the cooldown has ended"
+                };
+                Some(format!("{}, and {cooldown}", idle()).into())
             }
             Step::CoolingDown { .. } if self.sheds_during_cooldown() => None,
             // Until then, the HPA's rules may still remove all replicas but one.
