@@ -80,7 +80,7 @@ use crate::trigger::ScaleTrigger;
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "!has(self.minReplicaCount) || self.minReplicaCount <= (has(self.maxReplicaCount) ? self.maxReplicaCount : 100)",
-    "message": "minReplicaCount must be less than or equal to maxReplicaCount",
+    "message": "minReplicaCount may be at most maxReplicaCount (100 by default)",
 }]))]
 pub struct ScaledObjectSpec {
     /// The workload to scale.

@@ -218,7 +218,7 @@ async fn errors_name_the_field_the_value_and_what_is_allowed() -> Result<()> {
         .map(|e| format!("{e:#}"))
         .unwrap_or_default();
     ensure!(
-        error.contains("minReplicaCount must be less than or equal to maxReplicaCount"),
+        error.contains("minReplicaCount may be at most maxReplicaCount (100 by default)"),
         "response: {error}"
     );
 

@@ -305,7 +305,7 @@ spec:
             - triggers
             type: object
             x-kubernetes-validations:
-            - message: minReplicaCount must be less than or equal to maxReplicaCount
+            - message: minReplicaCount may be at most maxReplicaCount (100 by default)
               rule: "!has(self.minReplicaCount) || self.minReplicaCount <= (has(self.maxReplicaCount) ? self.maxReplicaCount : 100)"
           status:
             description: Observed state of the object and its target.
