@@ -1,6 +1,6 @@
 //! Tests the whole agent with real cgroups and network namespaces of this machine.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use crate::support::kernel::Kubepods;
@@ -272,10 +272,12 @@ async fn a_pod_is_not_looked_up_while_its_processes_are_in_the_nodes_namespace()
     agent.stop().await;
 }
 
-#[tokio::test]
+// Starting and removing pods blocks the test's thread, and the coordinator must answer the agent meanwhile.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs cgroups: tests/run unit"]
 async fn short_lived_pods_leak_no_descriptors_and_no_namespaces() {
     const PODS: usize = 60;
+    const PODS_AT_ONCE: usize = 20;
     const START_INTERVAL: Duration = Duration::from_millis(100);
     let kubepods = Kubepods::new("churn");
     let pki = Pki::new();
@@ -303,14 +305,20 @@ async fn short_lived_pods_leak_no_descriptors_and_no_namespaces() {
     stream.samples(PATIENCE).await;
     let before = agent.descriptors();
 
-    // Each pod lives for two seconds.
+    // Each pod lives for two seconds, or until the agent has found it on a busy machine.
     let mut alive = VecDeque::new();
+    let mut entered = HashSet::new();
     let mut max = 0;
     let mut tick = tokio::time::interval(START_INTERVAL);
     for number in 0..PODS {
         tick.tick().await;
         alive.push_back(kubepods.start(&uid(number), "exec sleep 1000"));
-        if alive.len() > 20 {
+        if let Some(oldest) = number.checked_sub(PODS_AT_ONCE) {
+            // Passive opens can only be read in the pod's namespace.
+            while !entered.contains(&uid(oldest)) {
+                let series = stream.defined(SeriesKind::PassiveOpens, PATIENCE).await;
+                entered.insert(series.pod_uid);
+            }
             drop(alive.pop_front());
         }
         max = max.max(agent.descriptors());
@@ -319,8 +327,6 @@ async fn short_lived_pods_leak_no_descriptors_and_no_namespaces() {
     let http = agent.http;
     http.metric("neap_agent_pods", PATIENCE, |pods| pods == 0.0)
         .await;
-    // Passive opens can only be read in the pod's namespace.
-    let entered = stream.pods_with(SeriesKind::PassiveOpens, PATIENCE).await;
     assert!(max > before && entered.len() > PODS / 2, "{entered:?}");
     agent
         .wait_for_descriptors(PATIENCE, |descriptors| descriptors <= before)

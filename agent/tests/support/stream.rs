@@ -1,6 +1,6 @@
 //! The coordinator's end of an agent's stream.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::time::Duration;
 
 use neap_proto::node::agent_message::Message;
@@ -185,22 +185,6 @@ impl AgentStream {
                 return listening;
             }
         }
-    }
-
-    /// Returns the pods for which a series of this kind was defined.
-    pub(crate) async fn pods_with(
-        &mut self,
-        kind: SeriesKind,
-        patience: Duration,
-    ) -> HashSet<String> {
-        while !self.messages.is_empty() {
-            self.next(patience).await;
-        }
-        let of_kind = self
-            .definitions
-            .iter()
-            .filter(|defined| defined.kind() == kind);
-        of_kind.map(|defined| defined.pod_uid.clone()).collect()
     }
 
     pub(crate) async fn ended(&mut self, patience: Duration) {
