@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::test_coordinator::{TestCoordinator, pod};
+use crate::test_coordinator::TestCoordinator;
 
 /// Returns a behaviour without limits, so that it does not affect a test.
 fn unlimited_behavior() -> serde_json::Value {
@@ -135,15 +135,12 @@ async fn a_failing_trigger_prevents_scaling_down_but_not_up() {
         .await;
     assert_eq!(reason, "TriggerError", "no other trigger is active");
     assert!(message.contains("s1-prometheus: connect: "), "{message}");
-    for n in 0..3 {
-        coordinator
-            .cache
-            .apply_pod(std::sync::Arc::new(pod("producer", n)));
-    }
-    coordinator.advance(Duration::from_secs(2));
-    coordinator.evaluate("web").await;
-    coordinator.advance(Duration::from_secs(2));
-    coordinator.evaluate("web").await;
+    (0..2).for_each(|n| coordinator.pod("producer", n));
+    coordinator.observe_for("web", 4).await;
+    assert_eq!(coordinator.write(0).await.replicas, 2);
+    // With a failing trigger there is no head start, so a further rise waits for the next sync.
+    coordinator.pod("producer", 2);
+    coordinator.observe_for("web", 19).await;
     let writes = coordinator.scaler.writes();
     assert_eq!(
         writes.last().map(|write| write.replicas),
