@@ -171,7 +171,7 @@ impl Evaluator {
         readings.queues = target.estimate_queues(&sources);
         readings.latency = target.estimate_latency(&sources);
         readings.recheck_within(target.next_latency_reading());
-        if let Some(last_request) = readings.last_request {
+        if let Some(last_request) = readings.cooldown_start {
             // The cooldown begins at the end of the last request, and not at the next evaluation.
             target.state.mark_active(last_request);
         }

@@ -64,8 +64,10 @@ pub(super) struct Activity {
     pub(super) is_active: bool,
     /// Whether requests activate a target that is still idle.
     pub(super) is_waking: bool,
-    /// The time from which the cooldown counts.
+    /// The end of the last request.
     pub(super) last_request: Option<Timestamp>,
+    /// The same, if the cooldown counts from it.
+    pub(super) cooldown_start: Option<Timestamp>,
 }
 
 pub(super) fn activity(
@@ -82,15 +84,16 @@ pub(super) fn activity(
     // This time is less exact, but also covers requests that ended before this replica led.
     let reported = reading.idle_since.map(decision_time);
     let reported = reported.filter(|at| *at >= spec.created_at);
-    let since = counts_since(last_active, spec.cooldown, now);
     let starts_cooldown = |at: &Timestamp| !shortens_initial_cooldown(*at, spec);
 
     if !spec.is_idle_at(replicas) {
-        let seen = seen.filter(starts_cooldown);
+        let since = counts_since(last_active, spec.cooldown, now);
+        let counted = seen.filter(starts_cooldown);
         return Activity {
-            is_active: is_active(reading, seen, since),
+            is_active: is_active(reading, counted, since),
             is_waking: false,
             last_request: seen.max(reported),
+            cooldown_start: counted.max(reported),
         };
     }
 
@@ -103,14 +106,15 @@ pub(super) fn activity(
         _ => at,
     });
     let is_recent = |request: Option<Timestamp>, age| request.is_some_and(|at| now < at + age);
-    let is_waking = is_active(reading, seen, since)
+    let is_waking = reading.in_flight > 0
         || (seen > handled && is_recent(seen, spec.cooldown.max(MIN_LOOKBACK)))
         || is_recent(reported, spec.cooldown);
-    let seen = seen.filter(|at| is_waking || starts_cooldown(at));
+    let counted = seen.filter(|at| is_waking || starts_cooldown(at));
     Activity {
         is_active: is_waking,
         is_waking,
         last_request: seen.max(reported),
+        cooldown_start: counted.max(reported),
     }
 }
 
@@ -230,16 +234,16 @@ mod tests {
     }
 
     #[test]
-    fn a_request_whose_cooldown_has_ended_does_not_wake_a_new_target() {
+    fn a_request_whose_cooldown_has_ended_does_not_activate_a_new_target() {
         let now = Timestamp::from_millis(1_000_000);
         let ago = |seconds| Some(now - Duration::from_secs(seconds));
-        let wakes = |last_request, last_active, cooldown| {
+        let activates = |last_request, last_active, cooldown| {
             let since = counts_since(last_active, Duration::from_secs(cooldown), now);
             is_active(&RequestReading::default(), last_request, since)
         };
-        assert!(!wakes(ago(31), None, 30));
-        assert!(wakes(ago(29), None, 30));
-        assert!(wakes(ago(1), None, 0), "there is no cooldown");
-        assert!(wakes(ago(31), ago(60), 30), "the target is not new");
+        assert!(!activates(ago(31), None, 30));
+        assert!(activates(ago(29), None, 30));
+        assert!(activates(ago(1), None, 0), "there is no cooldown");
+        assert!(activates(ago(31), ago(60), 30), "the target is not new");
     }
 }

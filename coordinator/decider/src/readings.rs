@@ -55,6 +55,8 @@ pub(super) struct CollectedReadings {
     pub(super) unmeasured_pods: Vec<PodUid>,
     /// When the target last had an HTTP request.
     pub(super) last_request: Option<Timestamp>,
+    /// The end of the last HTTP request from which the cooldown counts.
+    pub(super) cooldown_start: Option<Timestamp>,
     /// Whether the target has yet to be woken for an HTTP request.
     pub(super) is_waking: bool,
     /// Whether HTTP requests wait for a pod.
@@ -420,6 +422,8 @@ pub(super) fn collect_readings(
                 // A failed reading wakes nothing, so its request is left for a later evaluation.
                 if measured.is_ok() || !activity.is_waking {
                     collected.last_request = collected.last_request.max(activity.last_request);
+                    collected.cooldown_start =
+                        collected.cooldown_start.max(activity.cooldown_start);
                     collected.is_waking |= activity.is_waking;
                 }
                 // `to_keep` follows from the written target, and a goal for the latency may use a higher one.

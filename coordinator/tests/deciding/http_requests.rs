@@ -105,6 +105,14 @@ impl Web {
         self.coordinator.evaluate("web").await;
     }
 
+    /// Connects a second interceptor. The readings are incomplete until it reports.
+    fn connect_silent_interceptor(&self) -> InterceptorWriter {
+        let store = self.coordinator.store.requests().clone();
+        let pod = PodUid::new("silent").unwrap();
+        let now = self.coordinator.clock.boottime();
+        InterceptorWriter::connect(store, pod, "silent", "1", 1, now).unwrap()
+    }
+
     /// Makes the next scale write fail, and delays the one after it.
     fn refuse_write_for(&self, retry_after: Duration) {
         let refusal = ScaleError::Throttled { retry_after };
@@ -336,12 +344,7 @@ async fn a_request_wakes_a_workload_from_its_idle_count_once_all_interceptors_re
         let spec = json!({"idleReplicaCount": 1, "minReplicaCount": 3});
         web.replace_scaled_object(spec, json!({"generation": 2}))
             .await;
-        let store = web.coordinator.store.requests().clone();
-        let (pod, now) = (
-            PodUid::new("silent").unwrap(),
-            web.coordinator.clock.boottime(),
-        );
-        let silent = InterceptorWriter::connect(store, pod, "silent", "1", 1, now).unwrap();
+        let silent = web.connect_silent_interceptor();
         web.pass(1);
         if is_missed {
             web.report_earlier_request(2);
@@ -357,6 +360,27 @@ async fn a_request_wakes_a_workload_from_its_idle_count_once_all_interceptors_re
         assert_eq!(web.coordinator.write(0).await.replicas, 3);
         web.coordinator.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_whose_cooldown_has_ended_during_an_outage_wakes_nothing() {
+    let mut web = Web::start(1, json!({"concurrency": {}})).await;
+    let spec = json!({"idleReplicaCount": 1, "minReplicaCount": 3, "cooldownPeriod": COOLDOWN});
+    web.replace_scaled_object(spec, json!({"generation": 2}))
+        .await;
+    // The workload was active once.
+    web.observe_for(2 * COOLDOWN).await;
+    web.report_earlier_request(COOLDOWN + 1);
+    web.observe_for(4).await;
+
+    let silent = web.connect_silent_interceptor();
+    web.pass(1);
+    web.report(2, 0);
+    web.observe_for(COOLDOWN + 4).await;
+    silent
+        .write(true, &[], web.coordinator.clock.boottime())
+        .unwrap();
+    web.ends_with_writes(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -391,6 +415,20 @@ async fn a_request_from_before_a_scaled_object_does_not_shorten_its_first_cooldo
     web.replace_scaled_object(spec, json!({"uid": "new", "creationTimestamp": now}))
         .await;
     web.observe_for(2 * COOLDOWN).await;
+    web.ends_with_writes(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_from_before_a_scaled_object_does_not_undo_a_users_scale_to_zero() {
+    let mut web = Web::start(1, json!({"concurrency": {}})).await;
+    web.report(1, 0);
+    web.observe_for(4).await;
+    let spec = json!({"cooldownPeriod": COOLDOWN, "initialCooldownPeriod": 3 * COOLDOWN});
+    let now = web.coordinator.clock.wall().to_string();
+    web.replace_scaled_object(spec, json!({"uid": "new", "creationTimestamp": now}))
+        .await;
+    web.observe_for(4).await;
+    web.coordinator.scale_as_other_client("web", 0);
     web.ends_with_writes(&[]).await;
 }
 
