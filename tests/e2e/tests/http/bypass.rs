@@ -1,14 +1,21 @@
 //! A route whose clients reach warm pods without an interceptor.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use kube::ResourceExt;
 use kube::api::Patch;
-use neap_e2e::{Bed, NEAP, Undo, ready_if, until};
+use neap_e2e::{Bed, NEAP, Probe, Undo, ready_if, until};
 use serde_json::json;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use crate::app::{Client, PATIENCE, await_zero, deploy, route};
 use crate::ingress::{address, interceptors};
@@ -27,42 +34,49 @@ async fn await_path(bed: &Bed, path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns a client that keeps its connections.
-fn client() -> Result<reqwest::Client> {
-    Ok(reqwest::Client::builder()
-        .no_proxy()
-        .timeout(PATIENCE)
-        .build()?)
-}
+/// A single connection. A pool sometimes opens another one on a busy machine, which may lead elsewhere.
+struct Connection(http1::SendRequest<String>);
 
-/// Sends a request, and returns whether it went through an interceptor.
-async fn is_intercepted(client: &reqwest::Client, url: &str) -> Result<bool> {
-    let response = client
-        .post(url)
-        .header("host", "warm")
-        .send()
-        .await?
-        .error_for_status()?;
-    let is_intercepted = response.headers().contains_key("x-keda-http-cold-start");
-    response.bytes().await?;
-    Ok(is_intercepted)
-}
+impl Connection {
+    async fn open(service: SocketAddr) -> Result<Self> {
+        let stream = timeout(PATIENCE, TcpStream::connect(service)).await??;
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        Ok(Self(sender))
+    }
 
-/// Returns a client that has a connection to a pod.
-async fn connect_directly(url: &str) -> Result<reqwest::Client> {
-    let (client, _) = until("a direct answer", PATIENCE, || async {
-        let client = client()?;
-        let is_intercepted = is_intercepted(&client, url).await?;
-        ready_if((client, is_intercepted), |(_, is)| !is)
-    })
-    .await?;
-    Ok(client)
-}
+    /// Opens connections until one leads to a pod.
+    async fn open_to_pod(service: SocketAddr) -> Result<Self> {
+        until("a direct answer", PATIENCE, || async {
+            let mut connection = Self::open(service).await?;
+            connection.expect_pod().await?;
+            Ok(Probe::Ready(connection))
+        })
+        .await
+    }
 
-/// Keeps one request in flight on the connection of `client`.
-async fn keep_busy(client: reqwest::Client, url: &str) -> Result<()> {
-    loop {
-        ensure!(!is_intercepted(&client, url).await?);
+    /// Sends a request, and returns whether it went through an interceptor.
+    async fn is_intercepted(&mut self) -> Result<bool> {
+        self.0.ready().await?;
+        let request = Request::post("/").header("host", "warm");
+        let response = self.0.send_request(request.body(String::new())?);
+        let response = timeout(PATIENCE, response).await??;
+        ensure!(response.status().is_success(), "{response:?}");
+        let is_intercepted = response.headers().contains_key("x-keda-http-cold-start");
+        response.into_body().collect().await?;
+        Ok(is_intercepted)
+    }
+
+    async fn expect_pod(&mut self) -> Result<()> {
+        ensure!(!self.is_intercepted().await?, "an interceptor answered");
+        Ok(())
+    }
+
+    /// Keeps one request in flight.
+    async fn keep_busy(mut self) -> Result<()> {
+        loop {
+            self.expect_pod().await?;
+        }
     }
 }
 
@@ -81,26 +95,23 @@ async fn interceptors_leave_warm_pods_and_return_before_the_last_one_goes() -> R
     bed.apply(NS, &route).await?;
     await_zero(&bed, NS, "warm").await?;
     await_path(&bed, "interceptors").await?;
-    let url = format!(
-        "http://{}",
-        bed.cluster_address(NS, "warm-bypass").await?.ip()
-    );
+    let service = bed.cluster_address(NS, "warm-bypass").await?;
     // All connect before the load begins, because it brings the interceptors back for new connections.
-    let mut clients = Vec::new();
+    let mut connections = Vec::new();
     for _ in 0..28 {
-        clients.push(connect_directly(&url).await?);
+        connections.push(Connection::open_to_pod(service).await?);
     }
 
     // Only the agent can count these requests.
     tokio::select! {
-        failed = try_join_all(clients.into_iter().map(|client| keep_busy(client, &url))) => drop(failed?),
+        failed = try_join_all(connections.into_iter().map(Connection::keep_busy)) => drop(failed?),
         scaled = bed.await_replicas("Deployment", NS, "warm", PATIENCE, |n| n == 3) => { scaled?; }
     }
 
     // No waiting in between: the Service has to lead to the interceptors already.
     bed.await_replicas("Deployment", NS, "warm", PATIENCE, |n| n == 0)
         .await?;
-    ensure!(is_intercepted(&client()?, &url).await?);
+    ensure!(Connection::open(service).await?.is_intercepted().await?);
     bed.drop_namespace(NS).await;
     Ok(())
 }
@@ -217,13 +228,10 @@ async fn the_endpoints_are_never_missing_or_stale() -> Result<()> {
         json!({"spec": {"selector": {"app": "warm"}, "ports": [{"port": 80, "targetPort": 8080}]}});
     bed.merge("v1", "Service", NS, "warm-bypass", selector)
         .await?;
-    let url = format!(
-        "http://{}",
-        bed.cluster_address(NS, "warm-bypass").await?.ip()
-    );
+    let service = bed.cluster_address(NS, "warm-bypass").await?;
+    let client = Client::at(format!("http://{service}"))?;
     until("a slice without endpoints", PATIENCE, || async {
-        let request = client()?.post(&url).header("host", "warm-faults");
-        request.send().await?.error_for_status()?;
+        client.answer("warm-faults").await?;
         let slice = slices.get("warm-bypass-neap").await?;
         ready_if(slice.data["endpoints"][0].clone(), |first| first.is_null())
     })
