@@ -63,7 +63,7 @@ impl Connection {
         let response = timeout(PATIENCE, response).await??;
         ensure!(response.status().is_success(), "{response:?}");
         let is_intercepted = response.headers().contains_key("x-keda-http-cold-start");
-        response.into_body().collect().await?;
+        timeout(PATIENCE, response.into_body().collect()).await??;
         Ok(is_intercepted)
     }
 
