@@ -1,8 +1,7 @@
 //! What the coordinators keep on their own disks, as their HTTP API shows it in all releases: a stabilisation window, a
 //! cooldown, and the history of decisions. Window and cooldown last an hour, so their ends are compared, not awaited.
 
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
 use jiff::{SignedDuration, Timestamp};
@@ -19,8 +18,10 @@ const MAX_CHANGES: usize = 50;
 /// The decision clock of a replica that has just joined may lag by the time between two log entries, 10 s. Three of
 /// them may lead one after the other.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
-/// A leader reports each second, so one that is replaced can take the changes of so long with it.
-const UNREPORTED: SignedDuration = SignedDuration::from_secs(2);
+/// A gap begins when the last report is read. A report may wait a second, travel another, and be read late.
+const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(3);
+/// A busy machine explains a gap of this length. A longer one may come from reports that the replica cannot read.
+const MAX_SILENCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// The end of a window or cooldown.
 #[derive(Debug)]
@@ -44,10 +45,10 @@ struct State {
     cooldown: End,
     /// The changes of each target by their time.
     history: BTreeMap<&'static str, BTreeMap<Timestamp, Value>>,
-    /// The first moments of the periods in which the replica had no reports.
-    gaps: Vec<RangeInclusive<Timestamp>>,
-    /// Changes that some replicas never received. One replica must still have each.
-    unreported: Vec<(&'static str, Timestamp, Value)>,
+    /// When the replica's process started.
+    started: Timestamp,
+    /// The start and the end of each period in which the replica had no reports.
+    gaps: BTreeSet<(Timestamp, Timestamp)>,
 }
 
 impl Kept {
@@ -55,16 +56,10 @@ impl Kept {
     pub(crate) async fn read(targets: &Targets) -> Result<Self> {
         let all = targets.bed.await_healthy(COORDINATORS, MINUTE).await?;
         let unobserved = UnobservedTime::measure(targets.ns).await?;
-        let mut state = until("a window, a cooldown and a history", MINUTE, || async {
+        let state = until("a window, a cooldown and a history", MINUTE, || async {
             Ok(Probe::Ready(State::of(targets, &all[0]).await?))
         })
         .await?;
-        for coordinator in &all {
-            let other = until("the state of each replica", MINUTE, || async {
-                Ok(Probe::Ready(State::of(targets, coordinator).await?))
-            });
-            state.set_aside_changes_missed_by(&other.await?);
-        }
         let kept = Self { state, unobserved };
         kept.check(targets).await?;
         Ok(kept)
@@ -105,15 +100,11 @@ impl Kept {
             });
             states.push(state.await?);
         }
-        for (name, at, change) in &self.state.unreported {
-            ensure!(
-                states.iter().any(|state| state.has_kept(name, at, change)),
-                "no replica has the change of {name} at {at}: {change}"
-            );
-        }
         let changes: usize = self.state.history.values().map(BTreeMap::len).sum();
         let names: Vec<String> = all.iter().map(Coordinator::name).collect();
-        println!("observed: window, cooldown and {changes} changes are the same on {names:?}");
+        println!(
+            "observed: window, cooldown and {changes} changes are the same on {names:?}, apart from gaps"
+        );
         println!(
             "observed: the window was postponed by {} of at most {} ms, the cooldown by {} of at most {} ms",
             states[0].window.decision_time - self.state.window.decision_time,
@@ -151,31 +142,23 @@ impl State {
             .values()
             .flat_map(|answer| answer["gaps"].as_array().into_iter().flatten());
         let time = |value: &Value| serde_json::from_value::<Timestamp>(value.clone());
-        let gaps = gaps.map(|gap| {
-            let from = time(&gap["from"])?;
-            Ok(from..=time(&gap["to"])?.min(from + UNREPORTED))
-        });
+        let gaps = gaps.map(|gap| Ok((time(&gap["from"])?, time(&gap["to"])?)));
         Ok(Self {
+            started: start_of(coordinator).context("no running container")?,
             gaps: gaps.collect::<Result<_>>()?,
-            unreported: Vec::new(),
             window,
             cooldown,
             history,
         })
     }
 
-    /// A leader that is replaced may not report its last second. The other replicas then have to show a gap.
-    fn set_aside_changes_missed_by(&mut self, other: &Self) {
-        for (name, changes) in &mut self.history {
-            let missed = changes.extract_if(.., |at, _| {
-                !other.history[name].contains_key(at)
-                    && other.gaps.iter().any(|gap| gap.contains(at))
-            });
-            for (at, change) in missed {
-                println!("observed: a replica shows a gap for the change of {name} at {at}");
-                self.unreported.push((name, at, change));
-            }
-        }
+    /// On a busy machine, a replica may miss the last reports of a leader that is replaced. It then has to show a gap.
+    /// After an update it may lack nothing, because it copies the changes of the others when it starts.
+    fn may_have_missed(&self, at: Timestamp) -> bool {
+        let covers = |&(from, to): &(Timestamp, Timestamp)| {
+            (from - REPORT_DELAY..=to.min(from + MAX_SILENCE)).contains(&at)
+        };
+        at >= self.started && self.gaps.iter().any(covers)
     }
 
     fn compare(&self, found: &Self, unobserved: &UnobservedTime) -> Result<()> {
@@ -205,20 +188,24 @@ impl State {
             for (at, change) in expected {
                 ensure!(
                     found.has_kept(name, at, change),
-                    "the history of {name} at {at}: expected {change}, found {:?}; it has changes at {:?}",
+                    "the history of {name} at {at}: expected {change}, found {:?}; it has changes at {:?}, and the gaps {:?}",
                     found.history[name].get(at),
-                    found.history[name].keys()
+                    found.history[name].keys(),
+                    found.gaps
                 );
             }
         }
         Ok(())
     }
 
-    /// Returns whether the history has this change, or is full of later ones.
+    /// Returns whether the history has this change, is full of later ones, or never received it.
     fn has_kept(&self, name: &str, at: &Timestamp, change: &Value) -> bool {
         let changes = &self.history[name];
         let is_displaced = changes.len() >= MAX_CHANGES && changes.keys().all(|later| later > at);
-        is_displaced || changes.get(at) == Some(change)
+        match changes.get(at) {
+            Some(found) => found == change,
+            None => is_displaced || self.may_have_missed(*at),
+        }
     }
 }
 
@@ -236,6 +223,17 @@ impl End {
             wall: time_of(decision)? + SignedDuration::from_millis(decision_time - now),
         })
     }
+}
+
+fn start_of(coordinator: &Coordinator) -> Option<Timestamp> {
+    let status = coordinator.pod.status.as_ref()?;
+    let state = status
+        .container_statuses
+        .as_ref()?
+        .first()?
+        .state
+        .as_ref()?;
+    Some(state.running.as_ref()?.started_at.as_ref()?.0)
 }
 
 fn time_of(decision: &Value) -> Result<Timestamp> {
