@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use neap_e2e::{Bed, COORDINATOR_PODS, NEAP, Undo, ready_if, until};
+use neap_e2e::{Bed, COORDINATOR_PODS, NEAP, Undo, first_container, ready_if, until};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -163,10 +163,7 @@ async fn await_serial(bed: &Bed, serial: &str) -> Result<()> {
 /// Returns the UID and the number of restarts of each coordinator.
 async fn restart_counts(bed: &Bed) -> Result<Vec<(Option<String>, i32)>> {
     let pods = bed.pods(NEAP, COORDINATOR_PODS).await?;
-    let restarts = |pod: &Pod| {
-        let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-        Some(statuses.first()?.restart_count)
-    };
+    let restarts = |pod: &Pod| first_container(pod).map(|container| container.restart_count);
     Ok(pods
         .iter()
         .map(|pod| (pod.uid(), restarts(pod).unwrap_or(0)))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
 use jiff::{SignedDuration, Timestamp};
-use neap_e2e::{Coordinator, Probe, until};
+use neap_e2e::{Coordinator, Probe, first_container, until};
 use serde_json::{Value, json};
 
 use crate::targets::{COORDINATORS, MINUTE, SECOND, Targets};
@@ -18,9 +18,11 @@ const MAX_CHANGES: usize = 50;
 /// The decision clock of a replica that has just joined may lag by the time between two log entries, 10 s. Three of
 /// them may lead one after the other.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
-/// A gap begins when the last report is read. A report may wait a second, travel another, and be read late.
+/// How long before a gap a change may be missing. The gap starts when the replica reads the last report, and that
+/// report may be this old by then.
 const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(3);
-/// A busy machine explains a gap of this length. A longer one may come from reports that the replica cannot read.
+/// How far into a gap a change may be missing. A busy machine can delay reports for this long. The limit makes the
+/// test fail if a replica cannot read the reports of another release.
 const MAX_SILENCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// The end of a window or cooldown.
@@ -152,8 +154,10 @@ impl State {
         })
     }
 
-    /// On a busy machine, a replica may miss the last reports of a leader that is replaced. It then has to show a gap.
-    /// After an update it may lack nothing, because it copies the changes of the others when it starts.
+    /// Returns whether a gap explains why the replica lacks a change made at `at`.
+    ///
+    /// On a busy machine, a replica may miss the last reports of a leader that is replaced. It must have every change
+    /// from before its own start, because it copies the history of the other replicas when it starts.
     fn may_have_missed(&self, at: Timestamp) -> bool {
         let covers = |&(from, to): &(Timestamp, Timestamp)| {
             (from - REPORT_DELAY..=to.min(from + MAX_SILENCE)).contains(&at)
@@ -187,7 +191,7 @@ impl State {
         for (name, expected) in &self.history {
             for (at, change) in expected {
                 ensure!(
-                    found.has_kept(name, at, change),
+                    found.accounts_for(name, at, change),
                     "the history of {name} at {at}: expected {change}, found {:?}; it has changes at {:?}, and the gaps {:?}",
                     found.history[name].get(at),
                     found.history[name].keys(),
@@ -198,8 +202,8 @@ impl State {
         Ok(())
     }
 
-    /// Returns whether the history has this change, is full of later ones, or never received it.
-    fn has_kept(&self, name: &str, at: &Timestamp, change: &Value) -> bool {
+    /// Returns whether the history has this change, is full of later ones, or has a gap that explains its absence.
+    fn accounts_for(&self, name: &str, at: &Timestamp, change: &Value) -> bool {
         let changes = &self.history[name];
         let is_displaced = changes.len() >= MAX_CHANGES && changes.keys().all(|later| later > at);
         match changes.get(at) {
@@ -226,13 +230,7 @@ impl End {
 }
 
 fn start_of(coordinator: &Coordinator) -> Option<Timestamp> {
-    let status = coordinator.pod.status.as_ref()?;
-    let state = status
-        .container_statuses
-        .as_ref()?
-        .first()?
-        .state
-        .as_ref()?;
+    let state = first_container(&coordinator.pod)?.state.as_ref()?;
     Some(state.running.as_ref()?.started_at.as_ref()?.0)
 }
 

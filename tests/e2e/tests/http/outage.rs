@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
-use neap_e2e::{Bed, NEAP, Undo, ready_if, until};
+use neap_e2e::{Bed, NEAP, Undo, first_container, ready_if, until};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
@@ -17,10 +17,6 @@ use crate::ingress::{INTERCEPTOR, INTERCEPTOR_PODS, Ingress, address, causes, in
 const NS: &str = "http-outage";
 const APP: &str = "steady";
 const OUTAGE: Duration = Duration::from_secs(120);
-
-fn container(pod: &Pod) -> Option<&ContainerStatus> {
-    pod.status.as_ref()?.container_statuses.as_ref()?.first()
-}
 
 /// Replaces all pods of the workload, and waits until the old ones are gone.
 async fn roll_out(bed: &Bed, ns: &str, version: &str) -> Result<()> {
@@ -36,7 +32,7 @@ async fn roll_out(bed: &Bed, ns: &str, version: &str) -> Result<()> {
 
 /// Ends the process of an interceptor. The kubelet starts it again, in the same pod.
 async fn restart(bed: &Bed, interceptor: &Pod) -> Result<()> {
-    let restarts = |pod: &Pod| container(pod).map(|container| container.restart_count);
+    let restarts = |pod: &Pod| first_container(pod).map(|container| container.restart_count);
     bed.signal(interceptor, INTERCEPTOR, "TERM")?;
     until("a restarted interceptor", PATIENCE, || async {
         let mut pods = interceptors(bed).await?;
@@ -60,7 +56,7 @@ async fn during_the_outage(bed: &Bed, ingress: &Ingress, interceptors: &[Pod]) -
 
     let mut new = bed.pods(NEAP, INTERCEPTOR_PODS).await?;
     new.retain(|pod| interceptors.iter().all(|old| old.uid() != pod.uid()));
-    let states: Vec<_> = new.iter().filter_map(container).collect();
+    let states: Vec<_> = new.iter().filter_map(first_container).collect();
     ensure!(
         matches!(states[..], [state] if state.started == Some(true) && !state.ready),
         "a new interceptor has no routes, so it has to run without being ready: {states:?}"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use neap_e2e::{Bed, Probe, Workload, Write, ready_if, until};
+use neap_e2e::{Bed, Probe, Workload, Write, first_container, ready_if, until};
 use serde_json::{Value, json};
 
 use crate::commands::{kubectl, neap};
@@ -70,7 +70,7 @@ pub(super) struct Container {
 impl Container {
     /// Returns `None` unless it runs.
     fn of(pod: &Pod) -> Option<Self> {
-        let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
+        let status = first_container(pod)?;
         status.state.as_ref()?.running.as_ref()?;
         let resources = json!(status.resources);
         Some(Self {
