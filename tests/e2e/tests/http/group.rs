@@ -8,7 +8,7 @@ use futures::future::{join_all, try_join_all};
 use jiff::Timestamp;
 use neap_e2e::{Bed, COORDINATOR, NEAP, Workload, ready_if, until};
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::app::PATIENCE;
 use crate::commands::{helm, kubectl, neap};
@@ -144,7 +144,9 @@ async fn ensure_failure_without_database(twin: &Environment) -> Result<()> {
         "a request that fails without the database",
         PATIENCE,
         || async {
-            ready_if(format!("{:?}", twin.request(&client).await), |outcome| {
+            // A connection hangs if it is opened after the pod has gone and before kube-proxy knows of that.
+            let outcome = timeout(Duration::from_secs(5), twin.request(&client)).await?;
+            ready_if(format!("{outcome:?}"), |outcome| {
                 outcome.contains("database:5432")
             })
         },
