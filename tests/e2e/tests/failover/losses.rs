@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::Api;
 use kube::api::DeleteParams;
-use neap_e2e::{Bed, Coordinator, NEAP, paused_deployment, ready_if, until};
+use neap_e2e::{Bed, COORDINATOR, Coordinator, NEAP, paused_deployment, ready_if, until};
 
 use crate::release::upgrade;
 use crate::targets::{
@@ -35,6 +35,17 @@ async fn delete_disks(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
         pods.delete(&coordinator.name(), &at_once).await?;
     }
     Ok(())
+}
+
+/// Kills these coordinators and deletes their disks, as when their node is removed.
+///
+/// The process of a deleted pod runs a little longer. It could vote for its own replacement, and then no majority
+/// would be lost.
+async fn lose_coordinators(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
+    for coordinator in coordinators {
+        bed.kill(&coordinator.pod, COORDINATOR)?;
+    }
+    delete_disks(bed, coordinators).await
 }
 
 /// Waits until the coordinator `name` reports no leader. It may have been elected between two losses, and then remains
@@ -115,7 +126,7 @@ async fn a_lost_majority_is_recovered_from_one_survivor() -> Result<()> {
     let cluster = cluster_of(&all[0])?;
     // The survivor is a follower.
     let survivor = all[2].name();
-    delete_disks(&targets.bed, &all[..2]).await?;
+    lose_coordinators(&targets.bed, &all[..2]).await?;
     let survivor_status = await_no_leader(&targets.bed, &survivor).await?;
     ensure!(
         survivor_status.status["cluster"] == cluster,
@@ -150,10 +161,8 @@ async fn a_lost_majority_is_recovered_from_one_survivor() -> Result<()> {
 async fn a_survivor_recovers_the_cluster_by_itself() -> Result<()> {
     let mut targets = Targets::start("majority-replaced").await?;
     let all = targets.bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
-    // As Kubernetes does when a node with two of three coordinators and their volumes is removed.
-    delete_disks(&targets.bed, &all[..2]).await?;
+    lose_coordinators(&targets.bed, &all[..2]).await?;
     let survivor = all[2].name();
-    // The deleted processes may scale until they have ended.
     let (running_at, _) = tokio::try_join!(
         await_replacements(&targets.bed, &all[..2]),
         await_no_leader(&targets.bed, &survivor)
