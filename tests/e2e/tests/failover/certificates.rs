@@ -8,10 +8,11 @@ use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use neap_e2e::{Bed, COORDINATOR_PODS, NEAP, Undo, first_container, ready_if, until};
+use neap_e2e::{Bed, COORDINATOR_PODS, NEAP, Undo, ready_if, until};
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::losses::restarts;
 use crate::release::{increase_load_until, kubectl, restore_value, upgrade};
 use crate::targets::{COORDINATORS, MINUTE, Targets};
 
@@ -163,11 +164,7 @@ async fn await_serial(bed: &Bed, serial: &str) -> Result<()> {
 /// Returns the UID and the number of restarts of each coordinator.
 async fn restart_counts(bed: &Bed) -> Result<Vec<(Option<String>, i32)>> {
     let pods = bed.pods(NEAP, COORDINATOR_PODS).await?;
-    let restarts = |pod: &Pod| first_container(pod).map(|container| container.restart_count);
-    Ok(pods
-        .iter()
-        .map(|pod| (pod.uid(), restarts(pod).unwrap_or(0)))
-        .collect())
+    Ok(pods.iter().map(|pod| (pod.uid(), restarts(pod))).collect())
 }
 
 fn uses_secret(pod: &Pod) -> bool {
