@@ -6,11 +6,11 @@ use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::{Event, Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
@@ -356,6 +356,31 @@ impl Bed {
     pub async fn pods(&self, namespace: &str, labels: &str) -> Result<Vec<Pod>> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         Ok(api.list(&ListParams::default().labels(labels)).await?.items)
+    }
+
+    /// Deletes the pods that match `labels`, and waits until they are gone.
+    ///
+    /// `kubectl delete` 1.34 can mistake the replacement of a StatefulSet's pod for the old one, and then waits for a week
+    /// (kubernetes/kubernetes#135562).
+    ///
+    /// # Errors
+    /// No pod matches, the API server rejects a request, or a pod still exists after two minutes.
+    pub async fn delete_pods(&self, namespace: &str, labels: &str) -> Result<()> {
+        let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
+        let deleted = self.pods(namespace, labels).await?;
+        ensure!(!deleted.is_empty(), "no pod in {namespace} has {labels}");
+        for pod in &deleted {
+            api.delete(&pod.name_any(), &DeleteParams::default())
+                .await?;
+        }
+        until("the end of the pods", Duration::from_mins(2), || async {
+            let mut remaining = self.pods(namespace, labels).await?;
+            remaining.retain(|pod| deleted.iter().any(|old| old.uid() == pod.uid()));
+            let names = remaining.iter().map(ResourceExt::name_any).collect();
+            ready_if(names, Vec::is_empty)
+        })
+        .await?;
+        Ok(())
     }
 
     /// Returns the cluster IP of a Service, with port 80.

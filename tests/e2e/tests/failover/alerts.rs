@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, ResourceExt};
@@ -536,22 +536,7 @@ async fn check_certificate_alert(bed: &Bed, prometheus: &Prometheus) -> Result<(
     secrets
         .patch("neap-ca", &PatchParams::default(), &Patch::Merge(&data))
         .await?;
-    let pods: Api<Pod> = Api::namespaced(bed.client.clone(), NEAP);
-    let former = bed.pods(NEAP, COORDINATOR_PODS).await?;
-    for pod in &former {
-        pods.delete(&pod.name_any(), &DeleteParams::default())
-            .await?;
-    }
-    // Until they have ended, the former pods are healthy and can be scraped.
-    until("the end of the former pods", MINUTE, || async {
-        let current = bed.pods(NEAP, COORDINATOR_PODS).await?;
-        let remaining = former.iter().filter(|pod| {
-            let mut current = current.iter();
-            current.any(|other| other.metadata.uid == pod.metadata.uid)
-        });
-        ready_if(remaining.count(), |count| *count == 0)
-    })
-    .await?;
+    bed.delete_pods(NEAP, COORDINATOR_PODS).await?;
     bed.await_healthy(COORDINATORS, 3 * MINUTE).await?;
     prometheus.scrape_coordinators(bed).await?;
     prometheus.await_firing("NeapCertificateExpires").await

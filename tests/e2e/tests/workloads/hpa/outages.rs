@@ -119,7 +119,8 @@ async fn zz_the_controller_misses_no_metric_while_the_leader_is_replaced() -> Re
     let before = active_since().await?;
 
     let leader = rate.bed.await_healthy(3, TIMEOUT).await?[0].name();
-    kubectl(&format!("-n {NEAP} delete pod {leader}")).await?;
+    let label = format!("statefulset.kubernetes.io/pod-name={leader}");
+    rate.bed.delete_pods(NEAP, &label).await?;
     rate.bed.await_healthy(3, TIMEOUT).await?;
     sleep(ONE_SYNC).await;
     let after = active_since().await?;

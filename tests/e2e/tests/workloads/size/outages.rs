@@ -44,7 +44,7 @@ async fn zz_resizes_and_recommendations_outlive_the_leader_and_then_all_coordina
     for coordinator in app.bed.await_healthy(3, TIMEOUT).await? {
         app.bed.kill(&coordinator.pod, COORDINATOR)?;
     }
-    kubectl(&format!("-n {NEAP} delete pods -l {COORDINATOR_PODS}")).await?;
+    app.bed.delete_pods(NEAP, COORDINATOR_PODS).await?;
     app.bed.await_healthy(3, TIMEOUT).await?;
     past.await_size(is_kept).await?;
     app.await_size(|size| size["resources"]["memory"]["originalRequest"] == 100 * MIB)
