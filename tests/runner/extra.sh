@@ -5,9 +5,12 @@
 last_minute=${NEAP_LAST_MINUTE:-65}
 [[ $last_minute =~ ^(0|[1-9][0-9]*)$ ]] || { echo "NEAP_LAST_MINUTE is '$last_minute'; it must be a number of minutes" >&2; exit 2; }
 RECENT_COMMITS=20
+# A suite that hangs is stopped this long after the last minute, so that CI has time to print the cause and its summary.
+GRACE_MINUTES=20
 
 without_peers() { rows extra | awk -F'|' '$3 !~ /keda/'; }
 fits() { ((SECONDS + 60 * $1 <= 60 * last_minute)); }
+run_with_deadline() { run_alone "$1" $((60 * (last_minute + GRACE_MINUTES) - SECONDS)); }
 
 # Prints the commit after which changes count: NEAP_BASE, if the checkout has it.
 base_commit() {
@@ -39,7 +42,7 @@ run_extra() {
   local -A reasons=()
   while IFS='|' read -r job minutes; do
     if fits "$minutes"; then
-      run_alone "$job"
+      run_with_deadline "$job"
       has_run=1
     else
       reasons[$job]="ITS PATHS HAVE CHANGED, but its $minutes minutes would end after minute $last_minute"
@@ -47,7 +50,7 @@ run_extra() {
   done < <(changed_suites "$(base_commit)")
   if [ -z "$has_run" ]; then
     job=$(suite_in_rotation)
-    [ -z "$job" ] || run_alone "$job"
+    [ -z "$job" ] || run_with_deadline "$job"
   fi
 
   printf '\n=== left out\n'

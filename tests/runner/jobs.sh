@@ -52,16 +52,21 @@ finish() {
   fi
   ended[$1]=1
   passed=$((passed + ok)) failed=$((failed + bad)) skipped=$((skipped + left_out))
-  cpu=$(awk '{ print $1 + $2 }' "$log.cpu" 2>/dev/null)
+  cpu=$(awk '{ seconds = $1 + $2 } END { print seconds }' "$log.cpu" 2>/dev/null)
   report+=("$(printf '%-24s %5d s %5d s  %s' "$1" $((SECONDS - ${started[$1]})) "${cpu:-0}" "$ok passed, $bad failed, $left_out skipped")")
   while read -r line; do skips+=("$1: $line"); done < <(sed -n 's/^skipped: //p' "$log")
 }
 
-# run_alone JOB: shows its output as it comes.
+# run_alone JOB [SECONDS]: shows its output as it comes. If it takes longer, it is stopped and has failed.
 run_alone() {
   printf '\n=== %s: %s\n' "$1" "$(about "$1")"
   start "$1"
-  tail --lines +1 --follow --sleep-interval 0.2 --pid "${running[$1]}" "$(log_of "$1")"
+  timeout --foreground "${2:-0}" tail --lines +1 --follow --sleep-interval 0.2 --pid "${running[$1]}" "$(log_of "$1")"
+  if [ $? -eq 124 ]; then
+    printf '\nFAIL  %s has not ended after %d s, and is stopped. It was running:\n' "$1" "$2"
+    ps --sid "${running[$1]}" --forest -ww -o etime,args | cut -c1-300
+    kill -- "-${running[$1]}"
+  fi
   finish "$1"
 }
 
