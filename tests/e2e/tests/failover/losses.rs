@@ -17,8 +17,14 @@ use crate::targets::{
 /// Stabilisation window of the target `brief`, in seconds.
 const BRIEF: u32 = 20;
 
-/// Deletes the volumes of these coordinators, and their pods.
-async fn delete_disks(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
+/// Kills these coordinators, and deletes their disks and pods, as when their node is removed.
+///
+/// The process of a deleted pod runs a little longer. It could vote for its own replacement, and then no majority
+/// would be lost.
+async fn lose_coordinators(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
+    for coordinator in coordinators {
+        bed.kill(&coordinator.pod, COORDINATOR)?;
+    }
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(bed.client.clone(), NEAP);
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), NEAP);
     for coordinator in coordinators {
@@ -35,17 +41,6 @@ async fn delete_disks(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
         pods.delete(&coordinator.name(), &at_once).await?;
     }
     Ok(())
-}
-
-/// Kills these coordinators and deletes their disks, as when their node is removed.
-///
-/// The process of a deleted pod runs a little longer. It could vote for its own replacement, and then no majority
-/// would be lost.
-async fn lose_coordinators(bed: &Bed, coordinators: &[Coordinator]) -> Result<()> {
-    for coordinator in coordinators {
-        bed.kill(&coordinator.pod, COORDINATOR)?;
-    }
-    delete_disks(bed, coordinators).await
 }
 
 /// Waits until the coordinator `name` reports no leader. It may have been elected between two losses, and then remains
@@ -201,7 +196,7 @@ async fn without_any_disk_replicas_stay_for_one_stabilisation_window() -> Result
     let all = targets.bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
     let old_cluster = all[0].status["cluster"].clone();
 
-    delete_disks(&targets.bed, &all).await?;
+    lose_coordinators(&targets.bed, &all).await?;
     let fault_at = Timestamp::now();
     // All targets need fewer replicas now, and their history is lost.
     targets.remove_load().await?;
