@@ -5,7 +5,7 @@
 last_minute=${NEAP_LAST_MINUTE:-65}
 [[ $last_minute =~ ^(0|[1-9][0-9]*)$ ]] || { echo "NEAP_LAST_MINUTE is '$last_minute'; it must be a number of minutes" >&2; exit 2; }
 RECENT_COMMITS=20
-# A suite that hangs is stopped this long after the last minute, so that CI has time to print the cause and its summary.
+# A suite that hangs is stopped this long after the last minute, so that CI has time to print its processes and the summary.
 GRACE_MINUTES=20
 
 without_peers() { rows extra | awk -F'|' '$3 !~ /keda/'; }

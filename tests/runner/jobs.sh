@@ -57,7 +57,7 @@ finish() {
   while read -r line; do skips+=("$1: $line"); done < <(sed -n 's/^skipped: //p' "$log")
 }
 
-# run_alone JOB [SECONDS]: shows its output as it comes. If it takes longer, it is stopped and has failed.
+# run_alone JOB [SECONDS]: shows its output as it comes. If it takes longer than SECONDS, it is stopped and fails.
 run_alone() {
   printf '\n=== %s: %s\n' "$1" "$(about "$1")"
   start "$1"
