@@ -133,6 +133,12 @@ impl Context {
         self.schedule.schedule_by(&target.key, at);
     }
 
+    /// Empties the schedule. The next change of a target's signals puts it back.
+    pub(super) fn cancel_evaluations(&mut self) {
+        self.schedule.clear();
+        self.parts.store.changed_targets().unmute_all();
+    }
+
     /// See [`ScaleUpPriority`].
     pub(super) fn record_activations<'a>(
         &mut self,

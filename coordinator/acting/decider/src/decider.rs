@@ -248,7 +248,7 @@ impl Decider {
         store.begin_leadership(now);
         store.requests().forget_requests_before(id.term, now);
         self.committer = Committer::for_term(now);
-        self.context.schedule.clear();
+        self.context.cancel_evaluations();
         self.targets
             .start_term(&term, now, &self.committer, &mut self.context);
         if self.targets.len() > SLOTS_OF_NAMESPACE + self.context.schedule.observed_count() {
@@ -264,7 +264,7 @@ impl Decider {
         if let Some(term) = self.context.term.take() {
             tracing::info!(leader = %term.id, "stopped leading");
         }
-        self.context.schedule.clear();
+        self.context.cancel_evaluations();
         self.committer.end_term();
         self.targets.end_term();
         self.context.parts.cache.clear_group_demands();
@@ -294,6 +294,11 @@ impl Decider {
             };
             if let Some(target) = self.targets.get(&key) {
                 self.context.schedule_evaluation_after(target, interval);
+                self.context
+                    .parts
+                    .store
+                    .changed_targets()
+                    .mute(key, signals);
             }
         }
     }
@@ -462,6 +467,7 @@ impl Decider {
     ) -> Option<PlannedWrite> {
         let (targets, committer, context) =
             (&mut self.targets, &mut self.committer, &mut self.context);
+        context.parts.store.changed_targets().unmute(key);
         let evaluated = neap_tasks::isolate("evaluation", || {
             let write = self
                 .evaluator

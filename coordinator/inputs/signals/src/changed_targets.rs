@@ -13,30 +13,58 @@ use super::signal_set::SignalSet;
 /// A target is listed once, however often its signals change. So the size is bounded by the number of targets.
 #[derive(Debug, Default)]
 pub struct ChangedTargets {
-    targets: Mutex<HashMap<ObjectKey, SignalSet>>,
+    targets: Mutex<Targets>,
     not_empty: Notify,
 }
 
+#[derive(Debug, Default)]
+struct Targets {
+    changed: HashMap<ObjectKey, SignalSet>,
+    muted: HashMap<ObjectKey, SignalSet>,
+}
+
 impl ChangedTargets {
-    /// Adds a target of which these signals have changed.
+    /// Adds a target of which these signals have changed, unless all of them are muted.
     pub fn insert(&self, target: &ObjectKey, signals: SignalSet) {
-        let mut targets = self.targets.lock();
-        if let Some(changed) = targets.get_mut(target) {
-            *changed |= signals;
+        let Targets { changed, muted } = &mut *self.targets.lock();
+        if muted
+            .get(target)
+            .is_some_and(|muted| *muted & signals == signals)
+        {
             return;
         }
-        let was_empty = targets.is_empty();
-        targets.insert(target.clone(), signals);
-        if was_empty {
+        if changed.is_empty() {
             self.not_empty.notify_one();
         }
+        *changed.entry(target.clone()).or_insert(SignalSet::EMPTY) |= signals;
+    }
+
+    /// Ignores changes of these signals, because an evaluation is scheduled that will read them. Each pod of a large
+    /// target would otherwise wake the decider, only to find it scheduled.
+    pub fn mute(&self, target: ObjectKey, signals: SignalSet) {
+        *self
+            .targets
+            .lock()
+            .muted
+            .entry(target)
+            .or_insert(SignalSet::EMPTY) |= signals;
+    }
+
+    /// Lists the target at its next change. Call it before the signals are read, and if the evaluation is cancelled.
+    pub fn unmute(&self, target: &ObjectKey) {
+        self.targets.lock().muted.remove(target);
+    }
+
+    /// Does that for all targets.
+    pub fn unmute_all(&self) {
+        self.targets.lock().muted.clear();
     }
 
     /// Waits until a target is listed. Only one task may wait at a time.
     pub async fn wait(&self) {
         loop {
             let not_empty = self.not_empty.notified();
-            if !self.targets.lock().is_empty() {
+            if !self.targets.lock().changed.is_empty() {
                 return;
             }
             not_empty.await;
@@ -45,7 +73,7 @@ impl ChangedTargets {
 
     /// Removes and returns all targets.
     pub fn drain(&self) -> HashMap<ObjectKey, SignalSet> {
-        std::mem::take(&mut *self.targets.lock())
+        std::mem::take(&mut self.targets.lock().changed)
     }
 }
 
@@ -70,5 +98,23 @@ mod tests {
         changed.insert(&a, SignalSet::ALL);
         changed.wait().await;
         assert_eq!(changed.drain(), HashMap::from([(a, SignalSet::ALL)]));
+    }
+
+    #[test]
+    fn only_the_muted_signals_are_ignored_and_only_until_they_are_unmuted() {
+        let changed = ChangedTargets::default();
+        let (a, cpu) = (ObjectKey::new("ns", "a"), SignalSet::of(&Signal::CpuUsage));
+        let is_listed = |signals| {
+            changed.insert(&a, signals);
+            changed.drain().contains_key(&a)
+        };
+        changed.mute(a.clone(), cpu);
+        assert!(!is_listed(cpu));
+        assert!(is_listed(cpu | SignalSet::SCRAPES));
+        changed.unmute(&a);
+        assert!(is_listed(cpu));
+        changed.mute(a.clone(), SignalSet::ALL);
+        changed.unmute_all();
+        assert!(is_listed(cpu));
     }
 }

@@ -280,6 +280,7 @@ impl TargetSet {
             return;
         };
         context.schedule.remove(key);
+        context.parts.store.changed_targets().unmute(key);
         self.compiler.release(&mut target, context);
         context.parts.status_reporter.forget(key);
         context.parts.decision_log.forget(key);
