@@ -10,10 +10,10 @@ use neap_durability::Peers;
 
 use crate::{History, copy_decisions, copy_values, decisions, values};
 
-/// Minimum time between two copies of the values. Reports may be missed because the leader is overloaded.
+/// Minimum time between two copies. Reports may be missed because the leader is overloaded.
 const COPY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Returns a task that copies the history, and later the values again whenever reports were missed. From this call
+/// Returns a task that copies the history, and again whenever reports were missed. From this call
 /// on, the replica is not ready until it has the values, and the changes of ScaledObjects from its disk or from the copy.
 pub fn copy_history(
     history: Arc<History>,
@@ -34,10 +34,16 @@ pub fn copy_history(
                 clock.sleep_until(clock.boottime() + COPY_INTERVAL).await;
             }
         };
-        let ((), ()) = tokio::join!(
-            copy_decisions(&history, &targets, || peers.at(&addresses), clock.as_ref()),
-            copying_values
-        );
+        let copying_changes = async {
+            copy_decisions(&history, &targets, || peers.at(&addresses), clock.as_ref()).await;
+            loop {
+                history.needs_copy.notified().await;
+                let (addresses, targets) = (peers.other_members().await, cache.target_keys());
+                copy_decisions(&history, &targets, || peers.at(&addresses), clock.as_ref()).await;
+                clock.sleep_until(clock.boottime() + COPY_INTERVAL).await;
+            }
+        };
+        let ((), ()) = tokio::join!(copying_changes, copying_values);
     }
 }
 

@@ -36,6 +36,7 @@ pub async fn copy_decisions(
         }
         history.finish_copy(changes.gaps());
     }
+    history.stop_taking_gaps();
 }
 
 /// Receives the changes of one kind of target.

@@ -22,13 +22,16 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
+    /// Returns whether so many reports were missed until `now` that decisions are lost.
+    pub(super) fn has_long_pause(&self, now: Timestamp) -> bool {
+        let pause = self.last_report.map(|last| now.duration_since(last));
+        pause.is_some_and(|pause| !pause.is_negative() && pause.unsigned_abs() > TOLERATED_PAUSE)
+    }
+
     /// Records a report at `now`, or that this replica leads. The only member of a cluster cannot miss decisions.
     pub(super) fn record_report(&mut self, now: Timestamp, is_only_member: bool) {
-        let Some(last) = self.last_report.replace(now) else {
-            return;
-        };
-        let pause = now.duration_since(last);
-        if !is_only_member && !pause.is_negative() && pause.unsigned_abs() > TOLERATED_PAUSE {
+        let is_gap = !is_only_member && self.has_long_pause(now);
+        if let Some(last) = self.last_report.replace(now).filter(|_| is_gap) {
             self.add(last, now);
         }
     }

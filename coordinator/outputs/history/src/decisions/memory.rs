@@ -33,6 +33,8 @@ pub struct History {
     state: Mutex<State>,
     /// Notified when changes have to be written to disk.
     pub(super) changed: Notify,
+    /// Notified when reports were missed, whose changes other replicas may have.
+    pub(crate) needs_copy: Notify,
     values: Arc<ValueHistory>,
 }
 
@@ -52,6 +54,8 @@ struct State {
     awaits_copy: bool,
     /// Whether the gaps have yet to come from that copy.
     awaits_gaps: bool,
+    /// Whether this process has led, or received a report.
+    has_had_report: bool,
 }
 
 /// Whether the changes on disk are also in memory.
@@ -99,6 +103,7 @@ impl History {
                 ..State::default()
             }),
             changed: Notify::new(),
+            needs_copy: Notify::new(),
             values,
         }
     }
@@ -160,12 +165,25 @@ impl History {
     /// Records that this replica leads at `now`, or has received a report from the leader. A long pause since the last
     /// time is a gap, unless this is the only member of the cluster.
     pub(crate) fn record_report(&self, now: Timestamp, is_only_member: bool) {
-        self.state.lock().gaps.record_report(now, is_only_member);
+        let mut state = self.state.lock();
+        if !is_only_member {
+            self.ask_for_missed_changes(&mut state, now);
+        }
+        state.gaps.record_report(now, is_only_member);
     }
 
     /// Records that another leader decides from `now` on.
     pub(crate) fn record_leader_change(&self, now: Timestamp) {
-        self.state.lock().gaps.record_leader_change(now);
+        let mut state = self.state.lock();
+        self.ask_for_missed_changes(&mut state, now);
+        state.gaps.record_leader_change(now);
+    }
+
+    /// The first pause is the time in which the process did not run. The copy at its start covers that.
+    fn ask_for_missed_changes(&self, state: &mut State, now: Timestamp) {
+        if std::mem::replace(&mut state.has_had_report, true) && state.gaps.has_long_pause(now) {
+            self.needs_copy.notify_one();
+        }
     }
 
     /// Drops the changes and values of a deleted target.
@@ -306,6 +324,11 @@ impl History {
         if !gaps.since(None).is_empty() && std::mem::take(&mut state.awaits_gaps) {
             state.gaps.merge(gaps);
         }
+    }
+
+    /// Records that all kinds have been copied. From now on, this replica knows its own gaps.
+    pub(super) fn stop_taking_gaps(&self) {
+        self.state.lock().awaits_gaps = false;
     }
 
     /// Whether this replica has started without a history, and is still copying it.

@@ -1,3 +1,4 @@
+use futures::FutureExt;
 use serde_json::json;
 
 use super::*;
@@ -141,7 +142,10 @@ fn a_long_pause_between_reports_is_a_gap() {
     history.record_report(at(100 * second), false);
     history.record_report(at(105 * second), false);
     assert_eq!(history.changes(&key("a")).1, []);
+    let asks_for_copy = |history: &History| history.needs_copy.notified().now_or_never().is_some();
+    assert!(!asks_for_copy(&history));
     history.record_report(at(130 * second), false);
+    assert!(asks_for_copy(&history));
     let first = gap(105 * second, 130 * second);
     assert_eq!(history.changes(&key("a")).1, [first]);
     // The only member misses nothing, because no other member can decide.
@@ -154,4 +158,12 @@ fn a_long_pause_between_reports_is_a_gap() {
     restarted.record_report(at(900 * second), false);
     let second_gap = gap(500 * second, 900 * second);
     assert_eq!(restarted.changes(&key("a")).1, [second_gap, first]);
+    assert!(!asks_for_copy(&restarted), "it copies at its start anyway");
+    restarted.record_leader_change(at(902 * second));
+    assert!(!asks_for_copy(&restarted));
+    restarted.record_leader_change(at(960 * second));
+    assert!(
+        asks_for_copy(&restarted),
+        "it was cut off during an election"
+    );
 }
