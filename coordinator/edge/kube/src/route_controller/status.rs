@@ -49,9 +49,11 @@ impl StatusSources<'_> {
         let was_ready = former.is_some_and(|ready| ready.status == TRUE);
         let (status, reason, message) = match (self.problem(), self.warning()) {
             (Some((reason, message)), _) => (FALSE, reason, message),
-            (None, _) if self.lacks_interceptors.is_none() && !was_ready => {
+            (None, warning) if self.lacks_interceptors.is_none() && !was_ready => {
                 let message = "Neap has no current list of the interceptors' pods; if this lasts, run neap doctor";
-                (UNKNOWN, INTERCEPTORS_UNKNOWN, message.to_owned())
+                let further =
+                    warning.map_or_else(String::new, |(_, text)| format!(". Also, {text}"));
+                (UNKNOWN, INTERCEPTORS_UNKNOWN, format!("{message}{further}"))
             }
             (None, Some((reason, message))) => (TRUE, reason, message),
             (None, None) => (TRUE, ACCEPTED, "Interceptors forward requests".to_owned()),
