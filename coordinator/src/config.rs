@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
@@ -340,6 +341,14 @@ impl Config {
     /// Returns the names of the interceptors' ServiceAccounts. They are all in the coordinator's namespace.
     pub fn interceptor_accounts(&self) -> Vec<String> {
         self.own_accounts(&self.interceptor_service_accounts)
+    }
+
+    /// Returns the namespace of the Secrets of ClusterTriggerAuthentications.
+    pub(crate) fn cluster_object_namespace(&self) -> Arc<str> {
+        match self.cluster_object_namespace.as_str() {
+            "" => self.namespace.as_str().into(),
+            namespace => namespace.into(),
+        }
     }
 
     /// Returns whether interceptors are part of this installation.

@@ -290,6 +290,7 @@ impl Controllers<'_> {
             scaled_jobs,
             budget: self.config.object_budget(),
             has_interceptors: self.config.has_interceptors(),
+            cluster_object_namespace: self.config.cluster_object_namespace(),
             // A review can neither wait for the budget of a namespace nor use an earlier answer.
             config: Arc::new(KubeReader::new(self.client.clone())),
             metrics,

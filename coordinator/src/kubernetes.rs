@@ -494,10 +494,7 @@ fn service_config(config: &Config, pods: &BootstrapPods, identity: &Identity) ->
             ..PollLimits::default()
         },
         event_sources: config.event_sources.settings(),
-        cluster_object_namespace: match config.cluster_object_namespace.as_str() {
-            "" => config.namespace.as_str().into(),
-            namespace => namespace.into(),
-        },
+        cluster_object_namespace: config.cluster_object_namespace(),
         history: Some(config.data_dir.join("history")),
     }
 }

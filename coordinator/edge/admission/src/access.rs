@@ -34,7 +34,7 @@ pub(crate) async fn of_target(
     })
 }
 
-/// Returns warnings for the Secrets and tokens that Neap may not get for a TriggerAuthentication.
+/// Returns warnings for the Secrets and tokens that Neap may not get for a TriggerAuthentication, or one of the cluster.
 pub(crate) async fn of_authentication(
     api: &ApiClient<AnyReplica>,
     namespace: &str,

@@ -165,6 +165,8 @@ pub struct Reviewer {
     pub budget: ObjectBudget,
     /// Whether the installation has interceptors. Otherwise Neap may not read routes, or write their status.
     pub has_interceptors: bool,
+    /// Namespace of the Secrets of ClusterTriggerAuthentications.
+    pub cluster_object_namespace: Arc<str>,
     /// Reads LimitRanges.
     pub config: Arc<dyn ConfigReader>,
     /// The counters.
@@ -192,11 +194,23 @@ impl Reviewer {
             }
             "ScaledObject" => self.review_scaled_object(&request).await,
             "ScaledJob" => self.review_scaled_job(&request),
-            "TriggerAuthentication" => Box::pin(self.review_authentication(&request)).await,
+            "TriggerAuthentication" => {
+                let namespace = &request.namespace;
+                let review = self.review_authentication(
+                    &request,
+                    namespace,
+                    |one: &TriggerAuthentication| &one.spec,
+                );
+                Box::pin(review).await
+            }
             "ClusterTriggerAuthentication" => {
-                request.review(|one: &ClusterTriggerAuthentication| {
-                    self.check_authentication(one, &one.spec)
-                })
+                let namespace = &self.cluster_object_namespace;
+                let review = self.review_authentication(
+                    &request,
+                    namespace,
+                    |one: &ClusterTriggerAuthentication| &one.spec.0,
+                );
+                Box::pin(review).await
             }
             "CloudEventSource" => {
                 request.review(|one: &CloudEventSource| validate::cloud_event_source(&one.spec))
@@ -277,19 +291,28 @@ impl Reviewer {
         findings
     }
 
-    async fn review_authentication(&self, request: &Request) -> Findings {
+    /// `namespace` is that of its Secrets and ServiceAccounts.
+    async fn review_authentication<K>(
+        &self,
+        request: &Request,
+        namespace: &str,
+        spec: fn(&K) -> &TriggerAuthenticationSpec,
+    ) -> Findings
+    where
+        K: Resource + HasSpec<Spec: PartialEq> + Serialize + DeserializeOwned,
+    {
         let mut findings = Findings::default();
-        let Some(change) = request.change_to_check::<TriggerAuthentication>(&mut findings) else {
+        let Some(change) = request.change_to_check::<K>(&mut findings) else {
             return findings;
         };
-        let rules = |one: &TriggerAuthentication| self.check_authentication(one, &one.spec);
+        let rules = |one: &K| self.check_authentication(one, spec(one));
         let refusals = change.new_violations(&mut findings.warnings, rules);
         findings.refuse(&refusals);
         if refusals.is_empty() {
             let denied = Box::pin(access::of_authentication(
                 &self.api,
-                &request.namespace,
-                &change.object.spec,
+                namespace,
+                spec(&change.object),
             ));
             let denied = tokio::time::timeout(WARNING_TIMEOUT, denied).await;
             findings.warnings.extend(denied.unwrap_or_default());

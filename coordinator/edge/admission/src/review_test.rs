@@ -47,6 +47,7 @@ async fn review_after(
         scaled_jobs: watch::channel(ScaledJobs::new()).1,
         budget: ObjectBudget::DEFAULT,
         has_interceptors: true,
+        cluster_object_namespace: "neap".into(),
         config: Arc::new(KubeReader::new(client)),
         metrics: Arc::default(),
     };
@@ -651,6 +652,8 @@ async fn access_that_the_api_server_denies_names_the_chart_value() {
     let key = json!({"valueFrom": {"secretKeyRef": {"name": "gcp", "key": "k"}}});
     let store = json!({"gcpSecretManager": {"secrets": [], "credentials": {"clientSecret": key}}});
     let token = json!({"boundServiceAccountToken": [{"parameter": "token", "serviceAccountName": "reader"}]});
+    let of_cluster =
+        json!({"kind": "ClusterTriggerAuthentication", "metadata": {"name": "db"}, "spec": store});
     let scaled = scaled_object("first", "cron");
     assert_eq!(
         needs_without("deployments", 201, &scaled, Some(&scaled)).await,
@@ -660,6 +663,7 @@ async fn access_that_the_api_server_denies_names_the_chart_value() {
         (scaled, "deployments", "rbac.scaleKinds", 1),
         (authentication(secrets), "secrets", "rbac.secrets", 3),
         (authentication(store), "secrets", "rbac.secrets", 1),
+        (of_cluster, "secrets", "rbac.secrets", 1),
         (
             authentication(token),
             "serviceaccounts",

@@ -196,7 +196,7 @@ fn is_tolerated(trigger_type: &str, value: &str) -> bool {
 /// Returns the fields that can hold the target value of `trigger`. One of them is enough. Empty if the value is fixed,
 /// or may come from elsewhere.
 ///
-/// The names are repeated here because a build may lack the drivers. The tests in `admitted_objects` compare the two.
+/// The names are repeated here because the webhook builds no triggers. The tests in `admitted_objects` compare the two.
 pub(crate) fn target_fields(trigger: &ScaleTrigger) -> &'static [&'static str] {
     match trigger.type_.as_str() {
         "activemq" | "temporal" => &["targetQueueSize"],
