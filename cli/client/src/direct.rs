@@ -1,10 +1,10 @@
 //! Requests to an address, without the API server.
 
 use neap_console::error::{CliError, innermost};
+use neap_prometheus::is_loopback;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Url};
 
 use crate::pod_request::{Response, too_large};
-use crate::proxy::is_loopback;
 
 /// Builds a client for `url`. It uses no proxy for this machine.
 ///

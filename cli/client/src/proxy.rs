@@ -3,12 +3,11 @@
 //! The choice of the kube crate is replaced. It compares `NO_PROXY` with the address of the proxy instead of that of
 //! the server, and it uses the proxy for loopback addresses, which are those of kind, k3d and minikube.
 
-use std::net::IpAddr;
-
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 use kube::config::Kubeconfig;
 use neap_console::error::CliError;
+use neap_prometheus::is_loopback;
 
 /// Returns `proxy-url` of the cluster of a context, or of the current one.
 pub(crate) fn of_context(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<String> {
@@ -42,12 +41,6 @@ pub(crate) fn choose(
     let is_direct = server.host().is_some_and(is_loopback) || is_excepted(server, &exceptions);
     let proxy = first_set(["HTTPS_PROXY", "https_proxy"]).filter(|_| !is_direct);
     proxy.map(|url| parse("HTTPS_PROXY", &url)).transpose()
-}
-
-/// Returns whether the host of a URL is this machine, which a proxy cannot reach.
-pub(crate) fn is_loopback(host: &str) -> bool {
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }
 
 fn is_excepted(server: &Uri, exceptions: &str) -> bool {

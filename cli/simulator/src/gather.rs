@@ -1,5 +1,6 @@
 //! Gathers the load of the objects from the sources of `--load`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use neap_prometheus::{Address, Query};
@@ -207,8 +208,8 @@ fn query_prometheus(
             "--load prometheus: there is no prometheus trigger: set a query for another trigger with --query TRIGGER=PROMQL, or for the messages per second of a queue with --query arrivals=PROMQL",
         ));
     }
-    if named.is_none() {
-        check_receiver(&args.prometheus.prometheus_header, &range_queries)?;
+    if named.is_none() && !args.prometheus.prometheus_header.is_empty() {
+        name_receivers(&range_queries);
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -250,19 +251,14 @@ fn query_prometheus(
     })
 }
 
-/// Headers may hold a login, and anyone may have written the addresses of triggers. A variable was not set for those.
-fn check_receiver(headers: &[String], queries: &[RangeQuery<'_>]) -> Result<(), CliError> {
-    let is_from_variable =
-        std::env::var("NEAP_PROMETHEUS_HEADER").is_ok_and(|value| headers == [value]);
-    let has_several_servers = queries
-        .iter()
-        .any(|query| query.address != queries[0].address);
-    if is_from_variable || (has_several_servers && !headers.is_empty()) {
-        return Err(CliError::client(
-            "the headers would go to whatever server a trigger names; name the one that is to get them with --prometheus",
-        ));
+/// Headers may hold a login, and someone else may have written the triggers whose servers get them.
+fn name_receivers(queries: &[RangeQuery<'_>]) {
+    let servers = queries.iter().filter_map(|query| query.address.as_ref());
+    for server in servers.map(Address::server).collect::<BTreeSet<_>>() {
+        eprintln!(
+            "Warning: the headers go to {server}, which a trigger names; to choose the server, pass --prometheus"
+        );
     }
-    Ok(())
 }
 
 /// Returns the query from `--query` for a trigger with one of `names`. A query without a name applies to all

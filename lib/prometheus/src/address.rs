@@ -29,6 +29,16 @@ pub enum Address {
     Service(ServiceAddress),
 }
 
+impl Address {
+    /// Names the server, without a password.
+    pub fn server(&self) -> String {
+        match self {
+            Self::Url(url) => url.origin().ascii_serialization(),
+            Self::Service(service) => service.to_string(),
+        }
+    }
+}
+
 impl FromStr for Address {
     type Err = String;
 
@@ -51,17 +61,18 @@ impl FromStr for Address {
 /// TLS cannot be set up.
 pub fn connect_to_url(url: &Url, headers: &HeaderMap) -> Result<Client, String> {
     let mut builder = reqwest::Client::builder();
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    if host == "localhost"
-        || host
-            .parse()
-            .is_ok_and(|address: IpAddr| address.is_loopback())
-    {
+    if url.host_str().is_some_and(is_loopback) {
         builder = builder.no_proxy();
     }
     let direct =
         Direct::new(builder, url.clone(), headers.clone()).map_err(|error| error.to_string())?;
     Ok(Client::new(direct, COMMAND_LIMITS))
+}
+
+/// Returns whether the host of a URL is this machine, which a proxy cannot reach.
+pub fn is_loopback(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// A port of a Service, and the path before `/api/v1`.

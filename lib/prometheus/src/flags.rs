@@ -12,7 +12,7 @@ pub struct PrometheusFlags {
     #[arg(long, value_name = "ADDRESS")]
     pub prometheus: Option<String>,
 
-    /// Header for that address, as 'Name: value'; can be repeated
+    /// Header for the queries, as 'Name: value'; can be repeated
     #[arg(
         long,
         visible_alias = "header",
@@ -46,10 +46,9 @@ impl PrometheusFlags {
         }
         let parse = |text: &String| {
             let (name, value) = text.split_once(':')?;
-            Some((
-                name.trim().parse::<HeaderName>().ok()?,
-                HeaderValue::from_str(value.trim()).ok()?,
-            ))
+            let mut value = HeaderValue::from_str(value.trim()).ok()?;
+            value.set_sensitive(true);
+            Some((name.trim().parse::<HeaderName>().ok()?, value))
         };
         let headers: Option<HeaderMap> = self.prometheus_header.iter().map(parse).collect();
         headers.ok_or_else(|| {

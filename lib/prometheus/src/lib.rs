@@ -14,6 +14,7 @@ mod transport;
 
 pub use address::{
     Address, COMMAND_LIMITS, ConnectInCluster, InCluster, ServiceAddress, connect_to_url,
+    is_loopback,
 };
 pub use answer::{Labels, Series, parse};
 pub use client::{Client, Limits, Matrix, PROBE, Query};

@@ -126,6 +126,29 @@ async fn a_long_range_is_fetched_in_parts_with_the_headers_under_both_names() {
 }
 
 #[tokio::test]
+async fn without_another_address_the_headers_go_to_the_server_of_each_trigger() {
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let servers = [server().await, server().await];
+    let trigger = |(address, _): &(String, Requests)| json!({"type": "prometheus", "metadata": {"serverAddress": address, "query": "up", "threshold": "1000"}});
+    let mut object = scaled_object("prometheus", json!({}));
+    object["spec"]["triggers"] = json!(servers.each_ref().map(trigger));
+    let simulate = move || {
+        run(
+            &object,
+            "simulate --load prometheus --since 5m --header A:1",
+        )
+        .map_err(|error| error.to_string())
+    };
+    tokio::task::spawn_blocking(simulate)
+        .await
+        .unwrap()
+        .unwrap();
+    for (_, requests) in servers {
+        assert!(requests.lock().unwrap()[0].3.contains("a: 1\r\n"));
+    }
+}
+
+#[tokio::test]
 async fn errors_are_reported_and_a_redirect_is_not_followed() {
     let (address, requests) = server().await;
     // It refuses connections, and keeps other tests from listening on its port.
