@@ -11,8 +11,9 @@ use crate::neighbours::{LabelsOf, Neighbours, Role};
 use crate::rivals::candidates;
 
 const CODE: &str = "budget-blocks-drains";
-const EFFECT: &str =
-    "Node autoscalers keep the nodes, and other drains wait unless Neap replaces the pods";
+/// How each message about a budget ends, after its cause.
+pub const BLOCKED_DRAINS: &str =
+    ". Node autoscalers keep the nodes, and other drains wait unless Neap replaces the pods";
 const REMEDY: &str = "use maxUnavailable: 1. To keep a single replica available, label its namespace neap.dev/replace-before-eviction=true";
 
 pub(crate) fn is_budget(head: &Head) -> bool {
@@ -26,7 +27,7 @@ pub(crate) fn check(neighbours: &Neighbours<'_>, findings: &mut Findings<'_>) {
     let Some(Ok(selector)) = selector.as_ref().map(Selector::from_object) else {
         return;
     };
-    let always = format!("it lets no pod be evicted. {EFFECT}");
+    let always = format!("it lets no pod be evicted{BLOCKED_DRAINS}");
     // Both fields are rounded up.
     let pods = |field, of: i64| match budget.get::<IntOrString>(field)? {
         IntOrString::Int(number) => Some(number.into()),
@@ -59,14 +60,15 @@ pub(crate) fn check(neighbours: &Neighbours<'_>, findings: &mut Findings<'_>) {
     };
     let blocks = |replicas: i64| replicas > 0 && pods(field, replicas) >= Some(replicas);
     if blocks(most) {
-        let message =
-            format!("it lets no pod be evicted, because the replicas are at most {most}. {EFFECT}");
+        let message = format!(
+            "it lets no pod be evicted, because the replicas are at most {most}{BLOCKED_DRAINS}"
+        );
         // Charts render this for a single replica, which Neap can replace before a drain.
         let severity = if most == 1 { Hint } else { Warning };
         findings.add(severity, CODE, field, message, REMEDY);
     } else if blocks(fewest.max(1)) && most > 0 {
         let message = format!(
-            "it lets no pod be evicted while the replicas are at {}. {EFFECT}",
+            "it lets no pod be evicted while the replicas are at {}{BLOCKED_DRAINS}",
             fewest.max(1)
         );
         findings.add(Hint, CODE, field, message, REMEDY);

@@ -37,6 +37,7 @@ mod structure;
 mod target;
 mod vpa;
 
+pub use budget::BLOCKED_DRAINS;
 pub use files::Files;
 pub use finding::{Finding, Severity};
 pub use hpa::hpa_spec;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use neap_prometheus::Steps;
-use neap_size::{PerResource, Resource};
-use neap_units::Quantity;
+use neap_size::PerResource;
 use serde_json::Value;
 
 /// The reviewed time. Step `i` covers the `step` seconds that end at `time(i)`.
@@ -59,14 +58,15 @@ pub(crate) struct Workload {
     /// Why lint could not check all of the autoscaler.
     pub(crate) lint_unchecked: Option<String>,
     /// The object that has the pod template. For a Rollout, that may be a Deployment.
-    pub(crate) template: Editable,
+    pub(crate) template: ObjectRef,
     /// The VerticalPodAutoscaler that sets the requests of its pods, with its status.
     pub(crate) vpa: Option<Value>,
     /// Why the template does not say what the pods request. `containers` has their real requests then.
     pub(crate) resized: Option<String>,
     /// How requests from outside the cluster reach it.
-    pub(crate) entrance: Option<Entrance>,
-    /// Whether a group could not stop it, it would lose its data, or clients without a route may need it.
+    pub(crate) public_service: Option<PublicService>,
+    /// Whether it keeps its namespace from sleeping: Neap cannot scale it, it would lose its data at zero, or some of its
+    /// requests would bypass the interceptor and so not wake it.
     pub(crate) must_stay_awake: bool,
     /// Whether a Service may send it requests.
     pub(crate) may_get_requests: bool,
@@ -78,77 +78,20 @@ pub(crate) struct Workload {
     pub(crate) surge_obstacle: Option<&'static str>,
 }
 
-impl Workload {
-    /// Whether a route could wake it. That would replace its autoscaler, which therefore must not read an event source.
-    pub(crate) fn may_get_route(&self) -> bool {
-        let is_replaceable = |of: &Autoscaler| {
-            let mut metrics = of
-                .hpa
-                .iter()
-                .flat_map(|hpa| hpa.spec.metrics.iter().flatten());
-            of.scaled_object.is_none()
-                && of.object.owner.is_none()
-                && metrics.all(|metric| metric.type_.ends_with("Resource"))
-        };
-        self.entrance.is_some()
-            && !self.must_stay_awake
-            && self.autoscaler.as_ref().is_none_or(is_replaceable)
-    }
-    /// Returns the workload with the requests that its pods had last. A VPA or a LimitRange changes pods, not templates.
-    pub(crate) fn with_requests_of_pods(&self, history: &History) -> Self {
-        let mut real = self.clone();
-        let last = history
-            .pods
-            .iter()
-            .find_map(|pods| pods.iter().rposition(|pods| *pods > Some(0.0)));
-        for container in &mut real.containers {
-            for resource in Resource::ALL {
-                let recorded = history
-                    .containers
-                    .get(&container.name)
-                    .and_then(|of| of.requests[resource].as_ref().ok()?[last?]);
-                let Some(request) =
-                    recorded.or_else(|| recommended(self.vpa.as_ref()?, &container.name, resource))
-                else {
-                    continue;
-                };
-                let written = container.requests[resource].unwrap_or(0.0);
-                if (request - written).abs() > written / 100.0 {
-                    container.requests[resource] = Some(request);
-                    real.resized = Some("the pods have other requests than their template, as under a VPA or a LimitRange".to_owned());
-                }
-            }
-        }
-        if self.vpa.is_some() {
-            real.resized = Some("a VerticalPodAutoscaler sets the requests of the pods".to_owned());
-        }
-        real
-    }
-}
-
-fn recommended(vpa: &Value, container: &str, resource: Resource) -> Option<f64> {
-    let mut all = vpa["status"]["recommendation"]["containerRecommendations"]
-        .as_array()?
-        .iter();
-    let target =
-        all.find(|of| of["containerName"] == container)?["target"][resource.name()].as_str()?;
-    Some(target.parse::<Quantity>().ok()?.approximate_f64())
-}
-
-/// An object that an edit would change.
+/// The name of an object, and its owner.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Editable {
+pub(crate) struct ObjectRef {
     pub(crate) api_version: String,
     pub(crate) kind: String,
     pub(crate) namespace: String,
     pub(crate) name: String,
-    /// What would undo the edit, as `KIND NAME`.
+    /// As `KIND NAME`. It would undo an edit.
     pub(crate) owner: Option<String>,
 }
 
 /// The Service through which Ingresses or HTTPRoutes send requests to a workload.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Entrance {
+pub(crate) struct PublicService {
     pub(crate) service: String,
     pub(crate) port: u64,
     pub(crate) hosts: BTreeSet<String>,
@@ -173,7 +116,7 @@ pub(crate) struct Container {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Autoscaler {
     /// The HPA or the ScaledObject.
-    pub(crate) object: Editable,
+    pub(crate) object: ObjectRef,
     pub(crate) min_replicas: u32,
     pub(crate) max_replicas: u32,
     pub(crate) utilization_targets: Vec<UtilizationTarget>,
@@ -248,7 +191,8 @@ pub(crate) struct ContainerHistory {
 pub(crate) struct Usage {
     /// The sum over all pods. It has a gap wherever a running pod was not measured, so it shows the coverage.
     pub(crate) total: Series,
-    /// The peak of that sum. Without a utilization target, nothing needs it or the sum of memory, so both are rough.
+    /// The peak of that sum. Only a workload with a utilization target needs it. For the others, cheaper queries
+    /// estimate it, and also `total` of memory.
     pub(crate) total_peak: Series,
     /// The peak of the busiest pod.
     pub(crate) pod_peak: Series,

@@ -55,6 +55,30 @@ pub struct Hold {
     pub do_not_disrupt: Option<String>,
 }
 
+/// Why a Deployment must never have more pods than replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoSurge {
+    /// Its strategy is `Recreate`.
+    Recreate,
+    /// Its `maxSurge` is 0.
+    ZeroMaxSurge,
+}
+
+/// Checks that the `strategy` of a Deployment lets a replacement start beside a held pod.
+///
+/// # Errors
+/// It does not.
+pub fn check_surge(strategy: &Value) -> Result<(), NoSurge> {
+    let surge = &strategy["rollingUpdate"]["maxSurge"];
+    if strategy["type"] == "Recreate" {
+        Err(NoSurge::Recreate)
+    } else if *surge == 0 || *surge == "0%" {
+        Err(NoSurge::ZeroMaxSurge)
+    } else {
+        Ok(())
+    }
+}
+
 /// Returns a label or an annotation.
 pub fn entry<'a>(map: Option<&'a BTreeMap<String, String>>, key: &str) -> Option<&'a String> {
     map?.get(key)

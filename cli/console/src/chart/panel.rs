@@ -110,8 +110,9 @@ impl Panel {
     pub fn time_ticks(&self) -> impl Iterator<Item = Tick> {
         let (ticks, step) = axis::times(self.time.start.as_millis(), self.time.end.as_millis(), 6);
         let format = match step {
-            ..43_200 => "%H:%M",
-            43_200..86_400 => "%a %Hh",
+            ..60 => "%H:%M:%S",
+            60..21_600 => "%H:%M",
+            21_600..86_400 => "%a %Hh",
             _ => "%b %-d",
         };
         ticks.into_iter().map(move |at| {

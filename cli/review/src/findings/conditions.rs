@@ -46,7 +46,7 @@ pub(super) fn broken_metric(subject: &Subject) -> Outcome {
         missing.and_then(|(resource, container)| first_request(subject, resource, container));
     Ok(found.map(|found| match missing.zip(request) {
         Some(((_, container), (resource, amount))) => {
-            found.sizing(subject, container, &[("requests", resource, Some(amount))])
+            found.with_resources_patch(subject, container, &[("requests", resource, Some(amount))])
         }
         None => found,
     }))
@@ -134,7 +134,7 @@ pub(super) fn at_maximum(subject: &Subject) -> Outcome {
     })?;
     // How many it needed is not recorded, so half as many again is a first try.
     let (old, new) = (i64::from(max), i64::from(max) + i64::from(max.div_ceil(2)));
-    Ok(found.map(|found| found.setting(subject, autoscaler, Field::Maximum, old, new)))
+    Ok(found.map(|found| found.with_field_patch(subject, autoscaler, Field::Maximum, old, new)))
 }
 
 fn recorded_maximum(subject: &Subject, max: f64, edit: &str) -> Outcome {

@@ -83,7 +83,7 @@ pub(super) fn oom_kills(subject: &Subject, name: &str) -> Outcome {
         {
             // The template's value is not that of the pods.
             Some((field, amount)) if subject.workload.resized.is_none() && raised.is_none() => {
-                found.sizing(
+                found.with_resources_patch(
                     subject,
                     name,
                     &[(field, Resource::Memory, Some(amount * LIMIT_GROWTH))],
@@ -161,7 +161,7 @@ pub(super) fn past_throttling(subject: &Subject, name: &str) -> Outcome {
     Ok(Some(match cpu {
         // A LimitRange would set its own limit in place of this one.
         Some(_) if subject.workload.has_limit_range || subject.workload.resized.is_some() => found,
-        Some((request, limit)) => found.sizing(
+        Some((request, limit)) => found.with_resources_patch(
             subject,
             name,
             &[

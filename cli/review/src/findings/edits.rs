@@ -5,7 +5,7 @@ use neap_size::Resource;
 use serde_json::{Value, json};
 
 use super::subject::{Subject, quantity};
-use crate::history::{Autoscaler, Editable};
+use crate::history::{Autoscaler, ObjectRef};
 use crate::report::{Change, Finding, Patch};
 
 pub(super) const FILE: &str = "edit.yaml";
@@ -55,7 +55,7 @@ pub(super) type Amounts<'a> = &'a [(&'static str, Resource, Option<f64>)];
 
 impl Finding {
     /// Adds the patch that changes a field of an autoscaler.
-    pub(super) fn setting(
+    pub(super) fn with_field_patch(
         self,
         subject: &Subject,
         autoscaler: &Autoscaler,
@@ -77,7 +77,7 @@ impl Finding {
             old: Some(old.to_string()),
             new: Some(new.to_string()),
         };
-        self.patching(
+        self.with_patch(
             subject,
             &autoscaler.object,
             vec![change],
@@ -87,7 +87,12 @@ impl Finding {
     }
 
     /// Adds the patch that changes the resources of a container, if the template has it.
-    pub(super) fn sizing(mut self, subject: &Subject, name: &str, amounts: Amounts<'_>) -> Self {
+    pub(super) fn with_resources_patch(
+        mut self,
+        subject: &Subject,
+        name: &str,
+        amounts: Amounts<'_>,
+    ) -> Self {
         let (object, mut containers) = (
             &subject.workload.template,
             subject.workload.containers.iter(),
@@ -131,10 +136,10 @@ impl Finding {
                 .lacks_requests
                 .then(|| json!({"op": "add", "path": parent, "value": {}}));
             operations.splice(..0, [test].into_iter().chain(parent));
-            return self.patching(subject, object, changes, "json", &json!(operations));
+            return self.with_patch(subject, object, changes, "json", &json!(operations));
         }
         let spec = json!({"template": {"spec": {list: [{"name": name, "resources": resources}]}}});
-        self.patching(
+        self.with_patch(
             subject,
             object,
             changes,
@@ -143,15 +148,15 @@ impl Finding {
         )
     }
 
-    fn patching(
+    fn with_patch(
         mut self,
         subject: &Subject,
-        object: &Editable,
+        object: &ObjectRef,
         changes: Vec<Change>,
         kind_of_patch: &str,
         patch: &Value,
     ) -> Self {
-        let Editable {
+        let ObjectRef {
             kind, name, owner, ..
         } = object;
         let mut edit = Patch {
@@ -176,7 +181,7 @@ impl Finding {
     }
 }
 
-fn manifest(object: &Editable, spec: Value) -> Value {
+fn manifest(object: &ObjectRef, spec: Value) -> Value {
     let mut manifest = json!({"apiVersion": object.api_version, "kind": object.kind, "metadata": {"name": object.name, "namespace": object.namespace}});
     manifest["spec"] = spec;
     manifest

@@ -103,7 +103,7 @@ pub(super) fn could_be_zero(subject: &Subject, proposed: &Requests) -> Outcome {
         ..finding(Rule::CouldBeZero, evidence, edit)
     };
     Ok(Some(match keda {
-        Some(autoscaler) => found.setting(
+        Some(autoscaler) => found.with_field_patch(
             subject,
             autoscaler,
             Field::Minimum,
@@ -198,7 +198,7 @@ pub(super) fn at_minimum(subject: &Subject, proposed: &Requests) -> Outcome {
     Ok(Some(Finding {
         frees: Some(reserved(proposed, spare.min(subject.mean_pods()))),
         chart: Some(chart.with_level("proposed minimum", lower)),
-        ..finding(Rule::AtMinimum, evidence, edit).setting(
+        ..finding(Rule::AtMinimum, evidence, edit).with_field_patch(
             subject,
             autoscaler,
             Field::Minimum,

@@ -17,6 +17,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod utilization;
+mod workload;
 
 pub(crate) use sleep::{Sleep, rest};
 pub(crate) use summary::{drains, report, review};

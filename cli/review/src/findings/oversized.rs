@@ -202,7 +202,7 @@ fn describe(
             proposed: whole(resource, proposed),
         }),
         chart: Some(chart.in_unit(unit, size)),
-        ..finding(Rule::Oversized, evidence, edit).sizing(
+        ..finding(Rule::Oversized, evidence, edit).with_resources_patch(
             subject,
             name,
             &[("requests", resource, Some(proposed))],

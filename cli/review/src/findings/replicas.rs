@@ -51,7 +51,7 @@ pub(super) fn flapping(subject: &Subject) -> Outcome {
     );
     Ok(Some(Finding {
         chart: dips.last().map(|&end| close_up(subject, replicas, end)),
-        ..finding(Rule::Flapping, evidence, edit).setting(
+        ..finding(Rule::Flapping, evidence, edit).with_field_patch(
             subject,
             autoscaler,
             Field::Window("scaleDown"),
@@ -166,7 +166,7 @@ pub(super) fn rollout_rise(subject: &Subject) -> Outcome {
     }
     Ok(Some(Finding {
         chart: Some(Chart::of(subject.window, "replicas", replicas, &marked)),
-        ..finding(Rule::RolloutRise, evidence, edit).setting(
+        ..finding(Rule::RolloutRise, evidence, edit).with_field_patch(
             subject,
             autoscaler,
             Field::Window("scaleUp"),

@@ -6,7 +6,7 @@ use neap_console::text::shell_word;
 use serde_json::{Value, json};
 
 use super::edits::{FILE, yaml};
-use crate::history::{Entrance, Workload};
+use crate::history::{PublicService, Workload};
 use crate::report::{Change, Patch};
 
 /// Selects all workloads and Jobs of the namespace, so that none needs an edit.
@@ -16,17 +16,17 @@ const INTERCEPTOR_PORT: u16 = 8080;
 const WARNING: &str = "# Install Neap with interceptor.enabled first. Stopped pods lose all data that is not on a persistent volume.\n\
     # Only requests through an Ingress or HTTPRoute will wake them.\n";
 
-/// Returns a route for each workload that has an entrance. The commands then send the requests through it, because a
+/// Returns a route for each workload that has an public_service. The commands then send the requests through it, because a
 /// route without requests stops its workload. Each runs only if the one before has succeeded.
 pub(super) fn routes(workloads: &[&Workload], as_group: bool) -> Option<Patch> {
     let front_ends = workloads
         .iter()
-        .filter_map(|workload| Some((*workload, workload.entrance.as_ref()?)));
+        .filter_map(|workload| Some((*workload, workload.public_service.as_ref()?)));
     let front_ends: Vec<_> = front_ends.collect();
     let (mut objects, mut changes) = (Vec::new(), Vec::new());
     let (mut before, mut after) = (Vec::new(), Vec::new());
-    for &(workload, entrance) in &front_ends {
-        let mut route = route(workload, entrance, !as_group || front_ends.len() > 1);
+    for &(workload, public_service) in &front_ends {
+        let mut route = route(workload, public_service, !as_group || front_ends.len() > 1);
         if as_group && objects.is_empty() {
             route["metadata"]["annotations"] =
                 json!({WAKE_WITH.key: EVERYTHING, SLEEP_ALL.key: "true"});
@@ -46,15 +46,15 @@ pub(super) fn routes(workloads: &[&Workload], as_group: bool) -> Option<Patch> {
             "wait --for=condition=Ready httpscaledobject/{}",
             workload.name
         ));
-        for (source, pointers) in &entrance.references {
-            let patch = redirect(source, pointers, &entrance.service, &service);
+        for (source, pointers) in &public_service.references {
+            let patch = redirect(source, pointers, &public_service.service, &service);
             after.push(format!(
                 "patch {source} --type json -p {}",
                 shell_word(&patch.to_string())
             ));
         }
         let (old, new) = (
-            format!("{}:{}", entrance.service, entrance.port),
+            format!("{}:{}", public_service.service, public_service.port),
             format!("{service}:{INTERCEPTOR_PORT}"),
         );
         changes.push(Change {
@@ -79,13 +79,13 @@ pub(super) fn routes(workloads: &[&Workload], as_group: bool) -> Option<Patch> {
     })
 }
 
-fn route(workload: &Workload, entrance: &Entrance, may_share_hosts: bool) -> Value {
+fn route(workload: &Workload, public_service: &PublicService, may_share_hosts: bool) -> Value {
     let max = workload
         .autoscaler
         .as_ref()
         .map_or(workload.replicas, |of| of.max_replicas);
-    let target = json!({"apiVersion": "apps/v1", "kind": workload.kind, "name": workload.name, "service": entrance.service, "port": entrance.port});
-    let mut spec = json!({"hosts": entrance.hosts, "scaleTargetRef": target, "replicas": {"min": 0, "max": max.max(1)}});
+    let target = json!({"apiVersion": "apps/v1", "kind": workload.kind, "name": workload.name, "service": public_service.service, "port": public_service.port});
+    let mut spec = json!({"hosts": public_service.hosts, "scaleTargetRef": target, "replicas": {"min": 0, "max": max.max(1)}});
     // An Ingress controller may also take a path as a regular expression.
     let is_prefix = |path: &String| {
         path != "/"
@@ -93,8 +93,11 @@ fn route(workload: &Workload, entrance: &Entrance, may_share_hosts: bool) -> Val
                 .chars()
                 .all(|sign| sign.is_ascii_alphanumeric() || "/-_".contains(sign))
     };
-    if may_share_hosts && !entrance.paths.is_empty() && entrance.paths.iter().all(is_prefix) {
-        spec["pathPrefixes"] = json!(entrance.paths);
+    if may_share_hosts
+        && !public_service.paths.is_empty()
+        && public_service.paths.iter().all(is_prefix)
+    {
+        spec["pathPrefixes"] = json!(public_service.paths);
     }
     json!({"apiVersion": "http.keda.sh/v1alpha1", "kind": "HTTPScaledObject", "metadata": {"name": workload.name, "namespace": workload.namespace}, "spec": spec})
 }

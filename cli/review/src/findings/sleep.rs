@@ -28,7 +28,7 @@ pub(crate) fn rest(workload: &Workload, history: &History, window: Window) -> Re
         // It is an autoscaler whose target is missing, or a ScaledJob.
         return vec![Some((true, Amount::default())); window.steps];
     }
-    let limits = if workload.entrance.is_some() {
+    let limits = if workload.public_service.is_some() {
         QUIET
     } else {
         RESTING
@@ -67,9 +67,10 @@ impl<'a> Sleep<'a> {
             let may_sleep = |member: &&Workload| {
                 !member.must_stay_awake
                     && member.autoscaler_unknown.is_none()
-                    && (member.entrance.is_none() || member.may_get_route())
+                    && (member.public_service.is_none() || member.may_get_route())
             };
-            members.iter().any(|member| member.entrance.is_some()) && members.iter().all(may_sleep)
+            members.iter().any(|member| member.public_service.is_some())
+                && members.iter().all(may_sleep)
         });
         Self { window, namespaces }
     }

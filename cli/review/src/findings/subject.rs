@@ -6,7 +6,7 @@ use std::time::Duration;
 use neap_size::{PerResource, Resource};
 
 use crate::history::{
-    Autoscaler, ContainerHistory, Editable, History, Recorded, Usage, Window, Workload,
+    Autoscaler, ContainerHistory, History, ObjectRef, Recorded, Usage, Window, Workload,
 };
 use crate::report::{Amount, Finding, Rule};
 
@@ -266,7 +266,7 @@ pub(super) fn duration(seconds: i64) -> String {
 
 /// Names a field of an autoscaler's spec, whose path depends on the kind.
 pub(super) fn field(autoscaler: &Autoscaler, of_hpa: &str, of_scaled_object: &str) -> String {
-    let Editable { kind, name, .. } = &autoscaler.object;
+    let ObjectRef { kind, name, .. } = &autoscaler.object;
     let path = if kind == "ScaledObject" {
         of_scaled_object
     } else {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use neap_lint::{Coverage, Neighbours, Severity};
+use neap_client::hpa::{self, Hpa};
+use neap_lint::{BLOCKED_DRAINS, Coverage, Neighbours, Severity};
 use neap_migrate::adopt::obstacles_in_objects;
 use serde_json::Value;
 
-use super::json::{editable, items, text, verdict};
+use super::json::{items, object_ref, text, verdict};
 use super::listing::ClusterObjects;
 use super::workloads::{HPA, SCALED_OBJECT};
 use crate::report::Verdict;
@@ -43,10 +44,10 @@ pub(super) fn moves(objects: &ClusterObjects) -> Vec<Verdict> {
         .collect();
     let mut moves = Vec::new();
     for (document, object) in objects.with_json() {
-        let own = editable(&object);
-        let is_generated = own
-            .owner
-            .is_some_and(|owner| owner.starts_with(SCALED_OBJECT));
+        let own = object_ref(&object);
+        let is_generated = own.kind == HPA
+            && serde_json::from_value::<Hpa>(object.clone())
+                .is_ok_and(|hpa| hpa::creator(&hpa).is_some());
         if is_generated || ![HPA, SCALED_OBJECT, "ScaledJob"].contains(&own.kind.as_str()) {
             continue;
         }
@@ -103,7 +104,7 @@ pub(super) fn moves(objects: &ClusterObjects) -> Vec<Verdict> {
 }
 
 fn key(object: &Value) -> (String, String) {
-    let own = editable(object);
+    let own = object_ref(object);
     (own.namespace, own.name)
 }
 
@@ -117,7 +118,7 @@ pub(super) fn blocking_budgets(objects: &ClusterObjects) -> Vec<Verdict> {
         let found = findings
             .iter()
             .find(|found| found.code == "budget-blocks-drains")?;
-        let (cause, _) = found.message.split_once(". ")?;
+        let cause = found.message.strip_suffix(BLOCKED_DRAINS)?;
         Some(verdict(
             &object,
             vec![format!("{cause}; use maxUnavailable: 1")],

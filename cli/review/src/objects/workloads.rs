@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use neap_api::hold::check_surge;
 use neap_lint::{Coverage, Neighbours, Severity};
 use neap_size::{PerResource, Resource};
-use neap_units::Quantity;
 use serde_json::Value;
 
-use super::entrances::Entrances;
-use super::json::{count, editable, items, text};
+use super::backends::Backends;
+use super::json::{amount, count, items, object_ref, text};
 use super::listing::ClusterObjects;
 use crate::history::{Autoscaler, Container, UtilizationTarget, Workload};
 
@@ -25,7 +25,7 @@ pub(super) fn assemble(objects: &ClusterObjects) -> Vec<Workload> {
     documents.sort_by_key(|(document, _)| document.head.kind == HPA);
     let mut workloads = BTreeMap::<[String; 3], Workload>::new();
     let mut owners = Vec::new();
-    let (entrances, mut references) = (Entrances::new(objects), Vec::new());
+    let (backends, mut references) = (Backends::new(objects), Vec::new());
     for (document, object) in documents {
         let head = &document.head;
         let Some(namespace) = head.namespace().filter(|_| head.kind != VPA) else {
@@ -79,7 +79,7 @@ pub(super) fn assemble(objects: &ClusterObjects) -> Vec<Workload> {
                         Some([[namespace, kind, name], owner].map(|key| key.map(str::to_owned)))
                     }),
                 );
-                describe(workload, &object, &entrances);
+                describe(workload, &object, &backends);
                 if let Some(deployment) = text(&object["spec"]["workloadRef"]["name"]) {
                     references.push(
                         [
@@ -153,7 +153,7 @@ pub(super) fn assemble(objects: &ClusterObjects) -> Vec<Workload> {
     }
     let limited: BTreeSet<_> = objects
         .of_kind("LimitRange")
-        .map(|range| editable(&range).namespace)
+        .map(|range| object_ref(&range).namespace)
         .collect();
     for workload in workloads.values_mut() {
         workload.has_limit_range = limited.contains(&workload.namespace);
@@ -161,12 +161,12 @@ pub(super) fn assemble(objects: &ClusterObjects) -> Vec<Workload> {
     workloads.into_values().collect()
 }
 
-fn describe(workload: &mut Workload, object: &Value, entrances: &Entrances) {
+fn describe(workload: &mut Workload, object: &Value, backends: &Backends) {
     let (spec, template) = (&object["spec"], &object["spec"]["template"]);
     workload.replicas = count(&spec["replicas"]).unwrap_or(1);
     workload.containers = containers(&template["spec"]);
-    workload.template = editable(object);
-    let ways = entrances.of(&workload.namespace, &template["metadata"]["labels"]);
+    workload.template = object_ref(object);
+    let ways = backends.of(&workload.namespace, &template["metadata"]["labels"]);
     let has_claim = items(&template["spec"]["volumes"])
         .any(|volume| volume["persistentVolumeClaim"].is_object());
     let keeps_claims = items(&spec["volumeClaimTemplates"]).next().is_some()
@@ -174,15 +174,13 @@ fn describe(workload: &mut Workload, object: &Value, entrances: &Entrances) {
     let loses_data = workload.kind == "StatefulSet" && !has_claim && !keeps_claims;
     let is_unstoppable = workload.kind == "Rollout" || workload.template.owner.is_some();
     workload.must_stay_awake = ways.has_other || is_unstoppable || loses_data;
-    workload.may_get_requests = ways.has_service || ways.entrance.is_some();
-    workload.entrance = ways.entrance;
-    let surge = &spec["strategy"]["rollingUpdate"]["maxSurge"];
-    workload.surge_obstacle =
-        if spec["strategy"]["type"] == "Recreate" || *surge == 0 || *surge == "0%" {
-            Some("its strategy lets no second pod start")
-        } else {
-            has_claim.then_some("it stays up only if several nodes can mount its volumes")
-        };
+    workload.may_get_requests = ways.has_service || ways.public_service.is_some();
+    workload.public_service = ways.public_service;
+    workload.surge_obstacle = if check_surge(&spec["strategy"]).is_err() {
+        Some("its strategy lets no second pod start")
+    } else {
+        has_claim.then_some("it stays up only if several nodes can mount its volumes")
+    };
 }
 
 /// Gives a Rollout the template of the Deployment in its `workloadRef`. That has no pods, once the Rollout has taken over.
@@ -219,7 +217,7 @@ fn from_hpa(object: Value) -> Autoscaler {
         utilization_target(&source["name"], &source["container"], percent)
     });
     Autoscaler {
-        object: editable(&object),
+        object: object_ref(&object),
         min_replicas: count(&spec["minReplicas"]).unwrap_or(1),
         max_replicas: count(&spec["maxReplicas"]).unwrap_or(1),
         utilization_targets: targets.collect(),
@@ -239,7 +237,7 @@ fn from_scaled_object(object: Value) -> Autoscaler {
         utilization_target(&trigger["type"], &metadata["containerName"], percent)
     });
     Autoscaler {
-        object: editable(&object),
+        object: object_ref(&object),
         min_replicas: count(&spec["minReplicaCount"]).unwrap_or(0),
         max_replicas: count(&spec["maxReplicaCount"]).unwrap_or(100),
         utilization_targets: targets.collect(),
@@ -266,11 +264,7 @@ fn utilization_target(
 fn containers(pod: &Value) -> Vec<Container> {
     let read = |(place, container): ((&'static str, usize), &Value)| {
         let amount = |field: &str, resource: Resource| {
-            // A custom resource keeps a number as it was written.
-            let value = &container["resources"][field][resource.name()];
-            value
-                .as_f64()
-                .or_else(|| Some(text(value)?.parse::<Quantity>().ok()?.approximate_f64()))
+            amount(&container["resources"][field][resource.name()])
         };
         let limits = PerResource::from_fn(|resource| amount("limits", resource));
         Container {

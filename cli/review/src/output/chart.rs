@@ -22,7 +22,7 @@ pub(super) fn figure(chart: &Chart, rule: Rule) -> Markup {
     let lines = || chart.lines.iter().zip(LINE_CLASSES);
     let levels = || chart.levels.iter().zip(LEVEL_CLASSES);
     html! {
-        figure {
+        figure.of-risk[rule.is_risk()] {
             figcaption {
                 ul.legend {
                     @if chart.lines.iter().all(|line| line.label != chart.unit) { li.unit { (chart.unit) } }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
+use neap_api::hold::{NoSurge, check_surge};
 use neap_api::keys::{POD_TEMPLATE_HASH, REPLACE_BEFORE_EVICTION};
 use neap_api::validate::is_object_name;
 use neap_api::{NodeFilter, Selector};
@@ -157,15 +158,10 @@ pub(crate) fn check_node(
 }
 
 pub(crate) fn check_strategy(deployment: &Object) -> Result<(), Obstacle> {
-    let strategy = &deployment.spec["strategy"];
-    let surge = &strategy["rollingUpdate"]["maxSurge"];
-    if strategy["type"] == "Recreate" {
-        Err(Obstacle::Recreate)
-    } else if *surge == 0 || *surge == "0%" {
-        Err(Obstacle::NoSurge)
-    } else {
-        Ok(())
-    }
+    check_surge(&deployment.spec["strategy"]).map_err(|cause| match cause {
+        NoSurge::Recreate => Obstacle::Recreate,
+        NoSurge::ZeroMaxSurge => Obstacle::NoSurge,
+    })
 }
 
 /// With one replica in each zone, the held pod would keep its replacement out of the only free one. A single replica

@@ -49,6 +49,10 @@ impl<T> SharedReads<T> {
             .await
             .cloned()
     }
+
+    fn forget(&self, name: &str) {
+        self.0.lock().remove(name);
+    }
 }
 
 /// Recent reads of nodes. `None` if a node does not exist.
@@ -73,7 +77,7 @@ impl Nodes {
         if is_own || Option::as_ref(&shared).is_some_and(is_drained) {
             return Ok(shared);
         }
-        self.0.0.lock().remove(name);
+        self.0.forget(name);
         Object::read(api, &path).await.map(Arc::new)
     }
 }

@@ -7,7 +7,7 @@ use neap_size::{PerResource, Resource};
 use crate::findings::subject::MIB;
 use crate::findings::summary::review;
 use crate::history::{
-    Autoscaler, Container, ContainerHistory, Editable, History, Recorded, Scaling, Series, Usage,
+    Autoscaler, Container, ContainerHistory, History, ObjectRef, Recorded, Scaling, Series, Usage,
     UtilizationTarget, Window, Workload,
 };
 use crate::report::{self, Finding, Rule};
@@ -37,8 +37,8 @@ pub(super) fn missing<T>() -> Recorded<T> {
     Err("no answer".to_owned())
 }
 
-fn object(api_version: &str, kind: &str) -> Editable {
-    Editable {
+fn object(api_version: &str, kind: &str) -> ObjectRef {
+    ObjectRef {
         api_version: api_version.to_owned(),
         kind: kind.to_owned(),
         namespace: "shop".to_owned(),

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use neap_api::http::ROUTE_SERVICE_SUFFIX;
 use serde_json::Value;
 
-use super::json::{editable, items, text};
+use super::json::{items, object_ref, text};
 use super::listing::ClusterObjects;
-use crate::history::Entrance;
+use crate::history::PublicService;
 
 /// The Services of each namespace, and the references to them.
 #[derive(Default)]
-pub(super) struct Entrances {
+pub(super) struct Backends {
     services: BTreeMap<String, Vec<Value>>,
     /// By the namespace and name of the Service.
     backends: BTreeMap<(String, String), Vec<Backend>>,
@@ -31,19 +31,19 @@ struct Backend {
 /// How requests reach some pods.
 #[derive(Default)]
 pub(super) struct Ways {
-    pub(super) entrance: Option<Entrance>,
+    pub(super) public_service: Option<PublicService>,
     /// Whether there is one from outside that a route could not replace.
     pub(super) has_other: bool,
     /// Whether a Service has a port that is not for metrics.
     pub(super) has_service: bool,
 }
 
-impl Entrances {
+impl Backends {
     pub(super) fn new(objects: &ClusterObjects) -> Self {
         let mut all = Self::default();
         for service in objects.of_kind("Service") {
             all.services
-                .entry(editable(&service).namespace)
+                .entry(object_ref(&service).namespace)
                 .or_default()
                 .push(service);
         }
@@ -85,7 +85,7 @@ impl Entrances {
         let Some(reference) = source.pointer(pointer).filter(is_service) else {
             return;
         };
-        let (own, port) = (editable(source), &reference["port"]);
+        let (own, port) = (object_ref(source), &reference["port"]);
         let namespace = text(&reference["namespace"]).unwrap_or(&own.namespace);
         let key = (
             namespace.to_owned(),
@@ -124,13 +124,15 @@ impl Entrances {
         };
         let has_route = services
             .iter()
-            .any(|service| editable(service).name.ends_with(ROUTE_SERVICE_SUFFIX));
+            .any(|service| object_ref(service).name.ends_with(ROUTE_SERVICE_SUFFIX));
         let mut ways = Ways {
             has_other: has_route,
             ..Ways::default()
         };
         for service in services.iter().filter(selects) {
-            let (name, ports) = (editable(service).name, || items(&service["spec"]["ports"]));
+            let (name, ports) = (object_ref(service).name, || {
+                items(&service["spec"]["ports"])
+            });
             ways.has_other |= matches!(
                 text(&service["spec"]["type"]),
                 Some("LoadBalancer" | "NodePort")
@@ -152,10 +154,10 @@ impl Entrances {
                     ways.has_other = true;
                     continue;
                 };
-                let known = ways.entrance.get_or_insert_with(|| Entrance {
+                let known = ways.public_service.get_or_insert_with(|| PublicService {
                     service: name.clone(),
                     port,
-                    ..Entrance::default()
+                    ..PublicService::default()
                 });
                 ways.has_other |= known.service != name || known.port != port;
                 known.hosts.extend(backend.hosts.clone());
