@@ -22,7 +22,7 @@ export NEAP_COMMIT=${NEAP_COMMIT:-$(git -C "$neap_root" rev-parse --short=8 HEAD
 if [ -n "${NEAP_OPTIMISED:-}" ]; then
   export RUSTFLAGS=${RUSTFLAGS:-}
   unset RUSTC_WORKSPACE_WRAPPER
-  build_options=(--locked --release --target "$(rustc --print host-tuple)" --features neap/drivers
+  build_options=(--locked --release --target "$(rustc --print host-tuple)"
     --package=neap{,-agent,-coordinator,-interceptor,-consensus,-e2e,-load})
   neap_bin=$CARGO_TARGET_DIR/$(rustc --print host-tuple)/release
   shared_features=()

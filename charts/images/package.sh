@@ -82,8 +82,7 @@ package_chart() {
 package_sbom() {
   local architecture targets=()
   for architecture in "${architectures[@]}"; do targets+=("--target=$(cpu_of "$architecture")-unknown-linux-gnu"); done
-  (cd "$checkout" && cargo tree --quiet --locked --edges normal --prefix none "${targets[@]}" "${PROGRAMS[@]/#/--package=}" \
-    --features neap/drivers) >"$work/crates"
+  (cd "$checkout" && cargo tree --quiet --locked --edges normal --prefix none "${targets[@]}" "${PROGRAMS[@]/#/--package=}") >"$work/crates"
   awk 'NR == FNR { used["\"" $1 "\" \"" substr($2, 2) "\""]; next } FNR == 1 || ($4 " " $7) in used { print $0 "\n" }' \
     "$work/crates" RS= "$checkout/Cargo.lock" >"$work/contents/Cargo.lock"
   install -D /etc/os-release "$work/contents/etc/os-release"

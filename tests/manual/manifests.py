@@ -24,7 +24,7 @@ def in_namespace(manifest: str, namespace: str) -> str:
 
 
 def faults(pages: list[Page], root: Path, neap: Path) -> Iterator[str]:
-    """Like --strict. The command needs the drivers, which it has in the tests' build."""
+    """Like --strict."""
     linted = [(page, block) for page in pages for block in blocks(page) if LINTED.search(block.text)]
     if not linted:
         return

@@ -1,7 +1,7 @@
 //! Triggers that cannot start the Jobs of a ScaledJob, although their metadata may be valid.
 
 use neap_api::{ScaledJob, ScaledJobSpec};
-use neap_triggers::{BuiltTrigger, ConfigError, Source, TargetValue};
+use neap_triggers::{BuiltTrigger, Source, TargetValue};
 use neap_units::MilliValue;
 
 use crate::finding::Findings;
@@ -67,7 +67,7 @@ fn may_create_jobs(spec: &ScaledJobSpec, verdict: &Verdict) -> bool {
             let may_ask_for_jobs = !*has_target || has_positive_target(trigger) || spec.adds_jobs();
             keeps_minimum || (can_be_polled(&trigger.source) && may_ask_for_jobs)
         }
-        Verdict::DependsOn(_) | Verdict::Refused(ConfigError::DriverNotIncluded { .. }) => true,
+        Verdict::DependsOn(_) => true,
         Verdict::Refused(_) => false,
     }
 }

@@ -15,7 +15,7 @@ use neap_triggers::{BuiltTrigger, ConfigError, FieldError};
 use crate::finding::Severity::{self, Error, Hint, Unchecked, Warning};
 use crate::finding::{Findings, INVALID, NOT_EXAMINED};
 use crate::neighbours::{Coverage, Neighbours};
-use crate::offline::{self, OfflineTrigger, Purpose, Verdict};
+use crate::offline::{self, OfflineTrigger, Verdict};
 use crate::replicas::{self, Limits};
 use crate::{
     addresses, busy_pods, cooldown, job_triggers, latency_goal, metrics, never_active, pod_metrics,
@@ -32,7 +32,7 @@ pub(crate) fn check_object(
     let document = findings.document;
     let pod = neighbours.pod(document, &object.spec.scale_target_ref);
     check_admission(&object, pod.as_ref(), neighbours, findings);
-    let triggers = offline::triggers_of_object(&object, document, neighbours, Purpose::Check);
+    let triggers = offline::triggers_of_object(&object, document, neighbours);
     let known = Known {
         missing_authentications: &missing_authentications(
             &object.spec.triggers,
@@ -240,16 +240,6 @@ fn report_triggers(
                     "use one of the types in the manual",
                 );
             }
-            Verdict::Refused(ConfigError::DriverNotIncluded { .. }) => findings.add(
-                Unchecked,
-                "no-driver",
-                &type_field,
-                format!(
-                    "this build knows the fields of {}, but cannot check their values",
-                    trigger.type_
-                ),
-                "use neap from a release, or build it with --features drivers",
-            ),
             Verdict::DependsOn(parameter) => findings.add(
                 Unchecked,
                 "secret-value",
@@ -277,8 +267,8 @@ fn report_triggers(
         }
         never_active::check_pod_selector(&path, trigger, neighbours, findings);
     }
-    let mut without_driver = lint::missing_fields(written);
-    without_driver.retain(|warning| {
+    let mut missing = lint::missing_fields(written);
+    missing.retain(|warning| {
         let trigger = warning
             .field
             .split_inclusive(']')
@@ -286,7 +276,7 @@ fn report_triggers(
             .unwrap_or_default();
         !findings.has(&format!("{trigger}.metadata"), Error)
     });
-    add_warnings(without_driver, findings);
+    add_warnings(missing, findings);
 }
 
 fn add_field_errors(
@@ -326,7 +316,7 @@ fn check_compilation(
             written.metric_type = None;
         }
     }
-    let invalid = match offline::compile(&object, triggers, Settings::default(), Purpose::Check) {
+    let invalid = match offline::compile(&object, triggers, Settings::default()) {
         // Its warnings are those of the webhook and of the triggers, which have been added.
         Ok(compiled) => {
             latency_goal::check(&compiled, findings);

@@ -10,9 +10,6 @@ mod budget;
 mod busy_pods;
 #[path = "findings/catalogue.rs"]
 mod catalogue;
-#[cfg(feature = "drivers")]
-#[path = "findings/driverless.rs"]
-mod driverless;
 #[path = "findings/group.rs"]
 mod group;
 #[path = "findings/mistakes.rs"]
@@ -249,7 +246,6 @@ fn the_values_of_secrets_and_variables_are_not_judged() {
 }
 
 #[test]
-#[cfg(feature = "drivers")]
 fn pod_identities_count_as_credentials() {
     for (provider, trigger) in [
         (
@@ -274,14 +270,6 @@ fn pod_identities_count_as_credentials() {
             &(worker + &authentication(&format!("{{podIdentity: {{provider: {provider}}}}}"))),
         );
     }
-}
-
-#[test]
-#[cfg(not(feature = "drivers"))]
-fn a_type_without_its_driver_is_named_as_not_checked() {
-    let spec = "{scaleTargetRef: {name: a}, triggers: [{type: redis, metadata: {address: 'a:1', listName: b}}]}";
-    let worker = object("keda.sh/v1alpha1", "ScaledObject", "a", spec);
-    assert_finds(&worker, "Unchecked no-driver 4", "--features drivers");
 }
 
 #[test]

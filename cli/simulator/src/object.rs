@@ -16,7 +16,7 @@ use neap_engine::{
     LatencyGoal, MetricSpec, Resource, ScalingSpec, Settings, TriggerSpec, WorkInProgress,
     ZeroHandling,
 };
-use neap_lint::offline::{self, Purpose};
+use neap_lint::offline;
 use neap_lint::{Coverage, Finding, Neighbours, Severity};
 use neap_manifest::{Document, ManifestError};
 use neap_triggers::lint::goal_triggers;
@@ -283,15 +283,13 @@ fn scaled_object(
     let pace = args.pace.unwrap_or(PaceArg::Events);
     let several = |faults: Vec<String>| all_in(document, &faults);
     let neighbours = Neighbours::new(documents, Coverage::Excerpt);
-    let mut triggers =
-        offline::triggers_of_object(&object, document, &neighbours, Purpose::Simulation);
+    let mut triggers = offline::triggers_of_object(&object, document, &neighbours);
     let goal_triggers = goal_triggers(&object);
     let used_targets = placeholder::used_targets(&object, &args.target);
     let replaced =
         placeholder::replace(&mut object, &mut triggers, &args.target).map_err(several)?;
-    let mut compiled =
-        offline::compile(&object, triggers, settings(pace, args), Purpose::Simulation)
-            .map_err(|invalid| several(invalid.messages()))?;
+    let mut compiled = offline::compile(&object, triggers, settings(pace, args))
+        .map_err(|invalid| several(invalid.messages()))?;
     placeholder::keep_goal(&mut compiled, &replaced, &goal_triggers.unwrap_or_default());
     let kept = compiled.clone();
     let mut spec = Arc::unwrap_or_clone(compiled.spec);
@@ -653,6 +651,10 @@ impl SimulatedObject {
         let same = |other: &&TriggerSpec| other.kind == trigger.kind;
         if self.spec.triggers.iter().filter(same).count() == 1 && !names.contains(&trigger.kind) {
             names.push(trigger.kind.clone());
+        }
+        let numbered = format!("s{at}-{}", trigger.kind);
+        if self.resource(at).is_none() && !names.contains(&numbered) {
+            names.push(numbered);
         }
         names
     }

@@ -19,7 +19,7 @@ pub(super) const TOKEN_VARIABLE: &str = "NEAP_UI_TOKEN";
 #[derive(Debug, Args)]
 #[command(
     mut_arg("namespace", |arg| arg.help("Namespace to show first; default: all that you may see")),
-    after_help = "The page is read-only. Its link has a random token, and works on this machine until the command ends.\nTo keep a link across restarts, set --port, and NEAP_UI_TOKEN to 32 or more random letters and digits."
+    after_help = "The page is read-only. Its link has a random token, and works on this machine until the command ends.\nTo keep a link across restarts, set --port, and NEAP_UI_TOKEN to 32 to 128 random letters and digits."
 )]
 pub(crate) struct UiArgs {
     /// Port of 127.0.0.1 to listen on [default: any free one]

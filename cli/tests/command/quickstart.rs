@@ -405,7 +405,7 @@ fn an_installed_command_runs_the_folder_of_init_and_keeps_its_scale_after_a_kill
 fn the_live_view_shows_targets_and_restores_the_terminal() {
     let state = tempfile::tempdir().unwrap();
     let command = format!(
-        "stty rows 40 cols 120; {} up examples/quickstart --state {}; echo the end: $?",
+        "stty rows 40 cols 120; {} up --state {}; echo the end: $?",
         env!("CARGO_BIN_EXE_neap"),
         state.path().display()
     );

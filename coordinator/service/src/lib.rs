@@ -4,7 +4,6 @@
 //! implementations of the ports. So `neap up` compiles none of the controllers that exist only in a cluster.
 
 mod agent_server;
-mod drivers;
 mod event_sources;
 mod histories;
 pub mod http_server;
@@ -13,8 +12,7 @@ mod process_memory;
 mod service;
 
 pub use agent_server::{INTERCEPTORS, follow_routes, serve_agents};
-pub use drivers::trigger_context;
 pub use event_sources::{EventSourceFlags, EventSourceSettings};
 pub use neap_recommender::SizeSettings;
 pub use process_memory::{ResidentMemory, resident_memory};
-pub use service::{Ports, Service, ServiceConfig, ServiceError};
+pub use service::{Ports, Service, ServiceConfig, ServiceError, trigger_context};

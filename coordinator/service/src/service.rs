@@ -36,7 +36,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::drivers::trigger_context;
 use crate::event_sources::EventSourceSettings;
 use crate::http_server;
 
@@ -507,4 +506,10 @@ async fn sweep_signals(store: Arc<SignalStore>, cache: Arc<ClusterCache>, clock:
         });
         clock.sleep_until(now + SWEEP_INTERVAL).await;
     }
+}
+
+/// Creates a context with all trigger types.
+#[must_use]
+pub fn trigger_context() -> TriggerContext {
+    TriggerContext::new(neap_drivers::all())
 }

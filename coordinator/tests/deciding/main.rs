@@ -3,12 +3,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a failed expectation is a failed test
 
-#[cfg(feature = "drivers")]
 mod admitted_objects;
 mod agent_signals;
 mod alerts;
 mod extensions;
-#[cfg(feature = "drivers")]
 mod external_scaler;
 mod fakes;
 mod group_cluster;

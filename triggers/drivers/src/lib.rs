@@ -1,4 +1,4 @@
-//! The list of driver crates. A program includes all of them or none.
+//! The list of driver crates.
 
 use neap_triggers::driver::TriggerType;
 

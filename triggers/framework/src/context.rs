@@ -69,13 +69,6 @@ impl TriggerContext {
     pub fn trigger_types(&self) -> Vec<&'static str> {
         self.registry.names()
     }
-
-    /// Returns whether the values of a trigger of this type can be checked, which takes its driver. The names of its
-    /// fields are [checked](crate::lint) in every build.
-    #[must_use]
-    pub fn can_check(&self, trigger_type: &str) -> bool {
-        self.registry.get(trigger_type).is_ok()
-    }
 }
 
 impl fmt::Debug for TriggerContext {

@@ -1,6 +1,6 @@
 //! Building blocks for driver crates.
 //!
-//! Most event sources have crates below `drivers/`, so that programs can leave them out. A driver
+//! Most event sources have crates below `drivers/`, which compile in parallel. A driver
 //! crate exports a list of [`TriggerType`]s, which the program passes to [`TriggerContext::new`](crate::TriggerContext::new).
 
 pub use crate::builder::{Metric, TriggerBuilder};

@@ -14,14 +14,6 @@ pub enum ConfigError {
         /// The available types.
         available: Vec<&'static str>,
     },
-    /// The trigger type is in a driver crate that was left out of this build.
-    #[error(
-        "trigger type {trigger_type:?} needs a driver that this program was built without; build it with cargo's --features drivers"
-    )]
-    DriverNotIncluded {
-        /// `spec.triggers[].type`.
-        trigger_type: String,
-    },
     /// Fields are missing or invalid.
     #[error("trigger {trigger_type:?} at index {index}: {}", join(errors))]
     Fields {

@@ -40,7 +40,7 @@ impl fmt::Debug for TriggerType {
     }
 }
 
-/// The trigger types of KEDA 2.21, in alphabetical order. Each is in this crate, or in a driver that a program may leave out.
+/// The trigger types of KEDA 2.21, in alphabetical order. Each is in this crate, or in a driver.
 pub const KEDA_TYPES: &[&str] = &[
     "activemq",
     "apache-kafka",
@@ -137,18 +137,11 @@ impl Registry {
         self.0.keys().copied().collect()
     }
 
-    /// Returns the type called `name`, or the reason why it is not available.
+    /// Returns the type called `name`.
     pub(crate) fn get(&self, name: &str) -> Result<&TriggerType, ConfigError> {
-        self.0.get(name).ok_or_else(|| {
-            let trigger_type = name.to_owned();
-            if KEDA_TYPES.contains(&name) {
-                ConfigError::DriverNotIncluded { trigger_type }
-            } else {
-                ConfigError::UnknownType {
-                    trigger_type,
-                    available: self.names(),
-                }
-            }
+        self.0.get(name).ok_or_else(|| ConfigError::UnknownType {
+            trigger_type: name.to_owned(),
+            available: self.names(),
         })
     }
 }
@@ -198,18 +191,6 @@ mod tests {
             ),
             "{unknown}"
         );
-    }
-
-    #[test]
-    fn a_type_whose_driver_is_not_included_is_refused_with_the_way_to_include_it() {
-        for trigger_type in ["kafka", "mysql"] {
-            let error = build_error(trigger_type);
-            assert!(
-                error.starts_with(&format!("trigger type {trigger_type:?} ")),
-                "{error}"
-            );
-            assert!(error.ends_with("--features drivers"), "{error}");
-        }
     }
 
     #[test]

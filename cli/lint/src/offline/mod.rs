@@ -1,10 +1,8 @@
 //! Builds triggers and compiles ScaledObjects without a cluster, and so without the values of Secrets.
 
 mod context;
-mod driverless;
 mod references;
 mod stand_ins;
-mod threshold_fields;
 
 use std::sync::Arc;
 
@@ -17,9 +15,7 @@ use neap_manifest::Document;
 use neap_triggers::{BuiltTrigger, ConfigError, FieldError, RequestMetric, TriggerConfig};
 use neap_units::Timestamp;
 
-pub use self::context::Purpose;
 use self::context::context;
-pub use self::driverless::driverless_types;
 use self::references::{Missing, Sources};
 pub(crate) use self::stand_ins::names_in;
 use crate::neighbours::Neighbours;
@@ -76,7 +72,6 @@ pub fn triggers_of_object(
     object: &ScaledObject,
     document: &Document,
     neighbours: &Neighbours<'_>,
-    purpose: Purpose,
 ) -> Vec<OfflineTrigger> {
     let target = &object.spec.scale_target_ref;
     let containers = neighbours.pod(document, target).map(|pod| pod.containers);
@@ -89,7 +84,7 @@ pub fn triggers_of_object(
     let build = |(index, trigger): (usize, &ScaleTrigger)| {
         let config = TriggerConfig {
             as_metric_source: has_formula && !trigger.is_pod_local(),
-            ..Credentials::default().trigger_config(object, trigger, index, context(purpose))
+            ..Credentials::default().trigger_config(object, trigger, index, context())
         };
         build(config, trigger, &sources)
     };
@@ -109,8 +104,7 @@ pub(crate) fn triggers_of_job(
         container: container(pod.map(|pod| &*pod.containers), name),
     };
     let build = |(index, trigger)| {
-        let config =
-            Credentials::default().trigger_config(job, trigger, index, context(Purpose::Check));
+        let config = Credentials::default().trigger_config(job, trigger, index, context());
         build(config, trigger, &sources)
     };
     job.spec.triggers.iter().enumerate().map(build).collect()
@@ -129,16 +123,7 @@ fn build(
     sources: &Sources<'_>,
 ) -> OfflineTrigger {
     let (unknowns, missing) = sources.fill(&mut config, trigger);
-    // Without the drivers, this type exists only for routes.
-    let lacks_driver = cfg!(not(feature = "drivers"))
-        && trigger.type_ == "external-push"
-        && config.request_metrics.is_none();
-    let verdict = if lacks_driver {
-        let trigger_type = trigger.type_.clone();
-        Verdict::Refused(ConfigError::DriverNotIncluded { trigger_type })
-    } else {
-        stand_ins::build(&mut config, unknowns)
-    };
+    let verdict = stand_ins::build(&mut config, unknowns);
     let route = trigger.route(&config.object.namespace);
     OfflineTrigger {
         verdict,
@@ -162,7 +147,6 @@ pub fn compile(
     object: &ScaledObject,
     triggers: Vec<OfflineTrigger>,
     settings: Settings,
-    purpose: Purpose,
 ) -> Result<CompiledSpec, InvalidSpec> {
     let route_goal = triggers.iter().find_map(|one| one.route_goal.clone());
     let parts = triggers.into_iter();
@@ -178,7 +162,7 @@ pub fn compile(
             ..References::default()
         },
         request_metrics: &request_metrics,
-        context: context(purpose),
+        context: context(),
         created_at: Timestamp::MIN,
         settings,
     })?;

@@ -17,8 +17,9 @@ fn edited(base: &str, edits: Edits<'_>) -> String {
 
 /// Returns `SEVERITY CODE` of each finding, in one line.
 fn codes(findings: &[Finding]) -> String {
-    let checked = findings.iter().filter(|one| one.code != "no-driver");
-    let codes = checked.map(|one| format!("{:?} {}", one.severity, one.code));
+    let codes = findings
+        .iter()
+        .map(|one| format!("{:?} {}", one.severity, one.code));
     codes.collect::<Vec<_>>().join(", ")
 }
 

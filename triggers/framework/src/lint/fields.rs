@@ -1,6 +1,6 @@
 //! Trigger types, and the keys of their metadata.
 //!
-//! The names come from `fields.txt` and not from the registry, because a build may lack the drivers.
+//! The names come from `fields.txt` and not from the registry, because the webhook builds no triggers.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

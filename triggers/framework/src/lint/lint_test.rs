@@ -49,8 +49,7 @@ fn only(mut warnings: Vec<Warning>) -> Warning {
 }
 
 #[test]
-fn a_misspelt_field_of_a_type_without_its_driver_is_named() {
-    assert!(!crate::TriggerContext::default().can_check("kafka"));
+fn a_misspelt_field_of_a_drivers_type_is_named() {
     assert_eq!(
         only(of_trigger(trigger("kafka", json!({"lagTreshold": "5"})))).to_string(),
         "spec.triggers[0].metadata.lagTreshold: kafka has no such field in its metadata, and ignores it; \

@@ -21,7 +21,7 @@ crate::fields! { FIELDS:
 
 pub(crate) fn build(config: &TriggerConfig) -> BuildResult {
     http_requests_trigger(config).unwrap_or_else(|| {
-        let allowed = "name an httpScaledObject or interceptorRoute; other external scalers need a program that is built with cargo's --features drivers";
+        let allowed = "name an httpScaledObject or interceptorRoute";
         Err(vec![FieldError::missing(HTTP_SCALED_OBJECT, allowed)])
     })
 }

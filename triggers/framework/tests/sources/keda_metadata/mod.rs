@@ -21,18 +21,6 @@ fn any_metadata_is_built_or_refused_without_showing_secrets() {
 }
 
 #[test]
-fn a_build_without_drivers_names_the_feature_for_each_of_their_types() {
-    let without = TriggerContext::default();
-    for name in TriggerContext::new(neap_drivers::all()).trigger_types() {
-        if !without.trigger_types().contains(&name) {
-            let config = neap_triggers::TriggerConfig::new(name, without.clone());
-            let error = neap_triggers::build(&config).expect_err(name).to_string();
-            assert!(error.ends_with("--features drivers"), "{error}");
-        }
-    }
-}
-
-#[test]
 fn each_type_has_a_current_page_with_a_valid_example() {
     pages::assert_are_current(&TriggerContext::new(neap_drivers::all()));
 }
@@ -60,17 +48,9 @@ fn the_examples_of_all_types_get_no_warning() {
 }
 
 #[test]
-fn a_build_with_drivers_asks_for_none() {
-    let context = TriggerContext::new(neap_drivers::all());
+fn every_type_of_keda_is_available() {
+    let available = TriggerContext::new(neap_drivers::all()).trigger_types();
     for name in neap_triggers::KEDA_TYPES {
-        let result =
-            neap_triggers::build(&neap_triggers::TriggerConfig::new(*name, context.clone()));
-        assert!(
-            !matches!(
-                result,
-                Err(neap_triggers::ConfigError::DriverNotIncluded { .. })
-            ),
-            "{name}"
-        );
+        assert!(available.contains(name), "{name}");
     }
 }

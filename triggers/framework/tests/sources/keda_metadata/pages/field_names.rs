@@ -1,4 +1,4 @@
-//! Generates `src/lint/fields.txt`, from which builds without drivers know the fields of all types.
+//! Generates `src/lint/fields.txt`, from which the webhook knows the fields of all types.
 
 use std::collections::BTreeSet;
 
