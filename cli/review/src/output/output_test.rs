@@ -204,7 +204,7 @@ fn foreign_texts_stay_text_in_each_format() {
 #[test]
 fn the_page_of_200_workloads_has_all_charts_loads_nothing_and_fits_in_an_email() {
     let page = html(&large_report());
-    assert_eq!(page.matches("<figure>").count(), 600);
+    assert_eq!(page.matches("<figure ").count(), 600);
     assert!(page.len() < 5 << 20, "{} bytes", page.len());
     assert!(page.contains("href=\"#workload-200\"") && page.contains("id=\"workload-200\""));
     assert_eq!(

@@ -141,7 +141,7 @@ mod tests {
         let other = build(&config("scalerAddress", None))
             .unwrap_err()
             .to_string();
-        assert!(other.contains("other external scalers"), "{other}");
+        assert!(other.contains("httpScaledObject is missing"), "{other}");
         let missing = build(&config("httpScaledObject", None))
             .unwrap_err()
             .to_string();
