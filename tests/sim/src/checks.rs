@@ -258,6 +258,7 @@ impl Sim {
                 && earlier.request.replicas > earlier.from
                 && earlier.request.replicas > request.replicas
                 && !self.may_be_pause(earlier)
+                && !self.repeats_write_lost_in_restore(earlier)
         });
         let (higher, age) = scale_ups.find_map(|earlier| {
             let age = decided_at.since(earlier.decision?.time);
@@ -267,6 +268,20 @@ impl Sim {
         Some(format!(
             "{higher} replicas were decided {age:?} earlier, within the stabilisation window"
         ))
+    }
+
+    /// Returns whether `write` only puts back the replicas that a restore of etcd has removed. To a new leader, the last
+    /// decision then looks unwritten, so it writes that again. The window still counts from the first write.
+    fn repeats_write_lost_in_restore(&self, write: &ScaleWrite) -> bool {
+        let (request, (restored_at, removed)) = (&write.request, self.checks.removed_by_restore);
+        let previous = self
+            .writes_before(request)
+            .find(|other| other.request.sent < request.sent);
+        request.replicas - write.from == removed[request.target]
+            && previous.is_some_and(|previous| {
+                (previous.request.sent..request.sent).contains(&restored_at)
+                    && previous.request.replicas == request.replicas
+            })
     }
 
     /// Checks the scale-up policy, which must also count the changes by former leaders. Changes whose outcome the
