@@ -55,7 +55,7 @@ pub(crate) enum Command {
     Explain(ExplainArgs),
     /// List ScaledObjects and ScaledJobs, or HPAs, in the columns of kubectl get hpa
     Get(GetArgs),
-    /// Show resource usage of pods or nodes: CPU, memory, pressure and accept queues
+    /// Show resource usage of pods or nodes: CPU, memory, stalls (PSI) and accept queues
     Top(TopArgs),
     /// Compare the CPU and memory requests of containers with what their usage calls for
     Size(SizeArgs),
@@ -71,7 +71,7 @@ pub(crate) enum Command {
     Simulate(Box<SimulateArgs>),
     /// Find the cheapest settings of a ScaledObject for a recorded load
     Tune(Box<TuneArgs>),
-    /// Show the leader, the members and the state of the coordinator
+    /// Show the coordinators, their leader and their state
     Status(StatusArgs),
     /// Check whether a cluster is ready for Neap, or whether an installed Neap works
     Doctor(DoctorArgs),

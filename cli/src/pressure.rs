@@ -18,7 +18,7 @@ use crate::table::Table;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 All numbers are numbers of pods. GROWTH is expected until a new node could be ready, UNSCHEDULED pods have no
-node, and LEAVING ones are on cordoned or lost nodes. HOT is what pods on nodes under pressure use beyond their
+node, and LEAVING ones are on cordoned or lost nodes. HOT is what pods on overloaded nodes use beyond their
 requests. BUFFER is the room that is requested in addition to WANTED. FREE pods fit on the existing nodes, and
 PRESSURE is what needs new ones.")]
 pub(crate) struct PressureArgs {

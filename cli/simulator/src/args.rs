@@ -141,7 +141,7 @@ pub(crate) struct ScenarioArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_window, default_value = "20s")]
     pub(crate) cpu_window: Duration,
 
-    /// Target per replica of a trigger that cannot be built here
+    /// Target per replica of a trigger, if it cannot be read from the manifest
     #[arg(long, value_name = "TRIGGER=VALUE", value_parser = parse_target)]
     pub(crate) target: Vec<(String, f64)>,
 

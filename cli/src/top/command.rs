@@ -25,7 +25,7 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 /// `neap top`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "CPU and pressure are averages over 15 s. Memory is the working set. Queue is the number of connections waiting to be accepted.\nValues that the agents do not read are <unknown>. Pods without a ScaledObject are read every 10 s. Queues are read only if a trigger needs them."
+    after_help = "The column PRESSURE shows PSI. It and CPU are averages over 15 s. Memory is the working set. Queue is the number of connections waiting to be accepted.\nValues that the agents do not read are <unknown>. Pods without a ScaledObject are read every 10 s. Queues are read only if a trigger needs them."
 )]
 pub(crate) struct TopArgs {
     /// Kind of object to list
@@ -101,7 +101,7 @@ enum SortBy {
     Memory,
     /// Connections waiting to be accepted
     Queue,
-    /// The largest of CPU, memory and I/O pressure
+    /// The largest PSI of CPU, memory and I/O
     Pressure,
 }
 

@@ -165,7 +165,7 @@ fn installation(installation: &Installation, is_outdated: bool) -> Markup {
                     None => (parts::state(Health::Failing, "no leader")),
                 }
             }
-            li title=(names.join("\n")) { (share(members.iter().filter(answers).count(), members.len(), "member")) }
+            li title=(names.join("\n")) { (share(members.iter().filter(answers).count(), members.len(), "coordinator")) }
             li { (share(agents.fresh, agents.known, "agent")) }
         }
     }

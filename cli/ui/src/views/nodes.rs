@@ -16,7 +16,7 @@ const COLUMNS: [(&str, &str); 8] = [
     ("Growth", "Expected until a new node could be ready"),
     (
         "Hot",
-        "What pods on nodes under pressure use beyond their requests",
+        "What pods on overloaded nodes use beyond their requests",
     ),
     ("Leaving", "Pods on cordoned or lost nodes"),
     ("Buffer", "The room that is requested"),

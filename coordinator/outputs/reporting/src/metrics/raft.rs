@@ -87,32 +87,32 @@ impl Collector for RaftCollector {
             ),
             (
                 "neap_raft_term",
-                "Latest Raft term that this member knows",
+                "Latest Raft term that this coordinator knows",
                 number(status.term),
             ),
             (
                 "neap_raft_is_leader",
-                "1 while this member is the Raft leader",
+                "1 while this coordinator is the Raft leader",
                 usize::from(status.role == Role::Leader),
             ),
             (
                 "neap_raft_lease",
-                "1 while this member holds the leader's lease, so that no other member can lead",
+                "1 while this coordinator holds the leader's lease, so that no other can lead",
                 usize::from(self.consensus.lease().is_some()),
             ),
             (
                 "neap_raft_members",
-                "Number of members of the cluster",
+                "Number of coordinators in the Raft cluster",
                 status.members.len(),
             ),
             (
                 "neap_raft_voters",
-                "Number of members that vote",
+                "Number of coordinators that vote",
                 voters.count(),
             ),
             (
                 "neap_raft_voters_heard",
-                "Number of voters that this member is in contact with, including itself; a follower is in contact with the leader only",
+                "Number of voters that this coordinator is in contact with, including itself; a follower is in contact with the leader only",
                 reachable_voters(&status),
             ),
             (
@@ -145,7 +145,7 @@ impl Collector for RaftCollector {
         }
         out.family(
             "neap_raft_elections",
-            "Changes of leader that this member has seen, by likely cause: hand_over, stopped, cpu, disk or network",
+            "Changes of leader that this coordinator has seen, by likely cause: hand_over, stopped, cpu, disk or network",
             status.elections.iter().map(|count| {
                 ([("cause", count.cause.as_str())], ConstCounter::new(count.total))
             }),
@@ -158,13 +158,13 @@ impl Collector for RaftCollector {
         };
         out.gauges(
             "neap_raft_follower_lag",
-            "Number of log entries that a member has not acknowledged; reported by the leader",
+            "Number of log entries that a coordinator has not acknowledged; reported by the leader",
             "member",
             others().filter_map(|member| Some((&*member.name, member.lag? as f64))),
         )?;
         out.gauges(
             "neap_raft_follower_silence_seconds",
-            "Time since a member last acknowledged a message of the leader; reported by the leader",
+            "Time since a coordinator last acknowledged a message of the leader; reported by the leader",
             "member",
             others().filter_map(|member| Some((&*member.name, member.last_ack?.as_secs_f64()))),
         )?;
